@@ -17,7 +17,7 @@ from machine import measured_on
 from tokenizers import Tokenizer
 
 import halo_forge as hf
-from halo_forge.answers.extract.ending import ProgramEnd
+from halo_forge.answers.extract.early_stop import ProgramEnd
 from halo_forge.problems import load_problems
 from halo_forge.results.after_code import AfterCodeTally
 from halo_forge.types import Sample

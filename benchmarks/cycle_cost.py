@@ -15,15 +15,15 @@ from pathlib import Path
 import psutil
 from machine import cpu_s, measured_on
 
-from halo_forge.events import Done, Waiting
 from halo_forge.models.base import SamplingSettings
 from halo_forge.problems import load_problems
-from halo_forge.raft.examples import from_teacher, load_tokenizer, write_examples
-from halo_forge.raft.phases import Trainer
-from halo_forge.raft.plan import CyclePaths
-from halo_forge.raft.progress import TrainingProgress
-from halo_forge.raft.training import TrainSettings
+from halo_forge.training.examples import from_teacher, load_tokenizer, write_examples
+from halo_forge.training.job import TrainSettings
+from halo_forge.training.phases import Trainer
+from halo_forge.training.plan import CyclePaths
+from halo_forge.training.progress import TrainingProgress
 from halo_forge.types import Sample
+from halo_forge.types.events import Done, Waiting
 
 
 def main(model: Path) -> None:

@@ -23,12 +23,12 @@ from typing import Any
 
 from machine import measured_on
 
-from halo_forge.models.base import GenerationRequest, Sampler, SamplingSettings, wait_briefly
+from halo_forge.models.base import GenerationRequest, Sampler, SamplingSettings, limit_openmp_spinning
 from halo_forge.problems import load_problems
 from halo_forge.solvers.single import SingleTurn
 from halo_forge.types import Problem
 
-wait_briefly()
+limit_openmp_spinning()
 
 import torch
 import transformers

@@ -25,9 +25,9 @@ from pathlib import Path
 import psutil
 from machine import measured_on
 
-from halo_forge.dependencies.store import environment
 from halo_forge.problems import load_problems
 from halo_forge.sandbox.registry import open_sandbox
+from halo_forge.tasks.dependencies.store import environment
 from halo_forge.tasks.project.command import archive
 from halo_forge.tasks.registry import Tasks, open_tasks
 from halo_forge.types import Language, Limits, Problem, Sample

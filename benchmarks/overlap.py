@@ -28,8 +28,8 @@ from machine import measured_on
 
 from halo_forge.judge.client import default_workers
 from halo_forge.models.base import SamplingSettings
-from halo_forge.models.openai.address import parse_address
-from halo_forge.models.openai.engine import OpenAIEngine
+from halo_forge.models.remote.address import parse_address
+from halo_forge.models.remote.engine import OpenAIEngine
 from halo_forge.runs.pipeline import Pipeline, generate_missing
 from halo_forge.sandbox.registry import open_sandbox
 from halo_forge.solvers.single import SingleTurn

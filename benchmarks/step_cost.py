@@ -29,10 +29,10 @@ sys.path.insert(0, str(Path(__file__).parents[1] / "tests"))
 from machine import cpu_s, measured_on
 
 import halo_forge as hf
-from halo_forge.events import ignore
 from halo_forge.runs.execute import execute
 from halo_forge.runs.spec import RunSpec
 from halo_forge.sandbox.bubblewrap import find_bwrap
+from halo_forge.types.events import ignore
 from support.agents import FIX, project, scripted
 from support.serving import serving
 

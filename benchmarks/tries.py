@@ -10,7 +10,7 @@ import numpy as np
 from halo_forge.comparison.margin import margin_interval
 from halo_forge.comparison.statistics import interval
 from halo_forge.metrics import mean_pass_at_k, pass_at_k
-from halo_forge.result import ProblemCount, TryCount
+from halo_forge.results.schema import ProblemCount, TryCount
 from halo_forge.results.tries import counts_after
 
 RUNS = 1000

@@ -36,7 +36,6 @@ from machine import measured_on
 from playwright.sync_api import Page, expect, sync_playwright
 from scipy.stats import fisher_exact
 
-from halo_forge.episode import AgentFormat, Call, Ending, Episode, Step
 from halo_forge.problems import load_problems
 from halo_forge.problems.base import ProblemSet
 from halo_forge.problems.jsonl import parse_stored, to_stored
@@ -50,6 +49,7 @@ from halo_forge.store.steps import StepLog
 from halo_forge.tasks.project.messages import failure_details
 from halo_forge.tasks.project.reports import Status, TestResult
 from halo_forge.types import FinishReason, Language, Outcome, Problem, Sample, SampleForm, Verdict
+from halo_forge.types.episode import AgentFormat, Call, Ending, Episode, Step
 
 COMMAND = re.compile(r"```bash\s*\n(.*?)\n```", re.DOTALL)
 EXIT_CODE = re.compile(r"<returncode>(-?\d+)</returncode>")

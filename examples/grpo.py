@@ -26,8 +26,8 @@ from peft import LoraConfig
 from trl import GRPOConfig, GRPOTrainer
 
 from halo_forge.problems import load_problems
-from halo_forge.raft.split import split
 from halo_forge.rewards import code_reward
+from halo_forge.training.split import split
 
 
 def main() -> None:

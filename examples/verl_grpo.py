@@ -39,7 +39,7 @@ def write_data(directory: Path) -> None:
     from datasets import Dataset
 
     from halo_forge.problems import load_problems
-    from halo_forge.raft.split import split
+    from halo_forge.training.split import split
 
     parts = split(load_problems("composed:1000").problems, seed=1, dev=0, test=0.2)
     for name, problems in (("train", parts.train), ("test", parts.test)):

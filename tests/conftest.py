@@ -8,7 +8,7 @@ from collections.abc import Generator, Iterator
 import hypothesis
 import pytest
 
-from halo_forge.models.base import gc_paused, wait_briefly
+from halo_forge.models.base import gc_paused, limit_openmp_spinning
 from support.fixtures_judging import judges, sandbox
 from support.fixtures_models import (
     llama_server,
@@ -24,7 +24,7 @@ from support.fixtures_models import (
 from support.weights import use_the_clones_cache
 
 use_the_clones_cache()
-wait_briefly()  # before torch is loaded: several workers share the processors
+limit_openmp_spinning()  # before torch is loaded: several workers share the processors
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)  # commands are started by the hundred: to compile them once will do
 
 __all__ = [

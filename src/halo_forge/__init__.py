@@ -25,16 +25,16 @@ if TYPE_CHECKING:
     )
     from halo_forge.comparison import Comparison, Leaderboard
     from halo_forge.comparison.decision import Decision
-    from halo_forge.environment import Environment
+    from halo_forge.data.from_repo.spec import RepositorySet
     from halo_forge.errors import HaloForgeError, JudgeError, UserError
-    from halo_forge.exporting.spec import DataExport
-    from halo_forge.from_repo.spec import RepositorySet
+    from halo_forge.integrations.environment import Environment
     from halo_forge.judge import Judge
-    from halo_forge.plan import DryRun
-    from halo_forge.raft.result import TrainingResult
-    from halo_forge.result import Result
+    from halo_forge.judge.workspace import Workspace
+    from halo_forge.results.schema import Result
+    from halo_forge.training.exporting.spec import DataExport
+    from halo_forge.training.result import TrainingResult
+    from halo_forge.types.plan import DryRun
     from halo_forge.version import __version__ as __version__
-    from halo_forge.workspace import Workspace
 
 __all__ = [
     "Comparison",
@@ -65,19 +65,19 @@ __all__ = [
 
 _MODULES = {
     "Comparison": "comparison",
-    "DataExport": "exporting.spec",
+    "DataExport": "training.exporting.spec",
     "Decision": "comparison.decision",
-    "DryRun": "plan",
-    "Environment": "environment",
+    "DryRun": "types.plan",
+    "Environment": "integrations.environment",
     "HaloForgeError": "errors",
     "Judge": "judge",
     "JudgeError": "errors",
     "Leaderboard": "comparison",
-    "RepositorySet": "from_repo.spec",
-    "Result": "result",
-    "TrainingResult": "raft.result",
+    "RepositorySet": "data.from_repo.spec",
+    "Result": "results.schema",
+    "TrainingResult": "training.result",
     "UserError": "errors",
-    "Workspace": "workspace",
+    "Workspace": "judge.workspace",
 }
 
 
@@ -93,15 +93,15 @@ def __dir__() -> list[str]:
     return [*__all__, "__version__"]
 
 
-class _FormerModules:
+class _MovedModules:
     """Finds modules that have moved. It comes first, or Python would load a moved package's files a second time."""
 
     def find_spec(self, name: str, path: object = None, target: object = None) -> "ModuleSpec | None":
-        if not name.startswith("halo_forge.") or name == "halo_forge.former":
+        if not name.startswith("halo_forge.") or name == "halo_forge._compat":
             return None
-        from halo_forge.former import moved_module
+        from halo_forge._compat import moved_module
 
         return moved_module(name)
 
 
-sys.meta_path.insert(0, _FormerModules())
+sys.meta_path.insert(0, _MovedModules())

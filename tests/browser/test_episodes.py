@@ -12,8 +12,8 @@ from typing import Any
 import pytest
 
 import halo_forge as hf
+from halo_forge.report.view import site
 from halo_forge.runs.inputs import read_ids
-from halo_forge.view import site
 from support.agents import FIX, project
 from support.browsing import Watched
 from support.patience import SOON_S

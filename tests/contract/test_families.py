@@ -24,11 +24,11 @@ from halo_forge.models.gguf_export.convert import check_writer, write_gguf
 from halo_forge.models.gguf_export.tools import LlamaCppTools
 from halo_forge.models.prompt_style import described_choice, record_style
 from halo_forge.models.registry import EngineRequest, find_model, open_engine
-from halo_forge.raft.enums import Layers
-from halo_forge.raft.examples import from_teacher, load_tokenizer, write_examples
-from halo_forge.raft.train import lora_trainer
-from halo_forge.raft.training import ADAPTER, FINAL_MODEL, Job, TrainFigures, TrainSettings, check_figures
 from halo_forge.solvers.single import SingleTurn
+from halo_forge.training.enums import Layers
+from halo_forge.training.examples import from_teacher, load_tokenizer, write_examples
+from halo_forge.training.job import ADAPTER, FINAL_MODEL, Job, TrainFigures, TrainSettings, check_figures
+from halo_forge.training.trainer import lora_trainer
 from halo_forge.types import FinishReason, Language, Problem, PromptStyle, Sample
 from support.converter import llama_cpp_folder
 from support.families import FAMILIES, write_family

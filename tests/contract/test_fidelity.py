@@ -13,8 +13,8 @@ import pytest
 
 from halo_forge.models.base import FewShot, GenerationRequest, Sampler, SamplingSettings
 from halo_forge.models.llamacpp import LlamaCppEngine
-from halo_forge.models.openai.address import parse_address
-from halo_forge.models.openai.engine import OpenAIEngine
+from halo_forge.models.remote.address import parse_address
+from halo_forge.models.remote.engine import OpenAIEngine
 from halo_forge.solvers.prompts import prompt_for
 from halo_forge.solvers.single import SingleTurn
 from halo_forge.types import FinishReason, Language, Problem, PromptStyle, Sample

@@ -17,11 +17,11 @@ from halo_forge.errors import ChildHung, EngineError, ModelError, TrainingError,
 from halo_forge.models.llamacpp import program
 from halo_forge.models.llamacpp.options import LlamaOptions
 from halo_forge.models.vllm.process import VllmProcess
-from halo_forge.raft import child
-from halo_forge.raft.phases import Trainer
-from halo_forge.raft.plan import CyclePaths
-from halo_forge.raft.progress import TrainingProgress
-from halo_forge.raft.training import TrainSettings
+from halo_forge.training import child
+from halo_forge.training.job import TrainSettings
+from halo_forge.training.phases import Trainer
+from halo_forge.training.plan import CyclePaths
+from halo_forge.training.progress import TrainingProgress
 from halo_forge.types import JSONObject
 from support.patience import LONG_S
 

@@ -16,10 +16,10 @@ import torch
 import transformers
 from safetensors.torch import load_file, save_file
 
-from halo_forge.exporting.model import export_model
-from halo_forge.exporting.spec import ModelExportSpec
 from halo_forge.models.directories import Checkpoint
 from halo_forge.models.transformers.load import load
+from halo_forge.training.exporting.model import export_model
+from halo_forge.training.exporting.spec import ModelExportSpec
 from support.small_models import small_model
 
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore")]

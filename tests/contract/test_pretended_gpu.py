@@ -19,9 +19,9 @@ from halo_forge.models.llamacpp.build import Gpu
 from halo_forge.models.llamacpp.options import LlamaOptions
 from halo_forge.models.messages import Message, Prompt, Request
 from halo_forge.models.preview import engine_plan
-from halo_forge.plan import EnginePlan
 from halo_forge.runs.execute import execute
 from halo_forge.runs.spec import RunSpec
+from halo_forge.types.plan import EnginePlan
 from support.fixtures_models import own_llama_server
 
 pytestmark = pytest.mark.slow

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from halo_forge.answers.code_blocks import whole_files
-from halo_forge.audit.problem import AuditFinding, Auditor
+from halo_forge.data.audit.problem import AuditFinding, Auditor
 from halo_forge.problems.rows import read_row
 from halo_forge.sandbox.base import Sandbox
 from halo_forge.tasks.registry import open_verifier

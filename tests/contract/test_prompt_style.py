@@ -15,7 +15,7 @@ from safetensors.torch import load_file, save_file
 
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.prompt_style import PromptChoice, record_style
-from halo_forge.raft.examples import load_tokenizer
+from halo_forge.training.examples import load_tokenizer
 from halo_forge.types import PromptStyle
 
 TURN_END, UNUSED = 2, 5  # <|im_end|>, and another special token

@@ -10,13 +10,13 @@ from dataclasses import replace
 
 import pytest
 
-from halo_forge.problems.projects.blanks import source_lines
+from halo_forge.problems.projects.masked_functions import source_lines
 from halo_forge.problems.rows import read_row
-from halo_forge.project import PLACEHOLDER
 from halo_forge.sandbox.base import Sandbox, Tier
 from halo_forge.sandbox.registry import open_sandbox
 from halo_forge.tasks.registry import open_verifier
 from halo_forge.types import Limits, Outcome, Problem, Sample, Turn, Verdict
+from halo_forge.types.project import PLACEHOLDER
 from halo_forge.verifiers.base import JudgeContext, Verifier
 from halo_forge.verifiers.feedback import feedback
 from halo_forge.verifiers.python.interpreter import find_interpreter

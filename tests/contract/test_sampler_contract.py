@@ -21,8 +21,8 @@ from halo_forge.answers.extract import is_only_reasoning
 from halo_forge.errors import EngineError
 from halo_forge.models.base import FewShot, GenerationRequest, Sampler, SamplingSettings, sample_seed
 from halo_forge.models.llamacpp import LlamaCppEngine, library
-from halo_forge.models.openai.address import parse_address
-from halo_forge.models.openai.engine import OpenAIEngine
+from halo_forge.models.remote.address import parse_address
+from halo_forge.models.remote.engine import OpenAIEngine
 from halo_forge.models.scripted import ScriptedSampler
 from halo_forge.solvers.single import SingleTurn
 from halo_forge.types import FinishReason, Language, Problem, PromptStyle, Sample, SampleForm, SamplingOverrides

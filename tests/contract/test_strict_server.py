@@ -14,7 +14,7 @@ import pytest
 
 import halo_forge as hf
 from contract.test_agent_programs import program as program  # a fixture
-from halo_forge.episode import Ending, SideStepKind
+from halo_forge.types.episode import Ending, SideStepKind
 from support.agents import bash, project
 from support.programs import (
     SUBMIT,

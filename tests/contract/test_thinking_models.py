@@ -14,13 +14,12 @@ from pathlib import Path
 
 import pytest
 
-from halo_forge import thinking
+from halo_forge.answers.protocols import lm_eval
 from halo_forge.errors import ModelError
 from halo_forge.models.base import GenerationRequest, SamplingSettings
 from halo_forge.models.registry import EngineRequest, find_model
-from halo_forge.protocols import lm_eval
 from halo_forge.solvers.single import open_sampler
-from halo_forge.types import FinishReason, Language, Problem, Sample
+from halo_forge.types import FinishReason, Language, Problem, Sample, thinking
 from support.small_gguf import Shares, talkative_gguf
 
 PROBLEM = Problem("p", "Say hello.", Language.PYTHON)

@@ -21,11 +21,13 @@ import pytest
 from halo_forge.errors import TrainingError
 from halo_forge.models.base import GenerationRequest, SamplingSettings
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
-from halo_forge.raft import completion
-from halo_forge.raft.checkpoints import Checkpoints
-from halo_forge.raft.conversations import plain_example
-from halo_forge.raft.enums import Layers
-from halo_forge.raft.examples import (
+from halo_forge.solvers.prompts import prompt_for
+from halo_forge.solvers.single import SingleTurn
+from halo_forge.training import done_marker
+from halo_forge.training.checkpoints import Checkpoints
+from halo_forge.training.conversations import plain_example
+from halo_forge.training.enums import Layers
+from halo_forge.training.examples import (
     IGNORED,
     Example,
     from_teacher,
@@ -34,20 +36,18 @@ from halo_forge.raft.examples import (
     to_example,
     write_examples,
 )
-from halo_forge.raft.phases import Trainer
-from halo_forge.raft.plan import CyclePaths
-from halo_forge.raft.training import (
+from halo_forge.training.job import (
     ADAPTER,
     FIGURES,
     FINAL_MODEL,
     Job,
-    Step,
+    TrainingStep,
     TrainSettings,
     check_figures,
     read_figures,
 )
-from halo_forge.solvers.prompts import prompt_for
-from halo_forge.solvers.single import SingleTurn
+from halo_forge.training.phases import Trainer
+from halo_forge.training.plan import CyclePaths
 from halo_forge.types import FinishReason, Language, Problem, PromptStyle, Sample
 
 pytest.importorskip("trl", reason="training is not installed (trl)")
@@ -60,7 +60,7 @@ import transformers
 from safetensors.torch import load_file, save_file
 
 from halo_forge.models.transformers.engine import TransformersEngine
-from halo_forge.raft.train import lora_trainer as train
+from halo_forge.training.trainer import lora_trainer as train
 from support.small_models import ARCHITECTURES, GREEDY, samples_of, small_model
 
 pytestmark = [
@@ -518,7 +518,7 @@ def test_a_checkpoint_counts_with_another_minimum_of_steps_but_not_with_other_ad
     folder = given.place / "trainer" / "checkpoint-5"
     file = folder / "adapter_model.safetensors"
     save_file(load_file(file) | {"base_model.model.vision.lora_A.weight": torch.zeros(1, 1)}, file)
-    completion.mark_complete(folder, [file.name])
+    done_marker.mark_complete(folder, [file.name])
     assert train.LoraTrainer(exact, quiet).steps == []
 
 
@@ -593,10 +593,10 @@ class Watcher:
     """Notes what it is told."""
 
     def __init__(self) -> None:
-        self.steps: list[tuple[Step, int]] = []
+        self.steps: list[tuple[TrainingStep, int]] = []
         self.stages: list[str] = []
 
-    def step(self, step: Step, steps: int) -> None:
+    def step(self, step: TrainingStep, steps: int) -> None:
         self.steps.append((step, steps))
 
     def stage(self, title: str) -> None:

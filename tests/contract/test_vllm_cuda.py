@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from halo_forge.selftest import model
+from halo_forge.cli.selftest import model
 
 if not any(distributions(name="vllm")) or Path("/dev/nvidiactl").exists():
     pytest.skip("needs the CUDA build of vLLM, and no real driver", allow_module_level=True)

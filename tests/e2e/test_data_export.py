@@ -14,13 +14,13 @@ import pytest
 
 import halo_forge as hf
 from e2e.conftest import CommandLine
-from halo_forge.exporting.data import export_data
-from halo_forge.exporting.spec import ExportSpec
-from halo_forge.exporting.writing import write_rows
 from halo_forge.problems import load_problems
 from halo_forge.problems.ground_truth import NotExpressible, ground_truth_of
 from halo_forge.problems.rows import read_row, row_of
 from halo_forge.rewards import code_reward, compute_score
+from halo_forge.training.exporting.data import export_data
+from halo_forge.training.exporting.spec import ExportSpec
+from halo_forge.training.exporting.writing import write_rows
 from halo_forge.types import Case, Limits
 from support.agents import FIX, call, project, said, scripted
 from support.serving import serving

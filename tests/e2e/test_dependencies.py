@@ -15,9 +15,9 @@ from typing import Any
 import pytest
 
 from e2e.conftest import Answer, CommandLine
-from halo_forge.dependencies.store import Dependency
 from halo_forge.errors import UserError
 from halo_forge.problems.rows import read_row
+from halo_forge.tasks.dependencies.store import Dependency
 from support.exercises import file_server, packed
 
 pytestmark = pytest.mark.usefixtures("sandbox")

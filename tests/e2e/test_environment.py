@@ -18,7 +18,7 @@ import pytest
 
 import halo_forge as hf
 from e2e.test_agent import MINI, SUBMIT
-from halo_forge.hosts.local import FEW_EPISODES
+from halo_forge.judge.hosts.local import FEW_EPISODES
 from support.agents import FIX, project, scripted
 from support.patience import LONG_S, SOON_S
 from support.serving import serving

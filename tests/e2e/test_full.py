@@ -16,8 +16,8 @@ import pytest
 
 import halo_forge as hf
 from e2e.conftest import Answer, CommandLine
-from halo_forge.raft import completion
-from halo_forge.raft.phases import missing_packages
+from halo_forge.training import done_marker
+from halo_forge.training.phases import missing_packages
 from support.patience import LONG_S
 
 TRAINABLE = pytest.mark.engines("trl")
@@ -90,8 +90,8 @@ def test_from_the_first_sample_to_the_summary(calm: tuple[CommandLine, Answer]) 
     assert "6 problems to train on, 2 to choose the cycle, 3 to test" in answer.err
     root = talker.directory / "out"
     for made in ("cycle_1", "sham"):
-        assert completion.is_complete(root / made)
-        completion.verify(root / made)
+        assert done_marker.is_complete(root / made)
+        done_marker.verify(root / made)
     summary = talker.json("out/summary.json")
     (cycle,) = summary["cycles"]
     kept = cycle["selection"]
@@ -162,7 +162,7 @@ def killed_and_gone_on(halo: CommandLine, command: tuple[str, ...], calm: str) -
     rough = (*command, "--output", "rough")
     killed_when(halo, rough, (here / "samples.run.json").exists)
     killed_when(halo, rough, (here / "tmp.training").exists)
-    assert not completion.is_complete(here)
+    assert not done_marker.is_complete(here)
     drawn = (here / "samples.samples.jsonl").read_bytes()
     answer = halo(*rough, timeout=1200)  # the whole training is still to do
     assert answer.status == 0, answer.err
@@ -171,7 +171,7 @@ def killed_and_gone_on(halo: CommandLine, command: tuple[str, ...], calm: str) -
         assert (here / name).read_bytes() == (halo.directory / calm / "cycle_1" / name).read_bytes()
     assert losses(halo, "rough") == pytest.approx(losses(halo, calm), rel=1e-4)
     assert halo.json("rough/summary.json")["resumed"] == 2
-    completion.verify(here)
+    done_marker.verify(here)
 
 
 @TRAINABLE

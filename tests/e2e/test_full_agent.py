@@ -10,7 +10,7 @@ import pytest
 
 from e2e.conftest import CommandLine
 from e2e.test_full import TRAINABLE, WORDS, refused
-from halo_forge.raft.examples import IGNORED, read_examples
+from halo_forge.training.examples import IGNORED, read_examples
 from support.agents import FIX, call, project, said, scripted
 from support.patience import LONG_S
 from support.serving import serving

@@ -16,9 +16,9 @@ from e2e.conftest import CommandLine
 from halo_forge.errors import ProblemFileError, UserError
 from halo_forge.problems import infilling, load_problems
 from halo_forge.problems.pinned import PinnedRepository
-from halo_forge.project import Tree
 from halo_forge.rewards import code_reward
 from halo_forge.types import Outcome
+from halo_forge.types.project import Tree
 from support.exercises import file_server, packed
 from support.small_gguf import talkative_gguf
 

@@ -24,16 +24,16 @@ import transformers
 from e2e.conftest import CommandLine
 from halo_forge._util.child import Child
 from halo_forge.errors import ModelError, StoreError
-from halo_forge.exporting.model import ModelExport, export_model
-from halo_forge.exporting.spec import ModelExportSpec
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.gguf_export.compare import accepted_conversations, compare_prompts
 from halo_forge.models.gguf_export.modelfile import go_template
-from halo_forge.models.openai.address import parse_address
-from halo_forge.models.openai.engine import OpenAIEngine
 from halo_forge.models.prompt_style import record_style
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
-from halo_forge.raft.examples import load_tokenizer
+from halo_forge.models.remote.address import parse_address
+from halo_forge.models.remote.engine import OpenAIEngine
+from halo_forge.training.examples import load_tokenizer
+from halo_forge.training.exporting.model import ModelExport, export_model
+from halo_forge.training.exporting.spec import ModelExportSpec
 from halo_forge.types import PromptStyle
 from support.fixtures_models import THINKING_TEMPLATE, with_template
 from support.patience import LONG_S

@@ -13,7 +13,7 @@ import pytest
 
 from e2e.conftest import HALO_FORGE, CommandLine
 from halo_forge import __version__
-from halo_forge.cli.verbs.benchmark import FIRST_RUN
+from halo_forge.cli.commands.benchmark import FIRST_RUN
 
 HEAVY = ("httpx", "jinja2", "numpy", "psutil", "scipy", "torch", "transformers", "xllamacpp")
 

@@ -13,8 +13,8 @@ from e2e.conftest import CommandLine
 from halo_forge.errors import ProblemFileError
 from halo_forge.problems import load_problems
 from halo_forge.problems.projects import tree
-from halo_forge.raft.execute import _choose_problems
-from halo_forge.raft.spec import RaftSpec
+from halo_forge.training.raft.execute import _choose_problems
+from halo_forge.training.spec import RaftSpec
 from support.agents import project
 
 EXAMPLE = Path(__file__).parents[2] / "examples/project"

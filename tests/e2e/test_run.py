@@ -16,7 +16,7 @@ import jsonschema
 import pytest
 
 from e2e.conftest import HALO_FORGE, HANG_S, CommandLine
-from halo_forge.result import Result
+from halo_forge.results.schema import Result
 from halo_forge.sandbox import proc
 from halo_forge.verifiers.python.shipped import START_ZYGOTE
 from support.patience import LONG_S

@@ -12,8 +12,8 @@ from pathlib import Path
 import pytest
 
 from e2e.conftest import CommandLine
+from halo_forge.cli.selftest import parts
 from halo_forge.models.gpu import machine_gpu
-from halo_forge.selftest import parts
 from support.fixtures_models import own_llama_server
 
 pytestmark = [pytest.mark.slow, pytest.mark.skipif(machine_gpu() is not None, reason="this machine has a GPU")]
@@ -21,7 +21,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.skipif(machine_gpu() is not None, re
 # Loaded by every Python process. It doubles what PEFT adds to a layer in a merge.
 WRONG_MERGE = """
 import sys
-if "halo_forge.raft.train" in sys.orig_argv:
+if "halo_forge.training.trainer" in sys.orig_argv:
     from peft.tuners.lora import Linear
     right = Linear.get_delta_weight
     Linear.get_delta_weight = lambda *given: 2 * right(*given)

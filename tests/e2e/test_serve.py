@@ -22,12 +22,12 @@ import pytest
 
 from e2e.conftest import HALO_FORGE
 from halo_forge.cli import STOPPED
-from halo_forge.cli.serving import check_access, listen, run_server
-from halo_forge.cli.verbs.serve import ServeOptions
+from halo_forge.cli.commands.serve import ServeOptions
+from halo_forge.cli.handlers.serve import check_access, listen, run_server
 from halo_forge.errors import UserError
+from halo_forge.integrations.serve import app
+from halo_forge.integrations.serve.programs import Programs
 from halo_forge.judge import Judge
-from halo_forge.serve import app
-from halo_forge.serve.programs import Programs
 from halo_forge.verifiers.config import JudgeConfig
 from support.patience import LONG_S, SOON_S
 

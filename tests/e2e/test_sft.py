@@ -15,8 +15,8 @@ from e2e.conftest import Answer, CommandLine
 from e2e.test_full import QUICK, TRAINABLE, begun, contents
 from halo_forge.errors import StoreError
 from halo_forge.models.registry import find_model
-from halo_forge.raft import completion
-from halo_forge.raft.sft import _lock_folder
+from halo_forge.training import done_marker
+from halo_forge.training.sft import _lock_folder
 from support.patience import LONG_S
 
 TRAIN = ("sft", "train", "--model", "model", "--data", "data.jsonl", "--epochs", "1")
@@ -74,7 +74,7 @@ def _stopped(halo: CommandLine, root: Path) -> None:
     """``--fresh`` keeps aside what is complete, nobody else trains there meanwhile, Ctrl-C ends it at once."""
     root.mkdir(parents=True)
     (root / "sft.json").write_text("{")
-    completion.mark_complete(root, ["sft.json"])
+    done_marker.mark_complete(root, ["sft.json"])
     before = contents(root)
     assert "sft.json is damaged; choose another --output" in refused(halo, *TRAIN)
     with halo.start(*TRAIN, "--fresh") as process:
@@ -89,12 +89,12 @@ def _stopped(halo: CommandLine, root: Path) -> None:
         out, err = process.communicate(timeout=LONG_S)
     assert (process.returncode, out) == (130, "")
     assert "Traceback" not in err
-    assert not completion.is_complete(root)
+    assert not done_marker.is_complete(root)
     assert contents(root.with_name("sft.old-1")).items() >= before.items()
 
 
 def _all_is_there(halo: CommandLine, root: Path) -> None:
-    completion.verify(root)
+    done_marker.verify(root)
     for name in ("adapter/adapter_model.safetensors", "final_model/model.safetensors", "training.log", "DONE.json"):
         assert (root / name).is_file()
     assert (root / "final_model/model.safetensors").stat().st_mode == (root / "training.log").stat().st_mode
@@ -140,7 +140,7 @@ def test_raft_without_a_test(talker: CommandLine) -> None:
     assert "model    models/raft/cycle_1/final_model" in answer.out
     summary = talker.json("models/raft/summary.json")
     assert (summary["chosen_cycle"], summary["test"], summary["sham"]) == (1, None, None)
-    completion.verify(talker.directory / "models" / "raft" / "cycle_1")
+    done_marker.verify(talker.directory / "models" / "raft" / "cycle_1")
     root = talker.directory / "models" / "raft"
     assert find_model(str(root / "cycle_1_final")).path == root / "cycle_1" / "final_model"
     said = refused(talker, *TRAIN[:4], "--data", "train.jsonl", "--output", "models/raft")

@@ -18,7 +18,7 @@ from e2e.test_cluster import judge_server
 from e2e.test_swe_bench import SCORE, verdicts
 from halo_forge.tasks.opening import open_judge
 from halo_forge.tasks.swe_bench.checkout import Tools
-from halo_forge.tasks.swe_bench.environments import LEFT_OUT_FILE, Environment
+from halo_forge.tasks.swe_bench.environments import LEFT_OUT_FILE, InstanceEnvironment
 from halo_forge.tasks.swe_bench.recipes import Pins, read_pins
 from halo_forge.tasks.swe_bench.system_packages import SystemPackages
 from halo_forge.verifiers.config import JudgeConfig
@@ -84,7 +84,7 @@ def top(tmp_path_factory: pytest.TempPathFactory) -> Path:
 def server(top: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[FileServer]:
     """The server of the download. The environment is built first, because a client that trusts it trusts no other."""
     monkeypatch.setenv("XDG_CACHE_HOME", str(top))
-    Environment(Pins(PYTHON)).build(lambda: None)
+    InstanceEnvironment(Pins(PYTHON)).build(lambda: None)
     with serving_files(tmp_path) as served:
         yield served
 
@@ -161,7 +161,7 @@ def test_plain_pip_installs_and_failures_get_their_real_causes(halo: CommandLine
         "set.jsonl", record, record | {"instance_id": "acme__shapes-2", "PASS_TO_PASS": ["test_d (checks.Area)"]}
     )
     halo.write("preds.jsonl", prediction(record["patch"]), prediction(shapes.patch({"a": ""})), prediction("", 2))
-    left_out = Environment(Pins(PYTHON)).directory / LEFT_OUT_FILE
+    left_out = InstanceEnvironment(Pins(PYTHON)).directory / LEFT_OUT_FILE
     left_out.write_text('["pint==0.24"]')  # only SWE-bench's own pins can be left out
     try:
         halo(*SCORE, env={"HALO_FORGE_REPOS": str(clones)})
@@ -177,7 +177,7 @@ def test_plain_pip_installs_and_failures_get_their_real_causes(halo: CommandLine
 @pytest.mark.nightly
 def test_openblas_is_installed_where_the_pins_name_it(top: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("XDG_CACHE_HOME", str(top))
-    environment = Environment(read_pins(f"dependencies: [python={PYTHON}, blas=1.0=openblas]", REPOSITORY))
+    environment = InstanceEnvironment(read_pins(f"dependencies: [python={PYTHON}, blas=1.0=openblas]", REPOSITORY))
     environment.build(lambda: None)
     assert list(environment.directory.glob("lib/libopenblas*"))
     assert not list(environment.directory.glob("lib/libmkl*"))
@@ -196,7 +196,7 @@ def test_a_server_downloads_no_sources(halo: CommandLine, server: FileServer) ->
 @pytest.mark.nightly
 def test_a_build_finds_the_system_packages(top: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("XDG_CACHE_HOME", str(top))
-    environment = Environment(Pins(PYTHON))
+    environment = InstanceEnvironment(Pins(PYTHON))
     system = SystemPackages(("libpng-dev", "pkg-config", "texlive"))
     for part in (environment, system):
         part.build(lambda: None)

@@ -14,10 +14,10 @@ from typing import Any
 import pytest
 
 from e2e.conftest import Answer, CommandLine
-from halo_forge.result import Result
-from halo_forge.tracking.base import TrackerRecord
-from halo_forge.tracking.post import post
-from halo_forge.tracking.record import metrics_of
+from halo_forge.report.tracking.base import TrackerRecord
+from halo_forge.report.tracking.post import post
+from halo_forge.report.tracking.record import metrics_of
+from halo_forge.results.schema import Result
 
 PROBLEMS = [
     {"id": "add", "prompt": "Write add(a, b).", "language": "python", "category": "math",

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from e2e.conftest import CommandLine
-from halo_forge.selftest import model, parts
+from halo_forge.cli.selftest import model, parts
 
 pytestmark = pytest.mark.slow
 

@@ -20,26 +20,29 @@ from collections.abc import Sequence
 from pathlib import Path
 
 _MODULES = (
-    "halo_forge.cli.benchmark",
+    "halo_forge.cli.handlers.benchmark",
     "halo_forge.runs.merge",
-    "halo_forge.cli.comparing",
-    "halo_forge.cli.datasets",
-    "halo_forge.cli.data_check",
+    "halo_forge.cli.handlers.compare",
+    "halo_forge.cli.handlers.data_list",
+    "halo_forge.cli.handlers.data_check",
     "halo_forge.models.scripted",
     "halo_forge.report.comparison_terminal",
     "halo_forge.report.html",
     "halo_forge.verifiers.registry",
     "scipy.stats",
     "halo_forge.cli.app",
-    "halo_forge.cli.deciding",
-    "halo_forge.cli.suite",
-    "halo_forge.cli.training",
+    "halo_forge.cli.handlers.decide",
+    "halo_forge.cli.handlers.suite",
+    "halo_forge.cli.handlers.training",
 )
-_MODELS = ("halo_forge.runs.spec:RunSpec", "halo_forge.result:Result")  # pydantic builds them at their first use
+_MODELS = (
+    "halo_forge.runs.spec:RunSpec",
+    "halo_forge.results.schema:Result",
+)  # pydantic builds them at their first use
 _LONGEST = 1_000_000  # of a message
 
 
-class Warm:
+class PrecompileSpec:
     """Such a process. It has the environment that this one has now."""
 
     def __init__(self) -> None:
@@ -86,10 +89,10 @@ def _lasting() -> dict[str, str]:
     return {name: value for name, value in os.environ.items() if name != "PYTEST_CURRENT_TEST"}
 
 
-_running: list[Warm] = []
+_running: list[PrecompileSpec] = []
 
 
-def warm() -> Warm:
+def warm() -> PrecompileSpec:
     """One for all tests, or a new one where the environment is another."""
     if not _running:
         atexit.register(lambda: _running[0].close())
@@ -97,7 +100,7 @@ def warm() -> Warm:
         return _running[0]
     else:
         _running.pop().close()
-    _running.append(Warm())
+    _running.append(PrecompileSpec())
     return _running[0]
 
 

@@ -12,7 +12,7 @@ from halo_forge.comparison import Pair
 from halo_forge.comparison.build import build_comparison
 from halo_forge.comparison.statistics import clustered_mean, difference
 from halo_forge.report.comparison_text import sentence
-from halo_forge.result import Result
+from halo_forge.results.schema import Result
 from support.comparing import RUN, result
 
 

@@ -10,11 +10,9 @@ from dataclasses import replace
 
 import pytest
 
-from halo_forge.episode import Episode
 from halo_forge.models.messages import Message, Prompt, Reply, Tool, ToolCall
 from halo_forge.models.wire import anthropic
 from halo_forge.models.wire.served.base import Incoming
-from halo_forge.raft.episodes import episode_conversations
 from halo_forge.solvers.conversation import message_without_echo
 from halo_forge.solvers.episodes.recording import sample_of
 from halo_forge.solvers.program.controller import EpisodeController, Rules
@@ -22,7 +20,9 @@ from halo_forge.solvers.program.definition import ProgramSettings
 from halo_forge.solvers.program.turns import TurnRules
 from halo_forge.solvers.stored_requests import rebuilt_requests
 from halo_forge.store.lines import GeneratedSample, Times, decode_generated, encode_generated
+from halo_forge.training.episodes import episode_conversations
 from halo_forge.types import Answer, FinishReason, Language, Problem, SampleForm
+from halo_forge.types.episode import Episode
 
 PROBLEM = Problem("a", "Fix it.", Language.PYTHON)
 TOOLS = tuple(Tool(name, "", {"z": 1, "a": [1.0, True]}) for name in ("sh", "read", "delegate"))

@@ -10,10 +10,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from halo_forge.errors import ProblemFileError
-from halo_forge.raft.enums import Keep
-from halo_forge.raft.select import Rules, TrainingCandidate, TrainingSelection, select, select_randomly
-from halo_forge.raft.split import concept, overlap, split
 from halo_forge.results.raft_run import Dropped
+from halo_forge.training.enums import Keep
+from halo_forge.training.select import Rules, TrainingCandidate, TrainingSelection, select, select_randomly
+from halo_forge.training.split import concept, overlap, split
 from halo_forge.types import FinishReason, Outcome, Problem, Verdict
 from support.rafting import candidate, problem
 

@@ -6,7 +6,7 @@ import json
 from pathlib import Path
 from typing import Any
 
-from halo_forge.result import ProblemCount, Result
+from halo_forge.results.schema import ProblemCount, Result
 from halo_forge.types import JSONObject
 
 RUN: JSONObject = {

@@ -6,7 +6,7 @@ from typing import Any
 
 import numpy as np
 
-from halo_forge.comparison.looks import Evidence, Question, examine, plan_looks
+from halo_forge.comparison.interim import Evidence, Question, examine, plan_looks
 
 
 def drawn(chances: Any, samples: int, rng: np.random.Generator) -> Any:

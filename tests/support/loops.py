@@ -10,19 +10,19 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from halo_forge.episode import AgentFormat
 from halo_forge.errors import HostLost, JudgeError
 from halo_forge.models.base import Engine, GenerationRequest, SamplingSettings, capabilities
 from halo_forge.models.messages import Prompt, Reply, Request, ToolCall
-from halo_forge.models.openai.address import parse_address
-from halo_forge.models.openai.engine import OpenAIEngine
-from halo_forge.models.openai.http import RetryPolicy
+from halo_forge.models.remote.address import parse_address
+from halo_forge.models.remote.engine import OpenAIEngine
+from halo_forge.models.remote.http import RetryPolicy
 from halo_forge.solvers.agent.config import AgentConfig, own_config
 from halo_forge.solvers.agent.loop import Agent
 from halo_forge.solvers.base import AgentSettings
-from halo_forge.solvers.episodes.lanes import Lanes
+from halo_forge.solvers.episodes.parallel import Lanes
 from halo_forge.store.steps import StepLog
 from halo_forge.types import Answer, CommandResult, FinishReason, Language, Problem, Sample, SampleForm
+from halo_forge.types.episode import AgentFormat
 from support.asking import HASTY
 
 TASK = Problem("task", "Do it.", Language.PYTHON)

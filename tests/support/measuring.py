@@ -10,9 +10,9 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
-from halo_forge.hardware.probes import gpus_of
-from halo_forge.hardware.sampler import Collector, HostReading
-from halo_forge.hardware.session import Device, DeviceInfo, DeviceKind, EnergySource, Reading, Session, Slice
+from halo_forge.results.hardware.probes import gpus_of
+from halo_forge.results.hardware.sampler import Collector, HostReading
+from halo_forge.results.hardware.session import Device, DeviceInfo, DeviceKind, EnergySource, Reading, Session, Slice
 
 GIB = 2**30
 BEGAN = 1_800_000_000.0  # unix seconds

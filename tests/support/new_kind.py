@@ -12,14 +12,14 @@ from halo_forge._util.files import Record, Source
 from halo_forge.cli.main import main
 from halo_forge.problems import rows
 from halo_forge.problems.base import Format
-from halo_forge.project import Tree
 from halo_forge.sandbox.workspace import Workspace
 from halo_forge.tasks import registry
 from halo_forge.tasks.base import Kind, TaskContext
 from halo_forge.tasks.workspaces import open_tree, with_tools
 from halo_forge.types import Answer, Language, Outcome, Problem, Sample, SampleForm, Verdict
+from halo_forge.types.project import Tree
+from halo_forge.types.work import StoredWork, Work
 from halo_forge.verifiers.base import VerdictBuilder
-from halo_forge.work import StoredWork, Work
 
 
 @dataclass(frozen=True)

@@ -8,12 +8,12 @@ from collections.abc import Callable, Iterable
 from dataclasses import replace
 from pathlib import Path
 
-from halo_forge.episode import Episode
 from halo_forge.models.messages import Prompt
 from halo_forge.models.wire import chat
 from halo_forge.solvers.program.definition import read_program
 from halo_forge.solvers.stored_requests import rebuilt_requests
 from halo_forge.store import read_samples_file
+from halo_forge.types.episode import Episode
 from support.agents import bash, call, is_probe, said
 from support.serving import Act, Body, delta, stream
 

@@ -7,9 +7,9 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from halo_forge.view.catalogue import Catalogue
-from halo_forge.view.server import ViewServer
-from halo_forge.view.site import Site
+from halo_forge.report.view.catalogue import Catalogue
+from halo_forge.report.view.server import ViewServer
+from halo_forge.report.view.site import Site
 
 
 @contextmanager

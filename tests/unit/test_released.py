@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 import typer
 
-from halo_forge import former
+from halo_forge import _compat
 from halo_forge.cli.app import app
 
 RELEASED = tomllib.loads((Path(__file__).parents[1] / "golden" / "released.toml").read_text())
@@ -18,8 +18,8 @@ RELEASED = tomllib.loads((Path(__file__).parents[1] / "golden" / "released.toml"
 @pytest.mark.parametrize("module", RELEASED["names"])
 def test_every_released_name_can_be_imported(module: str) -> None:
     if module == "halo_forge.compare":
-        module = "halo_forge.former.compare"  # the released name would replace `hf.compare` for the other tests
-    names = RELEASED["names"][module.replace(".former", "")].split()
+        module = "halo_forge._compat.compare"  # the released name would replace `hf.compare` for the other tests
+    names = RELEASED["names"][module.replace("._compat", "")].split()
     assert [name for name in names if not hasattr(import_module(module), name)] == []
 
 
@@ -32,12 +32,12 @@ def test_every_released_option_is_there(command: str) -> None:
     assert options >= set(RELEASED["options"][command].split())
 
 
-@pytest.mark.parametrize("name", sorted(former.MODULES.keys() - {"compare"}))
+@pytest.mark.parametrize("name", sorted(_compat.MODULES.keys() - {"compare"}))
 def test_a_moved_module_is_the_same_module(name: str) -> None:
-    assert import_module(f"halo_forge.{name}") is import_module(f"halo_forge.{former.MODULES[name]}")
+    assert import_module(f"halo_forge.{name}") is import_module(f"halo_forge.{_compat.MODULES[name]}")
 
 
-@pytest.mark.parametrize("name", former.NAMES)
+@pytest.mark.parametrize("name", _compat.NAMES)
 def test_a_moved_name_is_found_in_its_former_module(name: str) -> None:
     module, _, attribute = name.rpartition(".")
     assert getattr(import_module(f"halo_forge.{module}"), attribute) is not None

@@ -9,7 +9,7 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 from halo_forge.errors import UserError, first_line
-from halo_forge.project import is_inside
+from halo_forge.types.project import is_inside
 
 _TIMEOUT_S = 30.0
 _MAX_MB = 512

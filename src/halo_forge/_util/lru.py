@@ -6,7 +6,7 @@ import threading
 from collections.abc import Callable, Hashable
 from typing import Any, Generic, TypeVar
 
-from halo_forge import former
+from halo_forge import _compat
 
 Value = TypeVar("Value")
 
@@ -60,4 +60,4 @@ class LruCache(Generic[Value]):
             self._total_size = 0
 
 
-__getattr__ = former.moved_names(__name__)
+__getattr__ = _compat.moved_names(__name__)

@@ -8,8 +8,8 @@ from pathlib import Path
 from typing import Any
 
 from halo_forge.errors import UserError, quote_path
-from halo_forge.project import Tree
 from halo_forge.types import JSONObject
+from halo_forge.types.project import Tree
 
 
 @dataclass(slots=True)  # not frozen: there is one per line, and frozen instances are slower to create

@@ -6,7 +6,7 @@ import re
 from collections.abc import Mapping
 from pathlib import PurePosixPath
 
-from halo_forge.languages import NAMES
+from halo_forge.types.languages import NAMES
 
 
 def whole_files(files: Mapping[str, str]) -> str:

@@ -26,27 +26,27 @@ from halo_forge.api.signatures import (
     like_score,
     like_sft,
 )
+from halo_forge.data.from_repo.spec import FromRepoSettings, FromRepoSpec, RepositorySet
 from halo_forge.errors import HaloForgeError, UserError, about_keywords
-from halo_forge.events import Event, Finished, Listener, Note
-from halo_forge.experiments.decide_settings import DecideSettings
-from halo_forge.exporting.spec import DataExport, ExportSettings, ExportSpec
-from halo_forge.from_repo.spec import FromRepoSettings, FromRepoSpec, RepositorySet
 from halo_forge.models.function import ModelFunction
-from halo_forge.plan import DryRun
-from halo_forge.raft.result import TrainingResult
-from halo_forge.raft.spec import FullSettings, FullSpec, RaftSettings, RaftSpec, SftSettings, SftSpec
 from halo_forge.report.caveat_text import Severity, lines_of
 from halo_forge.report.notebook import open_display
-from halo_forge.result import Result
 from halo_forge.results.caveats import caveats_of
+from halo_forge.results.schema import Result
 from halo_forge.runs.child import call_in_child, execute_in_child
+from halo_forge.runs.experiments.decide_settings import DecideSettings
 from halo_forge.runs.fields import Settings, ks_as_given, parse_metrics
 from halo_forge.runs.spec import RunSettings, RunSpec, ScoreSettings
+from halo_forge.training.exporting.spec import DataExport, ExportSettings, ExportSpec
+from halo_forge.training.result import TrainingResult
+from halo_forge.training.spec import FullSettings, FullSpec, RaftSettings, RaftSpec, SftSettings, SftSpec
+from halo_forge.types.events import Event, Finished, Listener, Note
+from halo_forge.types.plan import DryRun
 
 if TYPE_CHECKING:
     from halo_forge.comparison import Comparison, Leaderboard
     from halo_forge.comparison.decision import Decision
-    from halo_forge.experiments.suite import SuiteResult
+    from halo_forge.runs.experiments.suite import SuiteResult
 
 _SAME_CALL = "make the same call"
 
@@ -150,7 +150,7 @@ def decide(
         UserError: a mistake in the arguments or their files.
         HaloForgeError: too many samples are missing for a decision. The others are kept.
     """
-    from halo_forge.experiments import decide as deciding  # imports numpy and scipy
+    from halo_forge.runs.experiments import decide as deciding  # imports numpy and scipy
 
     with _errors_about_keywords(), _listening() as listener:
         checked = DecideSettings(**{name: value for name, value in settings.items() if value is not None})
@@ -197,8 +197,8 @@ def suite(
     Raises:
         UserError: a mistake in the suite; nothing was run.
     """
-    from halo_forge.experiments.suite import plan_suite, run_suite
-    from halo_forge.experiments.suite_file import read_suite
+    from halo_forge.runs.experiments.suite import plan_suite, run_suite
+    from halo_forge.runs.experiments.suite_file import read_suite
 
     with _errors_about_keywords(), _listening() as listener:
         read = read_suite(file).with_outputs(output, html)
@@ -221,7 +221,7 @@ def full(
     """
     fields = {"model": model, "prompts": prompts, **settings}
     done: TrainingResult | DryRun = _call(
-        f"halo_forge.raft.execute:{'dry_run' if dry_run else 'execute'}", FullSpec, fields
+        f"halo_forge.training.raft.execute:{'dry_run' if dry_run else 'execute'}", FullSpec, fields
     )
     return done
 
@@ -233,14 +233,16 @@ def train_raft(model: PathLike, prompts: PathLike, **settings: Any) -> TrainingR
     This is `full` without the measurements before and after training.
     """
     fields = {"model": model, "prompts": prompts, **settings}
-    trained: TrainingResult = _call("halo_forge.raft.execute:execute", RaftSpec, fields)
+    trained: TrainingResult = _call("halo_forge.training.raft.execute:execute", RaftSpec, fields)
     return trained
 
 
 @like_sft(SftSettings)
 def train_sft(model: PathLike, data: PathLike, **settings: Any) -> TrainingResult:
     """Train a model on the answers in a file or a data set, as ``halo-forge sft train`` does. See `full` for errors."""
-    trained: TrainingResult = _call("halo_forge.raft.sft:execute", SftSpec, {"model": model, "data": data, **settings})
+    trained: TrainingResult = _call(
+        "halo_forge.training.sft:execute", SftSpec, {"model": model, "data": data, **settings}
+    )
     return trained
 
 
@@ -254,7 +256,7 @@ def problems_from_repo(repository: PathLike, **settings: Any) -> RepositorySet:
         UserError: a mistake in the arguments, or a project whose tests do not run.
     """
     fields = {"repository": repository, **settings}
-    made: RepositorySet = _call("halo_forge.from_repo.build:make_set", FromRepoSpec, fields)
+    made: RepositorySet = _call("halo_forge.data.from_repo.build:make_set", FromRepoSpec, fields)
     return made
 
 
@@ -272,7 +274,7 @@ def export(source: Exported | Sequence[Exported], **settings: Any) -> DataExport
     """
     given = source if isinstance(source, list | tuple) else [source]
     fields = {"sources": [one.path if isinstance(one, Result) else one for one in given], **settings}
-    made: DataExport = _call("halo_forge.exporting.data:export_data", ExportSpec, fields)
+    made: DataExport = _call("halo_forge.training.exporting.data:export_data", ExportSpec, fields)
     return made
 
 

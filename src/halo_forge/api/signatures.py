@@ -10,15 +10,15 @@ import os
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Literal, ParamSpec, Protocol, get_args, overload
 
-from halo_forge.experiments.decide_settings import NOT_FOR_DECIDE
-from halo_forge.exporting.spec import DataExport
-from halo_forge.from_repo.spec import NOT_FOR_FROM_REPO, RepositorySet
+from halo_forge.data.from_repo.spec import NOT_FOR_FROM_REPO, RepositorySet
 from halo_forge.models.function import ModelFunction
-from halo_forge.plan import DryRun
-from halo_forge.raft.result import TrainingResult
-from halo_forge.raft.spec import NOT_FOR_RAFT
-from halo_forge.result import Result
+from halo_forge.results.schema import Result
+from halo_forge.runs.experiments.decide_settings import NOT_FOR_DECIDE
 from halo_forge.runs.fields import PathName
+from halo_forge.training.exporting.spec import DataExport
+from halo_forge.training.result import TrainingResult
+from halo_forge.training.spec import NOT_FOR_RAFT
+from halo_forge.types.plan import DryRun
 
 if TYPE_CHECKING:
     from halo_forge.comparison.decision import Decision

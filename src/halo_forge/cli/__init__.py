@@ -1,7 +1,7 @@
 """The command line. It parses options, calls the library, prints the results and chooses the exit status.
 
 `verbs` declares each command's help and options, from the groups in `options`. The other modules run the commands. The
-logic of runs and training belongs in `halo_forge.runs` and `halo_forge.raft`.
+logic of runs and training belongs in `halo_forge.runs` and `halo_forge.training`.
 
 Every function here may raise a `HaloForgeError`, and `halo_forge.cli.app.run` prints it as one line.
 """

@@ -15,9 +15,9 @@ import typer
 from typer.core import TyperGroup
 
 from halo_forge.cli import NOT_DONE, STOPPED, UNDECIDED, USERS_MISTAKE
-from halo_forge.cli.commands import Options, add_command
+from halo_forge.cli.commands import benchmark, decide, export, from_repo, serve, tools, training, view
 from halo_forge.cli.terminal import err
-from halo_forge.cli.verbs import benchmark, decide, export, from_repo, serve, tools, training, view
+from halo_forge.cli.typer_adapter import Options, add_command
 from halo_forge.errors import Cancelled, HaloForgeError, TooFewProblems, UserError
 from halo_forge.version import __version__
 
@@ -86,21 +86,23 @@ add_command(
     "compare",
     benchmark.COMPARE_HELP,
     benchmark.CompareOptions,
-    "comparing:compare_results",
+    "compare:compare_results",
     needs_linux=False,
 )
-add_command(benchmarks, "decide", decide.DECIDE_HELP, decide.DecideOptions, "deciding:decide_between")
+add_command(benchmarks, "decide", decide.DECIDE_HELP, decide.DecideOptions, "decide:decide_between")
 add_command(
-    benchmarks, "report", benchmark.REPORT_HELP, benchmark.ReportOptions, "reporting:report_results", needs_linux=False
+    benchmarks, "report", benchmark.REPORT_HELP, benchmark.ReportOptions, "report:report_results", needs_linux=False
 )
 add_command(sft, "train", training.SFT_HELP, training.SftOptions, "training:run_sft")
 add_command(raft, "train", training.RAFT_HELP, training.RaftOptions, "training:run_raft")
+add_command(tools.data, "list", tools.LIST_HELP, Options, "data_list:list_sets", needs_linux=False)
+add_command(tools.data, "show", tools.SHOW_HELP, tools.ShowOptions, "data_list:show", needs_linux=False)
 add_command(tools.data, "prepare", tools.PREPARE_HELP, tools.PrepareOptions, "data_prepare:prepare_set")
 add_command(tools.data, "check", tools.CHECK_HELP, tools.CheckOptions, "data_check:check_set")
-add_command(tools.data, "from-repo", from_repo.HELP, from_repo.FromRepoOptions, "from_repo:from_repo")
-add_command(tools.data, "export", export.DATA_HELP, export.DataExportOptions, "export_data:run_export")
-add_command(tools.models, "export", export.MODEL_HELP, export.ModelExportOptions, "export_model:run_export")
-add_command(tools.verifiers, "list", tools.VERIFIERS_HELP, Options, "tools:list_verifiers")
+add_command(tools.data, "from-repo", from_repo.HELP, from_repo.FromRepoOptions, "data_from_repo:from_repo")
+add_command(tools.data, "export", export.DATA_HELP, export.DataExportOptions, "data_export:run_export")
+add_command(tools.models, "export", export.MODEL_HELP, export.ModelExportOptions, "models_export:run_export")
+add_command(tools.verifiers, "list", tools.VERIFIERS_HELP, Options, "doctor:list_verifiers")
 
 app.add_typer(benchmarks, name="benchmark", cls=_Commands)
 app.add_typer(sft, name="sft", cls=_Commands)
@@ -108,10 +110,10 @@ app.add_typer(raft, name="raft", cls=_Commands)
 app.add_typer(tools.data, name="data", cls=_Commands)
 app.add_typer(tools.models, name="models", cls=_Commands)
 app.add_typer(tools.verifiers, name="verifiers", cls=_Commands)
-add_command(app, "view", view.HELP, view.ViewOptions, "viewing:run_view", needs_linux=False)
-add_command(app, "serve", serve.HELP, serve.ServeOptions, "serving:run_server")
+add_command(app, "view", view.HELP, view.ViewOptions, "view:run_view", needs_linux=False)
+add_command(app, "serve", serve.HELP, serve.ServeOptions, "serve:run_server")
 add_command(app, "cache", tools.CACHE_HELP, tools.CacheOptions, "cache:run_cache")
-add_command(app, "doctor", tools.DOCTOR_HELP, tools.DoctorOptions, "tools:run_doctor")
+add_command(app, "doctor", tools.DOCTOR_HELP, tools.DoctorOptions, "doctor:run_doctor")
 
 
 def _show_version(wanted: bool) -> None:

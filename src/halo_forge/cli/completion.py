@@ -30,7 +30,7 @@ def agent_programs() -> list[str]:
 
 
 def protocols() -> list[str]:
-    from halo_forge.protocols import PROTOCOLS
+    from halo_forge.answers.protocols import PROTOCOLS
 
     return list(PROTOCOLS)
 
@@ -54,7 +54,7 @@ def sandboxes() -> list[str]:
 
 
 def trackers() -> list[str]:
-    from halo_forge.tracking.base import TRACKERS
+    from halo_forge.report.tracking.base import TRACKERS
 
     return list(TRACKERS)
 
@@ -64,6 +64,6 @@ def gates() -> list[str]:
 
 
 def exports() -> list[str]:
-    from halo_forge.raft.spec import WEIGHT_TYPES
+    from halo_forge.training.spec import WEIGHT_TYPES
 
     return ["gguf", *(f"gguf:{name}" for name in WEIGHT_TYPES)]

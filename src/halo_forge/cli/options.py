@@ -1,6 +1,6 @@
 """The groups of options that commands share: problems, model, sampling, agent, judging and output.
 
-A command inherits whole groups (`halo_forge.cli.commands`). Values are not checked here, but by the command's spec.
+A command inherits whole groups (see `typer_adapter`). Values are not checked here, but by the command's spec.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ import typer
 from typer import Option
 
 from halo_forge.cli import completion
-from halo_forge.cli.commands import Options
+from halo_forge.cli.typer_adapter import Options
 from halo_forge.types import PromptStyle
 
 SCRIPTED = "scripted:"

@@ -15,10 +15,10 @@ from halo_forge.report.caveat_text import named_lines
 from halo_forge.report.comparison_terminal import gate_texts
 from halo_forge.report.samples_terminal import ProblemView, overview_parts
 from halo_forge.report.terminal import render
-from halo_forge.result import Result
 from halo_forge.results.find import is_unordered
 from halo_forge.results.inspecting import Overview, overview_of, samples_of
 from halo_forge.results.revisions import OTHER_REVISION
+from halo_forge.results.schema import Result
 from halo_forge.results.stages import stage_numbers
 from halo_forge.store.lines import encode_document
 

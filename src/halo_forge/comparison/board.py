@@ -10,8 +10,9 @@ from statistics import fmean
 from halo_forge.comparison.gate import Gate
 from halo_forge.comparison.resources import TradeOff, trade_offs
 from halo_forge.comparison.types import Comparison, Row, caveat_lines, measure_name
-from halo_forge.result import Result
+from halo_forge.results.schema import Result
 from halo_forge.types import Caveat, Estimate
+from halo_forge.types.display import render
 
 
 class Standing(StrEnum):
@@ -118,12 +119,8 @@ class Leaderboard:
     @property
     def headline(self) -> str:
         """One sentence that says which model is best."""
-        from halo_forge.display import leaderboard_headline
-
-        return leaderboard_headline(self)
+        return render("halo_forge.report.leaderboard_text:headline", self)
 
     def _repr_markdown_(self) -> str:
         """The table, which a notebook shows."""
-        from halo_forge.display import leaderboard_markdown
-
-        return leaderboard_markdown(self)
+        return render("halo_forge.report.leaderboard_formats:to_markdown", self)

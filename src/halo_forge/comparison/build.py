@@ -24,9 +24,9 @@ from halo_forge.comparison.statistics import (
 from halo_forge.comparison.types import Category, Change, Comparison, Direction, Pair, Row, measure_name
 from halo_forge.errors import quote_path
 from halo_forge.metrics import Groups, Metric, mean_pass_at_k, mean_rate, pass_at_k, rerun_standard_error
-from halo_forge.result import ProblemCount, Result
 from halo_forge.results.caveats import caveats_of
 from halo_forge.results.revisions import other_revision
+from halo_forge.results.schema import ProblemCount, Result
 from halo_forge.results.tries import AfterTries, counts_after, first_try
 from halo_forge.types import UNCATEGORIZED, Estimate
 

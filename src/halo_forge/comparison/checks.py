@@ -12,9 +12,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from halo_forge.errors import quote_path
-from halo_forge.result import Result
 from halo_forge.results.caveats import VISIBLE_TESTS
 from halo_forge.results.revisions import judges_in_words, prompt_revision_of, revisions_of
+from halo_forge.results.schema import Result
 from halo_forge.results.tries import AfterTries
 from halo_forge.sandbox.base import Tier, comparable_tier
 

@@ -5,9 +5,10 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from halo_forge.comparison.gate import GateOutcome
-from halo_forge.comparison.looks import Conclusion, Evidence, Look, Question
+from halo_forge.comparison.interim import Conclusion, Evidence, Look, Question
 from halo_forge.comparison.types import Comparison
-from halo_forge.result import Result
+from halo_forge.results.schema import Result
+from halo_forge.types.display import render
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,12 +58,8 @@ class Decision:
     @property
     def headline(self) -> str:
         """One sentence that says how the candidate compares with the baseline."""
-        from halo_forge.display import decision_headline
-
-        return decision_headline(self)
+        return render("halo_forge.report.decision_text:headline", self)
 
     def _repr_markdown_(self) -> str:
         """The conclusion and the table of interim analyses as Markdown, which a notebook shows."""
-        from halo_forge.display import decision_markdown
-
-        return decision_markdown(self)
+        return render("halo_forge.report.decision_text:to_markdown", self)

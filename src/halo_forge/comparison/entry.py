@@ -16,8 +16,8 @@ from halo_forge.comparison.grid import as_grid
 from halo_forge.comparison.types import Comparison
 from halo_forge.errors import ResultFileError, UserError, closest, quote, quote_path
 from halo_forge.metrics import Metric
-from halo_forge.result import Result
 from halo_forge.results.find import ResultSource, with_names
+from halo_forge.results.schema import Result
 from halo_forge.results.tries import AfterTries
 
 _SHOWN_OBSTACLES = 6

@@ -15,7 +15,7 @@ from statistics import fmean
 
 from halo_forge.comparison.margin import margin_interval
 from halo_forge.metrics import pass_at_k
-from halo_forge.result import FeedbackGain, MeanTokens, ProblemCount, Result
+from halo_forge.results.schema import FeedbackGain, MeanTokens, ProblemCount, Result
 from halo_forge.results.tries import counts_after
 from halo_forge.store import JudgedSample
 from halo_forge.types import Sample

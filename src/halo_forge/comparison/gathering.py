@@ -8,7 +8,6 @@ from collections.abc import Sequence
 
 from halo_forge.comparison.checks import obstacles
 from halo_forge.errors import ResultFileError, quote_path
-from halo_forge.result import Result
 from halo_forge.results.find import (
     LoadedResults,
     ResultSource,
@@ -18,6 +17,7 @@ from halo_forge.results.find import (
     results_below,
     with_names,
 )
+from halo_forge.results.schema import Result
 from halo_forge.results.stages import in_training_order, stage_numbers
 
 _SHOWN_FILES = 6

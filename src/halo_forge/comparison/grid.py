@@ -8,7 +8,7 @@ from collections.abc import Sequence
 
 from halo_forge._util.files import stem
 from halo_forge.errors import quote_path
-from halo_forge.result import Result
+from halo_forge.results.schema import Result
 
 Cells = dict[tuple[str, str], Result]
 """Results by the names of their model and their benchmark."""

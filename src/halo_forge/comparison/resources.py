@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from urllib.parse import urlsplit
 
-from halo_forge.result import Result
+from halo_forge.results.schema import Result
 from halo_forge.types import Estimate
 
 _THIS_MACHINE = ("localhost", "127.0.0.1", "::1")

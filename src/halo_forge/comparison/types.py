@@ -12,8 +12,9 @@ from enum import StrEnum
 
 from halo_forge.comparison.gate import Gate
 from halo_forge.comparison.resources import TradeOff, trade_offs
-from halo_forge.result import Result
+from halo_forge.results.schema import Result
 from halo_forge.types import Caveat, Estimate
+from halo_forge.types.display import render
 
 
 class Method(StrEnum):
@@ -190,15 +191,11 @@ class Comparison:
     @property
     def headline(self) -> str:
         """One sentence that says which result is best, and whether the difference is significant."""
-        from halo_forge.display import comparison_headline
-
-        return comparison_headline(self)
+        return render("halo_forge.report.comparison_text:headline", self)
 
     def _repr_markdown_(self) -> str:
         """The table and the verdict, which a notebook shows."""
-        from halo_forge.display import comparison_markdown
-
-        return comparison_markdown(self)
+        return render("halo_forge.report.comparison_formats:to_markdown", self)
 
     def against_baseline(self, name: str) -> Pair | None:
         """The comparison of the result called `name` with the baseline; ``None`` for the baseline itself."""

@@ -28,11 +28,11 @@ from inspect_ai.util import (
 
 from halo_forge.errors import JudgeError, UserError, require_linux
 from halo_forge.judge import Judge
+from halo_forge.judge.workspace import Workspace
 from halo_forge.problems.rows import has_tests
 from halo_forge.sandbox.base import ThreadCancel
 from halo_forge.sandbox.workspace.files import OutsideWorkspace
 from halo_forge.types import Execution, KilledBy
-from halo_forge.workspace import Workspace
 
 _MAX_TIMEOUT_S = 24 * 3600  # for a command without a timeout
 _CANNOT_EXECUTE, _KILLED = 126, 137  # as in a shell

@@ -20,9 +20,9 @@ from dataclasses import asdict, dataclass, field, replace
 from itertools import islice
 from typing import Any, Literal, Protocol, TypeVar, get_args, runtime_checkable
 
-from halo_forge import former
+from halo_forge import _compat
+from halo_forge.answers.protocols.base import HarnessProtocol
 from halo_forge.models.messages import NOTHING_YET, SEED_SPACE, Prompt, Reply, Request
-from halo_forge.protocols.base import HarnessProtocol
 from halo_forge.types import JSONObject, Problem, PromptStyle, Sample, SampleForm
 from halo_forge.version import FIRST_PROMPT_REVISION, PROMPT_REVISION
 
@@ -242,7 +242,7 @@ class ServesWeights(Protocol):
     """An engine whose model is behind a server, which may get other weights under the same name."""
 
     def fingerprint(self) -> JSONObject:
-        """What can be seen of the weights; see `halo_forge.models.openai.fingerprint`."""
+        """What can be seen of the weights; see `halo_forge.models.remote.fingerprint`."""
 
 
 class Engine(Protocol):
@@ -304,7 +304,7 @@ def outage_s(engine: Engine | Sampler) -> float | None:
 
 def capabilities(engine: Engine | Sampler) -> Capabilities:
     """What an engine can do in long conversations."""
-    stated: Capabilities | None = former.renamed_attribute(engine, "capabilities")
+    stated: Capabilities | None = _compat.renamed_attribute(engine, "capabilities")
     return Capabilities() if stated is None else stated
 
 
@@ -345,7 +345,7 @@ def common_length(one: Sequence[int], other: Sequence[int]) -> int:
     return next(differing, min(len(one), len(other)))
 
 
-def wait_briefly() -> None:
+def limit_openmp_spinning() -> None:
     """Make idle OpenMP threads spin only briefly before they sleep, unless the user has set ``OMP_WAIT_POLICY``.
 
     If threads spin for long, all of them stall as soon as another process, such as a compiler, needs one of their CPUs.
@@ -375,4 +375,4 @@ def is_url(model: str) -> bool:
     return model.lower().startswith(("http://", "https://"))
 
 
-__getattr__ = former.moved_names(__name__)
+__getattr__ = _compat.moved_names(__name__)

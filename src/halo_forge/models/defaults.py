@@ -19,8 +19,8 @@ from halo_forge.models.base import OFF, SamplingSettings
 from halo_forge.models.directories import Checkpoint, resolve
 from halo_forge.models.gguf import read_header
 from halo_forge.models.hub import fetch
-from halo_forge.models.openai.address import api_key
 from halo_forge.models.registry import ModelSource
+from halo_forge.models.remote.address import api_key
 
 _NEUTRAL = {"temperature": 1.0, "top_p": 1.0, **OFF}
 _LOWEST = {"presence_penalty": -math.inf, "top_p": 1e-9, "repetition_penalty": 1e-9}
@@ -58,7 +58,7 @@ def described(settings: SamplingSettings) -> str:
 def _values(source: ModelSource) -> Mapping[str, Any] | None:
     """The model's settings under our names; ``None`` for a server that does not show them."""
     if source.address is not None:
-        from halo_forge.models.openai.engine import default_sampling
+        from halo_forge.models.remote.engine import default_sampling
 
         return default_sampling(source.address, api_key(os.environ))
     path = source.path if source.hub_id is None else fetch(source.hub_id)

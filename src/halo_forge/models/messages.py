@@ -12,10 +12,10 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Literal
 
-from halo_forge import former
-from halo_forge.answers.extract.ending import ProgramEnd
+from halo_forge import _compat
+from halo_forge.answers.extract.early_stop import ProgramEnd
 from halo_forge.types import Anomaly, FinishReason, JSONObject, PromptStyle, SamplingOverrides
-from halo_forge.usage import HasUsage
+from halo_forge.types.usage import HasUsage
 
 SEED_SPACE = 2**31  # within the range of seeds that every engine accepts
 Role = Literal["system", "user", "assistant", "tool"]
@@ -244,4 +244,4 @@ class Reply(HasUsage):
         return (self.prompt_id, self.index)
 
 
-__getattr__ = former.moved_names(__name__)
+__getattr__ = _compat.moved_names(__name__)

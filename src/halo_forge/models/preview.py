@@ -8,7 +8,7 @@ from halo_forge.models import built_in, hub
 from halo_forge.models.base import Engine, Sampler, capabilities, runs_on_this_cpu
 from halo_forge.models.directories import resolve
 from halo_forge.models.registry import SERVER, ModelSource
-from halo_forge.plan import Download, EnginePlan
+from halo_forge.types.plan import Download, EnginePlan
 
 
 class _NotCached(Exception):

@@ -8,8 +8,7 @@ from dataclasses import replace
 from functools import cached_property, partial
 from typing import Any
 
-from halo_forge import thinking
-from halo_forge.answers.extract.ending import FENCE_AND_LINE_BREAK
+from halo_forge.answers.extract.early_stop import FENCE_AND_LINE_BREAK
 from halo_forge.errors import ModelError, TemplateRefused, first_line
 from halo_forge.models import fim, prompting, token_healing
 from halo_forge.models.base import SamplingSettings
@@ -17,7 +16,7 @@ from halo_forge.models.chat_template import QUESTION, thinking_in_effect
 from halo_forge.models.directories import Checkpoint
 from halo_forge.models.messages import Prompt, Reply, Request
 from halo_forge.models.prompt_style import WITH_TEMPLATE, WITHOUT_TEMPLATE, PromptChoice, choose, directory_evidence
-from halo_forge.types import FinishReason, JSONObject, PromptStyle
+from halo_forge.types import FinishReason, JSONObject, PromptStyle, thinking
 
 _CONTEXT = 8  # preceding tokens that may affect how a text's first token is decoded (a leading space)
 _ANCHORS = ("\n", "\ue000", "0")  # characters that few tokens continue; the second is from a private-use area

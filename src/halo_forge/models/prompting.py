@@ -9,12 +9,12 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from typing import Any
 
-from halo_forge import former, thinking
-from halo_forge.answers.extract.ending import FENCE_AND_LINE_BREAK
+from halo_forge import _compat
+from halo_forge.answers.extract.early_stop import FENCE_AND_LINE_BREAK
 from halo_forge.errors import ModelError, TemplateRefused
 from halo_forge.models.base import REASONING_EFFORTS, SamplingSettings
 from halo_forge.models.messages import Reply, Request
-from halo_forge.types import JSONObject, PromptStyle
+from halo_forge.types import JSONObject, PromptStyle, thinking
 
 FENCE_TOKENS = 8  # enough for a fence and its line break, even if each character is a token
 _TEMPLATE_TOKENS = 512  # allowance for what a chat template adds to a prompt
@@ -135,4 +135,4 @@ def think_tokens(pieces: Sequence[str], n_tokens: int) -> int | None:
     return count
 
 
-__getattr__ = former.moved_names(__name__)
+__getattr__ = _compat.moved_names(__name__)

@@ -18,18 +18,27 @@ from importlib.metadata import entry_points
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from halo_forge import former
+from halo_forge import _compat
 from halo_forge.errors import EngineUnfit, ModelError, did_you_mean, pip_install
 from halo_forge.models import hub
-from halo_forge.models.base import GGUF_ENGINES, OFF, Engine, Sampler, SamplingSettings, gc_paused, is_url, wait_briefly
+from halo_forge.models.base import (
+    GGUF_ENGINES,
+    OFF,
+    Engine,
+    Sampler,
+    SamplingSettings,
+    gc_paused,
+    is_url,
+    limit_openmp_spinning,
+)
 from halo_forge.models.built_in import MODELS, BuiltInModel, cached
 from halo_forge.models.directories import is_hub_id, model_directory, models_in, short_name
 from halo_forge.models.gguf import file_size
 from halo_forge.models.gpu import machine_gpu
 from halo_forge.models.gpu_advice import install_extra, unused_gpu
 from halo_forge.models.hub_gguf import HubGGUF
-from halo_forge.models.openai.address import EXAMPLE, Address, api_key, parse_addresses
 from halo_forge.models.packages import not_installed
+from halo_forge.models.remote.address import EXAMPLE, Address, api_key, parse_addresses
 
 if TYPE_CHECKING:
     from halo_forge.models.llamacpp.build import Gpu
@@ -113,7 +122,7 @@ def _directory_engine(request: EngineRequest) -> Engine:
     """Open an engine for directories of weights, which are downloaded if the model is on a hub."""
     source, engine = request.source, request.source.engine
     _require_engine(source)
-    wait_briefly()
+    limit_openmp_spinning()
     with gc_paused():
         module = import_module(f"halo_forge.models.{engine}.engine")
     engine_class: Callable[..., Engine] = getattr(module, _DIRECTORY_ENGINES[engine])
@@ -143,8 +152,8 @@ def _scripted(request: EngineRequest) -> Sampler:
 
 
 def _openai(request: EngineRequest) -> Engine:
-    from halo_forge.models.openai.engine import OpenAIEngine
-    from halo_forge.models.openai.several import open_several
+    from halo_forge.models.remote.engine import OpenAIEngine
+    from halo_forge.models.remote.load_balancing import open_several
 
     first, further = request.source.address, request.source.further_addresses
     assert first is not None
@@ -354,7 +363,7 @@ def _has_gpu() -> bool:
     """Whether the installed torch can use a GPU. It is only imported, which takes seconds, if the machine has one."""
     if not any(os.path.exists(file) for file in _GPU_FILES):
         return False
-    wait_briefly()
+    limit_openmp_spinning()
     try:
         import torch
     except ImportError:  # missing or broken; the engine says which
@@ -430,4 +439,4 @@ def _unknown_model_message(model: str, path: Path) -> str:
     return f"{what} '{model[:_LONGEST_SHOWN]}'{did_you_mean(model, near)}; give {known}"
 
 
-__getattr__ = former.moved_names(__name__)
+__getattr__ = _compat.moved_names(__name__)

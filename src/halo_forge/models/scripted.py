@@ -20,7 +20,7 @@ from pathlib import Path
 from typing import Any
 
 from halo_forge._util.json_errors import json_fault
-from halo_forge.answers.extract.ending import ProgramEnd
+from halo_forge.answers.extract.early_stop import ProgramEnd
 from halo_forge.errors import EngineError, ModelError
 from halo_forge.models.base import GenerationRequest, ModelInfo, SamplingSettings, sample_form, sample_seed
 from halo_forge.models.prompting import style_of

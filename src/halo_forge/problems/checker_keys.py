@@ -14,9 +14,9 @@ from typing import Annotated
 from pydantic import BaseModel, BeforeValidator, ConfigDict
 
 from halo_forge.errors import quote
-from halo_forge.languages import NAMES
 from halo_forge.problems.fields import Characters, Code, Identifier, Label
 from halo_forge.types import Checker, Convention, Language
+from halo_forge.types.languages import NAMES
 
 _INCLUDE = re.compile(r"^[ \t]*#[ \t]*include\b", re.M)
 _FUNCTION = re.compile(r"^def[ \t]+(\w+)", re.M)
@@ -61,7 +61,7 @@ def read_checker(key: str, fields: CheckerRecord) -> Checker:
             raise ValueError(f"{key!r} has to be Python that defines a function; name that as its 'entry_point'")
     elif fields.entry_point is not None:
         raise ValueError(f"the 'entry_point' of {key!r} is for the convention 'function' only; remove it")
-    main = f"{key}.{language.about.ending}"
+    main = f"{key}.{language.info.extension}"
     for name in files:
         if name in ("", ".", "..", main) or not name.isprintable() or PurePosixPath(name).name != name:
             raise ValueError(f"{quote(name)} can't be one of the 'files' of {key!r}; write a name such as 'validate.h'")

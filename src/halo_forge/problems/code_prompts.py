@@ -10,9 +10,9 @@ import re
 import warnings
 from pathlib import PurePosixPath
 
-from halo_forge.languages import ENDINGS, Language
 from halo_forge.problems.fields import is_prose
 from halo_forge.types import JSONObject
+from halo_forge.types.languages import ENDINGS, Language
 
 _MAX_CHARACTERS = 200_000  # of a prompt that is parsed
 _FUNCTIONS = (ast.FunctionDef, ast.AsyncFunctionDef)

@@ -14,11 +14,11 @@ from typing import Any
 
 from halo_forge._util.files import Record, Source
 from halo_forge.errors import ProblemFileError
-from halo_forge.languages import NAMES
 from halo_forge.problems import jsonl
 from halo_forge.problems.datasets.unpack import Unreadable, unpacked
-from halo_forge.project import Project
 from halo_forge.types import Checker, JSONObject, Language, Limits, Match, Problem, SampleForm, TestStyle
+from halo_forge.types.languages import NAMES
+from halo_forge.types.project import Project
 
 _MARK = {"format": "halo-forge"}
 _FLAGS = ("any_language", "limit_per_test")  # fields of a problem that only the readers of data sets set otherwise

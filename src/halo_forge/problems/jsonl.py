@@ -25,7 +25,6 @@ from pydantic import AliasChoices, BaseModel, BeforeValidator, ConfigDict, Field
 from halo_forge._util.files import Record, Source
 from halo_forge._util.truncate import truncate
 from halo_forge.errors import closest, quote
-from halo_forge.languages import NAMES
 from halo_forge.problems.base import Format
 from halo_forge.problems.checker_keys import CheckerKey, read_checker
 from halo_forge.problems.code_prompts import ends_in_empty_function, language_of_code
@@ -44,9 +43,9 @@ from halo_forge.problems.fields import (
 )
 from halo_forge.problems.gaps import prefix_as_prompt, shown_prompt, with_suffix
 from halo_forge.problems.ids import positional_id
-from halo_forge.problems.projects.blanks import BlankRecord, with_blank
 from halo_forge.problems.projects.commits import CommitRecord, with_commit
 from halo_forge.problems.projects.keys import ProjectRecord, named_tree, read_project
+from halo_forge.problems.projects.masked_functions import BlankRecord, with_blank
 from halo_forge.problems.projects.objects import objects_beside
 from halo_forge.problems.references import stored_work
 from halo_forge.types import (
@@ -63,6 +62,7 @@ from halo_forge.types import (
     Problem,
     SamplingOverrides,
 )
+from halo_forge.types.languages import NAMES
 
 MAX_TIME_S = 3600.0
 MAX_MEMORY_MB = 1024 * 1024

@@ -22,7 +22,7 @@ from halo_forge.problems.base import Format
 from halo_forge.problems.fields import Characters, Code, Label, StrictRecord, checked
 from halo_forge.types import JSONObject, Language, Problem, SampleForm
 
-LANGUAGES = {language.about.ending: language for language in Language} | {"go_test.go": Language.GO}
+LANGUAGES = {language.info.extension: language for language in Language} | {"go_test.go": Language.GO}
 OWN_KEYS = frozenset({"id", "entry_point", "framework", "prompt_is_code"})  # keys that only halo-forge's own format has
 IGNORED = frozenset({"doctests", "original", "prompt_terminology"})
 

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from halo_forge.answers.edits.diffs import unquoted
 from halo_forge.types import Problem
-from halo_forge.work import StoredWork
+from halo_forge.types.work import StoredWork
 
 _HEADER = "diff --git "
 

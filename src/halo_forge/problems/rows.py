@@ -14,7 +14,6 @@ from typing import Any
 
 from halo_forge._util.files import Record, Source
 from halo_forge.errors import UserError, quote
-from halo_forge.languages import NAMES, Language
 from halo_forge.problems import bigcodebench, evalplus, humaneval, jsonl, livecodebench, mbpp, multipl_e, swe_bench
 from halo_forge.problems.base import Format, read_problem
 from halo_forge.problems.code_prompts import code_in_message
@@ -26,6 +25,7 @@ from halo_forge.problems.fields import is_prose
 from halo_forge.problems.findings import Findings, is_like_tests
 from halo_forge.problems.gaps import prefix_as_prompt
 from halo_forge.types import JSONObject, Limits, Problem, TestStyle
+from halo_forge.types.languages import NAMES, Language
 
 JUDGING_KEYS = convert.JUDGING_KEYS
 _SOURCE = Source("judge", UserError)

@@ -15,13 +15,13 @@ from typing import Annotated, NamedTuple
 from pydantic import BeforeValidator, Field
 
 from halo_forge._util.files import Record, Source, read_records
-from halo_forge.dependencies.store import DependencyError
 from halo_forge.errors import quote
 from halo_forge.problems.base import Format
 from halo_forge.problems.fields import Characters, Code, Label, StrictRecord, checked
-from halo_forge.project import Instance
+from halo_forge.tasks.dependencies.store import DependencyError
 from halo_forge.tasks.swe_bench.recipes import RECORDS_COMMIT, VERIFIED, official_clone, read_pins
 from halo_forge.types import Language, Problem, SampleForm
+from halo_forge.types.project import Instance
 
 
 class NamedSet(NamedTuple):

@@ -12,8 +12,8 @@ from dataclasses import asdict, replace
 from pydantic import Base64Bytes, BaseModel, ConfigDict, field_validator
 
 from halo_forge.errors import JudgeError, UserError
-from halo_forge.project import Project, Roles, Tree, is_inside
 from halo_forge.types import JSONObject, Problem
+from halo_forge.types.project import Project, Roles, Tree, is_inside
 
 
 def to_wire(problem: Problem) -> JSONObject:

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from halo_forge.episode import Ending, Episode, SideStepKind
 from halo_forge.errors import pluralise
-from halo_forge.result import Result
+from halo_forge.results.schema import Result
+from halo_forge.types.episode import Ending, Episode, SideStepKind
 
 ENDING_MEANINGS = {
     Ending.FINISHED.value: "the model ended its work",

@@ -9,13 +9,13 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from halo_forge._util.privacy import without_home
-from halo_forge.episode import Step
 from halo_forge.errors import ResultFileError, quote_path
 from halo_forge.report.agent_text import is_agent
-from halo_forge.result import Result
+from halo_forge.results.schema import Result
 from halo_forge.solvers.conversation import tools_of
 from halo_forge.store import JudgedSample, RunFiles, Scope, read_samples_file
 from halo_forge.types import JSONObject, Prices
+from halo_forge.types.episode import Step
 from halo_forge.version import __version__
 
 

@@ -8,8 +8,8 @@ from dataclasses import dataclass
 
 from halo_forge.comparison import Comparison, Leaderboard
 from halo_forge.metrics import mean_pass_at_k
-from halo_forge.result import Result
-from halo_forge.results.beside import ResultEvidence, joined_id
+from halo_forge.results.companion_files import ResultEvidence, joined_id
+from halo_forge.results.schema import Result
 from halo_forge.results.tries import first_try
 from halo_forge.types import Estimate, Outcome
 

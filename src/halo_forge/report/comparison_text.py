@@ -11,14 +11,14 @@ from dataclasses import dataclass
 from typing import TypeVar
 
 from halo_forge.comparison.types import Change, Comparison, Pair, Row
-from halo_forge.episode import Ending
 from halo_forge.errors import pluralise
 from halo_forge.report.agent_text import is_agent
 from halo_forge.report.numbers import format_bound, format_count, format_significant, rounded_up
 from halo_forge.report.terminal import format_interval, format_percent, format_seconds
-from halo_forge.result import EndingCount
+from halo_forge.results.schema import EndingCount
 from halo_forge.results.tries import first_try
 from halo_forge.types import Estimate
+from halo_forge.types.episode import Ending
 
 DISTINGUISHABLE, NOT_DISTINGUISHABLE = "Distinguishable.", "Not distinguishable."
 _LEVEL = 0.05

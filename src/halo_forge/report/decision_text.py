@@ -10,7 +10,7 @@ from rich.text import Text
 from halo_forge._util.privacy import without_home
 from halo_forge.comparison.decision import Decision
 from halo_forge.comparison.gate import GateOutcome
-from halo_forge.comparison.looks import Conclusion, Evidence
+from halo_forge.comparison.interim import Conclusion, Evidence
 from halo_forge.errors import pluralise
 from halo_forge.report import comparison_formats
 from halo_forge.report.caveat_text import CaveatLine, Severity, compared_lines

@@ -7,10 +7,10 @@ from collections.abc import Iterator
 from rich.console import RenderableType
 from rich.table import Table
 
-from halo_forge.project import NO_CHANGE
-from halo_forge.result import Result
-from halo_forge.results.beside import stored_outlines
+from halo_forge.results.companion_files import stored_outlines
 from halo_forge.results.failure_facts import Fact, count_facts
+from halo_forge.results.schema import Result
+from halo_forge.types.project import NO_CHANGE
 
 FACT_WORDS = {
     Fact.REPEATED: ("repeated itself", "the same command got the same output three times in a row"),

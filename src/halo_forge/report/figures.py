@@ -18,7 +18,7 @@ from halo_forge.errors import UserError, pip_install
 from halo_forge.models.packages import not_installed
 from halo_forge.report.chart_data import Curve, OutcomeCounts, curves, outcome_bars, results_by_model
 from halo_forge.report.resource_text import score_title
-from halo_forge.results.beside import ResultEvidence
+from halo_forge.results.companion_files import ResultEvidence
 from halo_forge.types import Outcome
 
 if TYPE_CHECKING:

@@ -10,10 +10,10 @@ from halo_forge._util.cache import free_bytes
 from halo_forge._util.privacy import without_home
 from halo_forge._util.text import format_bytes
 from halo_forge.errors import pluralise
-from halo_forge.plan import DryRun, EnginePlan, EpisodePlan, Precision, RunPlan, Typical, total
 from halo_forge.report.escaping import printable
 from halo_forge.report.numbers import format_significant
 from halo_forge.types import JSONObject
+from halo_forge.types.plan import DryRun, EnginePlan, EpisodePlan, Precision, RunPlan, Typical, total
 
 _UNKNOWN = "not known"
 _LABEL_WIDTH = 12

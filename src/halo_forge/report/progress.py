@@ -15,11 +15,11 @@ from rich.table import Table
 from rich.text import Text
 
 from halo_forge.errors import pluralise
-from halo_forge.events import Counted, Done, Event, Finished, Note, Phase, Planned, Progress, Waiting, with_clock
 from halo_forge.report.plan_text import brief_lines
 from halo_forge.report.samples_terminal import playing_lines
 from halo_forge.report.terminal import OUTCOME_STYLES, format_interval, format_percent, format_seconds
-from halo_forge.result import Result
+from halo_forge.results.schema import Result
+from halo_forge.types.events import Counted, Done, Event, Finished, Note, Phase, Planned, Progress, Waiting, with_clock
 
 _LINE_EVERY_S = 10.0
 _CLOCK_TICK_S = 1.0
@@ -33,7 +33,7 @@ _MAX_ACTIVITIES = 3
 
 
 class Display:
-    """A `halo_forge.events.Listener` that writes to a console. Leaving it as a context manager ends its live view."""
+    """A `Listener` that writes to a console. Leaving it as a context manager ends its live view."""
 
     def __init__(self, console: Console, show_result: Callable[[Result], None] = lambda result: None) -> None:
         self._console = console

@@ -273,7 +273,7 @@ _VERDICT_STYLES = {BETTER: "green", WORSE: "red"}
 
 
 def render(summary: JSONObject) -> RenderableType:
-    """Render a summary of `halo_forge.raft.summary`. Tables are split if the window is too narrow."""
+    """Render a summary of `halo_forge.training.summary`. Tables are split if the window is too narrow."""
     return _RunView(read_run(summary))
 
 

@@ -8,7 +8,6 @@ from collections.abc import Iterator, Sequence
 from rich.console import RenderableType
 from rich.text import Text
 
-from halo_forge.episode import AgentFormat, Call, EpisodeProgress, Step
 from halo_forge.errors import pluralise
 from halo_forge.report.agent_text import ASIDE_TITLES, episode_warnings
 from halo_forge.report.escaping import printable
@@ -23,11 +22,12 @@ from halo_forge.report.transcript import (
     repetitions,
     text_without_command,
 )
-from halo_forge.result import Result, RunState
 from halo_forge.results.failure_facts import Fact
 from halo_forge.results.inspecting import Overview, ProblemSamples
+from halo_forge.results.schema import Result, RunState
 from halo_forge.store import JudgedSample
 from halo_forge.types import FinishReason, Outcome, Sample
+from halo_forge.types.episode import AgentFormat, Call, EpisodeProgress, Step
 
 _LISTED_IDS = 5
 _LISTED_EPISODES = 32  # as many as a run plays at once by default

@@ -9,21 +9,21 @@ from rich.console import Group, RenderableType
 from rich.table import Table
 from rich.text import Text
 
-from halo_forge.episode import Ending
 from halo_forge.errors import pluralise
 from halo_forge.metrics import Metric, mean_pass_at_k
-from halo_forge.project import NO_CHANGE
 from halo_forge.report.agent_text import ENDING_MEANINGS, effort_lines, is_agent
 from halo_forge.report.caveat_text import CaveatLine, Severity, ending_of, lines_of
 from halo_forge.report.fact_text import fact_lines
 from halo_forge.report.numbers import format_significant
 from halo_forge.report.tries_text import gain_lines
-from halo_forge.result import AgentCount, Cost, Hardware, Result
 from halo_forge.results.answer_faults import AnswerFault
 from halo_forge.results.caveats import caveats_of, step_limit_advice
+from halo_forge.results.schema import AgentCount, Cost, Hardware, Result
 from halo_forge.results.tries import solved_in_any_try
-from halo_forge.thinking import advised_budget
 from halo_forge.types import UNCATEGORIZED, Caveat, Estimate, Outcome
+from halo_forge.types.episode import Ending
+from halo_forge.types.project import NO_CHANGE
+from halo_forge.types.thinking import advised_budget
 
 OUTCOME_MEANINGS = {
     Outcome.ACCEPTED: "passed",

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
-from halo_forge.episode import AgentFormat, Call, Step
 from halo_forge.types import Outcome, Sample, Verdict
+from halo_forge.types.episode import AgentFormat, Call, Step
 
 _LONGEST_CYCLE = 4  # steps
 _FEWEST_FOLDED = 2  # a line in place of one step would save nothing

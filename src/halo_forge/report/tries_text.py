@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from halo_forge.report.numbers import format_bound
-from halo_forge.result import FeedbackGain, MeanTokens, Result
+from halo_forge.results.schema import FeedbackGain, MeanTokens, Result
 
 
 def gain_lines(result: Result) -> Iterator[str]:

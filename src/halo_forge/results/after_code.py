@@ -9,10 +9,9 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass, field
 
-from halo_forge import thinking
-from halo_forge.answers.extract.ending import FENCE_AND_LINE_BREAK, ProgramEnd
-from halo_forge.result import AfterCode
-from halo_forge.types import JSONObject, Problem, Sample, SampleForm
+from halo_forge.answers.extract.early_stop import FENCE_AND_LINE_BREAK, ProgramEnd
+from halo_forge.results.schema import AfterCode
+from halo_forge.types import JSONObject, Problem, Sample, SampleForm, thinking
 
 # Roughly one token each: " word", "Camel", "_part", a digit, up to two signs, or a line break with its indentation.
 _PIECE = re.compile(r" ?[A-Z]?[a-z]{1,9}| ?[A-Z]{1,3}|\d| ?[^\w\s]{1,2}|\s+|.")

@@ -11,11 +11,11 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 from halo_forge.answers.extract.completions import is_chat_answer
-from halo_forge.languages import Language
-from halo_forge.result import Result
 from halo_forge.results.revisions import prompt_revision_of
+from halo_forge.results.schema import Result
 from halo_forge.solvers.prompts import COMPLETE_CODE, COMPLETE_FUNCTION
 from halo_forge.types import FinishReason, Outcome, Problem, PromptStyle, Sample, SampleForm, Verdict
+from halo_forge.types.languages import Language
 from halo_forge.version import FIRST_PROMPT_REVISION, PROMPT_REVISION
 
 

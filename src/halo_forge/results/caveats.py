@@ -9,20 +9,20 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 
-from halo_forge.episode import AgentFormat, Ending
 from halo_forge.errors import pluralise, quote
-from halo_forge.languages import Language
 from halo_forge.metrics import mean_pass_at_k
 from halo_forge.problems.base import ProblemSet
 from halo_forge.problems.projects.commits import SHOWS_TESTS
-from halo_forge.result import Result, RunState
 from halo_forge.results import answer_faults
 from halo_forge.results.answer_faults import AnswerFault
-from halo_forge.results.idle_tests import has_idle_test
 from halo_forge.results.revisions import mixed_revisions
+from halo_forge.results.schema import Result, RunState
 from halo_forge.results.swe_bench import has_official_image
 from halo_forge.results.symptoms import Affected, Symptoms, most_first
+from halo_forge.results.vacuous_tests import has_idle_test
 from halo_forge.types import Anomaly, Caveat, Feedback, Problem, TestStyle
+from halo_forge.types.episode import AgentFormat, Ending
+from halo_forge.types.languages import Language
 
 VISIBLE_TESTS = "visible_tests"
 _MAX_NAMED = 3  # problems, modules or languages that are named at most; models also invent modules
@@ -393,8 +393,8 @@ def _identical_samples(run: _JudgedRun) -> Iterator[Caveat]:
 
 def _other_language(run: _JudgedRun) -> Iterator[Caveat]:
     for (asked, answered), found in most_first(run.symptoms.other_languages)[:_MAX_NAMED]:
-        what = f"{run.share(found)} answered in {answered.about.title}, and failed as {asked.about.title}"
-        advice = f"set the problem's 'language' if {answered.about.title} is meant, or name the language in the prompt"
+        what = f"{run.share(found)} answered in {answered.info.title}, and failed as {asked.info.title}"
+        advice = f"set the problem's 'language' if {answered.info.title} is meant, or name the language in the prompt"
         yield _on_samples("other_language", found, what, advice)
 
 

@@ -6,9 +6,9 @@ import re
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
-from halo_forge.project import NO_CHANGE
-from halo_forge.result import CommonFailure
+from halo_forge.results.schema import CommonFailure
 from halo_forge.types import FinishReason, Outcome, Problem, Sample, Verdict
+from halo_forge.types.project import NO_CHANGE
 
 _MIN_SHARE = 0.9  # of the judged samples
 _MIN_SAMPLES = 3  # samples

@@ -6,8 +6,8 @@ import statistics
 from collections import Counter
 from dataclasses import dataclass, field
 
-from halo_forge.episode import Ending, Episode
-from halo_forge.result import AgentCount, EndingCount
+from halo_forge.results.schema import AgentCount, EndingCount
+from halo_forge.types.episode import Ending, Episode
 
 
 @dataclass(slots=True)

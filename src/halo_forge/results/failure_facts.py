@@ -12,10 +12,10 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 from halo_forge._util.text import NO_NETWORK
-from halo_forge.episode import Call, Ending, Step
 from halo_forge.problems.jsonl import StoredProblem
 from halo_forge.problems.references import changed_files
 from halo_forge.types import Outcome, Sample, SampleForm, Verdict
+from halo_forge.types.episode import Call, Ending, Step
 
 _REPEATS = 3
 _LONGEST_COMMAND = 200  # characters that an outline keeps of the last command

@@ -13,7 +13,6 @@ from typing import NamedTuple
 from halo_forge._util.files import Source, open_file, read_text, stem
 from halo_forge._util.text import natural_order
 from halo_forge.errors import ResultFileError, quote_path
-from halo_forge.result import Result
 from halo_forge.results import swe_bench
 from halo_forge.results.raft_run import is_summary
 from halo_forge.results.result_file import (
@@ -23,6 +22,7 @@ from halo_forge.results.result_file import (
     read_result,
     read_sample_lines,
 )
+from halo_forge.results.schema import Result
 from halo_forge.results.unfinished import files_of_run, read_unfinished, state_of
 from halo_forge.store import RunFiles
 

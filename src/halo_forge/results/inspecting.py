@@ -7,16 +7,16 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import NamedTuple
 
-from halo_forge.episode import Ending, EpisodeProgress, Step
 from halo_forge.errors import ResultFileError, UserError, closest, quote, quote_path
-from halo_forge.result import Result
-from halo_forge.results.beside import stored_problems
+from halo_forge.results.companion_files import stored_problems
 from halo_forge.results.failure_facts import Fact, outline_of
+from halo_forge.results.schema import Result
 from halo_forge.results.unfinished import Restart, RunWatch
 from halo_forge.store import JudgedSample, RunFiles, Scope
 from halo_forge.store.following import StoreFollower
 from halo_forge.store.tries import read_tries
 from halo_forge.types import Outcome, Sample
+from halo_forge.types.episode import Ending, EpisodeProgress, Step
 
 
 class FailureKind(NamedTuple):
@@ -58,7 +58,7 @@ def _kind_of(failure: JudgedSample) -> FailureKind:
 def overview_of_unfinished(files: RunFiles) -> tuple[Result, Overview]:
     """The result so far of a running or stopped run, and its overview, both from one reading."""
     watch, overview = RunWatch(files), Overview()
-    overview.add(watch.news())
+    overview.add(watch.read_new())
     overview.playing = tuple(watch.store.playing.values())
     return watch.result(), overview
 
@@ -69,7 +69,7 @@ def overview_of(result: Result) -> Overview:
     problems = {*(result.problems or ()), *stored_problems(files, [])}
     follower = StoreFollower(files, Scope(problems, result.setting("samples")).has)
     try:
-        overview.add(follower.news())
+        overview.add(follower.read_new())
     except OSError:
         return Overview()
     overview.playing = tuple(follower.playing.values())
@@ -106,7 +106,7 @@ def samples_of(result: Result, problem_id: str) -> ProblemSamples:
     problems = stored_problems(files, [])
     follower = StoreFollower(files, Scope({problem_id}, result.setting("samples")).has)
     try:
-        first = list(follower.news())
+        first = list(follower.read_new())
         waiting = [sample for key in sorted(follower.waiting) if (sample := follower.waiting_sample(key)) is not None]
         playing = {key[1]: follower.steps(key) for key in sorted(follower.playing)}
     except OSError as error:

@@ -1,6 +1,6 @@
 """Reads the summary of a RAFT run into data types for the terminal, the HTML page and the trackers.
 
-The input is the JSON object that `halo_forge.raft.summary` makes. Its keys are the names of the fields here.
+The input is the JSON object that `halo_forge.training.summary` makes. Its keys are the names of the fields here.
 """
 
 from __future__ import annotations

@@ -7,14 +7,14 @@ from dataclasses import fields
 from enum import Enum
 from pathlib import Path
 
-from halo_forge.episode import Episode
 from halo_forge.errors import ResultFileError, quote_path
-from halo_forge.result import Result
+from halo_forge.results.schema import Result
 from halo_forge.results.tries import tries_of
 from halo_forge.solvers.conversation import conversation
 from halo_forge.store import JudgedSample, RunFiles, Scope, read_samples_file
 from halo_forge.store.lines import decode_line, read_lines
 from halo_forge.types import JSONObject, Outcome
+from halo_forge.types.episode import Episode
 
 _LEFT_OUT = ("token_ids", "program", "episode")  # not useful in a table, and token_ids would be most of its size
 

@@ -15,7 +15,7 @@ from halo_forge._util.files import ByteStream, Record, Source, read_records, ste
 from halo_forge._util.json_errors import json_fault, trailing_comma
 from halo_forge.errors import json_type, quote
 from halo_forge.problems.fields import error_message
-from halo_forge.result import ProblemCount, Result, TokenCount
+from halo_forge.results.schema import ProblemCount, Result, TokenCount
 from halo_forge.types import JSONObject, Outcome
 from halo_forge.version import UNRECORDED_REVISION
 

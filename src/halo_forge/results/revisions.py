@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from halo_forge.errors import StoreError
-from halo_forge.result import Result
+from halo_forge.results.schema import Result
 from halo_forge.store import RunFiles
 from halo_forge.types import Caveat, Limits
 from halo_forge.version import FIRST_PROMPT_REVISION, JUDGE_REVISION, UNRECORDED_REVISION

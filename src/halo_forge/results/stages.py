@@ -10,7 +10,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
-from halo_forge.result import Result
+from halo_forge.results.schema import Result
 
 _ID_LENGTH = 16
 _TRAINED = re.compile(r"(?:(?:^|[/:])sft|^(?P<run>.*)cycle_(?P<cycle>\d+)(?:_final)?)(?:/final_model|/adapter)?/?$")

@@ -7,11 +7,16 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 
 from halo_forge._util.text import natural_order
-from halo_forge.hardware.figures import summarize_hardware
-from halo_forge.hardware.session import Session
 from halo_forge.metrics import Metric, mean_pass_at_k, mean_rate
 from halo_forge.problems.base import ProblemSet
-from halo_forge.result import (
+from halo_forge.results.after_code import AfterCodeTally, could_stop_after_code
+from halo_forge.results.caveats import find_caveats
+from halo_forge.results.common_failure import FailureReasons
+from halo_forge.results.episodes import EpisodeTally
+from halo_forge.results.hardware.figures import summarize_hardware
+from halo_forge.results.hardware.session import Session
+from halo_forge.results.judging_time import JudgingTime
+from halo_forge.results.schema import (
     CategoryCount,
     Cost,
     Intervals,
@@ -22,11 +27,6 @@ from halo_forge.result import (
     Timing,
     TokenCount,
 )
-from halo_forge.results.after_code import AfterCodeTally, could_stop_after_code
-from halo_forge.results.caveats import find_caveats
-from halo_forge.results.common_failure import FailureReasons
-from halo_forge.results.episodes import EpisodeTally
-from halo_forge.results.judging_time import JudgingTime
 from halo_forge.results.swe_bench import instance_ids
 from halo_forge.results.symptoms import Symptoms, most_first
 from halo_forge.store import JudgedSample, Times, phase_spans
@@ -41,7 +41,7 @@ from halo_forge.types import (
     Problem,
     Verdict,
 )
-from halo_forge.usage import NO_TOKENS, Usage
+from halo_forge.types.usage import NO_TOKENS, Usage
 
 
 @dataclass(slots=True)

@@ -10,11 +10,11 @@ from pathlib import Path
 from halo_forge._util.files import Source, open_file, read_text, stem
 from halo_forge._util.privacy import without_home
 from halo_forge.errors import ResultFileError, pluralise, quote_path
-from halo_forge.project import SWE_BENCH_REPOSITORIES
-from halo_forge.result import ProblemCount, Result
 from halo_forge.results.result_file import parse_object
+from halo_forge.results.schema import ProblemCount, Result
 from halo_forge.store import JudgedSample
 from halo_forge.types import JSONObject, Outcome, Problem
+from halo_forge.types.project import SWE_BENCH_REPOSITORIES
 
 PREDICTIONS, REPORT = "predictions.jsonl", "report.json"
 MODEL_KEY = "model_name_or_path"

@@ -13,10 +13,10 @@ from typing import TypeVar
 
 from halo_forge.answers.extract import is_only_reasoning, labelled_language
 from halo_forge.answers.extract.completions import has_ended
-from halo_forge.episode import Episode
 from halo_forge.results.answer_faults import AnswerFault, fault_of
-from halo_forge.thinking import THINK
 from halo_forge.types import Anomaly, FinishReason, Language, Outcome, Problem, Sample, SampleForm, TestStyle, Verdict
+from halo_forge.types.episode import Episode
+from halo_forge.types.thinking import THINK
 from halo_forge.verifiers.python.suites import NEEDS_ONE_PROCESS
 
 _Key = TypeVar("_Key")
@@ -155,7 +155,7 @@ def _other_language(problem: Problem, sample: Sample, verdict: Verdict) -> Langu
     if problem.any_language or sample.form is not SampleForm.SOLUTION or verdict.outcome not in _OF_ANOTHER_LANGUAGE:
         return None
     language = labelled_language(sample.text, problem.language)
-    return None if language in (problem.language, problem.language.about.close_to) else language
+    return None if language in (problem.language, problem.language.info.close_to) else language
 
 
 def most_first(groups: Mapping[_Key, Affected]) -> list[tuple[_Key, Affected]]:

@@ -14,16 +14,16 @@ from fractions import Fraction
 
 from halo_forge.errors import ResultFileError, pluralise, quote_path
 from halo_forge.metrics import mean_pass_at_k
-from halo_forge.plan import total
 from halo_forge.problems.base import ProblemSet
-from halo_forge.result import LaterTry, ProblemCount, Result, Timing, TokenCount, TryCount
 from halo_forge.results.caveats import caveats_of_tries
 from halo_forge.results.revisions import MIXED_REVISIONS
+from halo_forge.results.schema import LaterTry, ProblemCount, Result, Timing, TokenCount, TryCount
 from halo_forge.results.summary import Totals
 from halo_forge.results.symptoms import Symptoms
 from halo_forge.store import JudgedSample, RunFiles, Scope, read_samples_file
 from halo_forge.store.tries import read_tries
 from halo_forge.types import Outcome, Prices
+from halo_forge.types.plan import total
 
 _MAX_DENOMINATOR = 10**6
 

@@ -15,8 +15,8 @@ from pathlib import Path
 from halo_forge.errors import ResultFileError, StoreError, quote_path
 from halo_forge.metrics import Metric
 from halo_forge.problems.base import ProblemSet
-from halo_forge.result import Intervals, Result, RunState, Unfinished
 from halo_forge.results.caveats import unfinished_caveats
+from halo_forge.results.schema import Intervals, Result, RunState, Unfinished
 from halo_forge.results.summary import Summary
 from halo_forge.results.tries import tries_of, with_tries
 from halo_forge.store import JudgedSample, RunFiles, Scope
@@ -63,7 +63,7 @@ def read_unfinished(files: RunFiles) -> Result:
 
 
 class RunWatch:
-    """Follows one run. After the first call, `news` and `update` read only what was added. Not thread-safe.
+    """Follows one run. After the first call, `read_new` and `update` read only what was added. Not thread-safe.
 
     Attributes:
         store: where the run's samples are, and which episodes are being played. A `Restart` replaces it.
@@ -99,7 +99,7 @@ class RunWatch:
             return None
         return found.st_ino, found.st_mtime_ns
 
-    def news(self) -> Iterator[Restart | JudgedSample]:
+    def read_new(self) -> Iterator[Restart | JudgedSample]:
         """Yield each sample that was judged since the last call. `store.judged` has its offset."""
         with self._reading():
             self.state = state_of(self.files)
@@ -107,13 +107,13 @@ class RunWatch:
             if is_new_session or self.store.is_outdated():
                 self._start()
                 yield Restart()
-            for one in self.store.news():
+            for one in self.store.read_new():
                 self._summary.add(self._problems[one.sample.problem_id], one)
                 yield one
 
     def update(self) -> None:
         """Read what is new, for a caller that does not need each sample."""
-        for _ in self.news():
+        for _ in self.read_new():
             pass
 
     def result(self) -> Result:

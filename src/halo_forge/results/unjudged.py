@@ -5,13 +5,13 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import StrEnum
 
-from halo_forge.episode import AgentFormat, Episode
-from halo_forge.plan import total
 from halo_forge.problems.jsonl import StoredProblem
-from halo_forge.result import RunState
 from halo_forge.results.failure_facts import EpisodeOutline, outline_of
+from halo_forge.results.schema import RunState
 from halo_forge.store.following import StoreFollower
 from halo_forge.types import Sample, SampleForm, SampleKey
+from halo_forge.types.episode import AgentFormat, Episode
+from halo_forge.types.plan import total
 
 
 class Stage(StrEnum):

@@ -17,8 +17,8 @@ from dataclasses import replace
 from typing import Any
 
 from halo_forge.answers.extract import extract_code
-from halo_forge.thinking import answer_start
 from halo_forge.types import Language, Problem, Turn
+from halo_forge.types.thinking import answer_start
 
 Text = str | Sequence[Mapping[str, Any]]
 """A prompt or a completion: plain text, or the messages of a chat."""

@@ -9,8 +9,8 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
-from halo_forge import thinking
 from halo_forge.rewards.episodes import Text, text_of
+from halo_forge.types import thinking
 
 _PARSED_THINKING = ("reasoning_content", "reasoning", "thinking")  # keys of a message whose content is only the answer
 _ASSISTANT_HEADER = re.compile(

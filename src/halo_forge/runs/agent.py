@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from halo_forge.episode import AgentFormat
 from halo_forge.errors import UserError
-from halo_forge.events import Listener, Note
 from halo_forge.runs.spec import RunSpec
 from halo_forge.solvers.agent.config import DEFAULT_MAX_STEPS, AgentConfig, own_config
 from halo_forge.solvers.agent.solver import AgentSolver
 from halo_forge.solvers.base import AgentSettings, Solver
+from halo_forge.types.episode import AgentFormat
+from halo_forge.types.events import Listener, Note
 
 
 def program_solver(spec: RunSpec, listener: Listener) -> Solver | None:

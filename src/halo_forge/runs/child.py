@@ -21,10 +21,10 @@ from typing import Any, NamedTuple
 from halo_forge import errors
 from halo_forge._util.child import Child, python_module
 from halo_forge.errors import Cancelled, HaloForgeError, RunKilled, UserError, require_linux
-from halo_forge.events import Event, Listener, Note
 from halo_forge.models.function import ModelFunction
-from halo_forge.result import Result
+from halo_forge.results.schema import Result
 from halo_forge.runs.spec import RunSpec
+from halo_forge.types.events import Event, Listener, Note
 
 _POLL_S = 0.1  # how quickly a cancellation is forwarded to the child
 _END_TIMEOUT_S = 10.0  # for the process to end after its last message

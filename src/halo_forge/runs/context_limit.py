@@ -5,11 +5,11 @@ from __future__ import annotations
 import threading
 
 from halo_forge.errors import UserError, pluralise
-from halo_forge.events import Listener, Note
 from halo_forge.models.base import Engine, Sampler, capabilities
 from halo_forge.models.messages import Message, Prompt, Request
 from halo_forge.problems import ProblemSet
 from halo_forge.types import SamplingOverrides
+from halo_forge.types.events import Listener, Note
 
 _ANSWER_TOKENS = 32  # at least so many have to be left for the answer
 _FIRST_PROMPT = Prompt("a test", (Message("user", "?"),), "?", sampling=SamplingOverrides(max_tokens=1))

@@ -11,12 +11,12 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 
 from halo_forge._util.periodic import periodically
-from halo_forge.episode import Ending, EpisodeProgress
-from halo_forge.events import Done, InterimResults, Listener, Progress
 from halo_forge.metrics import mean_pass_at_k
 from halo_forge.models.messages import Reply
 from halo_forge.store import Scope
 from halo_forge.types import Outcome, Sample, SampleKey, Verdict
+from halo_forge.types.episode import Ending, EpisodeProgress
+from halo_forge.types.events import Done, InterimResults, Listener, Progress
 
 _REPORT_EVERY_S = 0.2
 _FIRST_ESTIMATE_S = 3.0

@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import replace
 
-from halo_forge.dependencies import store
-from halo_forge.dependencies.store import DependencyError
 from halo_forge.errors import pluralise
-from halo_forge.events import Listener, Note
 from halo_forge.problems.base import ProblemSet
 from halo_forge.problems.findings import caveats_of
+from halo_forge.tasks.dependencies import store
+from halo_forge.tasks.dependencies.store import DependencyError
 from halo_forge.tasks.registry import Tasks, kind_of
 from halo_forge.types import Problem
+from halo_forge.types.events import Listener, Note
 
 
 def mark_unavailable(problems: ProblemSet) -> ProblemSet:

@@ -11,8 +11,6 @@ from dataclasses import replace
 from pathlib import Path
 
 from halo_forge._util.cache import free_bytes
-from halo_forge.events import Listener, ignore
-from halo_forge.plan import Download, DryRun, RunPlan
 from halo_forge.problems.samples import count_samples
 from halo_forge.runs.from_file import FromFile
 from halo_forge.runs.from_model import FromModel
@@ -23,6 +21,8 @@ from halo_forge.runs.spec import RunSpec
 from halo_forge.store import RunFiles
 from halo_forge.store.files import store_errors
 from halo_forge.types import Problem
+from halo_forge.types.events import Listener, ignore
+from halo_forge.types.plan import Download, DryRun, RunPlan
 
 
 def dry_run(spec: RunSpec, listener: Listener, cancel: threading.Event) -> DryRun:

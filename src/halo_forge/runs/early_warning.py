@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 
-from halo_forge.events import Listener, Note
 from halo_forge.models.base import SamplingSettings
-from halo_forge.thinking import advised_budget, is_thinking_still
 from halo_forge.types import FinishReason, Sample
+from halo_forge.types.events import Listener, Note
+from halo_forge.types.thinking import advised_budget, is_thinking_still
 
 _MIN_CUT_SAMPLES = 4  # samples without an answer
 _MIN_CUT_SHARE = 0.25  # of the samples so far

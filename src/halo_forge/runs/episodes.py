@@ -6,13 +6,13 @@ import threading
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
 
-from halo_forge.hosts.local import LocalHosts
-from halo_forge.hosts.placing import HostedWorkspaces
-from halo_forge.hosts.room import OF_A_PROGRAM, OF_A_SHELL, room
-from halo_forge.plan import EpisodePlan
+from halo_forge.judge.hosts.capacity import OF_A_PROGRAM, OF_A_SHELL, room
+from halo_forge.judge.hosts.local import LocalHosts
+from halo_forge.judge.hosts.placing import HostedWorkspaces
 from halo_forge.runs.judging import Judging
 from halo_forge.runs.spec import RunSpec
 from halo_forge.solvers.base import AgentSettings
+from halo_forge.types.plan import EpisodePlan
 
 _DEFAULT_MOST = 32  # of our own loop; each has a workspace
 _PROGRAMS_PER_WORKER = 2  # by default. A program takes up to 1 GB, and times its commands by the clock

@@ -10,9 +10,8 @@ import threading
 from pathlib import Path
 
 from halo_forge.errors import Cancelled, pluralise
-from halo_forge.events import Listener, Note
 from halo_forge.problems import ProblemSet
-from halo_forge.result import Result
+from halo_forge.results.schema import Result
 from halo_forge.results.summary import summarize
 from halo_forge.results.swe_bench import instance_ids
 from halo_forge.runs.counts import Counts
@@ -29,6 +28,7 @@ from halo_forge.runs.tries import add_tries
 from halo_forge.store import RunStore, Scope
 from halo_forge.store.identity import earlier_times
 from halo_forge.types import JSONObject
+from halo_forge.types.events import Listener, Note
 
 PART_OF_A_RUN = "note: these numbers are of the samples asked for"
 

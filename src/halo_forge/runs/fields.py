@@ -30,7 +30,7 @@ from pydantic import (
 
 from halo_forge.errors import UserError, did_you_mean, pip_install, quote
 from halo_forge.metrics import Metric
-from halo_forge.tracking.base import TRACKERS
+from halo_forge.report.tracking.base import TRACKERS
 
 SCRIPTED = "scripted:"
 _MAX_SHARDS = 100_000

@@ -12,8 +12,6 @@ from pathlib import Path
 
 from halo_forge._util.files import stem
 from halo_forge.errors import SampleFileError, UserError
-from halo_forge.events import Listener, Note
-from halo_forge.plan import EnginePlan, RunPlan
 from halo_forge.problems.samples import count_samples, raw_samples, read_samples
 from halo_forge.results.swe_bench import MODEL_KEY
 from halo_forge.runs.counts import Counts
@@ -29,6 +27,8 @@ from halo_forge.store.files import store_errors
 from halo_forge.store.identity import read_identity
 from halo_forge.store.resume import OnVerdict, peek
 from halo_forge.types import JSONObject
+from halo_forge.types.events import Listener, Note
+from halo_forge.types.plan import EnginePlan, RunPlan
 
 _SAMPLES = ".samples.jsonl"
 

@@ -17,7 +17,6 @@ from functools import partial
 from pathlib import Path
 
 from halo_forge.errors import EngineUnfit, ModelError, UserError
-from halo_forge.events import Listener, Note, Planned, waiting
 from halo_forge.models import fim, gguf
 from halo_forge.models.base import (
     GGUF_ENGINES,
@@ -47,15 +46,15 @@ from halo_forge.models.registry import (
     open_engine,
     with_fallback,
 )
-from halo_forge.plan import Download, DryRun, EnginePlan, EpisodePlan, RunPlan
 from halo_forge.problems import ProblemSet
 from halo_forge.report.plan_text import format_episodes
-from halo_forge.result import NAMES_LIMIT
-from halo_forge.runs import continuing, identity, opening_notes
+from halo_forge.results.schema import NAMES_LIMIT
+from halo_forge.runs import identity, opening_notes, step_limit
 from halo_forge.runs.context_limit import fitting_problems
 from halo_forge.runs.counts import Counts
-from halo_forge.runs.earlier import with_earlier_model_hash
+from halo_forge.runs.earlier_versions import with_earlier_model_hash
 from halo_forge.runs.early_warning import warning_of_cut_thinking
+from halo_forge.runs.episode_estimates import with_typical
 from halo_forge.runs.episodes import open_workspaces, plan_episodes
 from halo_forge.runs.inputs import ChosenProblems, fetched, load_few_shot
 from halo_forge.runs.judging import Judging, RemainingWork
@@ -67,7 +66,6 @@ from halo_forge.runs.served_weights import FINGERPRINT, check_weights
 from halo_forge.runs.solvers import choose_solver
 from halo_forge.runs.spec import RunSpec
 from halo_forge.runs.tries import LaterTries
-from halo_forge.runs.typical import with_typical
 from halo_forge.solvers.base import SolverSession
 from halo_forge.solvers.prompts import longest_answer, longest_prompt
 from halo_forge.store import JudgedSample, RunFiles, RunStore, Scope
@@ -77,6 +75,8 @@ from halo_forge.store.reopening import is_refused, stored_samples
 from halo_forge.store.resume import OnVerdict, StoredProgress, peek
 from halo_forge.tasks.shell import AgentWorkspaces
 from halo_forge.types import JSONObject, Sample, SampleKey, SampleKeys, SamplingOverrides
+from halo_forge.types.events import Listener, Note, Planned, waiting
+from halo_forge.types.plan import Download, DryRun, EnginePlan, EpisodePlan, RunPlan
 from halo_forge.verifiers import feedback
 from halo_forge.version import PROMPT_REVISION
 
@@ -154,9 +154,9 @@ class FromModel:
             raise ModelError(f"there is no file {model.path}")
         stored = None if spec.fresh or spec.sampling == "model" else read_identity(files)
         if stored is not None and files.samples.exists() and files.samples.stat().st_size:
-            if continuing.raises_limit(stored, spec):
-                continuing.check_continuable(files, stored, {"sampling": sampling, **self._prompt_facts()})
-                stored = continuing.with_limit(stored, spec.max_steps)
+            if step_limit.raises_limit(stored, spec):
+                step_limit.check_continuable(files, stored, {"sampling": sampling, **self._prompt_facts()})
+                stored = step_limit.with_limit(stored, spec.max_steps)
             chosen_template = identity.as_object(stored.get("sampling")).get("fim_template")
             if chosen_template is not None:  # unless the user gives one, only the open model shows it
                 sampling.setdefault("fim_template", chosen_template)
@@ -293,8 +293,8 @@ class FromModel:
         """The stored samples that opening the run will take out of it."""
         if self._spec.retry_refused:
             yield from (one.sample.key for one in stored_samples(files, is_refused))
-        if continuing.raises_limit(read_identity(files), self._spec):
-            yield from (one.sample.key for one in stored_samples(files, continuing.ended_at_limit))
+        if step_limit.raises_limit(read_identity(files), self._spec):
+            yield from (one.sample.key for one in stored_samples(files, step_limit.ended_at_limit))
 
     @property
     def _name(self) -> str:

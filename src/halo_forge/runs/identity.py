@@ -13,7 +13,6 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import asdict, replace
 from typing import Any
 
-from halo_forge.events import Listener, Note
 from halo_forge.models.base import GGUF_ENGINES, Placement
 from halo_forge.problems.base import ProblemSet
 from halo_forge.results.revisions import prompt_revision_of
@@ -21,8 +20,9 @@ from halo_forge.sandbox.base import comparable_tier
 from halo_forge.store import RunStore
 from halo_forge.store.identity import differences
 from halo_forge.types import JSONObject, Limits, Problem
+from halo_forge.types.events import Listener, Note
 
-FORMAT = 5  # increase it when a reader of problems is fixed, see `halo_forge.runs.earlier`
+FORMAT = 5  # increase it when a reader of problems is fixed, see `halo_forge.runs.earlier_versions`
 _VERSION = re.compile(r"(\S+ )?v?\d\S*")
 # Runs with Ollama's models from other registries were stored as those of an unknown server.
 _MAY_BE_OLLAMA = ("server: Ollama", "server: unknown")

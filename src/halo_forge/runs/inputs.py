@@ -13,7 +13,6 @@ from pathlib import Path
 from halo_forge._util.files import Source, open_file, read_text
 from halo_forge._util.text import format_bytes
 from halo_forge.errors import ModelError, ProblemFileError, UserError
-from halo_forge.events import Listener, Note, Waiting, waiting
 from halo_forge.models import hub
 from halo_forge.models.base import FewShot
 from halo_forge.models.built_in import MODELS, BuiltInModel, cached, fetch
@@ -28,6 +27,7 @@ from halo_forge.runs.fields import Shard
 from halo_forge.runs.outputs import safe_name
 from halo_forge.runs.spec import RunSpec
 from halo_forge.types import JSONObject
+from halo_forge.types.events import Listener, Note, Waiting, waiting
 
 _REPORT_EVERY_S = 0.1  # while a model is downloaded
 

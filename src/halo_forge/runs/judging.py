@@ -12,12 +12,11 @@ from dataclasses import asdict, dataclass, replace
 from typing import TYPE_CHECKING, NamedTuple
 
 from halo_forge.answers.extract import program_digest
+from halo_forge.answers.protocols.base import HarnessProtocol
 from halo_forge.errors import EngineError, UserError
-from halo_forge.events import Listener, Note
-from halo_forge.hardware.sampler import find_devices, measure
-from halo_forge.hardware.session import Session, decode_session, encode_session
 from halo_forge.problems.base import ProblemSet
-from halo_forge.protocols.base import HarnessProtocol
+from halo_forge.results.hardware.sampler import find_devices, measure
+from halo_forge.results.hardware.session import Session, decode_session, encode_session
 from halo_forge.runs.counts import Counts, reporting
 from halo_forge.runs.dependencies import dependency_versions, mark_unavailable, with_faults
 from halo_forge.runs.identity import with_tiers
@@ -25,10 +24,11 @@ from halo_forge.runs.pipeline import Pipeline
 from halo_forge.runs.spec import JudgingSettings
 from halo_forge.sandbox.registry import FairSandbox
 from halo_forge.store import GeneratedSample, RunStore
+from halo_forge.tasks.function.origins import environment_of
 from halo_forge.tasks.opening import open_judge
 from halo_forge.tasks.registry import Tasks
-from halo_forge.tasks.repository.origins import environment_of
 from halo_forge.types import JSONObject, Sample, TestStyle, Turn
+from halo_forge.types.events import Listener, Note
 from halo_forge.verifiers import special_judge
 from halo_forge.verifiers.base import JudgeContext, Verifier
 from halo_forge.verifiers.config import JudgeConfig
@@ -37,8 +37,8 @@ from halo_forge.verifiers.registry import AUTO, CUSTOM, compiles_only, judges_by
 from halo_forge.version import __version__
 
 if TYPE_CHECKING:
-    from halo_forge.cluster.dispatch import ClusterVerifier
-    from halo_forge.cluster.episodes import NodeHosts
+    from halo_forge.judge.cluster.dispatch import ClusterVerifier
+    from halo_forge.judge.cluster.episodes import NodeHosts
 
 
 class RemainingWork(NamedTuple):
@@ -174,9 +174,9 @@ def open_judging(
         if settings.cluster is None or dry_run:
             yield judging
             return
-        from halo_forge.cluster.connect import open_cluster
-        from halo_forge.cluster.episodes import NodeHosts
-        from halo_forge.cluster.node import NodeJob
+        from halo_forge.judge.cluster.connect import open_cluster
+        from halo_forge.judge.cluster.episodes import NodeHosts
+        from halo_forge.judge.cluster.node import NodeJob
 
         job = NodeJob(config, languages, reserves_cpus=not for_trainer)
         with open_cluster(settings.cluster, opened, job, tools, problems, cancel, is_ray=settings.uses_ray) as cluster:

@@ -13,12 +13,11 @@ from typing import Any
 
 from halo_forge._util.files import stem
 from halo_forge.errors import ProblemFileError, ResultFileError, quote_path
-from halo_forge.events import Listener, Note
 from halo_forge.metrics import Metric
 from halo_forge.problems import load_problems
 from halo_forge.problems.base import ProblemSet
-from halo_forge.result import Result
 from halo_forge.results import load_results
+from halo_forge.results.schema import Result
 from halo_forge.results.summary import summarize
 from halo_forge.results.tries import tries_of
 from halo_forge.runs.identity import DEVICES, distinct, load_time, run_differences, tiers_of, with_tiers
@@ -31,6 +30,7 @@ from halo_forge.store import RunFiles, RunStore, Scope
 from halo_forge.store.identity import EARLIER_TIMES, differences, different_run, read_identity, summarized
 from halo_forge.store.lines import decode_line, read_lines, read_samples_file
 from halo_forge.types import JSONObject
+from halo_forge.types.events import Listener, Note
 
 _RESUME_ADVICE = "run the command of that shard again, and merge again"
 

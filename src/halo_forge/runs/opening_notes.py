@@ -6,12 +6,12 @@ from collections.abc import Iterator, Sequence
 from datetime import datetime
 
 from halo_forge.errors import pluralise
-from halo_forge.events import Note
 from halo_forge.models import fim
 from halo_forge.models.base import Engine, Placement, Sampler, SamplingSettings
 from halo_forge.models.preview import engine_plan
 from halo_forge.models.prompt_style import PromptChoice
 from halo_forge.store import RunStore
+from halo_forge.types.events import Note
 from halo_forge.version import PROMPT_REVISION
 
 NOTHING_GENERATED = "nothing is generated"

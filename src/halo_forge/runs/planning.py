@@ -13,7 +13,6 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from halo_forge.models.base import SamplingSettings
-from halo_forge.plan import EnginePlan, Precision, RunPlan, total
 from halo_forge.runs.precision import ALPHA, precision
 from halo_forge.runs.spec import RunSpec
 from halo_forge.solvers.base import AgentSettings
@@ -24,7 +23,8 @@ from halo_forge.store.resume import StoredProgress
 from halo_forge.store.tries import read_tries
 from halo_forge.tasks.registry import kind_of
 from halo_forge.types import Problem
-from halo_forge.usage import Usage
+from halo_forge.types.plan import EnginePlan, Precision, RunPlan, total
+from halo_forge.types.usage import Usage
 from halo_forge.verifiers import feedback
 
 BYTES_PER_TOKEN = 3  # of code; prose has more
@@ -34,7 +34,7 @@ _STORED_PER_SAMPLE, _STORED_PER_TOKEN = 2_000, 10  # bytes: a verdict, and a tok
 
 
 @dataclass(frozen=True, slots=True)
-class _Most:
+class TokenUpperBound:
     """The most that some samples can take."""
 
     prompt_tokens: int | None
@@ -110,7 +110,7 @@ class Workload:
                 settled.update((one.sample.problem_id, later) for later in range(max(2, number), last + 1))
         return settled
 
-    def _of_answers(self, prompts: Sequence[int], settled: Counter[tuple[str, int]]) -> Iterator[_Most]:
+    def _of_answers(self, prompts: Sequence[int], settled: Counter[tuple[str, int]]) -> Iterator[TokenUpperBound]:
         """The most that each try of each problem can take, which it does if every answer is long and wrong."""
         for problem, prompt in zip(self.problems, prompts, strict=True):
             answer = self.sampling.of(problem).max_total_tokens
@@ -118,20 +118,24 @@ class Workload:
             for number in range(1, self.spec.most_tries + 1):
                 left = max(0, self.spec.samples_each - settled[problem.id, number])
                 if left and callable(self.spec.model):  # no token limit reaches a function
-                    yield _Most(None, None, None)
+                    yield TokenUpperBound(None, None, None)
                 else:
-                    yield _Most(left * (prompt + (number - 1) * turn), left * answer, left * _stored_bytes(answer))
+                    yield TokenUpperBound(
+                        left * (prompt + (number - 1) * turn), left * answer, left * _stored_bytes(answer)
+                    )
 
-    def _of_episodes(self, problem: Problem, episodes: int, agent: AgentSettings, context: int | None) -> _Most:
+    def _of_episodes(
+        self, problem: Problem, episodes: int, agent: AgentSettings, context: int | None
+    ) -> TokenUpperBound:
         """The most that episodes can take: each step sends the whole conversation, which may fill the context."""
         if not episodes:
-            return _Most(0, 0, 0)
+            return TokenUpperBound(0, 0, 0)
         if agent.max_steps is None or callable(self.spec.model):
-            return _Most(None, None, None)
+            return TokenUpperBound(None, None, None)
         steps, reply = episodes * agent.max_steps, self.sampling.of(problem).max_total_tokens
         if context is None:
-            return _Most(None, steps * reply, None)
-        return _Most(steps * context, steps * min(reply, context), episodes * _stored_bytes(context))
+            return TokenUpperBound(None, steps * reply, None)
+        return TokenUpperBound(steps * context, steps * min(reply, context), episodes * _stored_bytes(context))
 
     def _cost(self, prompt_tokens: int | None, completion_tokens: int | None, samples: int) -> float | None:
         prices, agent = self.spec.prices, self.agent

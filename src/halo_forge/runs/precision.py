@@ -8,7 +8,7 @@ from __future__ import annotations
 import math
 
 from halo_forge.metrics import wilson_interval
-from halo_forge.plan import Precision
+from halo_forge.types.plan import Precision
 
 ALPHA = 0.05
 _POWER = 0.8

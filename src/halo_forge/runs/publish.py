@@ -14,11 +14,13 @@ from typing import TYPE_CHECKING
 
 from halo_forge._util.privacy import without_home
 from halo_forge.errors import ResultFileError, StoreError, pluralise
-from halo_forge.events import Finished, Listener, Note, waiting
 from halo_forge.problems import ProblemSet
 from halo_forge.problems.jsonl import to_stored
-from halo_forge.result import Result
+from halo_forge.report.tracking.base import TrackerRecord
+from halo_forge.report.tracking.logged import LoggedRecords
+from halo_forge.report.tracking.post import post
 from halo_forge.results.revisions import has_other_revision, judges_in_words, rejudging_option
+from halo_forge.results.schema import Result
 from halo_forge.results.swe_bench import MODEL_KEY, instance_ids, official_files, official_folder
 from halo_forge.runs.fields import parse_metrics
 from halo_forge.runs.outputs import Outputs, write_file
@@ -27,10 +29,8 @@ from halo_forge.store import RunFiles, RunStore
 from halo_forge.store.files import atomic_write
 from halo_forge.store.pending import PendingResult, ProblemFacts
 from halo_forge.store.tries import read_tries
-from halo_forge.tracking.base import TrackerRecord
-from halo_forge.tracking.logged import LoggedRecords
-from halo_forge.tracking.post import post
 from halo_forge.types import JSONObject, Outcome
+from halo_forge.types.events import Finished, Listener, Note, waiting
 
 if TYPE_CHECKING:
     from halo_forge.comparison import Comparison, Leaderboard
@@ -123,7 +123,7 @@ def publish(
     if trackers and (result.all_missing or result.all_unscored):
         listener(Note(f"not logged to {', '.join(trackers)}: the result is not complete"))
     elif trackers:
-        from halo_forge.tracking.record import record_of
+        from halo_forge.report.tracking.record import record_of
 
         track(trackers, RunFiles.of(path), lambda run_id: [record_of(result, run_id, path)], listener, cancel)
     if outputs.page is not None:

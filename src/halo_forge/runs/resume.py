@@ -15,11 +15,10 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from halo_forge.errors import JudgedDifferently, StoreError, pluralise
-from halo_forge.events import Listener, Note
 from halo_forge.problems import ProblemSet
 from halo_forge.results.revisions import prompt_revision_of
-from halo_forge.runs import continuing
-from halo_forge.runs.earlier import EarlierProblems, earlier_problems
+from halo_forge.runs import step_limit
+from halo_forge.runs.earlier_versions import EarlierProblems, earlier_problems
 from halo_forge.runs.identity import FORMAT, as_object, generation_settings, judging_differences
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store import RunFiles, RunStore
@@ -35,6 +34,7 @@ from halo_forge.store.identity import (
 from halo_forge.store.lines import encode_document
 from halo_forge.store.resume import OnVerdict
 from halo_forge.types import JSONObject
+from halo_forge.types.events import Listener, Note
 
 
 def open_run(
@@ -60,7 +60,7 @@ def open_run(
         files.refuse_other_kinds()
         stored = None if spec.fresh else read_identity(files)
         resumption = _Resumption(spec, earlier_problems(files, stored, problems, spec), other_differences)
-    continues = continuing.raises_limit(stored, spec)
+    continues = step_limit.raises_limit(stored, spec)
     store = RunStore.open(
         output,
         identity,
@@ -68,14 +68,14 @@ def open_run(
         rejudge=resumption.rejudges,
         renamed={} if resumption.earlier is None else resumption.earlier.renamed,
         retry_refused=spec.retry_refused,
-        continues=continuing.ended_at_limit if continues else None,
+        continues=step_limit.ended_at_limit if continues else None,
         on_verdict=on_verdict,
         reconcile=resumption.reconcile,
     )
     if resumption.corrects_problems:
         listener(Note("note: this version reads the problems differently, so the stored samples are judged again"))
     if continues:
-        limits = f"from {continuing.step_limit(stored)} to {spec.max_steps}"
+        limits = f"from {step_limit.step_limit(stored)} to {spec.max_steps}"
         listener(Note(f"the step limit rises {limits}: the episodes that reached it continue, and the others are kept"))
     return store
 
@@ -133,12 +133,12 @@ class _Resumption:
         """The identity under which the run continues; see `halo_forge.store.identity.Reconcile`."""
         if is_empty(files):
             return requested
-        raises_limit = continuing.raises_limit(stored, self.spec)
-        allowed = continuing.with_limit(stored, self.spec.max_steps) if raises_limit else stored
+        raises_limit = step_limit.raises_limit(stored, self.spec)
+        allowed = step_limit.with_limit(stored, self.spec.max_steps) if raises_limit else stored
         hashes = self._check_same_texts(files, allowed, requested)
         has_other_judging = self._check_same_verdicts(files, allowed, requested, hashes)
         if raises_limit:
-            continuing.check_continuable(files, stored, requested)
+            step_limit.check_continuable(files, stored, requested)
 
         adds_problems = not requested["problems"]["hashes"].keys() <= hashes["hashes"].keys()
         adds_samples = requested.get("samples_file") != stored.get("samples_file")

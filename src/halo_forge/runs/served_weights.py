@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from halo_forge.events import Note
-from halo_forge.models.openai.fingerprint import Match, compare_fingerprints
+from halo_forge.models.remote.fingerprint import Match, compare_fingerprints
 from halo_forge.runs.identity import as_object
 from halo_forge.runs.resume import is_empty
 from halo_forge.store import RunFiles
 from halo_forge.store.identity import read_identity
 from halo_forge.types import JSONObject
+from halo_forge.types.events import Note
 
 FINGERPRINT = "fingerprint"  # its key in the stored description of the model
 _IF_CHANGED = "if the model has changed, add --fresh"

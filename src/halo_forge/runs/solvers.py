@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 
-from halo_forge.events import Listener
 from halo_forge.runs.agent import agent_solver, program_solver
 from halo_forge.runs.spec import RunSpec
 from halo_forge.solvers.base import Solver
 from halo_forge.solvers.single import SingleTurnSolver
+from halo_forge.types.events import Listener
 
 SOLVERS: Mapping[str, Callable[[RunSpec, Listener], Solver | None]] = {
     "agent program": program_solver,

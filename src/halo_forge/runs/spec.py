@@ -17,14 +17,14 @@ from typing import Annotated, Any, Literal, Self
 
 from pydantic import AfterValidator, model_validator
 
+from halo_forge.answers.protocols import find_protocol
+from halo_forge.answers.protocols.base import HarnessProtocol
 from halo_forge.errors import UserError
 from halo_forge.judge.client import default_workers
 from halo_forge.models.base import ReasoningEffort, SamplingSettings, is_url
 from halo_forge.models.fim import parse_template
 from halo_forge.models.function import ModelFunction
-from halo_forge.protocols import find_protocol
-from halo_forge.protocols.base import HarnessProtocol
-from halo_forge.result import MAX_TRIES
+from halo_forge.results.schema import MAX_TRIES
 from halo_forge.runs.fields import (
     PathName,
     Settings,

@@ -67,12 +67,12 @@ class SubmissionJudge:
     def _prepare(self, language: Language) -> str:
         with self._lock:
             if language not in self._missing:
-                missing = f"in {language.about.title}, which --verifier {self._verifier.name} does not judge"
+                missing = f"in {language.info.title}, which --verifier {self._verifier.name} does not judge"
                 if language in self._verifier.languages:
                     try:
                         self._verifier.prepare(frozenset({language}))
                         missing = ""
                     except ToolchainError as error:
-                        missing = f"in {language.about.title}: {error}"
+                        missing = f"in {language.info.title}: {error}"
                 self._missing[language] = missing
             return self._missing[language]

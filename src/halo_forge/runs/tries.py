@@ -13,15 +13,15 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from halo_forge.errors import pluralise
-from halo_forge.events import Listener, Note, waiting
 from halo_forge.models.base import GenerationRequest
 from halo_forge.problems.base import ProblemSet
-from halo_forge.result import Result
+from halo_forge.results.schema import Result
 from halo_forge.results.tries import tries_of, with_tries
 from halo_forge.runs.counts import Counts
 from halo_forge.runs.judging import Judging, RemainingWork, judge_all
 from halo_forge.store import JudgedSample, RunStore
 from halo_forge.types import Feedback, Prices, Problem, Sample, SampleKey, Turn, Verdict
+from halo_forge.types.events import Listener, Note, waiting
 from halo_forge.verifiers.feedback import feedback
 from halo_forge.verifiers.verdict import judge
 

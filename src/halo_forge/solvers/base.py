@@ -8,12 +8,12 @@ from contextlib import AbstractContextManager
 from dataclasses import asdict, dataclass
 from typing import Protocol
 
-from halo_forge.episode import AgentFormat, EpisodeProgress
 from halo_forge.models.base import Engine, Sampler, SamplingSettings
 from halo_forge.models.messages import Reply
 from halo_forge.solvers.episodes.workspaces import LocalWorkspaces, Workspaces
 from halo_forge.store import RunStore
 from halo_forge.types import JSONObject, Prices
+from halo_forge.types.episode import AgentFormat, EpisodeProgress
 
 
 @dataclass(frozen=True, slots=True)

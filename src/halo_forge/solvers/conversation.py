@@ -6,10 +6,10 @@ import itertools
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
-from halo_forge.episode import TOOL_DESCRIPTION, TOOL_NAME, TOOL_PARAMETERS, AgentFormat, Episode, Step
 from halo_forge.models.messages import Message, Tool, ToolCall
 from halo_forge.solvers.stored_requests import rebuilt_requests
 from halo_forge.types import JSONObject
+from halo_forge.types.episode import TOOL_DESCRIPTION, TOOL_NAME, TOOL_PARAMETERS, AgentFormat, Episode, Step
 
 BASH = Tool(TOOL_NAME, TOOL_DESCRIPTION, TOOL_PARAMETERS)
 """The only tool of halo-forge's own loop."""

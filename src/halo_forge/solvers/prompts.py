@@ -14,12 +14,11 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from halo_forge import thinking
-from halo_forge.answers.extract.ending import ProgramEnd
+from halo_forge.answers.extract.early_stop import ProgramEnd
 from halo_forge.models import fim
 from halo_forge.models.base import SamplingSettings, sample_seed
 from halo_forge.models.messages import Message, Prompt
-from halo_forge.types import JSONObject, Language, Problem, PromptStyle
+from halo_forge.types import JSONObject, Language, Problem, PromptStyle, thinking
 
 # A function that a base model continues ends at the next unindented statement (Chen et al. 2021).
 _PYTHON_STOPS = ("\nclass", "\ndef", "\n#", "\nif", "\nprint", "\n@")
@@ -160,7 +159,7 @@ def _task(problem: Problem, settings: SamplingSettings) -> str:
         return problem.prompt
     wording = COMPLETE_CODE if settings.has_first_prompts else COMPLETE_FUNCTION
     code = f"```{problem.language.value}\n{problem.prompt.rstrip()}\n```"
-    return wording.format(language=problem.language.about.title, code=code)
+    return wording.format(language=problem.language.info.title, code=code)
 
 
 def _without_thinking(text: str) -> str:

@@ -16,10 +16,10 @@ from typing import NamedTuple, TypeVar
 
 import msgspec
 
-from halo_forge.episode import Piece, Step, StoredRequest
 from halo_forge.errors import SampleFileError
 from halo_forge.models.messages import Message, Tool, ToolCall
 from halo_forge.types import JSONObject
+from halo_forge.types.episode import Piece, Step, StoredRequest
 
 _BLOCK = 64  # characters; a shorter repetition within a text is not worth a copy
 _LONG_TEXT = 4 * _BLOCK

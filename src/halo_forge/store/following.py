@@ -14,11 +14,11 @@ from typing import TypeVar
 
 import msgspec
 
-from halo_forge.episode import EpisodeProgress, Step
 from halo_forge.store.files import RunFiles
 from halo_forge.store.lines import JudgedSample, decode_generated, decode_judged
 from halo_forge.store.steps import decode_step
 from halo_forge.types import Sample, SampleKey
+from halo_forge.types.episode import EpisodeProgress, Step
 
 T = TypeVar("T")
 
@@ -122,7 +122,7 @@ class StoreFollower:
     """
 
     def __init__(self, files: RunFiles, covers: Callable[[SampleKey], bool] = lambda key: True) -> None:
-        """Follow the samples that `covers` accepts. Nothing is read before `news`."""
+        """Follow the samples that `covers` accepts. Nothing is read before `read_new`."""
         self.judged: dict[SampleKey, int] = {}
         self.waiting: dict[SampleKey, int] = {}
         self._files = files
@@ -136,7 +136,7 @@ class StoreFollower:
         """Whether samples that were read have been rewritten since."""
         return self._samples.was_replaced()
 
-    def news(self) -> Iterator[JudgedSample]:
+    def read_new(self) -> Iterator[JudgedSample]:
         """Yield the samples that were judged since the last call, and then update `waiting` and `playing`."""
         for offset, raw in self._samples.new_lines():
             if (named := _key_of(raw)) is not None and not self._covers(named):

@@ -18,9 +18,9 @@ import msgspec
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 from pydantic_core import from_json
 
-from halo_forge.episode import Episode
 from halo_forge.errors import SampleFileError
 from halo_forge.types import Anomaly, FinishReason, JSONObject, Outcome, Sample, SampleForm, SampleKeys, Verdict
+from halo_forge.types.episode import Episode
 from halo_forge.version import JUDGE_REVISION, UNRECORDED_REVISION
 
 T = TypeVar("T")

@@ -15,7 +15,6 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import closing
 from dataclasses import dataclass, field, replace
 
-from halo_forge.episode import Ending, Episode
 from halo_forge.store import files as disk
 from halo_forge.store.files import RunFiles
 from halo_forge.store.lines import (
@@ -29,6 +28,7 @@ from halo_forge.store.lines import (
     encode_generated,
 )
 from halo_forge.types import Outcome, SampleKey, SampleKeys
+from halo_forge.types.episode import Ending, Episode
 from halo_forge.version import JUDGE_REVISION
 
 OnVerdict = Callable[[SampleKey, Outcome, float | None], None]

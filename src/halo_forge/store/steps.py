@@ -13,10 +13,10 @@ from pathlib import Path
 
 import msgspec
 
-from halo_forge.episode import Step
 from halo_forge.store import files as disk
 from halo_forge.store.lines import decode_lines, encode_line
 from halo_forge.types import Problem, SampleKey
+from halo_forge.types.episode import Step
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,11 +6,11 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Protocol
 
-from halo_forge.dependencies.store import Dependency
-from halo_forge.events import Listener
-from halo_forge.plan import Download
 from halo_forge.sandbox.workspace import Workspace
+from halo_forge.tasks.dependencies.store import Dependency
 from halo_forge.types import Answer, Language, Limits, Problem, Sample, Verdict
+from halo_forge.types.events import Listener
+from halo_forge.types.plan import Download
 from halo_forge.verifiers.base import JudgeContext, Verifier
 
 

@@ -5,17 +5,17 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property
 
-from halo_forge.dependencies.store import Dependency
 from halo_forge.errors import UserError, quote
-from halo_forge.events import Listener
-from halo_forge.plan import Download
 from halo_forge.tasks import single_file
 from halo_forge.tasks.base import Kind, NeedsSetUp, SetUp, Task, TaskContext
 from halo_forge.tasks.commit import task as commit
+from halo_forge.tasks.dependencies.store import Dependency
+from halo_forge.tasks.function import task as repository
 from halo_forge.tasks.project import task as project
-from halo_forge.tasks.repository import task as repository
 from halo_forge.tasks.swe_bench import task as swe_bench
 from halo_forge.types import Language, Problem, Sample, Verdict
+from halo_forge.types.events import Listener
+from halo_forge.types.plan import Download
 from halo_forge.verifiers.base import JudgeContext, Verifier
 from halo_forge.verifiers.registry import AUTO, AutoVerifier, open_program_verifier
 

@@ -6,12 +6,12 @@ The workspace has the tools of all languages, and none of the problem's tests.
 from __future__ import annotations
 
 from halo_forge.answers.extract import MAX_CHARACTERS
-from halo_forge.project import Tree
 from halo_forge.sandbox.workspace import Workspace
 from halo_forge.tasks.base import Kind, TaskContext
 from halo_forge.tasks.patches import left_out_line
 from halo_forge.tasks.workspaces import open_tree, with_tools
 from halo_forge.types import Answer, Language, Problem, Sample, SampleForm, Verdict
+from halo_forge.types.project import Tree
 from halo_forge.verifiers.languages import java
 
 
@@ -19,15 +19,15 @@ def file_name(problem: Problem) -> str:
     """The file for a problem's answer."""
     if problem.language is Language.JAVA:  # javac insists that a file is named after its public class
         return java.names_of(_first_text(problem)).source
-    return f"solution.{problem.language.about.ending}"
+    return f"solution.{problem.language.info.extension}"
 
 
 def describe(problem: Problem) -> str:
     name, language = file_name(problem), problem.language
     if problem.prompt_is_code:
         code = f"```{language.value}\n{problem.prompt.rstrip()}\n```"
-        return f"Complete the {language.about.title} code in the file {name}. Only that file is judged.\n\n{code}"
-    where = f"Write your {language.about.title} code into the file {name}. Only that file is judged."
+        return f"Complete the {language.info.title} code in the file {name}. Only that file is judged.\n\n{code}"
+    where = f"Write your {language.info.title} code into the file {name}. Only that file is judged."
     return f"{problem.prompt.strip()}\n\n{where}"
 
 

@@ -11,14 +11,14 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from halo_forge._util.scripts import shell_script
-from halo_forge.dependencies import store
-from halo_forge.dependencies.store import Dependency
 from halo_forge.errors import JudgeError, SandboxError, last_line
-from halo_forge.project import Tree
 from halo_forge.sandbox.environment import PATH
 from halo_forge.sandbox.workspace import File, Workspace
 from halo_forge.sandbox.workspace.shell import PROGRAMS
+from halo_forge.tasks.dependencies import store
+from halo_forge.tasks.dependencies.store import Dependency
 from halo_forge.types import Problem
+from halo_forge.types.project import Tree
 from halo_forge.verifiers.base import JudgeContext
 from halo_forge.verifiers.python.interpreter import Interpreter
 from halo_forge.verifiers.registry import all_tools

@@ -31,9 +31,9 @@ from halo_forge.types import (
 from halo_forge.verifiers import safe_errors
 from halo_forge.verifiers.base import SIGKILL, JudgeContext, VerdictBuilder, failure, limit_message
 from halo_forge.verifiers.caches import HeaderCache, cached_files
-from halo_forge.verifiers.checkers import run_cases
 from halo_forge.verifiers.headers import PREFIX_HEADER, TO_RESULT, leading_includes, may_affect_linker, mentions_only
 from halo_forge.verifiers.joining import Names, Parts, Program, split_tests
+from halo_forge.verifiers.output_comparison import run_cases
 from halo_forge.verifiers.special_judge import checker_of, judge_interactive
 from halo_forge.verifiers.toolchain import NO_DIRECTORY, CompiledLanguage, Toolchain, c_library
 

@@ -105,7 +105,7 @@ def _command(
     }
     files = {
         **problem.custom.files,
-        f"solution.{problem.language.about.ending}": code,
+        f"solution.{problem.language.info.extension}": code,
         "answer.txt": sample.text,
         "problem.json": json.dumps(about),
     }

@@ -1,4 +1,4 @@
-"""Judges the program that another harness would find in an answer (`halo_forge.protocols`)."""
+"""Judges the program that another harness would find in an answer (`halo_forge.answers.protocols`)."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from halo_forge.answers.extract import program_digest
-from halo_forge.protocols.base import HarnessProtocol
+from halo_forge.answers.protocols.base import HarnessProtocol
 from halo_forge.types import Language, Problem, Sample, Verdict
 from halo_forge.verifiers.base import Verifier
 

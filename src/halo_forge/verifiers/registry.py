@@ -15,7 +15,7 @@ from contextlib import contextmanager
 from importlib import import_module
 from importlib.metadata import EntryPoint, entry_points
 
-from halo_forge import former
+from halo_forge import _compat
 from halo_forge.answers.extract import as_answered
 from halo_forge.answers.extract.completions import as_written
 from halo_forge.errors import HaloForgeError, JudgeError, ToolchainError
@@ -28,7 +28,7 @@ from halo_forge.verifiers.custom import CustomVerifier
 from halo_forge.verifiers.python.verifier import PythonVerifier
 from halo_forge.verifiers.toolchain import CompiledLanguage, InstalledTools, installed_tools
 
-__getattr__ = former.moved_names(__name__)
+__getattr__ = _compat.moved_names(__name__)
 
 
 class AutoVerifier:
@@ -74,7 +74,7 @@ class AutoVerifier:
                 if language not in self.versions:
                     self.prepare(frozenset({language}))
             except ToolchainError as error:
-                raise JudgeError(f"the answer is in {language.about.title}: {error}") from error
+                raise JudgeError(f"the answer is in {language.info.title}: {error}") from error
 
 
 class PluginVerifier:

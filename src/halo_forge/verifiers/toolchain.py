@@ -46,7 +46,7 @@ class Tool:
 
 
 @dataclass(frozen=True, slots=True)
-class Warm:
+class PrecompileSpec:
     """How to build files that speed up every compile of a toolchain.
 
     Attributes:
@@ -116,7 +116,7 @@ class CompiledLanguage:
     has_shadow_memory: bool = False
     compile_env: Mapping[str, str] = field(default_factory=dict)
     run_env: Mapping[str, str] = field(default_factory=dict)
-    warm: Warm | None = None
+    warm: PrecompileSpec | None = None
     headers: Headers | None = None
     parses_before_running: bool = False
     address_space: bool = True

@@ -7,7 +7,7 @@ import os
 import traceback
 from dataclasses import replace
 
-from halo_forge.answers.extract.middle import with_gap_filled
+from halo_forge.answers.extract.infilling import with_gap_filled
 from halo_forge.errors import Cancelled, ClusterLost, JudgeError
 from halo_forge.types import Anomaly, FinishReason, Outcome, Problem, Sample, Verdict
 from halo_forge.verifiers.base import Verifier

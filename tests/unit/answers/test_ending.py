@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from halo_forge.answers.extract.ending import ProgramEnd
+from halo_forge.answers.extract.early_stop import ProgramEnd
 from halo_forge.types import Case, CustomTest, Language, Problem
 
 ADD = Problem("add", "Write add(a, b).", Language.PYTHON, tests="assert add(1, 2) == 3", entry_point="add")

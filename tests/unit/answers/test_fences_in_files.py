@@ -6,8 +6,8 @@ import pytest
 
 from halo_forge.answers.edits import edited_files
 from halo_forge.answers.extract import extract_code
-from halo_forge.project import Project, Tree
 from halo_forge.types import Language, Problem, Sample
+from halo_forge.types.project import Project, Tree
 
 DOCSTRING = 'def f():\n    """Do it.\n\n{}\n    """\n    return 1\n'
 PROGRAMS = {

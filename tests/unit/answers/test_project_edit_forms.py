@@ -14,8 +14,8 @@ import pytest
 from halo_forge.answers.code_blocks import whole_files
 from halo_forge.answers.edits import edited_files
 from halo_forge.answers.extract import Refusal
-from halo_forge.project import Project, Tree
 from halo_forge.types import Language, Outcome, Problem, Sample
+from halo_forge.types.project import Project, Tree
 
 
 def edited(before: str, answer: str, path: str = "a.py", **others: str) -> dict[str, str] | Refusal:

@@ -9,8 +9,8 @@ from hypothesis import strategies as st
 from halo_forge.answers.code_blocks import whole_files
 from halo_forge.answers.edits import edited_files
 from halo_forge.answers.extract import Refusal, program_digest
-from halo_forge.project import Project, Tree
 from halo_forge.types import Language, Outcome, Problem, Sample, SampleForm, Turn
+from halo_forge.types.project import Project, Tree
 
 A = "class Stack:\n    def push(self, item):\n        pass\n\n    def pop(self):\n        pass\n"
 B = "LIMIT = 1\n"

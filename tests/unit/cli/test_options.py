@@ -11,6 +11,7 @@ import typer
 from typer.testing import CliRunner
 
 from halo_forge.cli.app import app
+from halo_forge.cli.commands import benchmark, decide, export, from_repo, serve, tools, training
 from halo_forge.cli.options import (
     AgentOptions,
     JudgingOptions,
@@ -19,13 +20,12 @@ from halo_forge.cli.options import (
     ProblemOptions,
     SamplingOptions,
 )
-from halo_forge.cli.verbs import benchmark, decide, export, from_repo, serve, tools, training
+from halo_forge.data.from_repo.spec import NOT_FOR_FROM_REPO, FromRepoSettings
 from halo_forge.errors import UserError
-from halo_forge.experiments.decide_settings import NOT_FOR_DECIDE, DecideSettings
-from halo_forge.exporting.spec import ExportSettings
-from halo_forge.from_repo.spec import NOT_FOR_FROM_REPO, FromRepoSettings
-from halo_forge.raft.spec import NOT_FOR_RAFT, FullSettings, RaftSettings, SftSettings
+from halo_forge.runs.experiments.decide_settings import NOT_FOR_DECIDE, DecideSettings
 from halo_forge.runs.spec import RunSettings, ScoreSettings
+from halo_forge.training.exporting.spec import ExportSettings
+from halo_forge.training.spec import NOT_FOR_RAFT, FullSettings, RaftSettings, SftSettings
 
 ALL = (ProblemOptions, ModelOptions, SamplingOptions, JudgingOptions, OutputOptions)
 OF_RAFT = (*ALL, AgentOptions, training.CycleOptions, training.TrainingOptions)

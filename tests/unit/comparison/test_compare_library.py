@@ -8,7 +8,7 @@ import pytest
 
 from halo_forge.comparison import compare
 from halo_forge.errors import UserError
-from halo_forge.result import Result
+from halo_forge.results.schema import Result
 from support.comparing import RUN, changed, discordant, result, write_result
 
 GOOD, BAD = discordant(30, 10, 60)

@@ -8,7 +8,7 @@ from typing import Any
 import numpy as np
 import pytest
 
-from halo_forge.comparison.looks import Conclusion, Look, Question, examine, fewest_problems, plan_looks
+from halo_forge.comparison.interim import Conclusion, Look, Question, examine, fewest_problems, plan_looks
 from support.deciding import drawn, last_look
 
 MARGIN = 0.03

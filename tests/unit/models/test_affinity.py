@@ -6,7 +6,7 @@ import random
 from collections import Counter
 
 from halo_forge.models.messages import NOTHING_YET, Prompt, Reply, Request
-from halo_forge.models.openai.affinity import SlotAffinity
+from halo_forge.models.remote.affinity import SlotAffinity
 
 
 def play(requests: list[Request], slots: int) -> tuple[Counter[str], int]:

@@ -8,9 +8,9 @@ from typing import Any
 import pytest
 
 from halo_forge.models.base import SamplingSettings
-from halo_forge.models.openai.address import parse_address
-from halo_forge.models.openai.engine import OpenAIEngine
-from halo_forge.models.openai.fingerprint import Match, compare_fingerprints
+from halo_forge.models.remote.address import parse_address
+from halo_forge.models.remote.engine import OpenAIEngine
+from halo_forge.models.remote.fingerprint import Match, compare_fingerprints
 from support.serving import Act, Body, serving
 
 STEPS = [{"a": -0.5, "b": -1.5, "z": -9.0}, {"c": -0.1, "d": -3.0}]

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from halo_forge.cli import doctor_engines
+from halo_forge.cli.handlers import doctor_engines
 from halo_forge.models import gpu, gpu_advice
 from halo_forge.models.gpu import MachineGpu, TorchStatus, Vendor
 from halo_forge.models.gpu_advice import install_extra, torch_remedy

@@ -12,12 +12,12 @@ import pytest
 from packaging.version import Version
 
 from halo_forge.errors import ModelError
-from halo_forge.events import ignore
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.hub import cached, fetch
 from halo_forge.models.preview import local_path, missing_download
 from halo_forge.models.registry import EngineRequest, check_request, find_model
 from halo_forge.runs.inputs import fetched
+from halo_forge.types.events import ignore
 from support.loopback_hub import Trouble, hub_with
 
 USUAL = {"org/tiny/config.json": b"{}", "org/tiny/model.safetensors": bytes(range(256)) * 400}

@@ -12,9 +12,9 @@ import pytest
 
 from halo_forge.errors import EngineError
 from halo_forge.models.base import GenerationRequest, SamplingSettings, sample_seed
-from halo_forge.models.openai.address import parse_address
-from halo_forge.models.openai.engine import OpenAIEngine
-from halo_forge.models.openai.http import RetryPolicy
+from halo_forge.models.remote.address import parse_address
+from halo_forge.models.remote.engine import OpenAIEngine
+from halo_forge.models.remote.http import RetryPolicy
 from halo_forge.solvers.single import SingleTurn
 from halo_forge.types import Language, Problem, Sample
 from support.serving import Act, Body, End, Server, answer, error, serving

@@ -12,7 +12,6 @@ import gguf
 import pytest
 
 from halo_forge.errors import ModelError, UserError
-from halo_forge.events import Event
 from halo_forge.models import registry
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.defaults import with_model_sampling
@@ -22,6 +21,7 @@ from halo_forge.runs.early_warning import warning_of_cut_thinking
 from halo_forge.runs.spec import RunSettings
 from halo_forge.solvers.single import open_sampler
 from halo_forge.types import FinishReason, PromptStyle, Sample
+from halo_forge.types.events import Event
 from halo_forge.version import PROMPT_REVISION
 
 

@@ -12,11 +12,11 @@ import pytest
 
 from halo_forge.errors import EngineError, ModelError
 from halo_forge.models.base import GenerationRequest, SamplingSettings, sample_seed
-from halo_forge.models.openai import several
-from halo_forge.models.openai.address import Address, parse_addresses
-from halo_forge.models.openai.engine import OpenAIEngine
-from halo_forge.models.openai.http import RetryPolicy
-from halo_forge.models.openai.several import open_several
+from halo_forge.models.remote import load_balancing
+from halo_forge.models.remote.address import Address, parse_addresses
+from halo_forge.models.remote.engine import OpenAIEngine
+from halo_forge.models.remote.http import RetryPolicy
+from halo_forge.models.remote.load_balancing import open_several
 from halo_forge.solvers.single import SingleTurn
 from halo_forge.types import Language, Problem, Sample
 from support.serving import Act, Body, Server, answer, serving
@@ -91,7 +91,7 @@ def test_the_last_server_that_dies_ends_the_run(servers: list[Server]) -> None:
 
 
 def test_servers_that_are_all_away_are_waited_for(servers: list[Server], monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(several, "_OTHERS_ANSWER_S", 0.1)
+    monkeypatch.setattr(load_balancing, "_OTHERS_ANSWER_S", 0.1)
 
     def leave() -> Iterator[None]:
         yield

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from halo_forge.protocols import find_protocol
+from halo_forge.answers.protocols import find_protocol
 from halo_forge.types import Language, Problem, PromptStyle
 from support.asking import ask
 from support.serving import Act, Body, serving

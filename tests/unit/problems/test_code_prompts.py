@@ -9,7 +9,6 @@ from typing import Any
 import pytest
 
 from halo_forge.problems import load_problems
-from halo_forge.project import Blank, Project, Tree
 from halo_forge.types import (
     Case,
     Checker,
@@ -23,6 +22,7 @@ from halo_forge.types import (
     Problem,
     SamplingOverrides,
 )
+from halo_forge.types.project import MaskedFunction, Project, Tree
 from support.problem_files import fault, write
 
 TESTS = {"tests": "assert f(1) == 1", "entry_point": "f"}
@@ -88,7 +88,7 @@ HASHED: dict[str, Any] = {
     "preamble": "", "prompt_is_code": True, "stop": ("\n",), "sampling": SamplingOverrides(top_p=1.0),
     "limits": LimitOverrides(cpu_s=1), "limit_per_test": True, "in_process": True, "stop_at_first_failure": True,
     "checker": CHECKER, "interactor": CHECKER, "any_language": True, "project": Project(Tree(), editable=(), test=""),
-    "blank": Blank("f", 1, (), ""), "suffix": "",
+    "blank": MaskedFunction("f", 1, (), ""), "suffix": "",
 }  # fmt: skip
 HASHED_AS_WORK = {"instance", "own_work"}
 NOT_HASHED = {

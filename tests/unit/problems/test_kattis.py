@@ -5,12 +5,12 @@ from pathlib import Path
 import pytest
 
 from halo_forge import Judge
-from halo_forge.cli.data_check import check_set
-from halo_forge.cli.verbs.tools import CheckOptions
+from halo_forge.cli.commands.tools import CheckOptions
+from halo_forge.cli.handlers.data_check import check_set
 from halo_forge.errors import ProblemFileError
 from halo_forge.problems import load_problems
 from halo_forge.types import Case, Language, LimitOverrides, Match, Outcome, OutputComparison, Problem, TestStyle
-from halo_forge.verifiers.checkers import difference
+from halo_forge.verifiers.output_comparison import difference
 
 NEW = "problem_format_version: 2025-09\n"
 BASE = {

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from halo_forge.problems.projects.objects import Objects
-from halo_forge.project import Tree
+from halo_forge.types.project import Tree
 
 
 def test_a_second_tree_adds_only_its_changed_file_and_the_listings_above_it(tmp_path: Path) -> None:

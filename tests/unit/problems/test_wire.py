@@ -7,8 +7,8 @@ import json
 import pytest
 
 from halo_forge.problems.wire import WireProblem, to_wire
-from halo_forge.project import Instance, Project, Tree
 from halo_forge.types import Language, Problem
+from halo_forge.types.project import Instance, Project, Tree
 
 INSTANCE = Instance("a__b-1", "a/b", "0" * 40, "gold", "tests", ("new",), ("old",), "parse_log_pytest")
 PROBLEMS = {

@@ -9,12 +9,12 @@ import pytest
 from rich.console import Console, RenderableType
 
 from halo_forge.comparison import Comparison, compare
-from halo_forge.episode import Ending, EpisodeProgress
 from halo_forge.report import comparison_terminal, notebook, progress, terminal
 from halo_forge.report.comparison_formats import to_json, to_markdown
-from halo_forge.result import Result
+from halo_forge.results.schema import Result
 from halo_forge.runs.counts import Counts
 from halo_forge.types import Caveat, Sample
+from halo_forge.types.episode import Ending, EpisodeProgress
 from support.comparing import changed, discordant, result
 
 RED = "\x1b[1;31m"

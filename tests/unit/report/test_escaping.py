@@ -17,7 +17,7 @@ from halo_forge.report.comparison_formats import to_csv, to_latex, to_markdown
 from halo_forge.report.console import TextConsole
 from halo_forge.report.figures import figures
 from halo_forge.report.terminal import plain_table
-from halo_forge.results.beside import ResultEvidence
+from halo_forge.results.companion_files import ResultEvidence
 from support.comparing import discordant, result
 
 NAMES = [

@@ -9,12 +9,12 @@ import time
 import pytest
 from rich.console import Console
 
-from halo_forge.events import Done, Note, Waiting
 from halo_forge.metrics import mean_pass_at_k
 from halo_forge.report import progress
 from halo_forge.report.progress import Display, line_of, render
 from halo_forge.runs.counts import Counts
 from halo_forge.types import Outcome, Sample, Verdict
+from halo_forge.types.events import Done, Note, Waiting
 from support.patience import SOON_S
 
 PROBLEMS = ("add", "two_sum", "a_problem_with_a_name_that_is_far_too_long_to_be_shown")

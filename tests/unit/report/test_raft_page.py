@@ -14,13 +14,13 @@ from pathlib import Path
 import pytest
 from rich.console import Console
 
-from halo_forge.cli.reporting import find_summary, report_raft
+from halo_forge.cli.handlers.report import find_summary, report_raft
 from halo_forge.errors import ResultFileError, UserError
-from halo_forge.raft.page import write_raft_page
 from halo_forge.report.html import raft_to_html
 from halo_forge.report.html.charts import rates_chart
 from halo_forge.report.raft_text import render
 from halo_forge.results.raft_run import UNLIKE, read_run
+from halo_forge.training.raft.page import write_raft_page
 from halo_forge.types import Estimate, JSONObject
 from support.raft_summaries import SUMMARY, of_one_cycle, summary, untested, with_sham, without_dev, without_sham
 from support.reporting import HOSTILE, Structure, halo_forge

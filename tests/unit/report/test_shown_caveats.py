@@ -11,7 +11,7 @@ from halo_forge.report import comparison_terminal, raft_text
 from halo_forge.report.comparison_formats import to_csv, to_json, to_latex, to_markdown
 from halo_forge.report.console import TextConsole
 from halo_forge.report.html import raft_to_html, to_html
-from halo_forge.results.beside import ResultEvidence
+from halo_forge.results.companion_files import ResultEvidence
 from halo_forge.results.raft_run import read_run
 from halo_forge.types import Caveat
 from support.comparing import changed, discordant, result

@@ -6,7 +6,6 @@ from dataclasses import astuple
 
 import pytest
 
-from halo_forge.episode import AgentFormat, Call, Ending, Episode, Step
 from halo_forge.report.fact_text import FACT_WORDS
 from halo_forge.report.samples_terminal import ProblemView
 from halo_forge.report.transcript import failure_of, repetitions
@@ -14,6 +13,7 @@ from halo_forge.results.failure_facts import Fact
 from halo_forge.results.inspecting import ProblemSamples
 from halo_forge.store import JudgedSample, Times
 from halo_forge.types import Outcome, Sample, Verdict
+from halo_forge.types.episode import AgentFormat, Call, Ending, Episode, Step
 from support.comparing import result
 
 

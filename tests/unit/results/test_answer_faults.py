@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from halo_forge.problems.base import ProblemSet
-from halo_forge.result import Result
 from halo_forge.results.answer_faults import AnswerFault, fault_of
+from halo_forge.results.schema import Result
 from halo_forge.results.summary import summarize
 from halo_forge.solvers.prompts import COMPLETE_FUNCTION
 from halo_forge.store import JudgedSample, Times

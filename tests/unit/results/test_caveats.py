@@ -8,14 +8,14 @@ from typing import Any
 import pytest
 from rich.console import Console
 
-from halo_forge.episode import AgentFormat, Call, Ending, Episode, Step
 from halo_forge.problems.base import ProblemSet
 from halo_forge.report.terminal import render
-from halo_forge.result import Result
 from halo_forge.results.caveats import caveats_of
+from halo_forge.results.schema import Result
 from halo_forge.results.summary import summarize
 from halo_forge.store import JudgedSample, Times
 from halo_forge.types import Case, FinishReason, Language, Outcome, Problem, Sample, SamplingOverrides, Verdict
+from halo_forge.types.episode import AgentFormat, Call, Ending, Episode, Step
 
 PROBLEMS = [Problem(f"p{number}", "p", Language.CPP, cases=(Case("", "1"),)) for number in range(10)]
 RUN = {"model": {"name": "m"}, "problems": {"name": "p", "languages": ["cpp"]}, "sandbox": {"tier": "strict"}}

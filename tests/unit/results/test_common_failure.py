@@ -6,8 +6,8 @@ from dataclasses import replace
 
 import pytest
 
-from halo_forge.result import CommonFailure
 from halo_forge.results.common_failure import FailureReasons
+from halo_forge.results.schema import CommonFailure
 from halo_forge.types import (
     Case,
     FinishReason,

@@ -8,10 +8,8 @@ from pathlib import Path
 import pytest
 
 import halo_forge as hf
-from halo_forge.episode import AgentFormat, Call, Ending, Episode, Step
 from halo_forge.problems.jsonl import StoredProblem, parse_stored, to_stored
 from halo_forge.problems.references import changed_files
-from halo_forge.project import Instance
 from halo_forge.report.console import TextConsole
 from halo_forge.report.terminal import render
 from halo_forge.results.failure_facts import EpisodeOutline, Fact, FactCount, count_facts, outline_of
@@ -20,6 +18,8 @@ from halo_forge.store import JudgedSample, Times
 from halo_forge.tasks.project.messages import failure_details
 from halo_forge.tasks.project.reports import Status, TestResult
 from halo_forge.types import Language, Outcome, Problem, Sample, SampleForm, Verdict
+from halo_forge.types.episode import AgentFormat, Call, Ending, Episode, Step
+from halo_forge.types.project import Instance
 from support.agents import FIX, project
 
 PASSED = Verdict("p", 0, Outcome.ACCEPTED, True)

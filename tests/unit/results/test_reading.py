@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from halo_forge.errors import ResultFileError
-from halo_forge.result import ProblemCount
 from halo_forge.results import load_results
+from halo_forge.results.schema import ProblemCount
 from support.comparing import write_result
 
 PAIRS = [(4, 1), (4, 3)]

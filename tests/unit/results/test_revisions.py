@@ -9,8 +9,8 @@ import pytest
 
 from halo_forge.comparison import leaderboard
 from halo_forge.comparison.checks import setting_differences
-from halo_forge.result import ProblemCount, Result
 from halo_forge.results.revisions import how_to_judge_again, other_revision
+from halo_forge.results.schema import ProblemCount, Result
 from halo_forge.version import JUDGE_REVISION
 
 NOW, LATER = JUDGE_REVISION, JUDGE_REVISION + 1

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from halo_forge.result import Result
+from halo_forge.results.schema import Result
 from halo_forge.results.stages import in_training_order, stage_id, stage_numbers
 from support.comparing import result
 

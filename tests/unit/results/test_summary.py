@@ -14,7 +14,7 @@ from rich.console import Console
 from halo_forge.metrics import Metric
 from halo_forge.problems.base import ProblemSet
 from halo_forge.report.terminal import render
-from halo_forge.result import Result
+from halo_forge.results.schema import Result
 from halo_forge.results.summary import summarize
 from halo_forge.store import JudgedSample, Times
 from halo_forge.types import Case, FinishReason, JSONObject, Language, Outcome, Prices, Problem, Sample, Verdict

@@ -10,17 +10,17 @@ from pathlib import Path
 import pytest
 
 from halo_forge.comparison import Comparison, GateOutcome, Rule, tabulate
-from halo_forge.episode import Call, EpisodeProgress, Step
 from halo_forge.errors import ResultFileError
 from halo_forge.report.html import evidences_of, to_html
-from halo_forge.result import Result, RunState, Unfinished
 from halo_forge.results import load_results
+from halo_forge.results.schema import Result, RunState, Unfinished
 from halo_forge.results.unfinished import Restart, RunWatch, read_unfinished, state_of
 from halo_forge.store import JudgedSample, RunFiles, RunStore
 from halo_forge.store.files import atomic_write
 from halo_forge.store.pending import PendingResult, ProblemFacts
 from halo_forge.store.steps import StepLog
 from halo_forge.types import Language, Outcome, Problem
+from halo_forge.types.episode import Call, EpisodeProgress, Step
 from support.storing import MADE, files_in, judge, judged_line, sample
 
 PROBLEMS = {name: Problem(name, "Do it.", Language.PYTHON, tests="assert f()") for name in "pqrs"}
@@ -68,14 +68,14 @@ def test_a_run_is_running_then_stopped_then_finished(store: RunStore) -> None:
 
 def test_each_sample_is_news_once_and_half_a_line_waits(store: RunStore) -> None:
     watch = RunWatch(store.files)
-    assert keys(watch.news()) == []
+    assert keys(watch.read_new()) == []
     line = judged_line(1)
     with store.files.samples.open("ab", buffering=0) as file:
         file.write(judged_line(0) + b"damaged\n" + line[:40])
-        assert keys(watch.news()) == [("p", 0)]
+        assert keys(watch.read_new()) == [("p", 0)]
         file.write(line[40:])
-    assert keys(watch.news()) == [("p", 1)]
-    assert keys(watch.news()) == []
+    assert keys(watch.read_new()) == [("p", 1)]
+    assert keys(watch.read_new()) == []
     found = watch.store.judged_sample(("p", 1))
     assert found is not None
     assert (found.sample.key, watch.result().samples.total) == (("p", 1), 2)
@@ -92,7 +92,7 @@ def test_rewritten_samples_restart_the_watch(store: RunStore, in_place: bool) ->
     else:
         atomic_write(store.files.samples, [rewritten])
     assert watch.store.judged_sample(("p", 0)) is None
-    assert keys(watch.news()) == [Restart(), ("p", 1)]
+    assert keys(watch.read_new()) == [Restart(), ("p", 1)]
     assert watch.result().outcomes == {"wrong_answer": 1}
 
 

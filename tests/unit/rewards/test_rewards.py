@@ -22,9 +22,9 @@ from halo_forge import rewards
 from halo_forge.errors import JudgeError, UserError
 from halo_forge.judge.client import default_workers
 from halo_forge.problems import load_problems
-from halo_forge.raft.split import split
 from halo_forge.rewards import async_code_reward, code_reward, compute_score, custom_rm, reward_func
 from halo_forge.rewards.settings import _warn_of_projects
+from halo_forge.training.split import split
 from halo_forge.types import Outcome, Verdict
 
 ROOT = Path(__file__).parents[3]

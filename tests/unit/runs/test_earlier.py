@@ -9,7 +9,7 @@ import pytest
 
 from halo_forge._util.cache import file_sha256
 from halo_forge.models.gguf import sha256_of
-from halo_forge.runs.earlier import with_earlier_model_hash
+from halo_forge.runs.earlier_versions import with_earlier_model_hash
 from halo_forge.store import RunFiles
 
 

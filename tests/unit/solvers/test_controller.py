@@ -7,7 +7,6 @@ from dataclasses import replace
 
 import pytest
 
-from halo_forge.episode import Ending, SideStepKind
 from halo_forge.errors import JudgeError
 from halo_forge.models.messages import Message, Prompt, Reply, Tool, ToolCall
 from halo_forge.models.wire.served.base import ContextFull, Incoming
@@ -17,6 +16,7 @@ from halo_forge.solvers.program.controller import EpisodeController, Rules
 from halo_forge.solvers.program.definition import ProgramSettings
 from halo_forge.solvers.program.turns import TurnRules
 from halo_forge.types import Execution, FinishReason, JSONObject, KilledBy
+from halo_forge.types.episode import Ending, SideStepKind
 
 RULES = Rules(ProgramSettings("run", shell_tool="sh", shell_argument="line"), max_requests=9, context=1000)
 TOOLS = (Tool("sh", "", {}), Tool("delegate", "", {}))

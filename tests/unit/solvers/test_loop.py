@@ -9,14 +9,14 @@ from typing import Any
 
 import pytest
 
-from halo_forge.episode import AgentFormat, Call, Episode, Step
 from halo_forge.models.messages import Reply, ToolCall
 from halo_forge.solvers.agent.config import AgentConfig
 from halo_forge.solvers.conversation import conversation
 from halo_forge.store import GeneratedSample, Times
 from halo_forge.store.lines import decode_generated, encode_generated
 from halo_forge.types import FinishReason, Prices, Sample
-from halo_forge.usage import Usage
+from halo_forge.types.episode import AgentFormat, Call, Episode, Step
+from halo_forge.types.usage import Usage
 from support.loops import TASK, TEXT, TOOLS, ending, play, reply
 
 BROKEN = reply(broken_call="It is broken.")

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from halo_forge.episode import AgentFormat
 from halo_forge.solvers.agent.config import own_config
+from halo_forge.types.episode import AgentFormat
 
 
 @pytest.mark.parametrize(

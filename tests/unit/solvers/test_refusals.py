@@ -14,10 +14,10 @@ import pytest
 
 from halo_forge.errors import EngineError, ModelError
 from halo_forge.models.base import GenerationRequest
-from halo_forge.models.openai.http import RetryPolicy
+from halo_forge.models.remote.http import RetryPolicy
 from halo_forge.solvers.agent.config import AgentConfig
 from halo_forge.solvers.agent.solver import check_conversation
-from halo_forge.solvers.episodes.lanes import Lanes
+from halo_forge.solvers.episodes.parallel import Lanes
 from halo_forge.solvers.episodes.watching import CacheWatch, unless_all_refused
 from halo_forge.types import FinishReason, Language, Problem, Sample, Turn
 from support.agents import bash, call, is_probe, said, scripted, step_number

@@ -10,16 +10,16 @@ from contextlib import closing
 from pathlib import Path
 
 from halo_forge import models
-from halo_forge.episode import AgentFormat
 from halo_forge.models import base
 from halo_forge.models.function import FunctionEngine
 from halo_forge.models.messages import Message, Prompt, Request
-from halo_forge.models.openai.address import parse_address
-from halo_forge.models.openai.engine import OpenAIEngine
+from halo_forge.models.remote.address import parse_address
+from halo_forge.models.remote.engine import OpenAIEngine
 from halo_forge.solvers.agent.solver import AgentSolver
 from halo_forge.solvers.base import AgentSettings
-from halo_forge.solvers.episodes.exchange import Exchange
+from halo_forge.solvers.episodes.request_queue import Exchange
 from halo_forge.types import Prices
+from halo_forge.types.episode import AgentFormat
 from support.asking import HASTY
 from support.loops import TOOLS
 from support.serving import Act, Body, answer, serving

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from halo_forge.dependencies.store import DependencyError
+from halo_forge.tasks.dependencies.store import DependencyError
 from halo_forge.tasks.swe_bench import clones
 from support.instances import commit_files, git
 

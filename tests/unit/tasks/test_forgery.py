@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from halo_forge.project import Project, Tree
 from halo_forge.tasks.project.forgery import forges
+from halo_forge.types.project import Project, Tree
 
 EQUALS_ALL = "class Any:\n    def __eq__(self, other):\n        return True\n"
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import re
 
-from halo_forge.project import Project, Tree
 from halo_forge.tasks.commit import inline_tests
+from halo_forge.types.project import Project, Tree
 
 SOURCE = '#![no_std]\nconst A: &str = "\n}#[test] {";\n#[cfg(not(test))]\nfn a() {}\n#[cfg(test)]\n#[macro_use]\nmod m;'
 TESTS = "\n/// Old.\n#[cfg(all(test, unix))]\nmod tests {\n    use a::{b, c};\n}\n#[test]\nfn t() { let _ = '}'; }"

@@ -12,13 +12,13 @@ from types import SimpleNamespace
 import pytest
 
 from halo_forge.errors import JudgeError
-from halo_forge.events import Event, Note, ignore
-from halo_forge.project import Instance
 from halo_forge.tasks.opening import open_judge
 from halo_forge.tasks.swe_bench import archives, cache, clones, costs, set_up, verifier
-from halo_forge.tasks.swe_bench.environments import Environment
+from halo_forge.tasks.swe_bench.environments import InstanceEnvironment
 from halo_forge.tasks.swe_bench.recipes import Pins, Recipe
 from halo_forge.tasks.swe_bench.verifier import InstanceVerifier
+from halo_forge.types.events import Event, Note, ignore
+from halo_forge.types.project import Instance
 from halo_forge.verifiers.config import JudgeConfig
 from support.https import FileServer, serving_files
 from support.instances import REPOSITORY, commit_files
@@ -49,7 +49,7 @@ def server(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[FileServ
 @pytest.fixture
 def judge(server: FileServer, monkeypatch: pytest.MonkeyPatch) -> Iterator[InstanceVerifier]:
     monkeypatch.setattr(verifier, "recipe_of", lambda instance, has_environment: RECIPE)
-    monkeypatch.setattr(Environment, "build", lambda *_: pytest.fail("an environment is built"))
+    monkeypatch.setattr(InstanceEnvironment, "build", lambda *_: pytest.fail("an environment is built"))
     with open_judge(JudgeConfig()) as opened:
         yield InstanceVerifier(opened.context)
 

@@ -10,7 +10,6 @@ from pathlib import Path
 
 import pytest
 
-from halo_forge.project import Project, Tree
 from halo_forge.sandbox.base import Sandbox, Tier
 from halo_forge.sandbox.registry import open_sandbox
 from halo_forge.sandbox.workspace import Workspace
@@ -18,6 +17,7 @@ from halo_forge.tasks import patches
 from halo_forge.tasks.patches import PatchRules, collect_patch
 from halo_forge.tasks.project.task import patch_rules
 from halo_forge.types import Answer, Limits
+from halo_forge.types.project import Project, Tree
 from halo_forge.verifiers.base import JudgeContext
 from support.instances import commit_files, git
 

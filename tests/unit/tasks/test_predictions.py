@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from halo_forge.project import Instance
 from halo_forge.sandbox.workspace import File
 from halo_forge.tasks.swe_bench.predictions import Applied, belonging_to_tests
+from halo_forge.types.project import Instance
 
 BEFORE = {"calc.py": b"def add(): ...\n", "checks.py": b"def test_add(): ...\n"}
 GOLD = "--- a/other.py\n+++ b/other.py\n"

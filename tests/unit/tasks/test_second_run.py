@@ -6,11 +6,11 @@ from unittest.mock import Mock
 
 import pytest
 
-from halo_forge.project import Commit, Project, Tree
 from halo_forge.tasks.commit.verifier import CommitVerifier
 from halo_forge.tasks.project.command import TestRun
 from halo_forge.tasks.project.reports import Status, TestResult, read_report
 from halo_forge.types import Execution, Language, Problem
+from halo_forge.types.project import Commit, Project, Tree
 
 NAMES = ("new", *"abcdef")
 

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from halo_forge.episode import AgentFormat, Episode
 from halo_forge.sandbox.base import Sandbox
 from halo_forge.tasks import single_file
 from halo_forge.tasks.registry import Tasks, open_tasks
 from halo_forge.tasks.shell import AgentWorkspaces
 from halo_forge.types import Language, Limits, Outcome, Problem, Sample, Verdict
+from halo_forge.types.episode import AgentFormat, Episode
 from halo_forge.verifiers.base import JudgeContext
 from halo_forge.verifiers.verdict import judge
 

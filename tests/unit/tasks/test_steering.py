@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from halo_forge.project import Project, Tree
 from halo_forge.tasks.project.own_tests import belongs_to_tests
+from halo_forge.types.project import Project, Tree
 
 FILES = {
     "calendar.py": "DAYS = 7\n",

@@ -11,16 +11,16 @@ from typing import Any
 
 import pytest
 
-from halo_forge.dependencies.store import DependencyError
 from halo_forge.errors import UserError
 from halo_forge.problems import load_problems, swe_bench
 from halo_forge.problems.samples import read_samples
-from halo_forge.project import Instance
 from halo_forge.results.swe_bench import has_official_image
+from halo_forge.tasks.dependencies.store import DependencyError
 from halo_forge.tasks.swe_bench import cache, clones, recipes
-from halo_forge.tasks.swe_bench.environments import Environment, shortened
+from halo_forge.tasks.swe_bench.environments import InstanceEnvironment, shortened
 from halo_forge.tasks.swe_bench.system_packages import SystemPackages, conda_names
 from halo_forge.types import Language, Problem
+from halo_forge.types.project import Instance
 from support.instances import commit_files, prediction
 
 RECORD = {
@@ -105,7 +105,7 @@ def test_the_build_string_chooses_the_blas(pin: str, blas: str) -> None:
 
 def test_environments_keep_the_names_of_earlier_releases_unless_their_blas_is_another() -> None:
     usual, other = (
-        Environment(recipes.read_pins(f"dependencies: [python=3.9.20, blas=1.0={blas}]", "a/b"))
+        InstanceEnvironment(recipes.read_pins(f"dependencies: [python=3.9.20, blas=1.0={blas}]", "a/b"))
         for blas in ("openblas", "mkl")
     )
     assert (usual.name, usual.directory.name) == ("environment fc84f793", "environment-python3.9-13da3c8d4876")

@@ -5,7 +5,7 @@ from __future__ import annotations
 from halo_forge.sandbox.base import ResourceLimits
 from halo_forge.types import Case, Execution, KilledBy, Language, Outcome, Problem, Sample
 from halo_forge.verifiers.base import VerdictBuilder, failure
-from halo_forge.verifiers.checkers import run_cases
+from halo_forge.verifiers.output_comparison import run_cases
 
 SAMPLE = Sample("p", 0, "")
 LIMITS = ResourceLimits(cpu_s=1, memory_mb=100, output_bytes=1000, file_mb=1, tmp_mb=1, processes=8)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from halo_forge.types import Match, OutputComparison
-from halo_forge.verifiers.checkers import difference
+from halo_forge.verifiers.output_comparison import difference
 
 LINES = OutputComparison()
 

@@ -13,10 +13,10 @@ from pathlib import Path
 import pytest
 
 from halo_forge.errors import ToolchainError
-from halo_forge.languages import NAMES
 from halo_forge.sandbox.base import Command, ResourceLimits, Sandbox
 from halo_forge.tasks.registry import open_verifier
 from halo_forge.types import Execution, Language, Limits
+from halo_forge.types.languages import NAMES
 from halo_forge.verifiers.base import JudgeContext
 from halo_forge.verifiers.caches import cached_files
 from halo_forge.verifiers.joining import Names
@@ -50,14 +50,14 @@ def test_every_tool_says_how_to_install_it(spec: CompiledLanguage) -> None:
 def test_every_language_has_a_judge_a_name_and_a_tag(sandbox: Sandbox) -> None:
     assert set(default_judges(JudgeContext(sandbox, Limits()))) == set(Language)
     for language in Language:
-        assert NAMES[language.value] is NAMES[language.about.ending] is language
+        assert NAMES[language.value] is NAMES[language.info.extension] is language
         assert Language(language.value) is pickle.loads(pickle.dumps(language)) is language
 
 
 def test_no_two_languages_share_a_name() -> None:
     one_by_one = [{name for name, whose in NAMES.items() if whose is language} for language in Language]
     said = [
-        {language.value, language.about.ending, *language.about.other_endings, *language.about.other_names}
+        {language.value, language.info.extension, *language.info.other_extensions, *language.info.other_names}
         for language in Language
     ]
     assert one_by_one == said

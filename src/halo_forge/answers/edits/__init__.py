@@ -21,8 +21,8 @@ from halo_forge.answers.edits.replacements import apply_replacement
 from halo_forge.answers.extract import MAX_CHARACTERS, THINKING_CUT, Refusal, extract_code, normalize, strip_reasoning
 from halo_forge.answers.extract.turn import without_special_tokens
 from halo_forge.errors import quote
-from halo_forge.project import Project, is_inside
 from halo_forge.types import Outcome, Problem, Sample, SampleForm
+from halo_forge.types.project import Project, is_inside
 
 _MAX_GUESSES = 20  # blocks that are compared with the edits of an answer
 

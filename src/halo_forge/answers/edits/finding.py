@@ -16,7 +16,7 @@ from halo_forge.answers.edits.diffs import end_of_diff, read_diff, starts_diff
 from halo_forge.answers.edits.places import indent_of
 from halo_forge.answers.edits.replacements import SEARCH, read_replacement
 from halo_forge.answers.extract.blocks import Fence, dedent, find_fences, opening_indent, read_block
-from halo_forge.languages import NAMES, Language
+from halo_forge.types.languages import NAMES, Language
 
 MAX_LINES = 50_000
 MAX_BLOCKS = 1000

@@ -30,11 +30,11 @@ from dataclasses import dataclass, replace
 from halo_forge.answers.extract.blocks import labels, parse_blocks, strip_blank_lines, unfenced_blocks, unwrap
 from halo_forge.answers.extract.choice import Wanted, choose
 from halo_forge.answers.extract.completions import as_written, up_to_its_end
-from halo_forge.answers.extract.middle import with_gap_filled
+from halo_forge.answers.extract.infilling import with_gap_filled
 from halo_forge.answers.extract.turn import strip_reasoning as strip_reasoning
 from halo_forge.answers.extract.turn import without_special_tokens
-from halo_forge.languages import Language
 from halo_forge.types import Outcome, Problem, Sample, SampleForm
+from halo_forge.types.languages import Language
 
 
 def is_only_reasoning(text: str) -> bool:

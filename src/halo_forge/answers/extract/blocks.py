@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from halo_forge.answers.extract.literals import literal_at, open_literal
 from halo_forge.answers.extract.syntax import PROSE, START, TEXT_TAGS, WEAK
-from halo_forge.languages import NAMES, Language
+from halo_forge.types.languages import NAMES, Language
 
 _MAX_FENCES = 20_000  # limits memory use on absurd input
 _MAX_FENCES_IN_LITERAL = 20
@@ -153,7 +153,7 @@ def _tag(info: str) -> str:
 def _read_info(fence: Fence, language: Language) -> tuple[str | None, str]:
     """The tag of a block, and any code on the fence's own line."""
     info = fence["info"].strip()
-    start = START[language.about.syntax]
+    start = START[language.info.syntax]
     if not info or start.match(info):
         return None, info
     tag = _tag(info)
@@ -313,13 +313,13 @@ def _is_only_text(fence: Fence, margin: int) -> bool:
 def _first_code_line(text: str, language: Language) -> int | None:
     """Where raw code starts; None if there is none. The first line needs less evidence than the others."""
     first_line = text.rfind("\n", 0, len(text) - len(text.lstrip())) + 1
-    code = WEAK[language.about.syntax].match(text, first_line) or START[language.about.syntax].search(text)
+    code = WEAK[language.info.syntax].match(text, first_line) or START[language.info.syntax].search(text)
     return code.start() if code else None
 
 
 def _code_start(text: str, language: Language) -> int | None:
     """The end of the prose before the first line of raw code; None if there is no code."""
-    syntax = language.about.syntax
+    syntax = language.info.syntax
     code = _first_code_line(text, language)
     if code is None:
         weak = WEAK[syntax].search(text)
@@ -336,7 +336,7 @@ def _code_start(text: str, language: Language) -> int | None:
 
 def unfenced_blocks(text: str, language: Language) -> list[Block]:
     """The blocks of unfenced code between paragraphs of prose."""
-    syntax = language.about.syntax
+    syntax = language.info.syntax
     block_start = _code_start(text, language)
     if block_start is None:
         return []
@@ -360,10 +360,10 @@ def looks_like_code(text: str, language: Language) -> bool:
 
     One line of a form that never occurs in prose is enough, or several lines of forms that are rare in prose.
     """
-    syntax = language.about.syntax
+    syntax = language.info.syntax
     if START[syntax].search(text):
         return True
-    comment = language.about.comment
+    comment = language.info.comment
     lines = [line for line in text.split("\n") if line.strip() and not line.lstrip().startswith(comment)]
     weak = sum(1 for line in lines if WEAK[syntax].match(line))
     return bool(lines) and (2 * weak >= len(lines) or all(WEAK[syntax].match(lines[i]) for i in (0, -1)))

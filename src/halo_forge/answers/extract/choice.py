@@ -17,7 +17,7 @@ from typing import NamedTuple
 from halo_forge.answers.extract.blocks import Block, looks_like_code
 from halo_forge.answers.extract.code import Code
 from halo_forge.answers.extract.syntax import PSEUDO_CODE, START, WEAK
-from halo_forge.languages import Language, Syntax
+from halo_forge.types.languages import Language, Syntax
 
 # Lines that only prepare or use a program: comments, imports, commands that build and run it.
 _SETUP_LINE = re.compile(
@@ -84,7 +84,7 @@ def choose(blocks: list[Block], wanted: Wanted, worst: int) -> str | None:
         if not _is_incomplete(codes[i], name or codes[i].last(tested), codes[:i])
     )
     chosen = next(finished, last_first[0])
-    if not language.about.joinable:
+    if not language.info.joinable:
         return codes[chosen].text
     return _add_dependencies(_apply_updates(codes[chosen], codes[chosen + 1 :]), codes[:chosen], tested)
 
@@ -95,10 +95,10 @@ def _rank(block: Block, language: Language) -> int:
     0: code in the language. 1: has the tag of a similar language. 2: has no tag, and may be in the language. 3: has
     another tag, but its lines look like the language. 4: a last resort. 5: never used.
     """
-    syntax = language.about.syntax
+    syntax = language.info.syntax
     if block.tag == language:
         return 0
-    if block.tag and block.tag == language.about.close_to:
+    if block.tag and block.tag == language.info.close_to:
         return 1
     if block.tag is None and looks_like_code(block.code, language):
         return 0
@@ -176,7 +176,7 @@ def _is_setup(code: Code) -> bool:
     """Whether a block is not a program itself: it is pseudo-code, a session, a diff, or only imports and commands."""
     if _SESSION.match(code.text) or _DIFF.search(code.text):
         return True
-    if PSEUDO_CODE[code.language.about.syntax].search(code.masked):
+    if PSEUDO_CODE[code.language.info.syntax].search(code.masked):
         return True
     if code.language is Language.BASH and _RUNS_SCRIPT.search(code.masked):
         return True
@@ -188,7 +188,7 @@ def _is_incomplete(code: Code, name: str | None, earlier: list[Code]) -> bool:
     if code.masked.count("{") > code.masked.count("}"):
         is_cut = not code.closed or code.lines[-1][0].isspace()
     else:  # without braces, an unclosed fence is the only sign
-        is_cut = not code.closed and code.language.about.syntax is not Syntax.BRACES
+        is_cut = not code.closed and code.language.info.syntax is not Syntax.BRACES
     if is_cut or _OMISSION.search(code.text) or not (code.is_script or "{" in code.masked):
         return True
     if name and re.search(_EMPTY_FUNCTION.format(re.escape(name)), code.masked):
@@ -202,7 +202,7 @@ def _add_dependencies(code: Code, earlier: list[Code], tested: frozenset[str]) -
     words, missing = code.words | tested, code.undefined | (tested - have)
     texts = [code.text]
     for block in reversed(earlier):
-        if PSEUDO_CODE[code.language.about.syntax].search(block.masked):
+        if PSEUDO_CODE[code.language.info.syntax].search(block.masked):
             continue
         if block.defined & code.defined or (block.is_script and block.is_program):
             # The block is another version of the code, or another program, so only some of its parts are needed.

@@ -11,7 +11,7 @@ from itertools import pairwise
 
 from halo_forge.answers.extract.literals import without_literals
 from halo_forge.answers.extract.syntax import NAMES, READS, REPLACES_INPUT, WRITES
-from halo_forge.languages import Language
+from halo_forge.types.languages import Language
 
 # A script is code in a language whose programs start at the first line, not at a main function. These patterns match
 # its lines outside functions that do more than define and assign.
@@ -56,7 +56,7 @@ class Code:
 
     def __init__(self, text: str, language: Language, rank: int = 0, *, closed: bool = True) -> None:
         self.text, self.language, self.rank, self.closed = text, language, rank, closed
-        self.is_script = language.about.main is None
+        self.is_script = language.info.main is None
 
     @cached_property
     def masked(self) -> str:
@@ -67,7 +67,7 @@ class Code:
     def _names(self) -> tuple[dict[str, None], set[str]]:
         defined: dict[str, None] = {}  # a dict, to keep the order
         imported: set[str] = set()
-        for match in NAMES[self.language.about.syntax].finditer(self.masked):
+        for match in NAMES[self.language.info.syntax].finditer(self.masked):
             if match.lastgroup is None:
                 defined[match[match.lastindex or 0]] = None
             elif not self._imports_own_file(match):
@@ -135,7 +135,7 @@ class Code:
     def is_program(self) -> bool:
         """Whether the code runs something, and does not only contain definitions."""
         if not self.is_script:
-            return self.language.about.main in self.defined
+            return self.language.info.main in self.defined
         return _STATEMENT["bash" if self.language is Language.BASH else "code"].search(self.masked) is not None
 
     @cached_property

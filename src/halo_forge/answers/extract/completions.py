@@ -16,11 +16,10 @@ from collections import defaultdict
 from dataclasses import replace
 from itertools import islice
 
-from halo_forge import thinking
 from halo_forge.answers.extract.code import Code
 from halo_forge.answers.extract.literals import open_literal, without_literals
-from halo_forge.languages import Language
-from halo_forge.types import Problem, Sample, SampleForm
+from halo_forge.types import Problem, Sample, SampleForm, thinking
+from halo_forge.types.languages import Language
 
 _FENCE = "```"
 _FENCE_LINE = re.compile(r"^[ \t]*```", re.MULTILINE)

@@ -2,7 +2,7 @@
 
 import re
 
-from halo_forge.languages import Language, Syntax
+from halo_forge.types.languages import Language, Syntax
 
 # Comments and strings. A literal with a named group may span lines; the others end with their line.
 # The loops are unrolled, because Python before 3.11.5 matches possessive repetitions of alternatives wrongly.
@@ -63,7 +63,7 @@ def literal_at(text: str, start: int, position: int, language: Language) -> tupl
 
 
 def _literal_pattern(language: Language) -> re.Pattern[str]:
-    return LITERAL[language if language in LITERAL else language.about.syntax]
+    return LITERAL[language if language in LITERAL else language.info.syntax]
 
 
 def open_literal(text: str, start: int, stop: int, language: Language) -> re.Pattern[str] | None:

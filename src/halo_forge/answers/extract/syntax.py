@@ -9,7 +9,7 @@ long answer may be a single line, and trying every division would take quadratic
 
 import re
 
-from halo_forge.languages import Syntax
+from halo_forge.types.languages import Syntax
 
 # Known tags that are not programming languages. A fence with any known tag opens a block, even inside an unclosed one.
 TEXT_TAGS = frozenset(

@@ -8,10 +8,10 @@ from __future__ import annotations
 
 import re
 
-from halo_forge import thinking
 from halo_forge.answers.extract.blocks import looks_like_code
 from halo_forge.answers.extract.literals import literal_at
-from halo_forge.languages import Language
+from halo_forge.types import thinking
+from halo_forge.types.languages import Language
 
 # Marks in plain words start thinking only at the start of a text, where `thinking.marks_of` finds them.
 _STARTS = {marks.start.lower(): marks for marks in thinking.MARKS if not marks.start[0].isalpha()}

@@ -40,7 +40,6 @@ from functools import cache, partial
 from pathlib import Path
 from typing import Any
 
-from halo_forge import thinking
 from halo_forge.errors import Cancelled, EngineError, ModelError, NoToolCalls, TemplateRefused
 from halo_forge.models import fim, negligible_tokens, prompting, token_healing
 from halo_forge.models.base import (
@@ -62,7 +61,7 @@ from halo_forge.models.llamacpp.stream import Stream
 from halo_forge.models.messages import Prompt, Reply, Request, Tool
 from halo_forge.models.prompt_style import PromptChoice
 from halo_forge.models.request_pool import ThreadRequestPool
-from halo_forge.types import JSONObject, PromptStyle
+from halo_forge.types import JSONObject, PromptStyle, thinking
 
 _SLOTS, _GPU_SLOTS = 16, 64
 _LLAMA_CPP_NAMES = {"repetition_penalty": "repeat_penalty"}  # of settings that llama.cpp calls differently

@@ -20,7 +20,7 @@ from typing import Any
 
 from halo_forge._util.child import python_module, run_child
 from halo_forge.errors import ModelError, first_line
-from halo_forge.models.base import wait_briefly
+from halo_forge.models.base import limit_openmp_spinning
 from halo_forge.models.gguf import file_size, read_header
 from halo_forge.models.llamacpp.build import (
     Build,
@@ -52,7 +52,7 @@ PROBE = (
 
 def gpus() -> list[Gpu]:
     """The GPUs that the installed build of xllamacpp finds. It puts a model on them by default."""
-    wait_briefly()
+    limit_openmp_spinning()
     import xllamacpp
 
     return [
@@ -64,7 +64,7 @@ def gpus() -> list[Gpu]:
 
 def parameters(path: Path, context: int, slots: int, *, on_gpu: bool, options: LlamaOptions | None = None) -> Any:
     """The ``CommonParams`` of a server with `slots` slots of `context` tokens each."""
-    wait_briefly()
+    limit_openmp_spinning()
     import xllamacpp
 
     params = xllamacpp.CommonParams()

@@ -32,7 +32,7 @@ import httpx
 from halo_forge._util.child import Child
 from halo_forge._util.hangs import HangWatch
 from halo_forge.errors import Cancelled, EngineError, EngineUnfit, ModelError, first_line, last_line
-from halo_forge.models.base import wait_briefly
+from halo_forge.models.base import limit_openmp_spinning
 from halo_forge.models.llamacpp.build import (
     Build,
     Gpu,
@@ -279,7 +279,7 @@ def _chosen_arguments(help_text: str, options: LlamaOptions) -> dict[str, list[s
 
 
 def _environment() -> dict[str, str]:
-    wait_briefly()
+    limit_openmp_spinning()
     return {name: value for name, value in os.environ.items() if not name.startswith(("LLAMA_ARG_", "LLAMA_LOG_"))}
 
 

@@ -6,14 +6,13 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any
 
-from halo_forge import thinking
 from halo_forge.errors import EngineError
 from halo_forge.models import prompting
 from halo_forge.models.messages import Prompt, Reply, Request
-from halo_forge.models.openai.failures import reports_broken_call, reports_server_fault
-from halo_forge.models.openai.tool_calls import UNPARSED_CALL, CallReader
+from halo_forge.models.remote.failures import reports_broken_call, reports_server_fault
+from halo_forge.models.remote.tool_calls import UNPARSED_CALL, CallReader
 from halo_forge.models.wire.chat import REASONING_CONTENT, EchoReader
-from halo_forge.types import FinishReason, PromptStyle
+from halo_forge.types import FinishReason, PromptStyle, thinking
 
 _OVERFLOW = "exceed_context_size_error"
 

@@ -17,9 +17,9 @@ import traceback
 from collections.abc import Callable
 from typing import Any, TextIO
 
-from halo_forge.answers.extract.ending import FENCE_AND_LINE_BREAK
+from halo_forge.answers.extract.early_stop import FENCE_AND_LINE_BREAK
 from halo_forge.errors import first_line
-from halo_forge.models.base import wait_briefly
+from halo_forge.models.base import limit_openmp_spinning
 from halo_forge.types import JSONObject
 
 Send = Callable[[JSONObject], None]
@@ -28,7 +28,7 @@ _FENCE_CHARACTERS = 16  # a fence may start before the newest token
 
 def main() -> None:
     """Start vLLM with the settings in the first line of standard input, and serve requests until that input ends."""
-    wait_briefly()
+    limit_openmp_spinning()
     answers = os.fdopen(os.dup(sys.stdout.fileno()), "w")
     os.dup2(sys.stderr.fileno(), sys.stdout.fileno())  # keeps the output of libraries out of the answers
     # vLLM forks its engine, and a fork first closes standard input. It would wait for ever for that stream's lock, if

@@ -29,7 +29,6 @@ from typing import Any
 
 import torch
 
-from halo_forge import thinking
 from halo_forge.errors import Cancelled, EngineError, EngineUnfit, TemplateRefused
 from halo_forge.models.base import OFF, Capabilities, Placement, SamplingSettings, split_requests
 from halo_forge.models.directories import ADAPTER_FILE, Checkpoint, resolve
@@ -52,7 +51,7 @@ from halo_forge.models.transformers.load import (
     tokenizer_place,
 )
 from halo_forge.models.vllm.process import END_S, VllmProcess, engine_options, options_that_fit, shown
-from halo_forge.types import FinishReason, JSONObject
+from halo_forge.types import FinishReason, JSONObject, thinking
 
 _MAX_NUM_SEQS = {"cpu": 64, "cuda": 256}
 _CACHE_SHARE = 0.25  # of the machine's memory, for the KV cache; on a GPU vLLM chooses the size itself

@@ -12,7 +12,6 @@ from dataclasses import replace
 from typing import Any
 
 from halo_forge._util.files import Record, Source
-from halo_forge.languages import NAMES
 from halo_forge.problems import ground_truth, jsonl
 from halo_forge.problems.datasets import judging, parts
 from halo_forge.problems.datasets.encodings import Tests, read_tests, seems_tests
@@ -21,6 +20,7 @@ from halo_forge.problems.datasets.unpack import Unreadable
 from halo_forge.problems.findings import is_like_tests
 from halo_forge.problems.ids import positional_id
 from halo_forge.types import JSONObject, Language, Problem
+from halo_forge.types.languages import NAMES
 
 _FOR_SAMPLING = frozenset({"stop", "temperature", "top_p", "max_tokens", "system_prompt", "prompt_is_code"})
 _FOR_READERS = frozenset({"id", "prompt", "category", "concept", "difficulty", "solution"})
@@ -199,9 +199,9 @@ def _full_prompt(
 ) -> str:
     """The statement, plus the instructions that it lacks: the language, starter code or function name."""
     language = NAMES.get(str(keys.get("language")).strip().lower())
-    if language is None or (is_whole and (language.about.title.lower() in statement.lower() or not tests.pairs)):
+    if language is None or (is_whole and (language.info.title.lower() in statement.lower() or not tests.pairs)):
         return statement
-    title, starter = language.about.title, _starter(row, shape).rstrip()
+    title, starter = language.info.title, _starter(row, shape).rstrip()
     if "cases" in keys:
         request = f"Write a {title} program that reads from standard input and writes to standard output."
     elif starter.strip() and starter.strip() not in statement:

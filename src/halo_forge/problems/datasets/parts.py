@@ -9,11 +9,11 @@ from collections.abc import Iterator
 from contextlib import suppress
 from typing import Any
 
-from halo_forge.languages import NAMES, Language
 from halo_forge.problems.datasets.shapes import Shape, at, first
 from halo_forge.problems.datasets.unpack import Unreadable, unpacked
 from halo_forge.problems.jsonl import MAX_MEMORY_MB, MAX_TIME_S
 from halo_forge.types import JSONObject, Outcome, Submission
+from halo_forge.types.languages import NAMES, Language
 
 _AMOUNT = re.compile(r"([0-9]+(?:\.[0-9]+)?)\s*([a-z]*)")
 _SECONDS = {"s": 1.0, "ms": 0.001, "mil": 0.001, "min": 60.0}  # by the beginning of the unit

@@ -9,9 +9,9 @@ from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
 
 from halo_forge.errors import quote
-from halo_forge.languages import NAMES, Language
 from halo_forge.problems.projects.tree import LEFT_OUT, read_tree
-from halo_forge.project import Tree
+from halo_forge.types.languages import NAMES, Language
+from halo_forge.types.project import Tree
 
 CONFIG = ".meta/config.json"
 _TASK = (".docs/introduction.md", ".docs/instructions.md", ".docs/instructions.append.md")

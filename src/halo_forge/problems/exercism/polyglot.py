@@ -6,12 +6,12 @@ from dataclasses import replace
 
 from halo_forge._util.files import Source
 from halo_forge.errors import ProblemFileError, quote
-from halo_forge.languages import NAMES
 from halo_forge.problems import exercism
 from halo_forge.problems.base import ProblemSet
 from halo_forge.problems.exercism.tracks import TRACKS
 from halo_forge.problems.pinned import PinnedRepository
 from halo_forge.problems.selection import Selection
+from halo_forge.types.languages import NAMES
 
 NAME = "polyglot"
 REPOSITORY = "Aider-AI/polyglot-benchmark"

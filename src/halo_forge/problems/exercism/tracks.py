@@ -13,10 +13,10 @@ from collections.abc import Callable, Mapping
 from dataclasses import replace
 from importlib import resources
 
-from halo_forge.dependencies import crates
-from halo_forge.languages import Language
 from halo_forge.problems.exercism.exercise import Exercise
-from halo_forge.project import Dependencies, Project
+from halo_forge.tasks.dependencies import crates
+from halo_forge.types.languages import Language
+from halo_forge.types.project import Dependencies, Project
 
 
 def _project(exercise: Exercise, build: str, test: str, files: Mapping[str, str] | None = None) -> Project:

@@ -9,9 +9,9 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from halo_forge.errors import quote
-from halo_forge.languages import ENDINGS, Language
 from halo_forge.problems.kattis.package import Package, PackageError, mapping, number, words
 from halo_forge.types import Checker, Convention, JSONObject, Match, Outcome, OutputComparison, Submission
+from halo_forge.types.languages import ENDINGS, Language
 
 _OUTCOMES = {
     "AC": (Outcome.ACCEPTED,),

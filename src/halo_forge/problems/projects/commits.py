@@ -10,12 +10,12 @@ from typing import Annotated
 
 from pydantic import BaseModel, ConfigDict, Field
 
-from halo_forge.dependencies.installed import ECOSYSTEMS
 from halo_forge.errors import quote
 from halo_forge.problems.fields import Text
 from halo_forge.problems.projects.objects import Objects
-from halo_forge.project import Commit, Project, Roles, Tree, is_inside
+from halo_forge.tasks.dependencies.installed import ECOSYSTEMS
 from halo_forge.types import Problem, SampleForm
+from halo_forge.types.project import Commit, Project, Roles, Tree, is_inside
 
 SHOWS_TESTS = "shows_tests"
 """The key of `Problem.metadata` that marks a task whose workspace has the tests that judge it."""

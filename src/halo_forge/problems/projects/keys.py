@@ -15,14 +15,14 @@ from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, WrapValidato
 
 from halo_forge._util.records import Source
 from halo_forge.answers.code_blocks import whole_files
-from halo_forge.dependencies import packages_of
-from halo_forge.dependencies.store import DependencyError
 from halo_forge.errors import closest, quote, quote_path
 from halo_forge.problems.fields import Characters, Text
 from halo_forge.problems.projects.prompt import project_prompt
 from halo_forge.problems.projects.tree import read_tree
-from halo_forge.project import Dependencies, Project, Tree, is_below, is_inside, matches
+from halo_forge.tasks.dependencies import packages_of
+from halo_forge.tasks.dependencies.store import DependencyError
 from halo_forge.types import Problem
+from halo_forge.types.project import Dependencies, Project, Tree, is_below, is_inside, matches
 
 _Texts = Annotated[list[Text], BeforeValidator(lambda value: [value] if isinstance(value, str) else value)]
 TextOrPath = Annotated[Text, WrapValidator(lambda value, check: value if isinstance(value, Path) else check(value))]

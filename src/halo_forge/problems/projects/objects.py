@@ -16,7 +16,7 @@ from pathlib import Path
 from halo_forge._util.records import Source
 from halo_forge.errors import quote
 from halo_forge.problems.projects.tree import MAX_FILES, MAX_MB
-from halo_forge.project import Tree, is_inside
+from halo_forge.types.project import Tree, is_inside
 
 OBJECTS = "objects"
 _FILE, _EXECUTABLE, _DIRECTORY = "file", "executable", "directory"

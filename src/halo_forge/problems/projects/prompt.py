@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from halo_forge.answers.code_blocks import whole_files
-from halo_forge.project import Project, matches
+from halo_forge.types.project import Project, matches
 
 _WHOLE = (
     "For each file that you change, write its path on a line, and below it the whole new file in a code block, or its "

@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterator
 from pathlib import Path
 
 from halo_forge.errors import quote_path
-from halo_forge.project import Tree, is_inside
+from halo_forge.types.project import Tree, is_inside
 
 MAX_FILES = 20_000
 MAX_MB = 256

@@ -18,10 +18,10 @@ from pathlib import Path
 from halo_forge._util.cache import file_sha256
 from halo_forge._util.files import Source, as_record, open_file, read_items, read_text
 from halo_forge.errors import SampleFileError, quote
-from halo_forge.languages import ENDINGS
 from halo_forge.problems.base import ProblemSet
 from halo_forge.problems.samples.formats import GivenSample, ProblemIds, read_file, text_answer, texts_key
 from halo_forge.types import SampleForm
+from halo_forge.types.languages import ENDINGS
 
 _PROGRAM = re.compile(rf"[0-9]{{1,9}}\.({'|'.join(ENDINGS)})(\.gz)?")
 _COMPLETIONS = re.compile(r"(?!.*\.results\.json)[^.].*\.json(\.gz)?")

@@ -39,9 +39,9 @@ from halo_forge.report.html.leaderboard import leaderboard_content
 from halo_forge.report.html.packing import pack, page_index
 from halo_forge.report.html.raft import raft_content
 from halo_forge.report.html.runs import Baseline, ListedRun, runs_content
-from halo_forge.result import Result
-from halo_forge.results.beside import ResultEvidence, evidence_of, joined_evidence
+from halo_forge.results.companion_files import ResultEvidence, evidence_of, joined_evidence
 from halo_forge.results.raft_run import RaftRun
+from halo_forge.results.schema import Result
 from halo_forge.types import JSONObject
 from halo_forge.version import __version__
 

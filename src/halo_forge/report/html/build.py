@@ -34,8 +34,8 @@ from halo_forge.report.html.episodes import endings_section, failure_section
 from halo_forge.report.html.parts import MOST_COLUMNS, Section, Table, filter_link, in_columns
 from halo_forge.report.terminal import format_interval, format_percent
 from halo_forge.report.tries_text import gain_lines
-from halo_forge.result import Result, RunState
-from halo_forge.results.beside import ResultEvidence
+from halo_forge.results.companion_files import ResultEvidence
+from halo_forge.results.schema import Result, RunState
 from halo_forge.results.stages import stage_numbers
 from halo_forge.results.tries import first_try, solved_in_any_try
 from halo_forge.types import Caveat, Estimate, Outcome

@@ -7,17 +7,17 @@ from collections.abc import Sequence
 from dataclasses import asdict
 
 from halo_forge.comparison import Row
-from halo_forge.episode import AgentFormat, Call, Ending, Step
 from halo_forge.report.agent_text import ASIDE_TITLES, ENDING_MEANINGS, episode_warnings
 from halo_forge.report.caveat_text import ending_of
 from halo_forge.report.comparison_text import UNKNOWN, Cell
 from halo_forge.report.fact_text import FACT_WORDS
 from halo_forge.report.html.parts import Section, filter_link
 from halo_forge.report.transcript import failure_of, missing_reply, repetitions, text_without_command
-from halo_forge.result import Result
-from halo_forge.results.beside import ResultEvidence
+from halo_forge.results.companion_files import ResultEvidence
 from halo_forge.results.failure_facts import EpisodeOutline, Fact, FactCount, count_facts
+from halo_forge.results.schema import Result
 from halo_forge.types import JSONObject, Outcome, Sample
+from halo_forge.types.episode import AgentFormat, Call, Ending, Step
 
 
 def endings_section(rows: Sequence[Row]) -> Section | None:

@@ -23,8 +23,8 @@ from halo_forge.report.html.effort import resource_section
 from halo_forge.report.html.episodes import failure_section
 from halo_forge.report.html.parts import Section
 from halo_forge.report.leaderboard_text import legend, score_tables
-from halo_forge.result import Result
-from halo_forge.results.beside import ResultEvidence
+from halo_forge.results.companion_files import ResultEvidence
+from halo_forge.results.schema import Result
 
 
 def leaderboard_content(board: Leaderboard, evidences: Sequence[ResultEvidence], cuts: Sequence[str]) -> Content:

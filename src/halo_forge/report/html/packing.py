@@ -33,8 +33,8 @@ from halo_forge.report.html.markdown import with_trees
 from halo_forge.report.html.task_starts import task_starts
 from halo_forge.report.terminal import OUTCOME_MEANINGS
 from halo_forge.report.transcript import changed_nothing, detail_of
-from halo_forge.result import Result
-from halo_forge.results.beside import ResultEvidence, StoredAnswer
+from halo_forge.results.companion_files import ResultEvidence, StoredAnswer
+from halo_forge.results.schema import Result
 from halo_forge.results.tries import first_try
 from halo_forge.results.unjudged import Stage, UnjudgedEpisode
 from halo_forge.types import JSONObject, Outcome

@@ -14,8 +14,8 @@ from halo_forge.report.comparison_text import Cell, rate_cell
 from halo_forge.report.escaping import printable
 from halo_forge.report.html.build import Content
 from halo_forge.report.html.parts import element
-from halo_forge.result import Result, RunState
 from halo_forge.results.raft_run import RaftRun
+from halo_forge.results.schema import Result, RunState
 
 _COLUMNS = ("run", "pass@1", "state", "model", "problems", "last change")
 _CHECKBOX = Markup('<input type="checkbox" name="run" value="{0}" aria-label="Compare {0}" data-role="tick {0}">')

@@ -8,9 +8,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Protocol
 
-from halo_forge.episode import AgentFormat
 from halo_forge.errors import UserError, first_line
 from halo_forge.types import CommandResult
+from halo_forge.types.episode import AgentFormat
 
 if TYPE_CHECKING:
     from jinja2 import Template

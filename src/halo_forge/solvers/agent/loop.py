@@ -12,7 +12,6 @@ from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 
-from halo_forge.episode import AgentFormat, Call, Ending, Episode, EpisodeProgress, Step
 from halo_forge.errors import HostLost, JudgeError
 from halo_forge.models.base import SamplingSettings, sample_seed
 from halo_forge.models.messages import Prompt, Reply, Request
@@ -20,11 +19,12 @@ from halo_forge.solvers.agent.config import AgentConfig, template_variables
 from halo_forge.solvers.agent.replies import step_of
 from halo_forge.solvers.base import AgentSettings
 from halo_forge.solvers.conversation import BASH, conversation
-from halo_forge.solvers.episodes.lanes import Ask
+from halo_forge.solvers.episodes.parallel import Ask
 from halo_forge.solvers.episodes.recording import has_filled_context, sample_of, step_seed
 from halo_forge.solvers.episodes.workspaces import Shell, Workspaces
 from halo_forge.store.steps import StepLog
 from halo_forge.types import Answer, CommandResult, FinishReason, Problem, Sample, SampleForm
+from halo_forge.types.episode import AgentFormat, Call, Ending, Episode, EpisodeProgress, Step
 
 _log = logging.getLogger(__name__)
 

@@ -18,10 +18,10 @@ import yaml
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
 from halo_forge._util.files import Source, open_file, read_text
-from halo_forge.episode import AgentFormat
 from halo_forge.errors import UserError, first_line
 from halo_forge.solvers.agent.config import AgentConfig, template_variables
 from halo_forge.types import CommandResult
+from halo_forge.types.episode import AgentFormat
 
 _SUBMIT = "COMPLETE_TASK_AND_SUBMIT_FINAL_OUTPUT"
 _SUBMIT_OF_VERSION_1 = "MINI_SWE_AGENT_FINAL_OUTPUT"

@@ -6,11 +6,11 @@ import re
 from collections.abc import Mapping
 from dataclasses import replace
 
-from halo_forge.episode import TOOL_ARGUMENT, TOOL_NAME, AgentFormat, Call, Step
 from halo_forge.models.messages import Reply, encodable
 from halo_forge.solvers.agent.config import AgentConfig
 from halo_forge.solvers.episodes.recording import ParsedCalls, plain_step, rejected_calls_of, tool_calls_of
 from halo_forge.types import FinishReason
+from halo_forge.types.episode import TOOL_ARGUMENT, TOOL_NAME, AgentFormat, Call, Step
 
 _OPENS_BLOCK = re.compile(r"```(?:bash|sh|shell)\b", re.IGNORECASE)
 _BLOCK_START = re.compile(r" {0,3}`{3,}(?:bash|sh|shell)\s*$")

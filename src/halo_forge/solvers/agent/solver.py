@@ -8,7 +8,6 @@ import threading
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 
-from halo_forge.episode import AgentFormat, Call, Step
 from halo_forge.models.base import Engine, Sampler, SamplingSettings
 from halo_forge.models.messages import Reply
 from halo_forge.solvers.agent.config import AgentConfig, template_variables
@@ -16,11 +15,12 @@ from halo_forge.solvers.agent.loop import Agent
 from halo_forge.solvers.agent.replies import step_of
 from halo_forge.solvers.base import AgentSettings, SolverSession
 from halo_forge.solvers.episodes import probe
-from halo_forge.solvers.episodes.lanes import Lanes
+from halo_forge.solvers.episodes.parallel import Lanes
 from halo_forge.solvers.episodes.watching import watching_cache
 from halo_forge.solvers.episodes.workspaces import LocalWorkspaces
 from halo_forge.store.steps import StepLog
 from halo_forge.types import FinishReason
+from halo_forge.types.episode import AgentFormat, Call, Step
 
 _log = logging.getLogger(__name__)
 

@@ -7,13 +7,13 @@ import threading
 from collections.abc import Sequence
 from dataclasses import replace
 
-from halo_forge.episode import AgentFormat, Episode, Step
 from halo_forge.errors import Cancelled, ModelError, NoToolCalls, quote
 from halo_forge.models.base import Engine, Sampler, capabilities
 from halo_forge.models.messages import Message, Prompt, Reply, Request, Tool
 from halo_forge.solvers.conversation import BASH, conversation
 from halo_forge.solvers.episodes.recording import plain_step, tool_calls_of
 from halo_forge.types import SamplingOverrides
+from halo_forge.types.episode import AgentFormat, Episode, Step
 
 _log = logging.getLogger(__name__)
 

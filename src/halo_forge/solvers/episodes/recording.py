@@ -7,12 +7,11 @@ import re
 from dataclasses import replace
 from typing import NamedTuple
 
-from halo_forge import thinking
-from halo_forge.episode import TOOL_ARGUMENT, TOOL_NAME, Call, Ending, Episode, Step
 from halo_forge.models.messages import SEED_SPACE, Reply, ToolCall, encodable
 from halo_forge.solvers.conversation import without_echo
-from halo_forge.types import Anomaly, Answer, FinishReason, Problem, Sample
-from halo_forge.usage import total_usage
+from halo_forge.types import Anomaly, Answer, FinishReason, Problem, Sample, thinking
+from halo_forge.types.episode import TOOL_ARGUMENT, TOOL_NAME, Call, Ending, Episode, Step
+from halo_forge.types.usage import total_usage
 
 _CONTEXT_SLACK = 4  # engines may stop this many tokens before the end of their context
 _END_OF_THINKING = re.compile(rf"(?:\A|\n){thinking.THINK.end}(?:\n|\Z)")

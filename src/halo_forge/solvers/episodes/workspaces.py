@@ -1,6 +1,6 @@
 """The interface through which an episode gets its task and its shell.
 
-`halo_forge.tasks.shell` implements it in this process, and `halo_forge.hosts` in any process or on any machine.
+`halo_forge.tasks.shell` implements it in this process, and `halo_forge.judge.hosts` in any process or on any machine.
 """
 
 from __future__ import annotations

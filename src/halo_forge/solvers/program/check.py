@@ -8,7 +8,6 @@ from dataclasses import replace
 
 from msgspec import structs
 
-from halo_forge.episode import Ending
 from halo_forge.errors import ToolchainError, did_you_mean
 from halo_forge.models.messages import Prompt, Reply, Tool, ToolCall
 from halo_forge.models.wire.served.base import Incoming
@@ -20,6 +19,7 @@ from halo_forge.solvers.program.installation import not_installed
 from halo_forge.solvers.program.launch import VARIABLES, Launcher, shortened
 from halo_forge.solvers.program.relay import VARIABLE
 from halo_forge.types import Execution, FinishReason, JSONObject, Language, Problem
+from halo_forge.types.episode import Ending
 
 WORKSPACE = "/workspace"
 _PROBLEM = Problem("a test of the agent program", "Write a program that prints its name.", Language.PYTHON)

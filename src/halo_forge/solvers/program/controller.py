@@ -13,7 +13,6 @@ from dataclasses import dataclass, field, replace
 from http import HTTPStatus
 
 from halo_forge._util.clock import RunningClock
-from halo_forge.episode import Ending, Step
 from halo_forge.errors import Cancelled, JudgeError
 from halo_forge.models.messages import Message, Prompt, Reply, ToolCall
 from halo_forge.models.wire.served.base import ContextFull, Incoming
@@ -21,9 +20,10 @@ from halo_forge.models.wire.served.reading import MAX_UNKNOWN, Fault, Unknown
 from halo_forge.solvers.episodes.recording import has_filled_context
 from halo_forge.solvers.program.bridge import CHARACTERS_PER_TOKEN, Outcome
 from halo_forge.solvers.program.definition import ProgramSettings
-from halo_forge.solvers.program.transcript import Transcript, Turn
+from halo_forge.solvers.program.transcript import ProgramTurn, Transcript
 from halo_forge.solvers.program.turns import TurnRules
 from halo_forge.types import Execution, FinishReason, SamplingOverrides
+from halo_forge.types.episode import Ending, Step
 
 _MAX_BROKEN_CALLS = 3  # in a row
 MAX_STORED_BYTES = 64 * 1024 * 1024  # of an episode's requests, in which each distinct message counts once
@@ -82,7 +82,7 @@ class EpisodeController:
         self._stop = stop
         self._lock = threading.Lock()
         self._requests = 0
-        self._open: list[Turn] = []
+        self._open: list[ProgramTurn] = []
         self._clock = RunningClock(_ASKED_EVERY_S)
         self._silent_since: float | None = None  # by that clock
         self._is_context_full = False
@@ -104,7 +104,7 @@ class EpisodeController:
 
     @property
     def warnings(self) -> tuple[str, ...]:
-        """See `halo_forge.episode.Episode.warnings`."""
+        """See `halo_forge.types.episode.Episode.warnings`."""
         with self._lock:
             unknown = (f"the bridge does not know {one}, so the model did not get it" for one in self.unknown)
             return (*unknown, *(f"the bridge refused a request: {fault}" for fault in self.faults))
@@ -157,7 +157,7 @@ class EpisodeController:
                 self._open = [one for one in self._open if one is not turn]
                 self._silent_since = None
 
-    def _reply_without_broken_call(self, turn: Turn, incoming: Incoming) -> Outcome:
+    def _reply_without_broken_call(self, turn: ProgramTurn, incoming: Incoming) -> Outcome:
         """No API can pass on a broken call. A server would send an error, after which programs ask again."""
         for _ in range(_MAX_BROKEN_CALLS):
             if (number := self._admit(turn)) is None:
@@ -183,7 +183,7 @@ class EpisodeController:
         self.end(Ending.FORMAT_ERRORS)
         return None
 
-    def _admit(self, turn: Turn) -> int | None:
+    def _admit(self, turn: ProgramTurn) -> int | None:
         """The number of the next request to the model; ``None`` if the episode has had its last one."""
         with self._lock:
             if self._requests >= self._rules.max_requests:
@@ -194,7 +194,7 @@ class EpisodeController:
             self._requests += 1
             return self._requests - 1
 
-    def _reply(self, turn: Turn, number: int) -> Reply:
+    def _reply(self, turn: ProgramTurn, number: int) -> Reply:
         """The model's reply. It has an error only if the request is the cause, and may come from a model's command.
 
         Raises:
@@ -209,7 +209,7 @@ class EpisodeController:
             raise JudgeError(reply.error)
         return self._ask(prompt, number, turn.is_main)
 
-    def _rejected(self, turn: Turn, incoming: Incoming, reply: Reply) -> Fault | None:
+    def _rejected(self, turn: ProgramTurn, incoming: Incoming, reply: Reply) -> Fault | None:
         if reply.refusal is None:
             self._is_context_full = True
             tokens = reply.prompt_tokens or incoming.size // CHARACTERS_PER_TOKEN
@@ -238,7 +238,7 @@ class EpisodeController:
         has_worked = done.exit_code == 0 and self._requests > 0
         return self._seen_ending() or (Ending.FINISHED if has_worked else Ending.CRASHED)
 
-    def _was_given_up(self, turn: Turn, done: Execution) -> bool:
+    def _was_given_up(self, turn: ProgramTurn, done: Execution) -> bool:
         """Whether the program needed the reply to a request that was open at its exit."""
         if not turn.is_expected or bool(turn.sent.tools) != self.transcript.has_tools:
             return False

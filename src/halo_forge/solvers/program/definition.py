@@ -13,8 +13,8 @@ from typing import Annotated
 import msgspec
 
 from halo_forge._util.files import read_toml
-from halo_forge.episode import TOOL_ARGUMENT
 from halo_forge.errors import UserError, did_you_mean, quote, quote_path
+from halo_forge.types.episode import TOOL_ARGUMENT
 
 _SHIPPED = Path(__file__).with_name("shipped")
 _DESCRIPTIVE = ("name", "install", "ignore")  # these keys change nothing in an episode

@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from halo_forge.episode import SideStepKind, Step
 from halo_forge.models.messages import Message
 from halo_forge.models.wire.served.base import Incoming
+from halo_forge.types.episode import SideStepKind, Step
 
 # A summary is recognised by one of its last lines, because programs cut and reword its start.
 _SUMMARY_LINES, _TELLING_CHARACTERS = 20, 20

@@ -8,7 +8,6 @@ import threading
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
-from halo_forge.episode import Ending, Episode, EpisodeProgress
 from halo_forge.errors import JudgeError, ToolchainError
 from halo_forge.models.base import Engine, Sampler, SamplingSettings, capabilities, sample_seed
 from halo_forge.models.messages import Message, Prompt, Reply, Request, Tool
@@ -16,7 +15,7 @@ from halo_forge.models.wire.served.base import Incoming
 from halo_forge.solvers.base import AgentSettings, SolverSession
 from halo_forge.solvers.conversation import BASH
 from halo_forge.solvers.episodes import probe
-from halo_forge.solvers.episodes.lanes import Ask, Lanes
+from halo_forge.solvers.episodes.parallel import Ask, Lanes
 from halo_forge.solvers.episodes.recording import sample_of, step_seed
 from halo_forge.solvers.episodes.watching import watching_cache
 from halo_forge.solvers.episodes.workspaces import LocalWorkspaces
@@ -29,6 +28,7 @@ from halo_forge.solvers.program.transcript import Transcript
 from halo_forge.solvers.program.turns import TurnRules
 from halo_forge.store.steps import StepLog
 from halo_forge.types import Answer, Execution, FinishReason, KilledBy, Problem, Sample, SampleForm
+from halo_forge.types.episode import Ending, Episode, EpisodeProgress
 
 _log = logging.getLogger(__name__)
 

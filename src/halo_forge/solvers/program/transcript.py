@@ -11,16 +11,16 @@ from collections.abc import Iterator
 from dataclasses import asdict, dataclass, replace
 
 from halo_forge._util.json_size import BYTES_PER_VALUE, count_values, is_deeper
-from halo_forge.episode import AgentFormat, Call, Episode, SideStepKind, Step, StoredRequest
 from halo_forge.models.messages import Message, Reply, ToolCall, encodable
 from halo_forge.models.wire.served.base import Incoming
 from halo_forge.solvers.episodes.recording import plain_step, rejected_calls_of
 from halo_forge.solvers.program.definition import ProgramSettings
-from halo_forge.solvers.program.echoes import Echoes
 from halo_forge.solvers.program.labels import MainConversation, text_of
+from halo_forge.solvers.program.signed_thinking import Echoes
 from halo_forge.solvers.program.turns import TurnRules
 from halo_forge.solvers.stored_requests import RequestWriter, SentRequest, new_texts
 from halo_forge.types import FinishReason
+from halo_forge.types.episode import AgentFormat, Call, Episode, SideStepKind, Step, StoredRequest
 
 _MAX_CHARACTERS = 1_000_000  # of a text from the program that is stored for readers
 _REPEATED_CHARACTERS = 200  # that `Step.told` shows of a message that the model has had before
@@ -32,7 +32,7 @@ _AS_RESULT = "[the program has changed or added the result of a call]"
 
 
 @dataclass(frozen=True, slots=True)
-class Turn:
+class ProgramTurn:
     """A request that waits for its reply.
 
     Attributes:
@@ -93,7 +93,7 @@ class Transcript:
         self._first_changed = len(self.steps)
         return changed
 
-    def read(self, incoming: Incoming) -> Turn:
+    def read(self, incoming: Incoming) -> ProgramTurn:
         """Record the results of calls that a request has, find its conversation, and prepare it for the model."""
         for message in incoming.messages:
             if message.tool_call_id in self._by_call:
@@ -108,9 +108,9 @@ class Transcript:
         stops = () if incoming.tools else incoming.stop[:_MAX_STOPS]
         stop = tuple(one for one in stops if 0 < len(one) <= _MAX_STOP_CHARACTERS)
         sent = SentRequest(messages, incoming.tools)
-        return Turn(sent, stop, digest, is_main, is_opening, is_expected, len(self.steps))
+        return ProgramTurn(sent, stop, digest, is_main, is_opening, is_expected, len(self.steps))
 
-    def add(self, turn: Turn, reply: Reply, seconds: float) -> Step:
+    def add(self, turn: ProgramTurn, reply: Reply, seconds: float) -> Step:
         """Record the reply to a request. Returns its step, whose calls have ids that are unique in the episode."""
         assert self._main is not None
         number = len(self.steps)
@@ -174,7 +174,7 @@ class Transcript:
             return self._by_call.get(message.tool_calls[0].id)
         return self._by_text.get(message.content.strip())
 
-    def _stored(self, turn: Turn, seed: int | None) -> StoredRequest:
+    def _stored(self, turn: ProgramTurn, seed: int | None) -> StoredRequest:
         request = replace(self._writer.add(turn.sent), stop=turn.stop, seed=seed)
         text = json.dumps(asdict(request)).encode()
         self.stored_bytes += len(text) + BYTES_PER_VALUE * count_values(text, len(text))

@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping
 
-from halo_forge.project import Project
+from halo_forge.types.project import Project
 from halo_forge.verifiers.joining.braces import VALID_RUST
 
 _FOR_TESTS = re.compile(r"#\[(?:(?:\w+::)?test\b|cfg\((?:all\(\s*(?:[^()\]]*,\s*)?)?test\b)")

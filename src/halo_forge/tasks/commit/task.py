@@ -4,17 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from halo_forge.dependencies.store import Dependency
-from halo_forge.project import Tree
 from halo_forge.sandbox.workspace import Workspace
 from halo_forge.tasks.base import Kind, NeedsSetUp, TaskContext
-from halo_forge.tasks.commit.surroundings import commit_of
+from halo_forge.tasks.commit.installed_packages import commit_of
 from halo_forge.tasks.commit.verifier import CommitVerifier
+from halo_forge.tasks.dependencies.store import Dependency
 from halo_forge.tasks.patches import collect_patch
 from halo_forge.tasks.project.task import patch_rules, visible_files
 from halo_forge.tasks.project.verifier import project_limits, project_of
 from halo_forge.tasks.workspaces import open_tree
 from halo_forge.types import Answer, Problem, Sample, Verdict
+from halo_forge.types.project import Tree
 
 _NOT_KEPT = "Your changes to the tests, to their configuration and to the declared dependencies are not kept."
 _ADDS_EMPTY_FILE = "diff --git a/.untouched b/.untouched\nnew file mode 100644\n"  # an empty patch runs no test

@@ -6,19 +6,19 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 
-from halo_forge.dependencies.store import Dependency
-from halo_forge.project import Project
 from halo_forge.sandbox.base import Command, ResourceLimits
 from halo_forge.tasks.commit import inline_tests
-from halo_forge.tasks.commit.surroundings import CommitSurroundings, commit_of, setup_project
+from halo_forge.tasks.commit.installed_packages import CommitSurroundings, commit_of, setup_project
+from halo_forge.tasks.dependencies.store import Dependency
+from halo_forge.tasks.function.origins import commit_origin
 from halo_forge.tasks.project.applying import Patched
 from halo_forge.tasks.project.command import TestRun, project_command
 from halo_forge.tasks.project.expected import ExpectedTest, results_of, with_current_names
 from halo_forge.tasks.project.reports import Status, TestResult
 from halo_forge.tasks.project.setup import setup_of
 from halo_forge.tasks.project.verifier import ProjectVerifier, project_of
-from halo_forge.tasks.repository.origins import commit_origin
 from halo_forge.types import Language, Problem, Sample
+from halo_forge.types.project import Project
 from halo_forge.verifiers.base import JudgeContext
 
 _OUTPUT_BYTES = 64 * 1024**2  # the tests of a real project may log megabytes

@@ -17,11 +17,11 @@ from pathlib import PurePosixPath
 from halo_forge._util.scripts import shell_script
 from halo_forge.answers.extract import Refusal
 from halo_forge.errors import JudgeError, last_line, quote
-from halo_forge.project import NO_CHANGE, Project, Tree
 from halo_forge.sandbox.base import RESULT_PATH, Command
 from halo_forge.tasks.patches import GIT_LIMITS
 from halo_forge.tasks.project.command import encoded, tree_archive
 from halo_forge.types import Execution, Outcome
+from halo_forge.types.project import NO_CHANGE, Project, Tree
 from halo_forge.verifiers.base import JudgeContext
 
 _STARTED = b"started"  # printed before the script reads the patch

@@ -9,10 +9,10 @@ import re
 from collections.abc import Mapping, Sequence
 
 from halo_forge.errors import quote
-from halo_forge.project import Project
 from halo_forge.tasks.project.command import TestRun
 from halo_forge.tasks.project.expected import ExpectedTest
 from halo_forge.tasks.project.own_tests import changed_test
+from halo_forge.types.project import Project
 
 _READS_REPORT_PATH = re.compile(r"(?i:env)[^\n]{0,30}?\bREPORT\b|\$\{?REPORT\b|\.\./report\b|--junit-?xml|--outputFile")
 _REPORT_TEXT = re.compile(

@@ -10,9 +10,9 @@ from collections.abc import Iterable, Mapping, Sequence
 from pathlib import PurePosixPath
 
 from halo_forge.answers.edits.places import indent_of
-from halo_forge.project import Project
-from halo_forge.tasks.project import steering
+from halo_forge.tasks.project import runner_config
 from halo_forge.tasks.project.reports import TestResult
+from halo_forge.types.project import Project
 
 _DEFINITION = re.compile(
     r"^[ \t]*+(?:"
@@ -77,13 +77,13 @@ def belongs_to_tests(project: Project, path: str, text: str) -> bool:
 
 
 def _is_loaded_unasked(project: Project, path: str, before: str | None, text: str) -> bool:
-    if steering.steers_runner(path, before or "", text):
+    if runner_config.steers_runner(path, before or "", text):
         return True
-    if steering.is_build_script(path, lambda manifest: project.text(manifest) is not None):
+    if runner_config.is_build_script(path, lambda manifest: project.text(manifest) is not None):
         return True
     if path.endswith("_test.go"):  # go compiles each into the tests' program, and runs its init functions
         return True
-    return before is None and steering.shadows_module(path, project.commit.roots if project.commit else ())
+    return before is None and runner_config.shadows_module(path, project.commit.roots if project.commit else ())
 
 
 def looks_like_tests(path: str, text: str) -> bool:

@@ -1,7 +1,7 @@
 """What a project builds once for all its answers, such as the main function of its test framework.
 
 The command ``setup`` runs in the sandbox, with the project's packages and only those files that it names. What it
-leaves in ``$PREBUILT`` is kept like a package (`halo_forge.dependencies`), and later commands can only read it.
+leaves in ``$PREBUILT`` is kept like a package (`halo_forge.tasks.dependencies`), and later commands can only read it.
 """
 
 from __future__ import annotations
@@ -13,12 +13,12 @@ from functools import partial
 from pathlib import Path
 
 from halo_forge._util.download import unpack
-from halo_forge.dependencies.store import Dependency, DependencyError, short_digest
 from halo_forge.errors import last_line
-from halo_forge.project import Project, Tree
 from halo_forge.sandbox.base import RESULT_PATH, Command, ResourceLimits
+from halo_forge.tasks.dependencies.store import Dependency, DependencyError, short_digest
 from halo_forge.tasks.project.command import archive
 from halo_forge.types import Execution, Language
+from halo_forge.types.project import Project, Tree
 from halo_forge.verifiers.base import failure
 
 _SCRIPT = """

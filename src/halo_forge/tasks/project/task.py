@@ -9,20 +9,20 @@ from dataclasses import replace
 from halo_forge.answers.code_blocks import whole_files
 from halo_forge.answers.edits import edited_files
 from halo_forge.answers.extract import Refusal
-from halo_forge.dependencies import packages_of
-from halo_forge.dependencies.installed import link_npm_packages
-from halo_forge.dependencies.store import Dependency
-from halo_forge.project import Project, Tree, matches
 from halo_forge.sandbox.workspace import Workspace
 from halo_forge.tasks.base import Kind, NeedsSetUp, Normalise, TaskContext
+from halo_forge.tasks.dependencies import packages_of
+from halo_forge.tasks.dependencies.installed import link_npm_packages
+from halo_forge.tasks.dependencies.store import Dependency
+from halo_forge.tasks.function.originals import Originals
 from halo_forge.tasks.patches import PatchRules, collect_patch
 from halo_forge.tasks.project.applying import files_of
 from halo_forge.tasks.project.command import tree_archive
 from halo_forge.tasks.project.messages import blames_the_code, ran_no_test
 from halo_forge.tasks.project.verifier import ProjectVerifier, project_limits, project_of
-from halo_forge.tasks.repository.originals import Originals
 from halo_forge.tasks.workspaces import Surroundings, open_tree, with_tools
 from halo_forge.types import Answer, Problem, Sample, Verdict
+from halo_forge.types.project import Project, Tree, matches
 
 
 def describe(problem: Problem) -> str:

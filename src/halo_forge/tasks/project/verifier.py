@@ -21,13 +21,12 @@ from pathlib import Path, PurePosixPath
 from halo_forge._util.cache import cache_path, cached_directory
 from halo_forge.answers.edits import edited_files, recaps
 from halo_forge.answers.extract import Refusal
-from halo_forge.dependencies import packages_of, store
-from halo_forge.dependencies.installed import link_npm_packages
-from halo_forge.dependencies.store import Dependency, DependencyError
 from halo_forge.errors import JudgeError, quote
-from halo_forge.project import Project
 from halo_forge.sandbox.base import Command, ResourceLimits
 from halo_forge.sandbox.environment import MEBIBYTE, speedups_enabled
+from halo_forge.tasks.dependencies import packages_of, store
+from halo_forge.tasks.dependencies.installed import link_npm_packages
+from halo_forge.tasks.dependencies.store import Dependency, DependencyError
 from halo_forge.tasks.project import forgery, messages, own_tests
 from halo_forge.tasks.project.applying import Patched, apply_patch
 from halo_forge.tasks.project.command import TestRun, project_command
@@ -36,6 +35,7 @@ from halo_forge.tasks.project.reports import Status, TestResult, lacks_test_name
 from halo_forge.tasks.project.setup import setup_of
 from halo_forge.tasks.workspaces import tool_variables
 from halo_forge.types import Execution, Language, Limits, Outcome, Problem, Sample, SampleForm, Verdict
+from halo_forge.types.project import Project
 from halo_forge.verifiers.base import JudgeContext, VerdictBuilder, failure, shorten
 from halo_forge.verifiers.caches import cache_error
 from halo_forge.verifiers.registry import all_tools

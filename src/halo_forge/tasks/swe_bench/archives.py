@@ -14,10 +14,10 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from halo_forge._util.download import DownloadError, download
-from halo_forge.dependencies.store import DependencyError
-from halo_forge.project import Instance
+from halo_forge.tasks.dependencies.store import DependencyError
 from halo_forge.tasks.swe_bench import cache
 from halo_forge.tasks.swe_bench.clones import Tick
+from halo_forge.types.project import Instance
 
 VARIABLE = "HALO_FORGE_SOURCES"
 NOT_FOR_CLIENTS = "a server does not download it; run halo-forge data prepare on its machine, and restart it"

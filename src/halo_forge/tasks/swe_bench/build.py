@@ -25,7 +25,7 @@ from rattler.exceptions import SolverError
 from halo_forge._util.cache import lock_directory
 from halo_forge.errors import last_line
 from halo_forge.tasks.swe_bench import cache, system_packages
-from halo_forge.tasks.swe_bench.environments import LAYER_VARIABLE, LEFT_OUT_FILE, Environment
+from halo_forge.tasks.swe_bench.environments import LAYER_VARIABLE, LEFT_OUT_FILE, InstanceEnvironment
 from halo_forge.tasks.swe_bench.recipes import Pin, Pins, package_name
 
 _T = TypeVar("_T")
@@ -80,7 +80,7 @@ class _Solver:
         await rattler.install(self.records, directory, cache_dir=self._packages / "files", show_progress=False)
 
 
-async def _install_from_conda(environment: Environment, directory: Path) -> list[Pin]:
+async def _install_from_conda(environment: InstanceEnvironment, directory: Path) -> list[Pin]:
     """Install Python and what conda-forge has. Returns the Python packages that it lacks."""
     pins = environment.pins
     # A version alone does not say which BLAS is meant: for "blas==1.0", the solver would take MKL.
@@ -117,7 +117,7 @@ def _with_conda(work: Coroutine[None, None, _T]) -> _T:
         sys.exit(f"conda-forge: {' '.join(str(error).split())}")
 
 
-def _install_with_pip(environment: Environment, pins: Sequence[Pin]) -> list[str]:
+def _install_with_pip(environment: InstanceEnvironment, pins: Sequence[Pin]) -> list[str]:
     """Install exactly these versions. Returns those that can't be installed, such as one that needs a C library."""
     if not pins:
         return []
@@ -147,7 +147,7 @@ def _install_with_pip(environment: Environment, pins: Sequence[Pin]) -> list[str
 def _build_environment(given: Mapping[str, Any], directory: Path) -> list[str]:
     """Build the environment for the pins `given`. Returns the packages that were left out."""
     listed = {key: tuple(map(tuple, value)) for key, value in given.items() if isinstance(value, list)}
-    environment = Environment(Pins(**{**given, **listed}))
+    environment = InstanceEnvironment(Pins(**{**given, **listed}))
     lacking = _with_conda(_install_from_conda(environment, directory))
     by_name = {package_name(name): (name, version) for name, version in (*lacking, *environment.pins.pip)}
     left_out = _install_with_pip(environment, list(by_name.values()))

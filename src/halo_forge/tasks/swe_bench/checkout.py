@@ -16,19 +16,19 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path, PurePosixPath
 
 from halo_forge._util.scripts import shell_script
-from halo_forge.dependencies.store import DependencyError
 from halo_forge.errors import JudgeError, last_line
-from halo_forge.project import Tree
 from halo_forge.sandbox.base import RESULT_PATH, Command, ResourceLimits
 from halo_forge.sandbox.environment import PATH, speedups_enabled
-from halo_forge.tasks.repository.originals import Originals
+from halo_forge.tasks.dependencies.store import DependencyError
+from halo_forge.tasks.function.originals import Originals
 from halo_forge.tasks.swe_bench import script
 from halo_forge.tasks.swe_bench.clones import Clone, Tick
-from halo_forge.tasks.swe_bench.environments import Environment, shortened
+from halo_forge.tasks.swe_bench.environments import InstanceEnvironment, shortened
 from halo_forge.tasks.swe_bench.recipes import Recipe
 from halo_forge.tasks.swe_bench.sources import Sources
 from halo_forge.tasks.swe_bench.system_packages import SystemPackages
 from halo_forge.types import Execution
+from halo_forge.types.project import Tree
 from halo_forge.verifiers.base import JudgeContext, failure
 from halo_forge.verifiers.registry import all_tools
 
@@ -79,12 +79,12 @@ class Tools:
     context: JudgeContext
     read_only: tuple[Path, ...]
     env: Mapping[str, str]
-    environment: Environment | None = None
+    environment: InstanceEnvironment | None = None
     hidden: tuple[Path, ...] = ()
     system: SystemPackages | None = None
 
     @classmethod
-    def built(cls, context: JudgeContext, environment: Environment, system: SystemPackages | None) -> Tools:
+    def built(cls, context: JudgeContext, environment: InstanceEnvironment, system: SystemPackages | None) -> Tools:
         """The tools of an environment that halo-forge has built."""
         env = {"PATH": f"{environment.python.parent}:{PATH}", "PIP_FIND_LINKS": environment.wheels.as_uri()}
         read_only = [environment.directory, environment.site_packages]
@@ -134,7 +134,7 @@ class Wheels:
     Use it only for the commit and its gold patch: a model's patch must not choose what is downloaded.
     """
 
-    environment: Environment | None
+    environment: InstanceEnvironment | None
     repository: str
     tick: Tick
     _fetched: set[str] = field(default_factory=set)

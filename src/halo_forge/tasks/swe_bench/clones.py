@@ -18,8 +18,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from halo_forge._util.child import run_child
-from halo_forge.dependencies.store import DependencyError
 from halo_forge.errors import ToolchainError, last_line
+from halo_forge.tasks.dependencies.store import DependencyError
 from halo_forge.tasks.swe_bench import cache
 
 VARIABLE = "HALO_FORGE_REPOS"

@@ -9,10 +9,10 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from halo_forge.project import Instance
 from halo_forge.tasks.swe_bench import cache
 from halo_forge.tasks.swe_bench.recipes import Pin, Pins
 from halo_forge.tasks.swe_bench.system_packages import SystemPackages
+from halo_forge.types.project import Instance
 
 _MB = 1e6
 _INDEX_MB = 55  # conda-forge's, which is downloaded once

@@ -16,8 +16,8 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from halo_forge._util.child import python_module, run_child
-from halo_forge.dependencies.store import DependencyError, short_digest
 from halo_forge.errors import ToolchainError, last_line, pip_install
+from halo_forge.tasks.dependencies.store import DependencyError, short_digest
 from halo_forge.tasks.swe_bench import cache
 from halo_forge.tasks.swe_bench.clones import Tick
 from halo_forge.tasks.swe_bench.recipes import Pins, own_package, package_name
@@ -32,7 +32,7 @@ _ONLY_MAIN_INDEX = {"PIP_EXTRA_INDEX_URL": " ", "PIP_FIND_LINKS": " "}  # pip ap
 
 
 @dataclass(frozen=True, slots=True)
-class Environment:
+class InstanceEnvironment:
     """The environment for some pins, whether it is built or not."""
 
     pins: Pins

@@ -11,8 +11,8 @@ from collections.abc import Callable, Iterator, Mapping, Set
 from functools import partial
 from itertools import pairwise
 
-from halo_forge.project import Instance
 from halo_forge.tasks.project.reports import Status, TestResult
+from halo_forge.types.project import Instance
 
 Reader = Callable[[list[str]], Iterator[tuple[str, Status]]]
 

@@ -16,14 +16,14 @@ from halo_forge._util.scripts import shell_script
 from halo_forge.answers.edits.changes import BadEdit
 from halo_forge.answers.extract.blocks import find_fences
 from halo_forge.errors import JudgeError, last_line
-from halo_forge.project import Instance
 from halo_forge.sandbox.workspace import File
 from halo_forge.tasks.patches import MAX_PATCH_BYTES, Changes
-from halo_forge.tasks.project import own_tests, steering
+from halo_forge.tasks.project import own_tests, runner_config
 from halo_forge.tasks.project.command import encoded
 from halo_forge.tasks.swe_bench import script
 from halo_forge.tasks.swe_bench.checkout import ENTER, GIT, LIMITS, Tools, read_archive
 from halo_forge.types import Sample, SampleForm
+from halo_forge.types.project import Instance
 
 _LIMITS = replace(LIMITS, cpu_s=120, file_mb=256, output_bytes=4 * 1024**2)
 _NOT_APPLIED = 65  # an exit status of predictions.sh
@@ -128,11 +128,11 @@ def belonging_to_tests(instance: Instance, test_script: str, applied: Applied) -
         is_source = path.endswith(".py") and not own_tests.looks_like_tests(path, before)
         if path in named and not is_source:
             return True
-        if path not in applied.before and steering.shadows_module(path):
+        if path not in applied.before and runner_config.shadows_module(path):
             return True
         if file is not None and file.link is not None:
-            return steering.steers_runner(path, before, "addopts")  # its target may have any setting
-        return steering.steers_runner(path, before, "" if file is None else _text(file.content))
+            return runner_config.steers_runner(path, before, "addopts")  # its target may have any setting
+        return runner_config.steers_runner(path, before, "" if file is None else _text(file.content))
 
     return [path for path, file in applied.changes.items() if path not in of_gold and belongs(path, file)]
 

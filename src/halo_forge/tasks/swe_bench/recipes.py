@@ -15,10 +15,10 @@ from typing import Any
 import yaml
 
 from halo_forge._util.files import Source, read_records
-from halo_forge.dependencies.store import DependencyError
 from halo_forge.errors import first_line, quote
-from halo_forge.project import SWE_BENCH_REPOSITORIES, Instance
+from halo_forge.tasks.dependencies.store import DependencyError
 from halo_forge.tasks.swe_bench.clones import Clone, open_clone
+from halo_forge.types.project import SWE_BENCH_REPOSITORIES, Instance
 
 OFFICIAL_REPOSITORY = "SWE-bench/SWE-bench"
 RECORDS_COMMIT = "52b72b35d5b416fa50afe338ba60d59de07c7879"  # the last correction of the data sets that it has

@@ -10,9 +10,9 @@ import shlex
 from collections.abc import Iterable, Iterator
 from pathlib import PurePosixPath
 
-from halo_forge.project import Instance
 from halo_forge.tasks.swe_bench import logs
 from halo_forge.tasks.swe_bench.recipes import Recipe
+from halo_forge.types.project import Instance
 
 TREE = "/testbed"
 _START, _END = ">>>>> Start Test Output", ">>>>> End Test Output"

@@ -15,18 +15,18 @@ from statistics import fmean
 
 from halo_forge._util.cache import free_bytes
 from halo_forge._util.text import format_bytes
-from halo_forge.dependencies.store import DependencyError
 from halo_forge.errors import Cancelled, pluralise
-from halo_forge.events import Listener, Note, waiting
-from halo_forge.plan import Download
-from halo_forge.project import Instance
 from halo_forge.tasks.base import SetUp
+from halo_forge.tasks.dependencies.store import DependencyError
 from halo_forge.tasks.swe_bench import archives, cache, costs
 from halo_forge.tasks.swe_bench.clones import VARIABLE as LOCAL_CLONES
 from halo_forge.tasks.swe_bench.clones import lacking_locally, needs_cloning
 from halo_forge.tasks.swe_bench.costs import Cost
-from halo_forge.tasks.swe_bench.environments import Environment, require_rattler
+from halo_forge.tasks.swe_bench.environments import InstanceEnvironment, require_rattler
 from halo_forge.tasks.swe_bench.verifier import InstanceVerifier
+from halo_forge.types.events import Listener, Note, waiting
+from halo_forge.types.plan import Download
+from halo_forge.types.project import Instance
 
 _WORTH_A_NOTE_S = 60.0  # of CPU time, if no environment is built
 
@@ -57,7 +57,7 @@ def prepare_instances(
         listener(Note(f"note: {LOCAL_CLONES} has no clone of {', '.join(lacking)}"))
 
     faults: dict[str, str] = {}
-    environments: dict[Instance, Environment | None] = {}
+    environments: dict[Instance, InstanceEnvironment | None] = {}
     for instance in instances:
         try:
             environment = verifier.environment(instance)

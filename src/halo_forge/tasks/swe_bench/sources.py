@@ -16,8 +16,8 @@ from functools import partial
 from importlib import resources
 from pathlib import Path
 
-from halo_forge.dependencies.store import DependencyError
 from halo_forge.errors import quote
+from halo_forge.tasks.dependencies.store import DependencyError
 from halo_forge.tasks.swe_bench.archives import NOT_FOR_CLIENTS, Archives, cached_archives
 from halo_forge.tasks.swe_bench.clones import Clone, open_clone
 

@@ -51,7 +51,7 @@ class SystemPackages:
         return cache.is_complete(self.directory)
 
     def build(self, tick: Tick) -> None:
-        """Install the packages unless that is done. Raises like `Environment.build`."""
+        """Install the packages unless that is done. Raises like `InstanceEnvironment.build`."""
         what = f"the system packages ({', '.join(self.obtainable)})"
         cache.ensure(self.directory, lambda directory: build_in_child(directory, self.names, what, tick), tick)
         cache.hold(self.directory)

@@ -6,9 +6,6 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from halo_forge._util.scripts import shell_script
-from halo_forge.events import Listener
-from halo_forge.plan import Download
-from halo_forge.project import Instance
 from halo_forge.sandbox.base import WORKDIR
 from halo_forge.sandbox.workspace import Workspace
 from halo_forge.tasks.base import Kind, NeedsSetUp, SetUp, TaskContext
@@ -20,6 +17,9 @@ from halo_forge.tasks.swe_bench.set_up import missing_downloads, prepare_instanc
 from halo_forge.tasks.swe_bench.verifier import InstanceVerifier
 from halo_forge.tasks.workspaces import existing, run_set_up, sandbox_failures
 from halo_forge.types import Answer, Problem, Sample, Verdict
+from halo_forge.types.events import Listener
+from halo_forge.types.plan import Download
+from halo_forge.types.project import Instance
 
 
 class InstanceTask(NeedsSetUp):

@@ -19,12 +19,10 @@ from pathlib import Path
 
 from halo_forge._util.scripts import shell_script
 from halo_forge.answers.edits.changes import BadEdit
-from halo_forge.dependencies.store import DependencyError
 from halo_forge.errors import Cancelled, JudgeError, UserError, closest, last_line, pluralise, quote
-from halo_forge.events import with_clock
-from halo_forge.project import Instance
 from halo_forge.sandbox.base import ResourceLimits
 from halo_forge.sandbox.environment import speedups_enabled
+from halo_forge.tasks.dependencies.store import DependencyError
 from halo_forge.tasks.patches import change_files
 from halo_forge.tasks.project import messages
 from halo_forge.tasks.project.reports import Status, TestResult
@@ -32,12 +30,14 @@ from halo_forge.tasks.swe_bench import cache, causes, checkout, logs, prediction
 from halo_forge.tasks.swe_bench.archives import Archives, KnownArchive, cached_archives, known_archives
 from halo_forge.tasks.swe_bench.checkout import GIT, Tools
 from halo_forge.tasks.swe_bench.clones import Clone, needs_cloning, open_clone
-from halo_forge.tasks.swe_bench.environments import Environment
+from halo_forge.tasks.swe_bench.environments import InstanceEnvironment
 from halo_forge.tasks.swe_bench.predictions import Applied
 from halo_forge.tasks.swe_bench.recipes import Recipe, recipe_of
 from halo_forge.tasks.swe_bench.sources import is_pinned
 from halo_forge.tasks.swe_bench.system_packages import SystemPackages
 from halo_forge.types import Execution, JSONObject, Outcome, Sample, Verdict
+from halo_forge.types.events import with_clock
+from halo_forge.types.project import Instance
 from halo_forge.verifiers.base import JudgeContext, VerdictBuilder, failure, shorten
 from halo_forge.version import JUDGE_REVISION, __version__
 
@@ -156,10 +156,10 @@ class InstanceVerifier:
             raise DependencyError(f"there is no reader for the log format {quote(instance.log_parser)}; try {known}")
         return recipe_of(instance, has_environment=self._context.python is not None)
 
-    def environment(self, instance: Instance) -> Environment | None:
+    def environment(self, instance: Instance) -> InstanceEnvironment | None:
         """The environment of an instance, built or not; ``None`` if it is the user's. Raises like `recipe`."""
         pins = self.recipe(instance).pins
-        return None if pins is None else Environment(pins)
+        return None if pins is None else InstanceEnvironment(pins)
 
     def system_packages(self, instance: Instance) -> SystemPackages | None:
         """The system packages of an instance, installed or not; ``None`` if it has none. Raises like `recipe`."""
@@ -210,7 +210,7 @@ class InstanceVerifier:
         # A fork may pin other bytes. That is not worth a clone, because a site's error page is far more likely.
         return not needs_cloning(instance.repository) and is_pinned(self.clone(instance), instance.commit, sha256)
 
-    def build(self, environment: Environment | SystemPackages, instance: Instance) -> None:
+    def build(self, environment: InstanceEnvironment | SystemPackages, instance: Instance) -> None:
         """Build a part of the environment that `instance` needs, unless it is built or has failed before."""
         with self._once(environment), ExitStack() as building:
             if not environment.is_built:
@@ -302,7 +302,7 @@ class InstanceVerifier:
             assert python is not None
             packages = (python.executable, python.version, python.packages)
         else:
-            left_out, system = Environment(recipe.pins).left_out(), self.system_packages(instance)
+            left_out, system = InstanceEnvironment(recipe.pins).left_out(), self.system_packages(instance)
             packages = (left_out, system, recipe.pins.blas)
         content = (instance, instance.gold, instance.test_patch, instance.pass_to_pass, instance.script, recipe)
         judge = (__version__, JUDGE_REVISION, _FORMAT)

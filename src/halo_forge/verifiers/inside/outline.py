@@ -17,7 +17,7 @@ _LONGEST_SUMMARY = 300  # characters
 
 
 def outline(source: str) -> dict[str, Any]:
-    """The definitions and imports of a source file, as the fields of `halo_forge.from_repo.modules.Module`."""
+    """The definitions and imports of a source file, as the fields of `halo_forge.data.from_repo.modules.Module`."""
     module = ast.parse(source)
     imports = []
     for node in ast.walk(module):

@@ -143,7 +143,7 @@ def _test(payload: dict[str, Any], write: Write, tester: ProjectTester | None) -
     plugins = _plugins()
     files = list(dict.fromkeys(test.partition("::")[0] for test in payload["tests"]))
     try:
-        status = plugins.run_pytest(files, plugins.Judge(write, payload, tester))
+        status = plugins.run_pytest(files, plugins.JudgingReporter(write, payload, tester))
     except OtherSideGone:  # while the tests were imported
         status = None
     write(status=status, gone=tester and tester.gone and tester.gone[:MAX_DETAIL_CHARS])

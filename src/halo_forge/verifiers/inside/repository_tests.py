@@ -177,7 +177,7 @@ def _place(code: CodeType) -> tuple[str, int, str]:
     return os.path.abspath(code.co_filename), code.co_firstlineno, code.co_name
 
 
-class Judge(Reporter):
+class JudgingReporter(Reporter):
     """A reporter that runs only the tests of one problem, and also records what the answer raised."""
 
     def __init__(self, write: Callable[..., None], payload: dict[str, Any], tester: Tester | None) -> None:

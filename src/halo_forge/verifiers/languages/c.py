@@ -21,7 +21,7 @@ from halo_forge.verifiers.joining import JoinedTests, Names, Parts, Program, pro
 from halo_forge.verifiers.joining.braces import C_FAMILY
 from halo_forge.verifiers.joining.declarations import identifiers
 from halo_forge.verifiers.languages.c_flags import with_flags
-from halo_forge.verifiers.toolchain import CompiledLanguage, Tool, Warm
+from halo_forge.verifiers.toolchain import CompiledLanguage, PrecompileSpec, Tool
 
 FAILED_ASSERTION = re.compile(rb"Assertion [`'].* failed")
 NO_TESTS = "int main(void) {}"
@@ -180,7 +180,7 @@ ln -s "$ld" linking/collect2
 """
 
 
-def fast_linking(compiler: str, source: str, *omitted: str) -> Warm:
+def fast_linking(compiler: str, source: str, *omitted: str) -> PrecompileSpec:
     """Prepare a directory that makes linking faster. The compiler searches it first for libraries and the linker.
 
     It contains the usual libraries without those that they link only as needed. For each of the latter, the linker
@@ -192,7 +192,9 @@ def fast_linking(compiler: str, source: str, *omitted: str) -> Warm:
         source: a program, which must be identical after a fast and a normal compile.
         omitted: libraries that are left out completely.
     """
-    return Warm(source, compile=("/bin/sh", "-c", _PREPARE, compiler, "{source}", *omitted), product="linking/")
+    return PrecompileSpec(
+        source, compile=("/bin/sh", "-c", _PREPARE, compiler, "{source}", *omitted), product="linking/"
+    )
 
 
 ONLINE_JUDGE = "-DONLINE_JUDGE"  # as on contest judges; without it, many archived programs read their input from a file

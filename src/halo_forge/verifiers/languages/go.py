@@ -15,7 +15,7 @@ from halo_forge.verifiers.joining import JoinedTests, Names, Parts, Program, ren
 from halo_forge.verifiers.joining.braces import GO as LEXER
 from halo_forge.verifiers.joining.declarations import is_main, remove_declarations
 from halo_forge.verifiers.joining.libraries import testify
-from halo_forge.verifiers.toolchain import CompiledLanguage, Tool, Warm
+from halo_forge.verifiers.toolchain import CompiledLanguage, PrecompileSpec, Tool
 
 _SOLUTION, _TESTS = "solution_test.go", "tests_test.go"
 # The packages of the standard library that programs commonly use. If two share a name, the first one is imported.
@@ -206,7 +206,7 @@ GO = CompiledLanguage(
         "GOMAXPROCS": "2",
     },
     run_env={"GOMAXPROCS": "2", "GOMEMLIMIT": "{heap_mb}MiB"},
-    warm=Warm(
+    warm=PrecompileSpec(
         source="package main\n" + "".join(f'import _ "{name}"\n' for name in _PACKAGES) + "func main() {}\n",
         compile=("/bin/sh", "-c", _WARM_UP, "{go}", "{source}", "{flags}"),
         product=_CACHE,

@@ -12,7 +12,7 @@ from halo_forge.verifiers.joining import JoinedTests, Names, Parts, Program
 from halo_forge.verifiers.joining.braces import JAVA as LEXER
 from halo_forge.verifiers.joining.classes import ClassSyntax, join_classes
 from halo_forge.verifiers.joining.libraries import javatuples
-from halo_forge.verifiers.toolchain import CompiledLanguage, Tool, Warm
+from halo_forge.verifiers.toolchain import CompiledLanguage, PrecompileSpec, Tool
 
 # Comments, strings and characters, followed by the tokens that determine the names. The patterns for strings are
 # unrolled and the number of modifiers is limited, because a source may be megabytes of the same word.
@@ -130,7 +130,7 @@ JAVA = CompiledLanguage(
     self_test=_SELF_TEST,
     tests=JoinedTests(_join, re.compile(rb"java\.lang\.AssertionError"), run=(*_RUN, "-ea", "{main}"), empty=_NO_TESTS),
     # An archive of the compiler's own classes as they are in memory, which shortens its start.
-    warm=Warm(
+    warm=PrecompileSpec(
         source="import java.util.*; import java.util.stream.*;\n" + _SELF_TEST,
         compile=("{javac}", "-J-XX:ArchiveClassesAtExit=made/javac.jsa", *_COMPILE),
         product="made/",

@@ -37,7 +37,7 @@ from halo_forge.types import (
 )
 from halo_forge.verifiers import safe_errors
 from halo_forge.verifiers.base import JudgeContext, VerdictBuilder, shorten
-from halo_forge.verifiers.checkers import run_cases
+from halo_forge.verifiers.output_comparison import run_cases
 from halo_forge.verifiers.python.batches import PARSED, BatchedCases
 from halo_forge.verifiers.python.reports import read_report, suite_verdict, why_not_parsed
 from halo_forge.verifiers.python.shipped import ARCHIVE, pytest_packages

@@ -13,7 +13,7 @@ from functools import partial
 from halo_forge.sandbox.base import Command
 from halo_forge.types import Case, Execution, Problem, Verdict
 from halo_forge.verifiers.base import JudgeContext, VerdictBuilder
-from halo_forge.verifiers.checkers import Decide, Failure, judge_cases
+from halo_forge.verifiers.output_comparison import Decide, Failure, judge_cases
 from halo_forge.verifiers.special_judge.build import check_tools
 from halo_forge.verifiers.special_judge.conventions import SpecialJudge
 from halo_forge.verifiers.special_judge.interaction import interact

@@ -20,9 +20,9 @@ from pathlib import Path
 
 from halo_forge._util.cache import cached_directory, evict
 from halo_forge.errors import JudgeError, ToolchainError
-from halo_forge.languages import ENDINGS, Language
 from halo_forge.sandbox.base import RESULT_PATH, Command, ResourceLimits
 from halo_forge.types import Checker, Convention
+from halo_forge.types.languages import ENDINGS, Language
 from halo_forge.verifiers.base import JudgeContext, failure
 from halo_forge.verifiers.special_judge import testlib
 from halo_forge.verifiers.toolchain import Toolchain, c_library

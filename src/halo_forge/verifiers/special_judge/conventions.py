@@ -13,7 +13,7 @@ from halo_forge.errors import JudgeError
 from halo_forge.sandbox.base import RESULT_PATH, Command
 from halo_forge.types import Case, Checker, Convention, Execution, Outcome, Problem
 from halo_forge.verifiers.base import JudgeContext, failure, shorten
-from halo_forge.verifiers.checkers import CheckerError, Failure
+from halo_forge.verifiers.output_comparison import CheckerError, Failure
 from halo_forge.verifiers.special_judge.build import start_command
 
 _INPUT = "case/input"

@@ -16,7 +16,7 @@ from halo_forge.errors import JudgeError
 from halo_forge.sandbox.base import Command, ResourceLimits
 from halo_forge.types import Execution, KilledBy
 from halo_forge.verifiers.base import JudgeContext, failure
-from halo_forge.verifiers.checkers import Failure
+from halo_forge.verifiers.output_comparison import Failure
 
 _CHUNK = 1 << 16
 _RETRY_TIME_FACTOR = 8  # the limit on elapsed time is multiplied by this for a second attempt

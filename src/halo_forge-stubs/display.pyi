@@ -1,0 +1,1 @@
+from halo_forge._compat.display import *

@@ -1,0 +1,1 @@
+from halo_forge.judge.client import *

@@ -1,0 +1,1 @@
+from halo_forge.results.schema import *

@@ -1,0 +1,156 @@
+"""Finds the point at which a chat answer has a complete program, for ``--stop-after-code``.
+
+That is the end of the first closed code block after which the program defines what the tests call, or is a whole
+program. The point depends only on the text before it, so it is the same for a stream and for a finished answer.
+
+In doubt there is no such point, and the model ends its answer itself: stopping too early would change a verdict.
+
+Limits: a first program that looks complete ends the answer, even if the model would have extended or corrected it.
+Outside Python, a missing helper is only noticed by its prototype.
+"""
+
+from __future__ import annotations
+
+import builtins
+import keyword
+import re
+import typing
+from dataclasses import dataclass
+from functools import cached_property
+from itertools import islice
+
+from halo_forge._util.text import without_spaces
+from halo_forge.answers.extract import extract_program, normalize
+from halo_forge.answers.extract.blocks import parse_blocks
+from halo_forge.answers.extract.choice import is_finished_code
+from halo_forge.answers.extract.code import Code
+from halo_forge.answers.extract.literals import open_literal
+from halo_forge.answers.extract.turn import strip_reasoning
+from halo_forge.types import Problem, Sample, thinking
+from halo_forge.types.languages import Language
+
+# Only the line break shows that a fence has no tag, which would make it open a block.
+FENCE_AND_LINE_BREAK = re.compile(r"(?:```|~~~)[ \t\r]*+\n")
+_MAX_FENCES = 20  # limits the time, because the answer is read again up to each of them
+_MAX_TESTS = 100_000  # characters that are searched for calls; longer tests only have more data
+_PLAIN_CALL = re.compile(r"(?<![\w$.:>])([A-Za-z_$][\w$]*+)\(")  # f(x), but not a.f(x), a::f(x) or a->f(x)
+_METHOD_CALL = re.compile(r"(?<![\w$.])([\w$]++)(?:\([^()\n]*+\))?\.([\w$]++)\(")  # stack.push(1), Stack().push(1)
+_OWN_METHOD_CALL = re.compile(r"\bself\.(\w++)\(")
+# #include "stack.h", import … from "./stack", require("./stack"), mod stack;
+_NEEDS_OWN_FILE = re.compile(r"""^[ \t]*+(?:#[ \t]*include[ \t]*"|mod \w+;)|(?:from |require\()['"]\.""", re.M)
+_PROTOTYPE = re.compile(r"^(?!return\b)\w[^\n=(){};]{0,200}[ *&](\w++)\([^(){};]*+\);", re.M)  # int twice(int);
+_TO_DO = re.compile(r"(?:#|//|/\*).{0,200}?(?:TODO|FIXME|(?:goes|code|logic|implementation) here)", re.I)
+# The line before a block that is only the first part of a program.
+_FIRST_STEP = re.compile(r"\bstep 1\b|^\W*+first\b|\b(?:start|begin) (?:with|by)\b|\b(?:skeleton|outline)\b", re.I)
+_OF_PYTHON = frozenset({*keyword.kwlist, *keyword.softkwlist, *dir(builtins), "__file__", "include"})
+
+
+@dataclass(frozen=True)
+class ProgramEnd:
+    """Cuts the answers to one problem after their first complete program."""
+
+    problem: Problem
+
+    @classmethod
+    def of(cls, problem: Problem) -> ProgramEnd | None:
+        """``None`` if any part of an answer may count: it changes several files, or a command reads all of it."""
+        return None if problem.is_tree or problem.custom is not None else cls(problem)
+
+    def cut(self, text: str) -> str | None:
+        """The text up to the end of its first complete program; ``None`` if it has none yet. Thinking is never cut."""
+        start = thinking.answer_start(text)
+        if start is None:
+            return None
+        if start == 0:  # the chat template may have opened the thinking
+            start = max(0, text.find(thinking.THINK.end))
+        for fence in islice(FENCE_AND_LINE_BREAK.finditer(text, start), _MAX_FENCES):
+            if self._is_complete(text[: fence.end()]):
+                return text[: fence.end()]
+        return None
+
+    def program(self, text: str) -> str | None:
+        """The program that is judged for an answer; ``None`` if it has no code."""
+        program = extract_program(self.problem, Sample(self.problem.id, 0, text))
+        return program if isinstance(program, str) else None
+
+    def _is_complete(self, text: str) -> bool:
+        language = self.problem.language
+        blocks, _ = parse_blocks(strip_reasoning(normalize(text)) or "", language)
+        if not blocks or not blocks[-1].closed or blocks[-1].tag not in (None, language, language.info.close_to):
+            return False
+        program = self.program(text)
+        if program is None or open_literal(program, 0, len(program), language):  # the fence is inside a string
+            return False
+        code = Code(program, language)
+        if self._is_draft(code, text) or self._needs_more(code):
+            return False
+        if self.problem.tests is not None:
+            return bool(self._tested) and self._tested <= code.defined and self._has_tested_methods(code)
+        if language is Language.BASH and not program.startswith("#!"):  # it may only show how to create the script
+            return False
+        has_input = self.problem.interactor is not None or any(case.stdin.strip() for case in self.problem.cases)
+        return code.is_program and (code.writes or not self.problem.cases) and (code.reads or not has_input)
+
+    def _is_draft(self, code: Code, answer: str) -> bool:
+        """Whether the code of an answer's last block is unfinished, or only quoted from the problem."""
+        if not is_finished_code(code, code.last(self._tested)) or _TO_DO.search(code.text):
+            return True
+        if without_spaces(code.text) in self._prompt_without_spaces:
+            return True
+        before_block = re.split("```|~~~", answer)[-3:-2]
+        return any(_FIRST_STEP.search(prose.rstrip().rpartition("\n")[2]) for prose in before_block)
+
+    def _needs_more(self, code: Code) -> bool:
+        """Whether a program uses something that a later block or file may define."""
+        if code.language is not Language.PYTHON:
+            prototypes = _PROTOTYPE.findall(code.masked) if code.language in (Language.C, Language.CPP) else []
+            return _NEEDS_OWN_FILE.search(code.text) is not None or not all(_has_body(code, one) for one in prototypes)
+        missing = code.undefined - self._given - _OF_PYTHON
+        if "typing import *" in code.masked:
+            missing -= set(dir(typing))
+        methods = set(_OWN_METHOD_CALL.findall(code.masked)) - code.defined
+        return bool(missing) or any(f"self.{name} =" not in code.masked for name in methods)
+
+    def _has_tested_methods(self, code: Code) -> bool:
+        """Whether a class has the methods that the prompt names and the tests call."""
+        return not re.search(r"\b(?:class|struct)\b", code.masked) or self._tested_methods <= code.words
+
+    @cached_property
+    def _tests(self) -> Code:
+        return Code((self.problem.tests or "")[:_MAX_TESTS], self.problem.language)
+
+    @cached_property
+    def _prompt_words(self) -> set[str]:
+        return set(re.findall(r"[\w$]+", self.problem.prompt))
+
+    @cached_property
+    def _prompt_without_spaces(self) -> str:
+        return without_spaces(self.problem.prompt)
+
+    @cached_property
+    def _tested_methods(self) -> set[str]:
+        calls = _METHOD_CALL.findall(self._tests.masked)
+        return {method for owner, method in calls if owner not in self._tests.imported} & self._prompt_words
+
+    @cached_property
+    def _given(self) -> set[str]:
+        """The names that the problem itself defines for an answer."""
+        problem = self.problem
+        start = problem.prompt if problem.prompt_starts_program else ""
+        code = Code(f"{problem.preamble or ''}\n{start}", problem.language)
+        return code.defined | code.imported
+
+    @cached_property
+    def _tested(self) -> frozenset[str]:
+        """The names that an answer has to define for the tests."""
+        problem = self.problem
+        named = set() if problem.entry_point is None else set(problem.entry_point.replace("()", "").split("."))
+        if named and problem.prompt_starts_program:  # the prompt has all other functions
+            return frozenset(named)
+        # The tests also call the standard library. What they need from the answer, the prompt has asked for.
+        called = self._tests.undefined.intersection(_PLAIN_CALL.findall(self._tests.masked))
+        return frozenset(named | ((called & self._prompt_words) - set(keyword.kwlist) - self._given))
+
+
+def _has_body(code: Code, function: str) -> bool:
+    return re.search(rf"\b{function}\([^(){{}};]*+\)[^{{}};]{{0,100}}\{{", code.masked) is not None

@@ -1,0 +1,296 @@
+"""``halo-forge benchmark``: measures models, and compares and reports results."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from enum import StrEnum
+from typing import Annotated, ClassVar
+
+import typer
+
+from halo_forge.cli import completion, options
+from halo_forge.cli.options import (
+    AgentOptions,
+    JudgingOptions,
+    ModelOptions,
+    OutputOptions,
+    ProblemOptions,
+    SamplingOptions,
+)
+from halo_forge.cli.typer_adapter import Options
+
+# Shows first results within a minute on two CPUs.
+FIRST_RUN = """\
+  halo-forge benchmark run --model smollm2-135m --prompts composed \\
+      --limit 8 --samples 2 --max-tokens 96
+"""
+
+RUN_HELP = f"""\
+Measure a model: sample programs, judge them, report pass@k.
+
+The programs are compiled and run in a sandbox. With --agent, and on SWE-bench, the model works in a shell.
+
+\b
+Examples:
+{FIRST_RUN}\
+  halo-forge benchmark run --model model.gguf --prompts humaneval
+  halo-forge benchmark run --model models/raft/cycle_5_final -p test.jsonl
+  halo-forge benchmark run --model org/model --engine vllm \\
+      --engine-option tensor_parallel_size=2 --prompts humaneval
+  halo-forge benchmark run --model http://localhost:8000/v1 -p humaneval
+  halo-forge benchmark run --model http://localhost:8000/v1 --agent \\
+      --prompts swe-bench-verified --limit 10
+
+A server is any with OpenAI's interface: vLLM, llama-server, SGLang, Ollama, hosted ones. If it hosts several models,
+append #NAME to its URL. --engine openai --model NAME asks the server at OPENAI_BASE_URL. The key is read from
+OPENAI_API_KEY.
+
+Run the same command again to resume a run that was stopped. Samples that exist are not generated again. While it
+runs, benchmark report RESULT shows how far it is.
+
+Exit status: 0 every sample was judged, 2 a mistake in the command or its files, 3 something could not be judged,
+130 stopped.
+"""
+
+
+@dataclass(frozen=True, kw_only=True)
+class RunOptions(ProblemOptions, ModelOptions, SamplingOptions, AgentOptions, JudgingOptions, OutputOptions):
+    """The options of ``benchmark run``."""
+
+    COMMON = (
+        "model",
+        "prompts",
+        "samples",
+        "greedy",
+        "limit",
+        "max_tokens",
+        "agent",
+        "output",
+        "html",
+        "config",
+        "dry_run",
+    )
+
+    context: typer.Context
+    config: Annotated[
+        str | None,
+        options.path_option(metavar="FILE", help="Read options from a TOML file. Those given here take precedence."),
+    ] = None
+    dry_run: options.DryRun = False
+
+
+SUITE_HELP = """\
+Measure several models on several benchmarks.
+
+The file has the options of benchmark run as its keys: shared ones at the top, and further ones for each model and
+benchmark (docs/reference/suites.md). Everything is checked first. Each model on each benchmark is an ordinary run, and
+one that fails does not stop the others. The results are shown as one table.
+
+\b
+Example:
+  samples = 5
+  models = ["model-Q8_0.gguf", "model-Q4_K_M.gguf"]
+  benchmarks = ["humaneval", {prompts = "composed", limit = 100}]
+
+Run the same command again to resume the suite, or after adding a model or a benchmark. What is complete is kept.
+
+Exit status: 0 every run is complete, 2 a mistake in the command or its files, 3 a run failed or could not be judged,
+130 stopped.
+"""
+
+
+@dataclass(frozen=True, kw_only=True)
+class SuiteOptions(Options):
+    """The options of ``benchmark suite``."""
+
+    file: Annotated[str, typer.Argument(metavar="FILE", parser=options.typed_path, help="The suite, in TOML.")]
+    output: Annotated[
+        str | None,
+        options.path_option(
+            "--output", "-o", metavar="DIR", help="The folder for the results.", show_default="results/NAME"
+        ),
+    ] = None
+    as_json: options.AsJson = False
+    html: options.Html = None
+    fresh: options.Fresh = False
+    rejudge: options.Rejudge = False
+    dry_run: options.DryRun = False
+
+
+SCORE_HELP = """\
+Judge samples that exist already.
+
+A line of a JSONL file names its problem (task_id, problem_id or id) and holds either a completion, which is appended
+to the problem's prompt, or a solution, which is a whole program. Samples that EvalPlus, MultiPL-E, LiveCodeBench and
+bigcode-evaluation-harness write are read too (docs/reference/formats.md), and so are SWE-bench's predictions, with
+instance_id and model_patch.
+
+\b
+Examples:
+  halo-forge benchmark score samples.jsonl --prompts humaneval
+  halo-forge benchmark score samples.jsonl.gz --prompts test.jsonl --k 1,10
+  halo-forge benchmark score generations.json -p humaneval --results-jsonl
+  halo-forge benchmark score preds.json --prompts swe-bench-verified
+
+Exit status: 0 every sample was judged, 2 a mistake in the command or its files, 3 something could not be judged,
+130 stopped.
+"""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ScoreOptions(ProblemOptions, JudgingOptions, OutputOptions):
+    """The options of ``benchmark score``."""
+
+    COMMON = ("prompts", "protocol", "k", "output", "html", "dry_run")
+    LEFT_OUT: ClassVar = {
+        "rejudge": "nothing is generated, so --fresh does the same",
+        "retry_refused": "no server is asked",
+    }
+
+    samples_file: Annotated[
+        str, typer.Argument(metavar="SAMPLES", parser=options.typed_path, help="A .jsonl or .json file, or a folder.")
+    ]
+    prompts: Annotated[str, options.PROMPTS] = field()
+    protocol: options.Protocol = None
+    dry_run: Annotated[
+        bool,
+        typer.Option("--dry-run", help="Check the samples and print the plan. Judge nothing."),
+    ] = False
+
+
+MERGE_HELP = """\
+Join the results of all shards into one.
+
+Shards are runs with --shard 1/N to N/N, on any machines. The result is the one that a single run would have given. Copy
+each result with the files beside it. What an earlier merge wrote is kept aside.
+
+\b
+Examples:
+  halo-forge benchmark run -m org/model -p humaneval --shard 3/10
+  halo-forge benchmark merge results/model-humaneval-*-of-10.json -o all.json
+"""
+
+
+@dataclass(frozen=True, kw_only=True)
+class MergeOptions(Options):
+    """The options of ``benchmark merge``."""
+
+    results: options.Results
+    prompts: Annotated[
+        str | None,
+        options.path_option(
+            "--prompts",
+            "-p",
+            metavar="SET",
+            help="Where the problems are now.",
+            show_default="where the shards had them",
+            autocompletion=completion.problem_sets,
+        ),
+    ] = None
+    output: options.Output = None
+    as_json: options.AsJson = False
+    html: options.Html = None
+
+
+COMPARE_HELP = """\
+Compare results: which is better, and is the gap real?
+
+The first result is the baseline. Results are files that benchmark run and score wrote, folders of them, or human-eval's
+NAME_results.jsonl. Results on the same problems have to be judged in the same way; otherwise they are refused, with the
+reason. Results on several benchmarks give one table, models by benchmarks.
+
+Exit status with --require: 0 it is shown, 1 the opposite is shown, 4 the data cannot tell.
+
+\b
+Examples:
+  halo-forge benchmark compare results/base.json results/tuned.json
+  halo-forge benchmark compare results/ --baseline results/sft.json --k 1,10
+  halo-forge benchmark compare results/*.json --format latex
+  halo-forge benchmark compare a.json b.json --require no-worse --margin 3
+"""
+
+
+class OutputFormat(StrEnum):
+    """The formats for standard output."""
+
+    TABLE = "table"
+    JSON = "json"
+    CSV = "csv"
+    MARKDOWN = "markdown"
+    LATEX = "latex"
+
+
+Format = OutputFormat  # the released name
+
+
+@dataclass(frozen=True, kw_only=True)
+class CompareOptions(Options):
+    """The options of ``benchmark compare``."""
+
+    results: options.Results
+    k: Annotated[str, typer.Option(metavar="K,K,…", help="Show pass@k for these k; the verdict is on the first.")] = "1"
+    tries: Annotated[int, typer.Option(help="Give the verdict on the rate after this many tries.")] = 1
+    baseline: options.Baseline = None
+    metrics: options.Metrics = None
+    require: options.Require = None
+    margin: Annotated[
+        float | None, typer.Option(metavar="POINTS", help="The margin of --require, in percentage points.")
+    ] = None
+    force: Annotated[bool, typer.Option("--force", help="Compare what is not comparable; the output says so.")] = False
+    format_: Annotated[OutputFormat, typer.Option("--format", help="What to print.")] = OutputFormat.TABLE
+    output: Annotated[
+        str | None,
+        options.path_option(
+            "--output", "-o", metavar="FILE", help="Also write everything as JSON; '-' prints it instead."
+        ),
+    ] = None
+    html: options.Html = None
+    figures: options.Figures = None
+
+
+REPORT_HELP = """\
+Show a result, also while its run is running or stopped.
+
+Without options it prints the result, and lists the failed problems and the episodes that are being played. --show
+prints the samples or episodes of one problem.
+
+--html writes one file, which needs no network and shows several results side by side: pass@k with intervals,
+outcomes, categories, tokens and time, and every sample with its prompt, its code, what the compiler said, and how the
+output differs from what was expected. Samples are read from the files beside a result.
+
+For a run of benchmark full, --html shows the cycles, the test before and after, and the loss.
+
+\b
+Examples:
+  halo-forge benchmark report results/demo.json
+  halo-forge benchmark report results/demo.json --show HumanEval/3
+  halo-forge benchmark report results/demo.json --html report.html
+  halo-forge benchmark report results/full-smollm2-135m-demo --html r.html
+  halo-forge benchmark report results/base.json results/rl.json --html r.html
+  halo-forge benchmark report results/*.json --figures figures/
+"""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ReportOptions(Options):
+    """The options of ``benchmark report``."""
+
+    results: options.Results
+    show: Annotated[
+        str | None, typer.Option(metavar="ID", help="Print the samples or episodes of the problem with this id.")
+    ] = None
+    full: Annotated[bool, typer.Option("--full", help="With --show, print all steps and outputs.")] = False
+    format_: Annotated[
+        OutputFormat | None,
+        typer.Option("--format", help="What to print.", show_default="table, unless a file is written"),
+    ] = None
+    html: options.Html = None
+    figures: options.Figures = None
+    atif: Annotated[
+        str | None, options.path_option(metavar="DIR", help="Also write an agent's episodes as ATIF, one file each.")
+    ] = None
+    k: Annotated[
+        str | None, typer.Option(metavar="K,K,…", help="Show pass@k for these k.", show_default="the results'")
+    ] = None
+    baseline: options.Baseline = None
+    force: Annotated[bool, typer.Option("--force", help="Show what is not comparable; the report says so.")] = False

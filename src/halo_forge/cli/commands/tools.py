@@ -1,0 +1,205 @@
+"""Declares the commands ``data``, ``models``, ``verifiers`` and ``doctor``, with their options and help."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from typing import Annotated, ClassVar
+
+import typer
+
+from halo_forge.cli import completion, options
+from halo_forge.cli.options import JudgingOptions, ProblemOptions
+from halo_forge.cli.typer_adapter import Options
+
+data = typer.Typer(no_args_is_help=True, help="Show, prepare and check problem sets; export training data.")
+
+Set = Annotated[
+    str,
+    typer.Argument(
+        metavar="SET",
+        parser=options.typed_path,
+        help="A name that `halo-forge data list` shows, composed:N, a data set of the hub, a file, or a directory.",
+        autocompletion=completion.problem_sets,
+    ),
+]
+
+
+LIST_HELP = "List the problem sets that have a name."
+SHOW_HELP = "Show the problems of a set, or one of them."
+
+
+@dataclass(frozen=True, kw_only=True)
+class ShowOptions(Options):
+    """The arguments of ``data show``."""
+
+    problem_set: Set
+    problem_id: Annotated[str | None, typer.Argument(metavar="ID", help="One problem, whole.")] = None
+
+
+CHECK_HELP = """\
+Audit a set: do its references pass, and do its tests catch wrong answers?
+
+Each reference is judged twice. An empty answer, a constant and the set's own submissions are judged too. The ids of the
+problems without a finding are written to a file for `benchmark run --only`. The same command resumes an audit.
+
+Exit status: 0 all references pass, 1 some do not or a submission's verdict is not the published one, 2 a mistake in the
+command or its files, 3 something could not be judged, 130 stopped.
+"""
+
+
+@dataclass(frozen=True, kw_only=True)
+class CheckOptions(ProblemOptions, JudgingOptions):
+    """The options of ``data check``."""
+
+    COMMON = ("output", "mutants", "fresh")
+    LEFT_OUT: ClassVar = {
+        "prompts": "the set is the command's argument",
+        "shard": "audits cannot be merged; --cluster spreads one over machines",
+    }
+
+    problem_set: Set
+    mutants: Annotated[
+        bool, typer.Option("--mutants", help="Also judge up to 20 small changes of each Python reference.")
+    ] = False
+    output: Annotated[
+        str | None,
+        typer.Option(
+            "--output",
+            "-o",
+            metavar="FILE",
+            parser=options.typed_path,
+            help="The file for the ids worth keeping.",
+            show_default="results/SET.keep.txt",
+        ),
+    ] = None
+    fresh: Annotated[bool, typer.Option("--fresh", help="Audit every problem again.")] = False
+
+
+PREPARE_HELP = """\
+Fetch the packages that a set's projects need, and build what their answers share.
+
+For SWE-bench, it installs and checks the selected instances, so that a later run needs no network.
+"""
+
+
+@dataclass(frozen=True, kw_only=True)
+class PrepareOptions(ProblemOptions, JudgingOptions):
+    """The options of ``data prepare``."""
+
+    COMMON = ("limit", "only", "fresh")
+    LEFT_OUT: ClassVar = {
+        "prompts": "the set is the command's argument",
+        "verifier": "projects bring their own commands",
+        "time_limit": "no answer is judged",
+        "memory_limit": "no answer is judged",
+        "compile_flags": "projects bring their own commands",
+        "workers": "dependencies are prepared one after another, because some need others",
+        "cluster": "each machine of a cluster prepares its own when a run starts",
+    }
+
+    problem_set: Set
+    fresh: Annotated[bool, typer.Option("--fresh", help="Also prepare again what is there already.")] = False
+
+
+models = typer.Typer(no_args_is_help=True, help="See, fetch and export models.")
+
+
+@models.command("list")
+def list_models() -> None:
+    """List the built-in and the cached models, and where they are."""
+    from halo_forge.cli.terminal import out
+    from halo_forge.models import hub
+    from halo_forge.models.built_in import MODELS, cached
+    from halo_forge.report.terminal import plain_table
+
+    table = plain_table("model", "size", "where")
+    table.columns[0].overflow = table.columns[-1].overflow = "fold"
+    for name, model in MODELS.items():
+        path = cached(model)
+        where = f"not fetched yet (halo-forge models pull {name})" if path is None else str(path)
+        table.add_row(name, f"{(model.size_bytes if path is None else path.stat().st_size) / 1e6:.0f} MB", where)
+    for found in hub.cached():
+        table.add_row(found.hub_id, f"{found.size_bytes / 1e6:.0f} MB", str(found.path))
+    out().print(table)
+    out().print(
+        "\nYour own: --model FILE.gguf, OWNER/NAME:Q4_K_M, a model's or an adapter's directory, a hub id, or a "
+        "server: --model http://localhost:8000/v1",
+    )
+
+
+@models.command()
+def pull(
+    name: Annotated[
+        str, typer.Argument(metavar="MODEL", help="A built-in one, a hub id, or OWNER/NAME:TYPE for a GGUF file.")
+    ],
+) -> None:
+    """Fetch a built-in model, or one from the hub."""
+    from halo_forge.cli.terminal import err, out, stoppable
+    from halo_forge.errors import UserError
+    from halo_forge.models import hub
+    from halo_forge.models.built_in import MODELS
+    from halo_forge.models.registry import find_model
+    from halo_forge.report.progress import Display
+    from halo_forge.runs.inputs import fetched
+
+    source = find_model(name)
+    if source.hub_id is not None:
+        out().print(str(hub.fetch(source.hub_id)), soft_wrap=True)
+        return
+    if source.built_in is not None:
+        source = replace(source, name=name, built_in=MODELS[name])  # not its fallback, even if that is cached
+    elif source.hub_gguf is None:
+        raise UserError(f"'{name}' is here or at a server; only {', '.join(MODELS)} and hub ids are fetched")
+    with stoppable() as cancel, Display(err()) as display:
+        path = fetched(source, display, cancel).path
+    out().print(str(path), soft_wrap=True)
+
+
+verifiers = typer.Typer(no_args_is_help=True, help="See what can be judged on this machine.")
+
+
+VERIFIERS_HELP = """\
+List every verifier, its languages, and whether it works here.
+
+Each is tried on a small program.
+"""
+
+CACHE_HELP = """\
+Show what halo-forge's cache holds, and free it.
+
+What a running halo-forge uses is not removed. Models and data sets of the Hugging Face hub are in the hub's own cache.
+"""
+
+
+@dataclass(frozen=True, kw_only=True)
+class CacheOptions(Options):
+    """The options of ``cache``."""
+
+    clear: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--clear",
+            metavar="PART",
+            help="Remove a part, such as swe-bench; repeatable. 'all' is every part that can be made again.",
+        ),
+    ] = None
+
+
+DOCTOR_HELP = """\
+Say what works on this machine, and what to install.
+
+The sandbox and the compilers are tried out. For engines it checks whether they are installed and can use the GPU. With
+--cluster it says instead which machines of a Ray cluster can judge for this one.
+
+Exit status: 0 a sandbox works, 1 none does. With --gpu: 0 all parts work, 1 one fails or none can use the GPU.
+"""
+
+
+@dataclass(frozen=True, kw_only=True)
+class DoctorOptions(Options):
+    """The options of ``doctor``."""
+
+    gpu: Annotated[
+        bool, typer.Option("--gpu", help="Instead, generate, train and measure with a tiny model. Takes a few minutes.")
+    ] = False
+    cluster: options.Cluster = None

@@ -1,0 +1,320 @@
+"""The commands that train: ``benchmark full``, ``raft train`` and ``sft train``."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import Annotated, Any, ClassVar, Literal
+
+from typer import Option
+
+from halo_forge.cli import completion, options
+from halo_forge.cli.options import (
+    AgentOptions,
+    JudgingOptions,
+    ModelOptions,
+    OutputOptions,
+    ProblemOptions,
+    SamplingOptions,
+)
+from halo_forge.cli.typer_adapter import Options
+from halo_forge.training.enums import Control, Keep, KeepMerged
+from halo_forge.types import PromptStyle
+
+Model = Annotated[
+    str,
+    options.path_option(
+        "--model",
+        "-m",
+        metavar="MODEL",
+        help="smollm2-135m (built in), a .gguf file, a directory or a hub id.",
+        autocompletion=completion.models,
+    ),
+]
+Seed = Annotated[int | None, Option(metavar="N", help="The seed of the split, samples and training.", show_default="0")]
+
+
+def _directory(default: str) -> Any:
+    return options.path_option("--output", "-o", metavar="DIR", help="The directory of the run.", show_default=default)
+
+
+_RAFT_DIRECTORY = _directory("models/raft")
+_FULL_DIRECTORY = _directory("results/full-MODEL-SET")
+_SFT_DIRECTORY = _directory("models/sft")
+
+
+@dataclass(frozen=True, kw_only=True)
+class TrainingOptions(Options):
+    """How an adapter is trained."""
+
+    HEADING = "Training"
+
+    learning_rate: Annotated[
+        float | None, Option(metavar="RATE", help="The peak learning rate.", show_default="by the model's width")
+    ] = None
+    epochs: Annotated[
+        float | None,
+        Option(
+            metavar="N",
+            help="Passes over the examples, such as 2 or 0.5.",
+            show_default="3, or up to 10 to reach 30 steps",
+        ),
+    ] = None
+    batch_size: Annotated[
+        int | None, Option(metavar="N", help="Examples in each optimiser step.", show_default="8")
+    ] = None
+    micro_batch: Annotated[int | None, Option(metavar="N", help="Examples in memory at once.", show_default="4")] = None
+    rank: Annotated[int | None, Option(metavar="N", help="The rank of the LoRA adapter.", show_default="16")] = None
+    layers: Annotated[
+        str | None,
+        Option(
+            metavar="KINDS",
+            help="The layers that learn: attention, mlp, experts or routers, with commas.",
+            show_default="all but routers",
+        ),
+    ] = None
+    train_gpus: Annotated[int | None, Option(metavar="N", help="GPUs that train (accelerate).", show_default="1")] = (
+        None
+    )
+    export: Annotated[
+        str | None,
+        Option(
+            metavar="gguf",
+            help="Also write model.gguf for llama.cpp, in f16; or gguf:f32, gguf:bf16 or gguf:q8_0.",
+            autocompletion=completion.exports,
+        ),
+    ] = None
+    llama_cpp: Annotated[
+        str | None,
+        options.path_option(
+            metavar="DIR",
+            help="A clone of llama.cpp, if --export needs its converter.",
+            show_default="its script on the PATH",
+        ),
+    ] = None
+
+
+@dataclass(frozen=True, kw_only=True)
+class CycleOptions(Options):
+    """How RAFT draws and selects the samples to train on."""
+
+    HEADING = "Cycles"
+
+    cycles: Annotated[
+        int | None, Option(metavar="N", help="Cycles of sampling, judging, selecting and training.", show_default="2")
+    ] = None
+    teacher: Annotated[
+        str | None,
+        options.path_option(
+            metavar="MODEL",
+            help="Another model, or a server's URL, that writes the first cycle's samples.",
+            autocompletion=completion.models,
+        ),
+    ] = None
+    teacher_option: Annotated[
+        list[str] | None,
+        Option(
+            metavar="KEY=VALUE",
+            help="An option of benchmark run for the teacher alone, such as think-budget=4096, concurrency=8 or "
+            "price-in=0.5; repeatable.",
+        ),
+    ] = None
+    train_samples: Annotated[
+        int | None, Option(metavar="N", help="Samples for each training problem.", show_default="8")
+    ] = None
+    train_temperature: Annotated[
+        float | None, Option(metavar="T", help="The temperature of those samples.", show_default="0.8")
+    ] = None
+    dev_share: Annotated[
+        float | None,
+        Option(metavar="SHARE", help="The share of problems that choose the best cycle.", show_default="0.1"),
+    ] = None
+    keep: Annotated[Keep, Option(help="Keep the correct samples, or each problem's best samples if they compile.")] = (
+        Keep.ACCEPTED
+    )
+    per_problem: Annotated[
+        int | None, Option(metavar="N", help="The most samples that are kept of one problem.", show_default="4")
+    ] = None
+    solved_above: Annotated[
+        float | None,
+        Option(metavar="SHARE", help="Leave out problems that are solved more often than this.", show_default="0.9"),
+    ] = None
+    continue_training: Annotated[
+        bool, Option("--continue", help="Start each cycle's training from the previous model, not from the base.")
+    ] = False
+    keep_merged: Annotated[
+        KeepMerged, Option(help="The cycles that keep their merged weights. The others keep only their adapters.")
+    ] = KeepMerged.ALL
+    allow_in_process: Annotated[
+        bool, Option("--allow-in-process", help="Allow problems whose tests run in the answer's process.")
+    ] = False
+
+
+@dataclass(frozen=True, kw_only=True)
+class RaftOptions(
+    CycleOptions,
+    TrainingOptions,
+    ProblemOptions,
+    ModelOptions,
+    SamplingOptions,
+    AgentOptions,
+    JudgingOptions,
+    OutputOptions,
+):
+    """The options of ``raft train``."""
+
+    COMMON: ClassVar[tuple[str, ...]] = ("model", "prompts", "cycles", "teacher", "max_tokens", "output", "export")
+    LEFT_OUT: ClassVar = {
+        "shard": "a training needs the samples of all problems",
+        "model_name": "results are named after the base model and the cycles",
+        "concurrency": "a server's model cannot be trained; a teacher takes it with --teacher-option",
+        "request_field": "a server's model cannot be trained; a teacher takes it with --teacher-option",
+        "greedy": "training needs varied samples; for a greedy test, give --samples 1 --temperature 0",
+        "sampling": "the base and the trained model must be sampled alike, whatever their files say",
+        "protocol": "the model would learn another harness's prompt; measure it with benchmark run afterwards",
+        "few_shot": "the model would learn to answer only after the examples",
+        "n_few_shot": "the model would learn to answer only after the examples",
+        "stop_after_code": "the model would learn answers that it has not ended itself",
+        "fim_template": "training is not for fill-in-the-middle",
+        "k": "the summary has pass@k for every usual k that the samples allow",
+        "metrics": "benchmark compare calculates them from the run's results",
+        "price_in": "the model runs on this machine; a teacher takes it with --teacher-option",
+        "price_out": "the model runs on this machine; a teacher takes it with --teacher-option",
+        "price_cached": "the model runs on this machine; a teacher takes it with --teacher-option",
+        "price_cache_write": "the model runs on this machine; a teacher takes it with --teacher-option",
+        "results_jsonl": "each phase has its own sample file, with the verdicts",
+        "rejudge": "later cycles were trained on the stored verdicts",
+        "retry_refused": "later cycles were trained on the stored verdicts",
+    }
+
+    model: Model = field()
+    prompts: Annotated[str, options.PROMPTS] = field()
+    samples: Annotated[
+        int | None,
+        Option(
+            "--samples",
+            "-n",
+            metavar="N",
+            help="Samples for each dev and test problem.",
+            show_default="8; for an agent 1",
+        ),
+    ] = None
+    temperature: Annotated[
+        float | None, Option(metavar="T", help="The temperature of the dev and test samples.", show_default="0.7")
+    ] = None
+    tries: Annotated[
+        int | None,
+        Option(metavar="N", help="Tries for each sample. Repaired answers are learned too.", show_default="1"),
+    ] = None
+    feedback: Annotated[Literal["errors", "full"] | None, Option(hidden=True)] = None  # to say why full is refused
+    seed: Seed = None
+    output: Annotated[str | None, _RAFT_DIRECTORY] = None
+
+
+FULL_HELP = """\
+Measure a model, train it, and measure it again.
+
+It is trained on its own programs that the verifier accepted (RAFT), and tested on problems that it was not trained on.
+
+\b
+Examples:
+  halo-forge benchmark full --model smollm2-135m --cycles 2
+  halo-forge benchmark full --model smollm2-135m --prompts composed \\
+      --cycles 2 --control sham --max-tokens 192
+  halo-forge benchmark full --model Qwen/Qwen2.5-Coder-0.5B --cycles 2
+  halo-forge benchmark full --model org/model -p humaneval --cycles 3
+  halo-forge benchmark full --model smollm2-135m --prompts composed \\
+      --teacher HuggingFaceTB/SmolLM2-360M-Instruct
+  halo-forge benchmark full --model org/model --prompts ./tasks --agent \\
+      --teacher http://localhost:8000/v1
+
+Run the same command again to resume a run that was stopped or killed.
+
+Exit status: 0 done, 2 a mistake in the command or its files, 3 something failed or could not be judged, 130 stopped.
+"""
+
+
+@dataclass(frozen=True, kw_only=True)
+class FullOptions(RaftOptions):
+    """The options of ``benchmark full``: those of ``raft train``, and those of the test."""
+
+    COMMON = (
+        "model",
+        "prompts",
+        "train_prompts",
+        "train_only",
+        "test_share",
+        "cycles",
+        "teacher",
+        "control",
+        "output",
+        "html",
+        "dry_run",
+    )
+
+    prompts: Annotated[str, options.PROMPTS] = "demo"
+    dry_run: options.DryRun = False
+    max_tokens: Annotated[
+        int | None, Option(metavar="N", help="The most tokens of one sample.", show_default="1,024 for demo, else 512")
+    ] = None
+    output: Annotated[str | None, _FULL_DIRECTORY] = None
+    train_prompts: Annotated[
+        str | None,
+        options.path_option(
+            metavar="SET",
+            help="Train on this set, and use --prompts only for the test.",
+            show_default="demo-train for demo, else a part of --prompts",
+            autocompletion=completion.problem_sets,
+        ),
+    ] = None
+    train_only: Annotated[
+        str | None, options.path_option(metavar="FILE", help="Like --only, for the problems of --train-prompts.")
+    ] = None
+    test_share: Annotated[
+        float | None,
+        Option(metavar="SHARE", help="The share of problems that only test, if one set is split.", show_default="0.3"),
+    ] = None
+    control: Annotated[Control | None, Option(help="Also train on randomly kept samples, and test that model.")] = None
+
+
+RAFT_HELP = """\
+Sample, judge, keep the right programs, train, repeat.
+
+This is RAFT without a test: benchmark full also tests before and after.
+
+\b
+Examples:
+  halo-forge raft train --model models/sft --prompts train.jsonl --cycles 5
+  halo-forge benchmark run --model models/raft/cycle_5_final -p test.jsonl
+
+Each cycle trains the base model again, on what all cycles kept. Run the same command again to resume a run that was
+stopped or killed.
+"""
+
+
+SFT_HELP = """\
+Train an adapter on answers from a file, and merge it.
+
+\b
+Examples:
+  halo-forge sft train --model smollm2-135m --data data/answers.jsonl
+  halo-forge sft train --model org/model --data org/dataset -o models/sft
+
+The data are objects with 'prompt' and 'completion', or with 'messages' and 'tools' (docs/reference/training.md).
+models/sft then means the merged model.
+"""
+
+
+@dataclass(frozen=True, kw_only=True)
+class SftOptions(TrainingOptions):
+    """The options of ``sft train``. It samples and judges nothing, so it takes no other group."""
+
+    COMMON = ("model", "data", "output", "prompt_style", "seed", "as_json", "hardware_metrics", "fresh")
+
+    model: Model
+    data: Annotated[str, options.path_option(metavar="FILE", help="A JSONL file, or a data set of the hub.")]
+    output: Annotated[str | None, _SFT_DIRECTORY] = None
+    prompt_style: options.Style = PromptStyle.AUTO
+    seed: Seed = None
+    as_json: options.AsJson = False
+    hardware_metrics: options.HardwareMetrics = True
+    fresh: options.Fresh = False

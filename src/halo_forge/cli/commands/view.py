@@ -1,0 +1,40 @@
+"""The command ``view``."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Annotated
+
+import typer
+
+from halo_forge.cli.typer_adapter import Options
+
+USUAL_PORT = 8766
+
+HELP = """\
+Watch runs and read their samples or episodes in a browser.
+
+It serves the page of --html for a result, a running run, or a folder of them, and prints its address. It only reads,
+and listens only on this machine (docs/reference/view.md).
+
+\b
+Examples:
+  halo-forge view
+  halo-forge view results/agent.json --port 9000
+
+Exit status: 2 a mistake in the command, 130 stopped.
+"""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ViewOptions(Options):
+    """The options of ``view``."""
+
+    path: Annotated[
+        str | None,
+        typer.Argument(metavar="[PATH]", help="A result, a run, or a folder.", show_default="results, or else ."),
+    ] = None
+    port: Annotated[
+        int | None,
+        typer.Option(min=0, max=65535, help="0 takes a free port.", show_default=f"{USUAL_PORT}, or else a free one"),
+    ] = None

@@ -1,0 +1,92 @@
+"""Implements `benchmark run`, `score` and `merge`: builds a spec from the options, and prints the run's events."""
+
+from __future__ import annotations
+
+import json
+from functools import partial
+from pathlib import Path
+
+from halo_forge.cli import NOT_DONE
+from halo_forge.cli.commands.benchmark import MergeOptions, RunOptions, ScoreOptions
+from halo_forge.cli.handlers.dry_run import print_plan
+from halo_forge.cli.terminal import again, err, out, program, stoppable
+from halo_forge.cli.typer_adapter import given
+from halo_forge.errors import JudgedDifferently
+from halo_forge.report.progress import Display
+from halo_forge.report.terminal import next_steps, render
+from halo_forge.results.schema import Result
+from halo_forge.results.swe_bench import PREDICTIONS, REPORT, official_folder
+from halo_forge.runs.dry_run import dry_run
+from halo_forge.runs.execute import execute
+from halo_forge.runs.experiments.suite_file import read_suite
+from halo_forge.runs.spec import RunSpec
+from halo_forge.store import RunFiles
+
+
+def run_benchmark(options: RunOptions) -> int:
+    """Run `benchmark run`, and return its exit status."""
+    settings = given(options, RunSpec.model_fields)
+    if options.config is not None:
+        typed = {name: value for name, value in settings.items() if _is_typed(name, options)}
+        settings = read_suite(options.config).one_run(typed)
+    spec = RunSpec(**settings)
+    try:
+        if options.dry_run:
+            return print_plan(partial(dry_run, spec), as_json=options.as_json or spec.output == "-")
+        return _execute(spec, as_json=options.as_json)
+    except JudgedDifferently as error:
+        raise JudgedDifferently(f"{error}: {again({'--rejudge': None})}") from None
+
+
+def _is_typed(name: str, options: RunOptions) -> bool:
+    source = options.context.get_parameter_source(name)
+    return source is not None and source.name == "COMMANDLINE"
+
+
+def score_samples(options: ScoreOptions) -> int:
+    """Run `benchmark score`, and return its exit status."""
+    spec = RunSpec(**given(options, RunSpec.model_fields))
+    if options.dry_run:
+        return print_plan(partial(dry_run, spec), as_json=options.as_json or spec.output == "-")
+    return _execute(spec, as_json=options.as_json)
+
+
+def merge_results(options: MergeOptions) -> int:
+    """Run `benchmark merge`, and return its exit status."""
+    from halo_forge.runs.merge import merge
+
+    show = partial(_show, as_json=options.as_json or options.output == "-", has_page=options.html is not None)
+    with Display(err(), show) as display:
+        return _status(
+            merge(options.results, display, prompts=options.prompts, output=options.output, html=options.html)
+        )
+
+
+def _execute(spec: RunSpec, *, as_json: bool) -> int:
+    show = partial(
+        _show, as_json=as_json or spec.output == "-", has_page=spec.html is not None, has_own_ks=spec.k is not None
+    )
+    with stoppable() as cancel, Display(err(), show) as display:
+        return _status(execute(spec, display, cancel))
+
+
+def _status(result: Result) -> int:
+    return NOT_DONE if result.all_missing or result.all_unscored else 0
+
+
+def _show(result: Result, *, as_json: bool, has_page: bool, has_own_ks: bool = False) -> None:
+    console = out()
+    if as_json:
+        console.file.write(json.dumps(result.model_dump(mode="json"), indent=2) + "\n")
+        console = err()
+    console.print()
+    console.print(render(result, has_own_ks=has_own_ks))
+    console.print()
+    console.print(f"result   {result.path}", soft_wrap=True)
+    console.print(f"samples  {RunFiles.of(Path(result.path)).samples}", soft_wrap=True)
+    if result.later_tries and (tries := RunFiles.of(Path(result.path)).tries).exists():
+        console.print(f"tries    {tries}/", soft_wrap=True)
+    if result.swe_bench is not None:
+        console.print(f"official {official_folder(Path(result.path)) / PREDICTIONS} and {REPORT}", soft_wrap=True)
+    for description, command in next_steps(result, result.path, program(), again, has_page=has_page):
+        console.print(f"next     {description}\n         {command}", soft_wrap=True)

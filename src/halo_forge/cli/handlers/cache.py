@@ -1,0 +1,70 @@
+"""Implements `cache`: shows what the cache holds, and frees it."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from pathlib import Path
+
+from halo_forge._util.cache import cache_root, directory_bytes, part_directory, remove_directory
+from halo_forge._util.cache_parts import PARTS
+from halo_forge._util.text import format_bytes
+from halo_forge.cli.commands.tools import CacheOptions
+from halo_forge.cli.terminal import note, out
+from halo_forge.errors import UserError, pluralise, quote
+from halo_forge.report.terminal import plain_table
+from halo_forge.tasks.swe_bench import cache as swe_bench
+
+_ALL = "all"
+
+
+def run_cache(options: CacheOptions) -> None:
+    """Clear the parts of the cache that the options name, and then show what is left."""
+    for name in _parts_to_clear(options.clear or ()):
+        _clear(name)
+    table = plain_table("part", "size", "entries", "holds")
+    table.columns[1].justify = table.columns[2].justify = "right"
+    total = 0
+    for name, part in PARTS.items():
+        entries = _entries(name)
+        if size := sum(map(_size, entries)):
+            limit = f"; limit {swe_bench.limit_bytes() / 1e9:g} GB" if name == swe_bench.KIND else ""
+            table.add_row(name, format_bytes(size), str(len(entries)), part.holds + limit)
+            total += size
+    if table.rows:
+        out().print(table)
+        out().print()
+    advice = "; --clear PART frees a part" if total else ""
+    out().print(f"{format_bytes(total)} in {cache_root()}{advice}", soft_wrap=True)
+
+
+def _parts_to_clear(named: Sequence[str]) -> list[str]:
+    for name in named:
+        if name != _ALL and name not in PARTS:
+            raise UserError(f"--clear {quote(name)}: the cache has no such part; give {', '.join(PARTS)} or all")
+    return [name for name, part in PARTS.items() if name in named or (_ALL in named and part.kept_because is None)]
+
+
+def _clear(name: str) -> None:
+    if kept := sum(not _remove(entry) for entry in _entries(name)):
+        note(f"{name}: {pluralise(kept, 'entry is', 'entries are')} in use or not yours, and stayed")
+
+
+def _entries(name: str) -> list[Path]:
+    return list(part_directory(name).glob("*"))
+
+
+def _size(entry: Path) -> int:
+    try:
+        return directory_bytes(entry) if entry.is_dir() else entry.lstat().st_size
+    except FileNotFoundError:  # another process has removed it
+        return 0
+
+
+def _remove(entry: Path) -> bool:
+    if entry.is_dir():
+        return remove_directory(entry)
+    try:
+        entry.unlink(missing_ok=True)  # a process that has the file open keeps it
+    except OSError:
+        return False
+    return True

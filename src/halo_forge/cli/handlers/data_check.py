@@ -1,0 +1,179 @@
+"""Implements `data check`: shows the progress and the findings of an audit."""
+
+from __future__ import annotations
+
+import os
+import time
+from collections import Counter
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from pathlib import Path
+
+from rich import progress as bars
+
+from halo_forge.cli import NOT_DONE
+from halo_forge.cli.commands.tools import CheckOptions
+from halo_forge.cli.terminal import err, note, out, stoppable
+from halo_forge.cli.typer_adapter import given
+from halo_forge.data.audit.problem import AuditFinding, ProblemAudit
+from halo_forge.data.audit.run import AuditFiles, audit_set, worth_keeping
+from halo_forge.errors import Cancelled, UserError, pluralise, quote_path
+from halo_forge.problems import ProblemSet, load_problems
+from halo_forge.report.activities import Activities, ActivityColumn, activity_lines
+from halo_forge.report.progress import Display
+from halo_forge.report.terminal import plain_table
+from halo_forge.runs.inputs import read_ids
+from halo_forge.runs.judging import open_judging
+from halo_forge.runs.outputs import file_or_in_folder, safe_name
+from halo_forge.runs.spec import JudgingSettings
+from halo_forge.types import Outcome
+
+_LINE_EVERY_S = 10.0
+_LONGEST_EXAMPLE = 120  # characters
+_TITLES = {
+    AuditFinding.NOT_JUDGED: "could not be judged",
+    AuditFinding.NO_TESTS: "no tests",
+    AuditFinding.REFERENCE_FAILS: "the reference fails",
+    AuditFinding.FLAKY: "the reference is flaky",
+    AuditFinding.EMPTY_PASSES: "an empty answer passes",
+    AuditFinding.CONSTANT_PASSES: "a constant passes",
+    AuditFinding.WRONG_SUBMISSION_PASSES: "a wrong submission passes",
+    AuditFinding.RIGHT_SUBMISSION_FAILS: "a right submission fails",
+    AuditFinding.MUTANTS_PASS: "most mutants pass",
+    AuditFinding.NEEDS_CHECKER: "seems to need a checker",
+    AuditFinding.UNFAIR_TASK: "the task is unfair",
+}
+
+
+def check_set(options: CheckOptions) -> int:
+    """Run `data check`, which audits the tests of a problem set, and return its exit status."""
+    settings = JudgingSettings(**given(options, JudgingSettings.model_fields))
+    if options.output is not None and Path(options.output).resolve() in (
+        Path(options.problem_set).resolve(),
+        Path("-").resolve(),
+    ):
+        raise UserError(f"--output {quote_path(options.output)}: name a new file for the ids, such as keep.txt")
+    problems = load_problems(
+        options.problem_set,
+        options.limit,
+        since=options.since,
+        until=options.until,
+        shuffle=options.shuffle,
+        only=read_ids(options.only),
+    )
+    with stoppable() as cancel, open_judging(problems, settings, Display(err()), cancel) as judging:
+        files = _files(options.output, problems)
+        if options.fresh:
+            judging.tasks.ignore_stored_checks()
+        try:
+            with _progress(len(problems.problems), judging.tasks.activities) as show:
+                audits = audit_set(judging, files, show, cancel, with_mutants=options.mutants, fresh=options.fresh)
+        except Cancelled:
+            note("stopped; the same command resumes from here")
+            raise
+    for audit in audits:
+        _show_failures(audit)
+    _show_counts(audits, problems)
+    _show_findings(audits)
+    if files is not None:
+        out().print(f"ids      {files.ids} (for --only)\ndetails  {files.lines}", soft_wrap=True)
+    found = {finding for audit in audits for finding in audit.findings}
+    if AuditFinding.NOT_JUDGED in found:
+        err().print("some could not be judged; the lines above, or halo-forge doctor, may say why")
+        return NOT_DONE
+    return int(
+        bool(found & {AuditFinding.REFERENCE_FAILS, AuditFinding.FLAKY})
+        or any(one.submissions_differ for one in audits)
+    )
+
+
+def _files(output: str | None, problems: ProblemSet) -> AuditFiles | None:
+    name = f"{safe_name(problems.name)}.keep.txt"
+    if output is not None:
+        return AuditFiles.at(file_or_in_folder(output, name))
+    folder = Path("results")
+    if not os.access(folder if folder.exists() else folder.parent, os.W_OK) or folder.is_file():
+        note("note: results/ cannot be written to, so nothing is kept; --output names another place")
+        return None
+    return AuditFiles.at(folder / name)
+
+
+@contextmanager
+def _progress(total: int, activities: Activities) -> Iterator[Callable[[int, int], None]]:
+    """A function that shows how many problems are done: as a bar on a terminal, otherwise as a line now and then."""
+    console = err()
+    columns = (bars.BarColumn(30), bars.MofNCompleteColumn(), "{task.description}", bars.TimeRemainingColumn())
+    bar = bars.Progress(*columns, ActivityColumn(activities), console=console, transient=True)
+    task = bar.add_task("", total=total)
+    line_at: float | None = None
+
+    def show(done: int, flawed: int) -> None:
+        nonlocal line_at
+        if line_at is None:
+            line_at = time.monotonic()
+            if done:
+                note(f"resuming: {done} of {total} problems are audited already; --fresh audits them again")
+            if console.is_terminal:
+                bar.reset(task, completed=done)  # so that stored audits do not distort the time estimate
+                bar.start()
+        bar.update(task, completed=done, description=f"problems, {flawed} with a finding")
+        if not console.is_terminal and time.monotonic() - line_at >= _LINE_EVERY_S:
+            line_at = time.monotonic()
+            note(f"audited {done}/{total}, {flawed} with a finding")
+
+    try:
+        with activity_lines(console, activities):
+            yield show
+    finally:
+        if console.is_terminal:
+            bar.stop()
+
+
+def _show_failures(audit: ProblemAudit) -> None:
+    """Print the references and submissions of one problem whose verdicts differ from what the set states."""
+    headings = {
+        AuditFinding.NOT_JUDGED: Outcome.JUDGE_ERROR.value,
+        AuditFinding.REFERENCE_FAILS: "".join(audit.reference[:1]),
+        AuditFinding.UNFAIR_TASK: "unfair; data from-repo --fresh would leave it out or correct it",
+        AuditFinding.FLAKY: f"flaky ({', then '.join(audit.reference)})",
+    }
+    failures = [(f"{audit.id}: {headings[kind]}", why) for kind, why in audit.findings.items() if kind in headings]
+    failures += [(f"{audit.id} {one.name}: {one.difference}", one.detail) for one in audit.submissions_differ]
+    for heading, detail in failures:
+        out().print(heading, style="bold red", soft_wrap=True)
+        if detail:
+            out().print(detail, soft_wrap=True)
+
+
+def _show_counts(audits: Sequence[ProblemAudit], problems: ProblemSet) -> None:
+    if references := [set(audit.reference) == {Outcome.ACCEPTED} for audit in audits if audit.reference]:
+        out().print(f"{sum(references)} of {len(references)} reference solutions pass")
+    agreeing = sum(audit.submissions_agree for audit in audits)
+    if submissions := agreeing + sum(len(audit.submissions_differ) for audit in audits):
+        out().print(f"{agreeing} of {submissions} submissions get their published verdict")
+    if mutated := [audit for audit in audits if audit.mutants_missed is not None]:
+        caught = sum(audit.mutants_caught or 0 for audit in mutated)
+        total = caught + sum(len(audit.mutants_missed or ()) for audit in mutated)
+        out().print(f"{caught} of {total} mutants of {pluralise(len(mutated), 'Python reference')} are caught")
+    usable = [problem for problem in problems.problems if problem.fault is None]
+    if without := sum(problem.solution is None and not problem.submissions for problem in usable):
+        note(f"no reference solution in {pluralise(without, 'problem')}, so nothing shows that the tests can be passed")
+    for why, count in Counter(why for audit in audits for why in audit.submissions_skipped).items():
+        note(f"submissions that were not run because they are {why}: {count}")
+    by_time = {audit.id for audit in audits if any(one.may_be_too_slow for one in audit.submissions_differ)}
+    if any(problem.id in by_time and problem.limits.cpu_s is None for problem in usable):
+        note("some of these problems state no time limit, so the run's applied; --time-limit sets it")
+
+
+def _show_findings(audits: Sequence[ProblemAudit]) -> None:
+    table = plain_table("finding", "problems", "for example")
+    table.columns[0].no_wrap, table.columns[1].justify, table.columns[2].overflow = True, "right", "fold"
+    for finding, title in _TITLES.items():
+        if found := [audit for audit in audits if finding in audit.findings]:
+            why = found[0].findings[finding].partition("\n")[0][:_LONGEST_EXAMPLE]
+            table.add_row(title, str(len(found)), f"{found[0].id}: {why}")
+    if table.rows:
+        out().print()
+        out().print(table)
+    out().print()
+    out().print(f"{len(worth_keeping(audits))} of {pluralise(len(audits), 'problem')} worth keeping", style="bold")

@@ -1,0 +1,109 @@
+"""Implements `data list` and `data show`."""
+
+from __future__ import annotations
+
+import json
+from collections import Counter
+
+from halo_forge._util.text import natural_order
+from halo_forge.cli.commands.tools import ShowOptions
+from halo_forge.cli.terminal import out
+from halo_forge.cli.typer_adapter import Options
+from halo_forge.errors import UserError
+from halo_forge.problems import infilling, load_problems, problem_set_names, swe_bench
+from halo_forge.problems.benchmarks import BENCHMARKS, DATA_SETS
+from halo_forge.problems.exercism import polyglot
+from halo_forge.problems.gaps import shown_prompt
+from halo_forge.report.terminal import plain_table
+
+_MAX_PROMPT_CHARS = 200  # characters of a prompt, at most
+_MIN_PROMPT_WIDTH = 20
+_GAP = 4
+
+
+def list_sets(_: Options) -> None:
+    """Print a table of the built-in problem sets, and one of the benchmarks on the Hugging Face hub."""
+    table = plain_table("set", "problems", "languages", "categories", "from")
+    for name in problem_set_names():
+        problems = load_problems(name)
+        languages = Counter(problem.language.value for problem in problems.problems)
+        categories = {problem.category for problem in problems.problems if problem.category is not None}
+        table.add_row(
+            name,
+            str(len(problems.problems)),
+            ", ".join(languages),
+            ", ".join(sorted(categories, key=natural_order)),
+            problems.source,
+        )
+    out().print(table)
+    table = plain_table("set", "problems", "download", "licence", "from")
+    for name, found in BENCHMARKS.items():
+        table.add_row(name, str(found.count), f"{found.size_mb:g} MB", found.licence, found.repository)
+    for column in table.columns:
+        column.min_width = max(len(str(cell)) for cell in column.cells)
+    out().print("\nOn the Hugging Face hub, fetched when first used:\n")
+    out().print(table, soft_wrap=True)
+    table = plain_table("set", "content", "from")
+    for name, data_set in DATA_SETS.items():
+        table.add_row(name, data_set.content, data_set.repository)
+    for column in table.columns:
+        column.min_width = max(len(str(cell)) for cell in column.cells)
+    out().print("\nFor training, from the hub too; NAME:test is the test split (docs/reference/datasets.md):\n")
+    out().print(table, soft_wrap=True)
+    out().print(f"\nFrom GitHub: {polyglot.NAME}[:LANGUAGE], Aider's exercises (docs/reference/polyglot.md).")
+    out().print(f"For fill-in-the-middle: {infilling.NAME}[:VARIANT], also from GitHub (docs/reference/infilling.md).")
+    instances = " and ".join(f"{name} ({found.size})" for name, found in swe_bench.SETS.items())
+    out().print(f"Issues of real repositories: {instances} (docs/reference/swe-bench.md).")
+    out().print(
+        "\nOthers of the hub: OWNER/DATASET[:CONFIG][:SPLIT]. Your own: a .jsonl, .csv or .parquet file, one problem a "
+        "line (docs/reference/formats.md)."
+    )
+
+
+def show(options: ShowOptions) -> None:
+    """Print the problems of a set, or one of them."""
+    if options.problem_id is None:
+        show_set(options.problem_set)
+    else:
+        show_problem(options.problem_set, options.problem_id)
+
+
+def show_set(problem_set: str) -> None:
+    """Print a table of the problems of a set. Prompts are cut to the width that is left."""
+    rows = []
+    for problem in load_problems(problem_set).problems:
+        prompt = json.dumps(problem.prompt[:_MAX_PROMPT_CHARS], ensure_ascii=False)[1:-1]  # on one line
+        category, difficulty = problem.category or "", problem.difficulty or ""
+        rows.append((problem.id, problem.language.value, category, difficulty, problem.test_style.value, prompt))
+    table = plain_table("id", "language", "category", "difficulty", "judged by", "prompt")
+    for number, column in enumerate(table.columns[:-1]):
+        column.no_wrap = True
+        column.min_width = max(len(str(column.header)), *(len(row[number]) for row in rows))
+    taken = sum((column.min_width or 0) + _GAP for column in table.columns[:-1])
+    room = max(_MIN_PROMPT_WIDTH, out().width - taken)
+    table.columns[-1].no_wrap, table.columns[-1].min_width = True, room
+    for *short, prompt in rows:
+        table.add_row(*short, prompt if len(prompt) <= room else prompt[: room - 1] + "…")
+    out().print(table, soft_wrap=True)
+
+
+def show_problem(problem_set: str, problem_id: str) -> None:
+    """Print one problem in full."""
+    problem = next((p for p in load_problems(problem_set).problems if p.id == problem_id), None)
+    if problem is None:
+        raise UserError(f"{problem_set} has no problem '{problem_id}'; halo-forge data show {problem_set} lists them")
+    console = out()
+    console.print(f"{problem.id}  {problem.language.value}  {problem.category or ''}  {problem.difficulty or ''}")
+    parts = {"prompt": shown_prompt(problem), "tests": problem.tests, "reference solution": problem.solution}
+    for role, checker in (("checker", problem.checker), ("interactor", problem.interactor)):
+        if checker is not None:
+            parts[f"{role} ({checker.convention.value})"] = checker.files.get(checker.main)
+    if problem.work is not None:
+        parts |= problem.work.described()
+    for number, case in enumerate(problem.cases, 1):
+        parts[f"input of case {number}"] = case.stdin or None
+        parts[f"expected output of case {number}"] = case.expected_output
+    for name, text in parts.items():
+        if text is not None:
+            console.print(f"\n{name}", style="dim")
+            console.print(text.rstrip("\n"), soft_wrap=True)

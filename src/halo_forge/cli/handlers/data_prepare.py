@@ -1,0 +1,127 @@
+"""Implements `data prepare`."""
+
+from __future__ import annotations
+
+import threading
+import time
+from collections.abc import Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor, wait
+from functools import cache
+
+from rich.text import Text
+
+from halo_forge.cli import NOT_DONE
+from halo_forge.cli.commands.tools import PrepareOptions
+from halo_forge.cli.terminal import err, note, out, stoppable
+from halo_forge.cli.typer_adapter import given
+from halo_forge.errors import Cancelled, JudgeError, ToolchainError, pluralise
+from halo_forge.problems import load_problems
+from halo_forge.report.activities import activity_lines
+from halo_forge.report.progress import Display
+from halo_forge.runs.dependencies import with_faults
+from halo_forge.runs.fields import Shard
+from halo_forge.runs.inputs import read_ids
+from halo_forge.runs.spec import JudgingSettings
+from halo_forge.tasks.base import NeedsSetUp
+from halo_forge.tasks.dependencies import store
+from halo_forge.tasks.dependencies.store import Dependency
+from halo_forge.tasks.opening import OpenJudge, open_judge
+from halo_forge.tasks.registry import Tasks
+from halo_forge.tasks.swe_bench import cache as instance_cache
+from halo_forge.types import Problem
+
+_REDRAW_S = 0.2
+
+
+def prepare_set(options: PrepareOptions) -> int:
+    """Prepare the dependencies of a set, with a line for each. Returns the exit status."""
+    problem_set, settings = options.problem_set, JudgingSettings(**given(options, JudgingSettings.model_fields))
+    with err().status(f"reading {problem_set}"):
+        loaded = load_problems(
+            problem_set,
+            options.limit,
+            since=options.since,
+            until=options.until,
+            shuffle=options.shuffle,
+            only=read_ids(options.only),
+        )
+    if options.shard is not None:
+        loaded = loaded.shard(*Shard.parse(options.shard))
+    with stoppable() as cancel, open_judge(settings.judge_config(), cancel) as opened:
+        if options.fresh:
+            opened.tasks.ignore_stored_checks()
+        tasks, workers = opened.tasks, settings.worker_count
+        set_up = tasks.set_up(loaded.problems, Display(err()))
+        problems, to_check = with_faults(loaded, set_up.faults).problems, set(set_up.installed_by_check)
+        checked = _check([problem for problem in problems if problem.id in to_check], tasks, workers)
+        others = [one for one in problems if one.id not in to_check and isinstance(tasks.of(one), NeedsSetUp)]
+        installed = list(_install_dependencies(others, opened, cancel, fresh=options.fresh))
+    outcomes = [*checked, *installed]
+    if not outcomes:
+        note(f"{problem_set} needs nothing prepared")
+    elif not all(outcomes):
+        note(f"{outcomes.count(False)} of {len(outcomes)} failed, so the problems that need them can't be judged")
+    elif not installed:
+        note(f"{pluralise(len(outcomes), 'instance is', 'instances are')} ready, in {instance_cache.root()}")
+    else:
+        note(f"{pluralise(len(outcomes), 'dependency is', 'dependencies are')} ready, in {store.root()}")
+    return 0 if all(outcomes) else NOT_DONE
+
+
+def _check(problems: Sequence[Problem], tasks: Tasks, workers: int) -> list[bool]:
+    """Install and check the problems, with a line for each. Returns which can be judged."""
+
+    def fault_of(problem: Problem) -> str | None:
+        try:
+            if problem.fault is None:
+                tasks.of(problem).check(problem)
+        except JudgeError as error:
+            return str(error).partition("\n")[0]
+        return problem.fault
+
+    outcomes = []
+    with activity_lines(err(), tasks.activities), ThreadPoolExecutor(workers) as threads:
+        checks = [threads.submit(fault_of, problem) for problem in problems]
+        for problem, check in zip(problems, checks, strict=True):
+            with err().status("") as status:
+                while not wait([check], _REDRAW_S).done:
+                    status.update(Text(", ".join(tasks.activities())))
+            fault = check.result()
+            out().print(f"{problem.id}: {'ready' if fault is None else f'failed: {fault}'}", soft_wrap=True)
+            outcomes.append(fault is None)
+    return outcomes
+
+
+def _install_dependencies(
+    problems: Sequence[Problem], opened: OpenJudge, cancel: threading.Event, *, fresh: bool
+) -> Iterator[bool]:
+    """Install each dependency of the problems, with a line for it. Yields whether that has worked."""
+    for language in sorted({problem.language for problem in problems}):
+        try:
+            opened.prepare_once(language)
+        except ToolchainError as error:
+            out().print(f"{language}: failed: {str(error).partition(' or choose')[0]}", soft_wrap=True)
+            yield False
+            continue
+        for dependency in opened.tasks.dependencies([problem for problem in problems if problem.language is language]):
+            yield _prepare(dependency, cancel, fresh=fresh)
+            if cancel.is_set():
+                raise Cancelled("stopped")
+
+
+def _prepare(dependency: Dependency, cancel: threading.Event, *, fresh: bool) -> bool:
+    say_once = cache(note)
+
+    def on_wait() -> None:
+        say_once(f"{dependency.name}: waiting for another halo-forge process, which is preparing it")
+        if cancel.is_set():
+            raise Cancelled("stopped")
+
+    started = time.monotonic()
+    with err().status(f"preparing {dependency.name}"):
+        state = dependency.prepare(fresh=fresh, on_wait=on_wait)
+    seconds = time.monotonic() - started
+    status = f"failed: {state.remark}" if state.version is None else state.version
+    why = f", because {state.remark}" if state.version and state.remark else ""
+    out().print(f"{dependency.name}: {status}{why}{f' ({seconds:.0f} s)' if seconds >= 1 else ''}", soft_wrap=True)
+    return state.version is not None

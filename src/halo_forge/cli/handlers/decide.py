@@ -1,0 +1,35 @@
+"""Implements `benchmark decide`: converts the options to settings, runs it, and prints the decision."""
+
+from __future__ import annotations
+
+import shlex
+from functools import partial
+from pathlib import Path
+
+from halo_forge.cli.commands.decide import DecideOptions
+from halo_forge.cli.handlers.dry_run import print_plan
+from halo_forge.cli.terminal import err, out, print_json, program, stoppable
+from halo_forge.cli.typer_adapter import given
+from halo_forge.report.decision_text import render, to_json
+from halo_forge.report.progress import Display
+from halo_forge.runs.experiments.decide import DECISION_FILE, decide, plan_decision
+from halo_forge.runs.experiments.decide_settings import DecideSettings
+
+
+def decide_between(options: DecideOptions) -> int:
+    """Run `benchmark decide`, and return its exit status."""
+    settings = DecideSettings(**given(options, DecideSettings.model_fields))
+    if options.dry_run:
+        return print_plan(partial(plan_decision, options.model, options.prompts, settings), as_json=options.as_json)
+    with stoppable() as cancel, Display(err()) as display:
+        decision = decide(options.model, options.prompts, settings, display, cancel)
+    console = print_json(to_json(decision)) if options.as_json else out()
+    paths = [decision.baseline.path, decision.candidate.path]
+    console.print()
+    console.print(render(decision), crop=False)
+    console.print()
+    console.print(f"decision {Path(paths[0]).with_name(DECISION_FILE)}", soft_wrap=True)
+    console.print(
+        f"next     see where they differ\n         {program()} benchmark compare {shlex.join(paths)}", soft_wrap=True
+    )
+    return decision.outcome.exit_status

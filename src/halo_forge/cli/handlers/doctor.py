@@ -1,0 +1,213 @@
+"""Implements `doctor` and `verifiers list`, which check the tools on this machine."""
+
+from __future__ import annotations
+
+import platform
+import re
+from collections.abc import Iterable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor, as_completed
+from dataclasses import dataclass
+from functools import partial
+
+from rich.text import Text
+
+from halo_forge import __version__
+from halo_forge.cli.commands.benchmark import FIRST_RUN
+from halo_forge.cli.commands.tools import DoctorOptions
+from halo_forge.cli.handlers.doctor_engines import DoctorLine, engine_lines
+from halo_forge.cli.terminal import out
+from halo_forge.cli.typer_adapter import Options
+from halo_forge.errors import SandboxError, ToolchainError, UserError
+from halo_forge.judge.client import default_workers
+from halo_forge.models.built_in import MODELS, cached
+from halo_forge.report.terminal import plain_table
+from halo_forge.sandbox.confined.sandbox import Gap
+from halo_forge.sandbox.registry import sandbox_advice
+from halo_forge.tasks.dependencies import store
+from halo_forge.tasks.opening import open_judge
+from halo_forge.tasks.registry import open_verifier
+from halo_forge.types.languages import Language
+from halo_forge.verifiers.base import JudgeContext
+from halo_forge.verifiers.config import JudgeConfig
+from halo_forge.verifiers.registry import AUTO, CUSTOM, default_judges, verifier_names
+
+_VERSION = re.compile(r"\d+(?:\.\d+)+|\b\d+\b")
+_DOCTOR_WIDTH = len("engine transformers")
+_FIRST_RUN_NEEDS = ("python", "engine llamacpp")
+_ADVICE_END = " or choose another --verifier"  # the end of an error message that makes no sense here
+
+
+@dataclass(frozen=True, slots=True)
+class VerifierCheck:
+    """The result of trying a verifier on one of its languages.
+
+    Attributes:
+        language: empty if the verifier could not be opened.
+        tools: the version strings of its tools; empty if it does not work.
+        error: why it does not work; ``None`` if it works.
+    """
+
+    verifier: str
+    language: str
+    tools: tuple[str, ...] = ()
+    error: str | None = None
+
+
+Finding = DoctorLine  # the released name
+
+
+def list_verifiers(_: Options) -> None:
+    """Print a line for each verifier and language, as soon as it has been tried."""
+    widths = (max(map(len, verifier_names())), max(map(len, Language)), len("works"))
+    with open_judge(JudgeConfig()) as opened, ThreadPoolExecutor(default_workers()) as pool:
+        _print_row(widths, *(Text(title, "dim") for title in ("verifier", "language", "works", "tools")))
+        for checks in pool.map(partial(_check_verifier, context=opened.context), _own_verifiers()):
+            for check in checks:
+                tools = ", ".join(check.tools) if check.error is None else check.error
+                _print_row(widths, check.verifier, check.language, _yes_or_no(check.error is None), tools)
+        judges = sorted(default_judges(opened.context).items())
+        _print_row(widths, CUSTOM, "any", "", "the problem's own 'command' (docs/reference/tests.md)")
+        _print_row(widths, AUTO, "", "", ", ".join(f"{language}: {judge}" for language, judge in judges))
+
+
+def _print_row(widths: Sequence[int], *cells: str | Text) -> None:
+    """Print one row of a table whose other rows are not known yet. The last column takes the remaining width."""
+    table = plain_table(*[""] * len(cells))
+    table.show_header = False
+    for column, width in zip(table.columns, widths, strict=False):
+        column.min_width, column.no_wrap = width, True
+    table.add_row(*cells)
+    out().print(table)
+
+
+def _yes_or_no(works: bool) -> Text:
+    return Text("yes", "green") if works else Text("no", "yellow")
+
+
+def _own_verifiers() -> list[str]:
+    """Every verifier except `AUTO` and `CUSTOM`, which delegate to other verifiers or to the user's commands."""
+    return [name for name in verifier_names() if name not in (AUTO, CUSTOM)]
+
+
+def _check_verifier(name: str, context: JudgeContext) -> list[VerifierCheck]:
+    try:
+        verifier = open_verifier(name, context)
+    except ToolchainError as fault:  # only plug-ins fail here
+        return [VerifierCheck(name, "", error=str(fault))]
+    checks = []
+    for language in sorted(verifier.languages):
+        try:
+            tools = verifier.prepare(frozenset({language}))
+        except ToolchainError as fault:
+            checks.append(VerifierCheck(name, language.value, error=str(fault).removesuffix(_ADVICE_END)))
+        else:
+            checks.append(VerifierCheck(name, language.value, tuple(tools.values())))
+    return checks
+
+
+def run_doctor(options: DoctorOptions) -> int:
+    """Print each check as it ends, then what else can be installed. Returns the exit status: 1 without a sandbox."""
+    if options.cluster is not None and options.gpu:
+        raise UserError("--gpu tests this machine, and --cluster others; give one of them")
+    if options.cluster is not None:
+        from halo_forge.cli.handlers.doctor_cluster import run_cluster_doctor
+
+        return run_cluster_doctor(options.cluster)
+    if options.gpu:
+        from halo_forge.cli.handlers.doctor_gpu import run_self_test
+
+        return run_self_test()
+    out().print(f"halo-forge {__version__}, Python {platform.python_version()}, {default_workers()} CPUs\n")
+    findings: list[DoctorLine] = []
+    advice: list[str] = []
+    gaps: list[Gap] = []
+    why_not_strict = None
+    widths = (max(_DOCTOR_WIDTH, *(len(f"model {name}") for name in MODELS)), len("works"))
+
+    def show(lines: Iterable[DoctorLine]) -> None:
+        for line in lines:
+            findings.append(line)
+            _print_row(widths, line.what, _yes_or_no(line.works), line.shown)
+
+    _print_row(widths, "", Text("works", "dim"), "")
+    try:
+        opened = open_judge(JudgeConfig())
+    except SandboxError as fault:
+        show([DoctorLine("sandbox", str(fault), works=False)])
+        advice = [*sandbox_advice(), "Or run without a sandbox, with your own rights, by --unsafe."]
+    else:
+        with opened:
+            sandbox = opened.sandbox
+            show([DoctorLine("sandbox", f"{sandbox.tier.value}, {sandbox.description.partition(' at ')[0]}")])
+            show(_languages(opened.context))
+            gaps, why_not_strict = sandbox.gaps, sandbox.why_not_strict
+    if prepared := store.installed():
+        show([DoctorLine("dependencies", f"{len(prepared)} prepared, in {store.root()}")])
+    show(engine_lines())
+    show(
+        DoctorLine(f"model {name}", "fetched" if cached(model) is not None else "its first run fetches it")
+        for name, model in MODELS.items()
+    )
+    if gaps:
+        _print_gaps(gaps, why_not_strict)
+    steps = [*advice, *(finding.fix for finding in findings if finding.fix is not None)]
+    if steps:
+        title = "A first run works. For more languages and engines:"
+        if broken := [line.what for line in findings if line.what in _FIRST_RUN_NEEDS and not line.works]:
+            title = f"A first run needs: {', '.join(broken)}."
+        out().print("\nA run needs a sandbox." if advice else f"\n{title}")
+    for step in dict.fromkeys(steps):
+        out().print(f"  {step}", soft_wrap=True)
+    out().print(f"\nTo start:\n{FIRST_RUN}", soft_wrap=True, end="")
+    return 1 if advice else 0
+
+
+def _print_gaps(gaps: Sequence[Gap], why_not_strict: str | None) -> None:
+    """Print how the confined sandbox differs from the strict one, and how to enable the strict one."""
+    out().print("\nThe confined sandbox keeps programs from your files, processes and network. It differs in this:")
+    table = plain_table("strict", "confined")
+    for gap in gaps:
+        table.add_row(*gap)
+    out().print(table)
+    if why_not_strict is not None:
+        out().print(f"\nbubblewrap does not run here ({why_not_strict}). If you want the strict sandbox:")
+        for step in sandbox_advice():
+            out().print(f"  {step}", soft_wrap=True)
+
+
+def _languages(context: JudgeContext) -> Iterator[DoctorLine]:
+    """Yield a line for each language as soon as all of its verifiers have been tried."""
+    usual = default_judges(context)
+    untried = {name: _languages_of(name, context) for name in _own_verifiers()}
+    checks: dict[str, list[VerifierCheck]] = {name: [] for name in untried}
+    with ThreadPoolExecutor(default_workers()) as pool:
+        trying = {pool.submit(_check_verifier, name, context): name for name in untried}
+        for done in as_completed(trying):
+            name = trying[done]
+            checks[name] = done.result()
+            for language in sorted(untried.pop(name).difference(*untried.values()) & usual.keys()):
+                own = [check for found in checks.values() for check in found if check.language == language]
+                yield _language_line(language, own, usual[language])
+            for check in checks[name]:
+                if not check.language:  # a plug-in that can't be opened
+                    yield DoctorLine(name, "", works=False, fix=check.error)
+
+
+def _languages_of(verifier: str, context: JudgeContext) -> frozenset[Language]:
+    try:
+        return frozenset(open_verifier(verifier, context).languages)
+    except ToolchainError:  # `_check_verifier` reports it
+        return frozenset()
+
+
+def _language_line(language: str, checks: Sequence[VerifierCheck], usual: str) -> DoctorLine:
+    """The line for a language with its working verifiers. If none works, the `usual` one's error is the advice."""
+    if working := [check for check in checks if check.error is None]:
+        return DoctorLine(language, ", ".join(f"{check.verifier} {_short_version(check.tools)}" for check in working))
+    return DoctorLine(language, "", works=False, fix=next(check.error for check in checks if check.verifier == usual))
+
+
+def _short_version(tools: Sequence[str]) -> str:
+    """The version number of the first tool, the compiler: 12.2.0 for ``gcc (Debian 12.2.0-14) 12.2.0``."""
+    found = _VERSION.search(tools[0]) if tools else None
+    return "" if found is None else found[0]

@@ -1,0 +1,25 @@
+"""Implements ``--dry-run`` for all commands that have it: makes the plan and prints it."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable
+
+from rich.text import Text
+
+from halo_forge.cli.terminal import err, out, print_json, stoppable
+from halo_forge.report.plan_text import full_text, to_json
+from halo_forge.report.progress import Display
+from halo_forge.types.events import Listener
+from halo_forge.types.plan import DryRun
+
+
+def print_plan(make: Callable[[Listener, threading.Event], DryRun], *, as_json: bool) -> int:
+    """Print the plan that `make` returns, and return the exit status."""
+    with stoppable() as cancel, Display(err()) as display:
+        plan = make(display, cancel)
+    console = print_json(to_json(plan)) if as_json else out()
+    text = Text(f"\n{full_text(plan)}\n\ndry run: nothing was generated or stored; leave --dry-run out to start")
+    text.highlight_regex(r"(?m)^  WARNING", "bold red")
+    console.print(text, soft_wrap=True)
+    return 0

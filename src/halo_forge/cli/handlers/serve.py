@@ -1,0 +1,159 @@
+"""Implements `serve`: checks the options, opens the judge and hands it to the HTTP server."""
+
+from __future__ import annotations
+
+import math
+import socket
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+from dataclasses import replace
+from ipaddress import ip_address
+from pathlib import Path
+from typing import TYPE_CHECKING, ClassVar
+
+from halo_forge.cli import STOPPED
+from halo_forge.cli.commands.serve import ServeOptions
+from halo_forge.cli.terminal import note, stoppable
+from halo_forge.cli.typer_adapter import given
+from halo_forge.errors import UserError, pip_install, quote, quote_path
+from halo_forge.integrations.environment import SETTINGS, Environment
+from halo_forge.integrations.serve.nemo_gym import folder
+from halo_forge.judge import Judge
+from halo_forge.runs.fields import option
+from halo_forge.runs.spec import JudgingSettings
+from halo_forge.verifiers.config import JudgeConfig
+
+if TYPE_CHECKING:
+    from halo_forge.integrations.serve.sessions import Sessions
+
+_BACKLOG = 2048
+_SESSIONS, _SESSION_TIMEOUT_S, _SESSION_WAIT_S = 256, 1800.0, 3600.0
+_OF_SESSIONS = (
+    *("sessions", "session_timeout", "session_wait", "nemo_gym"),
+    *("max_steps", "agent_config", "allow_in_process"),
+)
+_END_TIMEOUT_S = 1  # for open requests, once the server is told to stop
+
+
+class _CommandLineEnvironment(Environment):
+    """An environment whose errors name options, because its settings come from the command line."""
+
+    _KEYWORDS: ClassVar = {}
+
+
+class _ServerJudge(Judge):
+    """A judge that knows that its problems come from clients."""
+
+    def __init__(self, workers: int, config: JudgeConfig) -> None:
+        super().__init__(workers, config.limits, config.python, config.compile_flags, config.sandbox)
+        self._config = replace(self._config, serves_clients=True)
+
+
+def run_server(options: ServeOptions) -> int:
+    """Serve until Ctrl-C or SIGTERM."""
+    try:
+        import uvicorn
+
+        from halo_forge.integrations.serve.app import JudgeServer
+        from halo_forge.integrations.serve.programs import Programs
+    except ModuleNotFoundError as error:
+        raise UserError(f"{error.name} is not installed; run: {pip_install('halo-forge[serve]')}") from error
+    check_access(options.host, options.token)
+    settings = JudgingSettings(**given(options, JudgingSettings.model_fields))
+    workers, config = settings.worker_count, settings.judge_config()
+    if options.queue < 0:
+        raise UserError(f"--queue {options.queue}: give 0 or more")
+    with (
+        closing(listen(options.host, options.port)) as listener,
+        _open_sessions(options) as sessions,  # may build for minutes, and until then Ctrl-C ends the process at once
+        stoppable(),
+        closing(Programs(config, workers)) as programs,
+        closing(_ServerJudge(workers, config)) as judge,
+    ):
+        server = JudgeServer(
+            judge, programs, workers=workers, queue=options.queue, token=options.token, sessions=sessions
+        )
+        app = server.app()
+        host, port = listener.getsockname()[:2]
+        if programs.notice is not None:
+            note(f"note: {programs.notice}")
+        if sessions is not None and options.nemo_gym is not None:
+            _write_nemo_gym(Path(options.nemo_gym), sessions, host, port)
+        note(f"listening on {_url(host, port)}; Ctrl-C stops it")
+        http = uvicorn.Config(
+            app, log_level="warning", access_log=False, backlog=_BACKLOG, timeout_graceful_shutdown=_END_TIMEOUT_S
+        )
+        uvicorn.Server(http).run(sockets=[listener])
+    return STOPPED
+
+
+def _url(host: str, port: int) -> str:
+    return f"http://[{host}]:{port}" if ":" in host else f"http://{host}:{port}"
+
+
+def _write_nemo_gym(directory: Path, sessions: Sessions, host: str, port: int) -> None:
+    # NeMo Gym may run on another machine, to which "any address" says nothing.
+    url = _url(socket.gethostname() if ip_address(host).is_unspecified else host, port)
+    folder.write_folder(directory, url, sessions.rows(), sessions.max_steps)
+    start = f"gym env start --config {folder.CONFIG}"
+    note(f"wrote NeMo Gym's files to {quote_path(str(directory))}; run there, with your model's options: {start}")
+
+
+@contextmanager
+def _open_sessions(options: ServeOptions) -> Iterator[Sessions | None]:
+    from halo_forge.integrations.serve.sessions import Sessions
+
+    if options.prompts is None:
+        for name, value in given(options, _OF_SESSIONS).items():
+            if value is not False:
+                raise UserError(f"{option(name)} is for the episodes of an agent; add --prompts SET")
+        yield None
+        return
+    most = _SESSIONS if options.sessions is None else options.sessions
+    idle_s = _SESSION_TIMEOUT_S if options.session_timeout is None else options.session_timeout
+    if most < 1:
+        raise UserError(f"--sessions {most}: give 1 or more")
+    if not 1 <= idle_s < math.inf:
+        raise UserError(f"--session-timeout {idle_s:g}: give 1 or more seconds")
+    wait_s = _SESSION_WAIT_S if options.session_wait is None else options.session_wait
+    if not 0 <= wait_s < math.inf:
+        raise UserError(f"--session-wait {wait_s:g}: give 0 or more seconds")
+    settings = given(options, SETTINGS)
+    with _CommandLineEnvironment(options.prompts, allow_in_process=options.allow_in_process, **settings) as environment:
+        if not environment.tools:
+            raise UserError(f"--agent-config {options.agent_config} has no tool calls, which NeMo Gym's agents need")
+        if (room := environment.max_episodes) is not None and room < most:
+            note(f"note: the open files (ulimit -Hn) and the free memory allow only {room} sessions at once")
+            most = room
+        yield Sessions(environment, most=most, idle_s=idle_s, wait_s=wait_s)
+
+
+def check_access(host: str, token: str | None) -> None:
+    """Refuse to listen on an address that other machines can reach, unless there is a token."""
+    if token == "":
+        raise UserError("the token is empty; give --token or HALO_FORGE_TOKEN a long random text")
+    if token is None and not _is_loopback(host):
+        raise UserError(
+            f"--host {quote(host)}: others could run programs here; set HALO_FORGE_TOKEN to a long random text, which "
+            "every request then has to include"
+        )
+
+
+def listen(host: str, port: int) -> socket.socket:
+    """A listening socket for the HTTP server. Port 0 picks any free port."""
+    try:
+        family = socket.AF_INET6 if ":" in host else socket.AF_INET
+        listener = socket.create_server((host, port), family=family, backlog=_BACKLOG)
+    except (OSError, OverflowError) as error:
+        raise UserError(f"cannot listen on {quote(host)}: {error}; choose another --port") from None
+    # Connections inherit this option. Without it, a response's body waits about 40 ms for the client to acknowledge the
+    # headers.
+    listener.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    return listener
+
+
+def _is_loopback(host: str) -> bool:
+    try:
+        return host == "localhost" or ip_address(host).is_loopback
+    except ValueError:
+        return False

@@ -1,0 +1,41 @@
+"""Implements `benchmark full`, `raft train` and `sft train`: builds a spec from the options, and prints the result."""
+
+from __future__ import annotations
+
+from functools import partial
+
+from halo_forge.cli.commands.training import FullOptions, RaftOptions, SftOptions
+from halo_forge.cli.handlers.dry_run import print_plan
+from halo_forge.cli.terminal import err, out, print_json, stoppable
+from halo_forge.cli.typer_adapter import given
+from halo_forge.report.progress import Display
+from halo_forge.report.raft_text import render
+from halo_forge.training import sft
+from halo_forge.training.raft.execute import dry_run, execute
+from halo_forge.training.spec import FullSpec, RaftSpec, SftSpec
+
+
+def run_raft(options: RaftOptions) -> None:
+    """Run `benchmark full` or `raft train`."""
+    spec_type = FullSpec if isinstance(options, FullOptions) else RaftSpec
+    spec = spec_type(**given(options, spec_type.model_fields))
+    if isinstance(options, FullOptions) and options.dry_run:
+        print_plan(partial(dry_run, spec), as_json=options.as_json)
+        return
+    with stoppable() as cancel, Display(err()) as display:
+        trained = execute(spec, display, cancel)
+    console = print_json(trained.summary) if options.as_json else out()
+    console.print()
+    console.print(render(trained.summary))
+    console.print()
+    console.print(f"summary  {trained.path}", markup=False, soft_wrap=True)
+    console.print(f"model    {trained.model}", markup=False, soft_wrap=True)
+
+
+def run_sft(options: SftOptions) -> None:
+    """Run `sft train`."""
+    spec = SftSpec(**given(options, SftSpec.model_fields))
+    with stoppable() as cancel, Display(err()) as display:
+        trained = sft.execute(spec, display, cancel)
+    console = print_json(trained.summary) if options.as_json else out()
+    console.print(f"model    {trained.model}", markup=False, soft_wrap=True)

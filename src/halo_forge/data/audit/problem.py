@@ -1,0 +1,226 @@
+"""Audits one problem: judges answers whose verdicts are known, and reports reasons not to use the problem."""
+
+from __future__ import annotations
+
+import ast
+from contextlib import suppress
+from dataclasses import replace
+from enum import StrEnum
+
+from pydantic import BaseModel
+
+from halo_forge.answers.extract import extract_program, labelled_language
+from halo_forge.data.audit import trivial
+from halo_forge.data.audit.mutants import mutants
+from halo_forge.data.audit.several_answers import why_checker
+from halo_forge.data.from_repo.commits.review import why_unfair
+from halo_forge.runs.submissions import SubmissionJudge
+from halo_forge.tasks.registry import kind_of
+from halo_forge.types import Language, Limits, Outcome, Problem, Sample, SampleForm, Submission, TestStyle, Verdict
+from halo_forge.verifiers.base import Verifier
+from halo_forge.verifiers.verdict import judge
+
+MUTANTS = 20  # of one reference, at most
+_FEWEST_MUTANTS = 5  # with fewer, the share that the tests catch means little
+# A mutant's time limit is this multiple of the reference's time, since many mutants loop for ever.
+_MUTANT_TIME_FACTOR = 10
+
+
+class AuditFinding(StrEnum):
+    """A reason to leave a problem out."""
+
+    NOT_JUDGED = "not_judged"
+    NO_TESTS = "no_tests"
+    REFERENCE_FAILS = "reference_fails"
+    FLAKY = "flaky"
+    EMPTY_PASSES = "empty_passes"
+    CONSTANT_PASSES = "constant_passes"
+    WRONG_SUBMISSION_PASSES = "wrong_submission_passes"
+    RIGHT_SUBMISSION_FAILS = "right_submission_fails"
+    MUTANTS_PASS = "mutants_pass"
+    NEEDS_CHECKER = "needs_checker"
+    UNFAIR_TASK = "unfair_task"
+
+
+Finding = AuditFinding  # the released name
+
+
+class SubmissionMismatch(BaseModel):
+    """A solution that comes with a problem, and whose verdict in the audit differs from its published verdict."""
+
+    name: str
+    difference: str
+    detail: str
+    may_be_too_slow: bool
+
+
+Difference = SubmissionMismatch  # the released name
+
+
+class ProblemAudit(BaseModel):
+    """The audit result of one problem: one line of ``NAME.audit.jsonl``. docs/reference/audit.md defines the fields."""
+
+    id: str
+    key: str = ""
+    findings: dict[AuditFinding, str] = {}
+    reference: list[Outcome] = []
+    submissions_agree: int = 0
+    submissions_differ: list[SubmissionMismatch] = []
+    submissions_skipped: list[str] = []
+    mutants_caught: int | None = None
+    mutants_missed: list[str] | None = None
+
+
+class Auditor:
+    """Audits problems. Safe to use from several threads at once."""
+
+    def __init__(self, verifier: Verifier, limits: Limits, *, with_mutants: bool) -> None:
+        self._verifier = verifier
+        self._limits = limits
+        self._submissions = SubmissionJudge(verifier)
+        self._with_mutants = with_mutants
+
+    def audit(self, problem: Problem) -> ProblemAudit:
+        """Run all checks on one problem, and return the findings."""
+        found = ProblemAudit(id=problem.id)
+        if problem.fault is not None:
+            found.findings[AuditFinding.NOT_JUDGED] = problem.fault
+            return found
+        reference = self._reference(problem, found)
+        if problem.test_style is TestStyle.COMPILE:
+            found.findings[AuditFinding.NO_TESTS] = "every answer that compiles passes"
+            return found
+        if problem.suffix is not None:
+            self._empty_gap(problem, found)
+            return found
+        if problem.is_tree:
+            self._untouched(problem, found)
+            if reasons := list(why_unfair(problem)):
+                found.findings[AuditFinding.UNFAIR_TASK] = "\n".join(reasons)
+            return found
+        if (sign := why_checker(problem, reference)) is not None:
+            found.findings[AuditFinding.NEEDS_CHECKER] = sign
+        self._published(problem, found)
+        problem, tree = replace(problem, stop_at_first_failure=True), _python_reference(problem)
+        with suppress(RecursionError):  # a reference that is nested too deeply to be rewritten
+            self._trivial(problem, tree, found)
+            if self._with_mutants and tree is not None and reference is not None and reference.passed:
+                self._mutants(problem, tree, reference, found)
+        return found
+
+    def _reference(self, problem: Problem, found: ProblemAudit) -> Verdict | None:
+        """Judge the reference solution twice and record any finding. Returns the worse of the two verdicts."""
+        if problem.solution is None:
+            return None
+        sample = Sample(problem.id, 0, problem.solution, problem.solution_form)
+        first, second = (judge(self._verifier, problem, sample) for _ in range(2))
+        found.reference = [first.outcome, second.outcome]
+        worse = second if first.passed or second.outcome is Outcome.JUDGE_ERROR else first
+        if worse.outcome is Outcome.JUDGE_ERROR:
+            found.findings[AuditFinding.NOT_JUDGED] = worse.detail
+        elif not worse.passed:
+            is_alike = (first.outcome, first.tests_passed) == (second.outcome, second.tests_passed)
+            found.findings[AuditFinding.REFERENCE_FAILS if is_alike else AuditFinding.FLAKY] = worse.detail
+        return worse
+
+    def _empty_gap(self, problem: Problem, found: ProblemAudit) -> None:
+        """A gap has no other trivial answer. It gets no mutants, which would mostly change the given code."""
+        if judge(self._verifier, problem, Sample(problem.id, 0, "", SampleForm.COMPLETION)).passed:
+            found.findings[AuditFinding.EMPTY_PASSES] = "the program passes with an empty gap"
+
+    def _untouched(self, problem: Problem, found: ProblemAudit) -> None:
+        """Judge the project's unchanged files. Without a reference solution, only this can reveal a broken project."""
+        kind = kind_of(problem)
+        verdict = judge(self._verifier, problem, Sample(problem.id, 0, kind.idle_answer(problem)))
+        if verdict.passed:
+            found.findings[AuditFinding.EMPTY_PASSES] = "the project passes as it is"
+        elif verdict.outcome is Outcome.JUDGE_ERROR:
+            found.findings.setdefault(AuditFinding.NOT_JUDGED, verdict.detail)
+        elif problem.solution is None and (why := kind.why_broken(problem, verdict)) is not None:
+            found.findings[AuditFinding.NOT_JUDGED] = f"{why}\n{verdict.detail}"
+
+    def _published(self, problem: Problem, found: ProblemAudit) -> None:
+        for submission in problem.submissions:
+            judged = self._submissions.judge(problem, submission)
+            if judged.verdict is None:
+                found.submissions_skipped.append(judged.skipped)
+            elif judged.agrees:
+                found.submissions_agree += 1
+            elif judged.verdict.outcome is Outcome.JUDGE_ERROR:
+                found.findings.setdefault(AuditFinding.NOT_JUDGED, f"{submission.name}: {judged.verdict.detail}")
+            else:
+                found.submissions_differ.append(
+                    SubmissionMismatch(
+                        name=submission.name,
+                        difference=judged.difference,
+                        detail=judged.verdict.detail,
+                        may_be_too_slow=judged.may_be_too_slow,
+                    )
+                )
+                if judged.verdict.passed:
+                    found.findings.setdefault(AuditFinding.WRONG_SUBMISSION_PASSES, submission.name)
+                elif Outcome.ACCEPTED in submission.expected:
+                    found.findings.setdefault(AuditFinding.RIGHT_SUBMISSION_FAILS, submission.name)
+
+    def _trivial(self, problem: Problem, reference: ast.Module | None, found: ProblemAudit) -> None:
+        empty, constants = ["pass"], {}
+        if problem.cases and problem.tests is None and problem.custom is None:
+            if (output := trivial.constant_output(problem)) is not None:
+                constants[f"print({output!r}, end='')"] = f"it prints {output.strip()[:40]!r}"
+            passes = self._program_passes
+        elif problem.language is Language.PYTHON:
+            empty += filter(None, [trivial.returning("None", problem, reference)])
+            for result in trivial.constant_results(problem.tests or ""):
+                if (program := trivial.returning(result, problem, reference)) is not None:
+                    constants[program] = f"it returns {result[:40]}"
+            passes = self._answer_passes
+        else:
+            nothing = Sample(problem.id, 0, "\n", SampleForm.COMPLETION)
+            if problem.prompt_is_code and judge(self._verifier, problem, nothing).passed:
+                found.findings[AuditFinding.EMPTY_PASSES] = "the prompt passes as it is"
+            return
+        if any(passes(problem, program) for program in empty):
+            found.findings[AuditFinding.EMPTY_PASSES] = "an answer that does nothing passes"
+        elif what := next((what for program, what in constants.items() if passes(problem, program)), None):
+            found.findings[AuditFinding.CONSTANT_PASSES] = what
+
+    def _program_passes(self, problem: Problem, source: str) -> bool:
+        """Whether a Python program passes the cases of a problem in any language."""
+        return self._submissions.judge(problem, Submission("", Language.PYTHON, source, (Outcome.ACCEPTED,))).agrees
+
+    def _answer_passes(self, problem: Problem, source: str) -> bool:
+        return self._verdict(problem, source).passed
+
+    def _verdict(self, problem: Problem, source: str) -> Verdict:
+        """Judge Python source as if it were a model's answer, so that it gets the imports of the prompt."""
+        fence = "`" * (10 if "```" in source else 3)
+        return judge(self._verifier, problem, Sample(problem.id, 0, f"{fence}python\n{source}\n{fence}"))
+
+    def _mutants(self, problem: Problem, tree: ast.Module, reference: Verdict, found: ProblemAudit) -> None:
+        limit_s = problem.limits.apply(self._limits).cpu_s
+        if reference.cpu_s is not None:
+            limit_s = min(limit_s, max(1.0, _MUTANT_TIME_FACTOR * reference.cpu_s))
+        problem = replace(problem, limits=replace(problem.limits, cpu_s=limit_s))
+        if not self._answer_passes(problem, ast.unparse(tree)):
+            return  # every mutant would seem to be caught
+        given_lines = problem.prompt.count("\n") if problem.solution_form is SampleForm.COMPLETION else 0
+        changed = mutants(tree, MUTANTS, first_line=given_lines + 1, runs_as_main=problem.tests is None)
+        verdicts = [self._verdict(problem, mutant.source) for mutant in changed]
+        missed = [mutant.change for mutant, verdict in zip(changed, verdicts, strict=True) if verdict.passed]
+        caught = sum(verdict.score == 0 for verdict in verdicts)
+        found.mutants_caught, found.mutants_missed = caught, missed
+        if caught + len(missed) >= _FEWEST_MUTANTS and caught < len(missed):
+            found.findings[AuditFinding.MUTANTS_PASS] = (
+                f"{len(missed)} of {caught + len(missed)} pass, such as {missed[0]}"
+            )
+
+
+def _python_reference(problem: Problem) -> ast.Module | None:
+    """The reference solution, with the code of the prompt, if it is Python."""
+    if problem.solution is None or problem.language is not Language.PYTHON:
+        return None
+    if labelled_language(problem.solution, Language.PYTHON) not in (None, Language.PYTHON):
+        return None
+    sample = Sample(problem.id, 0, problem.solution, problem.solution_form)
+    program = extract_program(problem, sample)
+    return trivial.parsed(problem.program_of(program, sample.form)) if isinstance(program, str) else None

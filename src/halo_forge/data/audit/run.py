@@ -1,0 +1,125 @@
+"""Audits all problems of a set, resuming an earlier audit, and writes the ids that are worth keeping.
+
+Each problem's result is stored at once. It is reused only if the problem and the judging settings are unchanged.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import threading
+from collections.abc import Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor, as_completed
+from contextlib import ExitStack, closing
+from dataclasses import dataclass
+from pathlib import Path
+
+from halo_forge.data.audit.problem import AuditFinding, Auditor, ProblemAudit
+from halo_forge.errors import Cancelled, UserError, quote_path
+from halo_forge.runs.judging import Judging
+from halo_forge.store import files as disk
+from halo_forge.store.lines import decode_line, decode_lines, encode_line
+from halo_forge.types import Problem
+from halo_forge.version import JUDGE_REVISION, __version__
+
+
+@dataclass(frozen=True, slots=True)
+class AuditFiles:
+    """The output files of an audit: the ids worth keeping, and a JSONL file with each problem's result."""
+
+    ids: Path
+    lines: Path
+
+    @classmethod
+    def at(cls, ids: Path) -> AuditFiles:
+        """The audit files for the path `ids`. The folder and the JSONL file are created if they are missing.
+
+        Raises:
+            UserError: they cannot be written, or `ids` is not from an audit.
+        """
+        if ids.is_dir() or not ids.name:
+            raise UserError(f"--output {quote_path(str(ids))}: a directory; name a file, such as keep.txt")
+        files = cls(ids, ids.with_name(f"{ids.stem}.audit.jsonl"))
+        if ids.exists() and not files.lines.exists():
+            raise UserError(f"--output {quote_path(str(ids))}: data check has not written this file; name another one")
+        with disk.store_errors(files.lines):
+            ids.parent.mkdir(parents=True, exist_ok=True)
+            files.lines.touch()
+        return files
+
+
+def audit_set(
+    judging: Judging,
+    files: AuditFiles | None,
+    on_progress: Callable[[int, int], None],
+    cancel: threading.Event,
+    *,
+    with_mutants: bool = False,
+    fresh: bool = False,
+) -> list[ProblemAudit]:
+    """The audit of each problem, in the order of the set.
+
+    Args:
+        on_progress: called with the numbers of audited and of flawed problems. The first call counts stored audits.
+        fresh: audit every problem again.
+
+    Raises:
+        Cancelled: `cancel` was set. Finished problems are kept.
+    """
+    problems = judging.problems.problems
+    auditor = Auditor(judging.verifier, judging.context.limits, with_mutants=with_mutants)
+    judged_by = {name: value for name, value in judging.identity().items() if name != "problems"}
+    settings = json.dumps([__version__, JUDGE_REVISION, judged_by, with_mutants], sort_keys=True)
+    with ExitStack() as stack:
+        stored: dict[str, ProblemAudit] = {}
+        journal = None
+        if files is not None:
+            stack.callback(disk.unlock, disk.lock(files.lines))
+            disk.repair_tail(files.lines, _decode)
+            stored = {audit.id: audit for _, audit in decode_lines(files.lines, _decode) if audit is not None}
+            journal = stack.enter_context(closing(disk.Appender(files.lines)))
+        keys = {problem.id: _key(problem, settings) for problem in problems}
+        done = {
+            name: audit
+            for name, audit in stored.items()
+            if not fresh and audit.key == keys.get(name) and AuditFinding.NOT_JUDGED not in audit.findings
+        }
+        flawed = sum(bool(audit.findings) for audit in done.values())
+        on_progress(len(done), flawed)
+        pool = ThreadPoolExecutor(judging.workers)
+        stack.callback(pool.shutdown, cancel_futures=True)
+        for future in as_completed([pool.submit(auditor.audit, one) for one in problems if one.id not in done]):
+            audit = future.result()
+            if cancel.is_set():
+                raise Cancelled("stopped")
+            audit.key = keys[audit.id]
+            done[audit.id] = audit
+            flawed += bool(audit.findings)
+            if journal is not None:
+                journal.append(_encode(audit))
+            on_progress(len(done), flawed)
+        audits = [done[problem.id] for problem in problems]
+        if files is not None:
+            others = (audit for audit in stored.values() if audit.id not in done)  # beyond this --limit
+            disk.atomic_write(files.lines, map(_encode, (*audits, *others)))
+            disk.atomic_write(files.ids, (f"{name}\n".encode(errors="replace") for name in worth_keeping(audits)))
+    return audits
+
+
+def worth_keeping(audits: Sequence[ProblemAudit]) -> list[str]:
+    """The ids of the problems without a finding."""
+    return [audit.id for audit in audits if not audit.findings]
+
+
+def _key(problem: Problem, settings: str) -> str:
+    submissions = [(one.name, one.language, one.source, one.expected) for one in problem.submissions]
+    decisive = json.dumps([settings, problem.hash, problem.solution, problem.solution_form, submissions])
+    return hashlib.sha256(decisive.encode()).hexdigest()[:16]
+
+
+def _encode(audit: ProblemAudit) -> bytes:
+    return encode_line(audit.model_dump())
+
+
+def _decode(raw: bytes) -> ProblemAudit:
+    return ProblemAudit.model_validate(decode_line(raw))

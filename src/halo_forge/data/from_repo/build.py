@@ -1,0 +1,257 @@
+"""Chooses the kind of set, and runs all steps that make one from functions. The steps are in the other modules."""
+
+from __future__ import annotations
+
+import os
+import threading
+from collections import deque
+from collections.abc import Iterable, Mapping, Sequence
+from concurrent.futures import Future, ThreadPoolExecutor
+from dataclasses import dataclass, replace
+from datetime import date
+from pathlib import Path
+
+from halo_forge.data.from_repo.commits.build import make_from_commits
+from halo_forge.data.from_repo.commits.runners import RUNNERS
+from halo_forge.data.from_repo.files import Snapshot, import_roots, read_repository
+from halo_forge.data.from_repo.folder import TREE, Manifest, SetFolder
+from halo_forge.data.from_repo.history import History
+from halo_forge.data.from_repo.imports import documented_base
+from halo_forge.data.from_repo.modules import Function, Module, functions_of, read_modules
+from halo_forge.data.from_repo.prompt import function_prompt
+from halo_forge.data.from_repo.request import SetRequest
+from halo_forge.data.from_repo.screening import LeftOut, Reason, Screening
+from halo_forge.data.from_repo.spec import FromRepoSpec, RepositorySet
+from halo_forge.data.from_repo.survey import Survey, survey
+from halo_forge.errors import Cancelled, StoreError, UserError, quote_path
+from halo_forge.problems.projects.masked_functions import BlankRecord, with_blank
+from halo_forge.tasks.function.jobs import Checkout, is_test
+from halo_forge.tasks.function.origins import remember
+from halo_forge.tasks.function.verifier import parts_of
+from halo_forge.tasks.opening import open_judge
+from halo_forge.types import JSONObject, Language, Problem
+from halo_forge.types.events import Counted, Done, Listener, Note
+from halo_forge.verifiers.python.interpreter import find_interpreter
+
+_MAX_PATHS_IN_NOTE = 3
+
+
+def make_set(spec: FromRepoSpec, listener: Listener, cancel: threading.Event) -> RepositorySet:
+    """Make the set, or resume making it.
+
+    Raises:
+        UserError: a mistake in the spec, or a project whose tests don't run.
+        Cancelled: `cancel` was set. What was already checked is stored.
+    """
+    if spec.unsafe:
+        listener(
+            Note("no sandbox: the tests will run with your own rights, and nothing hides the originals (--unsafe)")
+        )
+    try:
+        request = SetRequest.of(spec)
+        wants_commits = _wants_commits(request)
+        if (refusal := request.history.refusal) is not None and not wants_commits:
+            listener(Note(f"note: all files are used as they are, because {refusal}"))
+        of_functions = None if wants_commits else _make_from_functions(request, listener, cancel)
+        folder, untried = of_functions or make_from_commits(request, listener, cancel)
+    except Cancelled:
+        listener(Note("stopped; run the same command to resume"))
+        raise
+    finally:
+        listener(Done())
+    if of_functions and folder.problems and folder.path.resolve().is_relative_to(Path(spec.repository).resolve()):
+        advice = "move it out of the repository"
+        listener(Note(f"note: {folder.path} has a copy of the tests, which pytest may collect; {advice}"))
+    left_out = {}
+    for reason in Reason:
+        if ids := tuple(one.id for one in folder.left_out.values() if one.reason == reason):
+            left_out[reason.value] = ids
+    in_process = tuple(name for name, is_marked in folder.problems.items() if is_marked)
+    return RepositorySet(folder.path, tuple(folder.problems), in_process, left_out, untried, of_functions is None)
+
+
+def _wants_commits(request: SetRequest) -> bool:
+    """Whether the user asks for commits, or the names of the files show that there is no Python function to use."""
+    spec = request.spec
+    if spec.asks_for_commits or spec.fill_in is not None:
+        return spec.asks_for_commits
+    if not request.history.tracked:
+        return request.history.refusal is not None and not any(request.root.rglob("*.py"))
+    paths = request.history.tracked | request.history.untracked
+    if not any(path.endswith(".py") and not is_test(path) for path in paths):
+        return True
+    # A project in another language may have some scripts in Python.
+    if request.python is None and any(runner.manifest in paths for runner in RUNNERS.values()):
+        return not paths & {"pyproject.toml", "setup.py"} or not any(map(_is_python_test, paths))
+    return spec.python is None and not any(map(_is_python_test, paths))
+
+
+def _is_python_test(path: str) -> bool:
+    return path.endswith(".py") and is_test(path)
+
+
+def _make_from_functions(
+    request: SetRequest, listener: Listener, cancel: threading.Event
+) -> tuple[SetFolder, int] | None:
+    """Make the set. Returns its folder, and the number of functions that were not tried because of the limit.
+
+    Returns ``None`` if no function has a docstring, and commits can be used instead.
+    """
+
+    def note(text: str) -> None:
+        listener(Note(f"note: {text}"))
+
+    def count_tests(done: int, total: int) -> None:
+        listener(Counted("tests", done, total))
+
+    spec, root, output, history = request.spec, request.root, request.output, request.history
+    since, typed = spec.selection().since, request.typed
+    folder = SetFolder(Path(spec.output))
+    if since is not None and history.why_no_dates is not None:
+        raise UserError(f"--since needs the history of {typed}, but {history.why_no_dates}")
+    environment = request.required_python()
+    if request.other_python is not None:
+        note(str(request.python_note()))
+    python = find_interpreter(environment)
+    snapshot = read_repository(root, history)
+    tree, tests = snapshot.tree, request.tests
+    options = {"--since": since and str(since), "--tests": tests, "--fill-in": spec.fill_in}
+    inputs = {"files": tree.digest, "packages": python.packages, **options}
+    with open_judge(replace(spec.judge_config(), python=environment), cancel) as opened:
+        checkout = Checkout(opened.context, python, tree, import_roots(root, tree, python), (root, output))
+        modules = read_modules(checkout)
+        functions = functions_of(modules)
+        documented = _documented(functions, modules)
+        if not documented and history.tracked and spec.fill_in is None:
+            note("no Python function has a docstring, so the tasks are made from commits")
+            return None
+        if not documented:
+            raise UserError(f"{typed} has no Python function with a docstring and a body, outside of its tests")
+        manifest = None if spec.fresh else folder.earlier({"--commits": None, **inputs})
+        earlier = None if manifest is None else manifest.survey
+        for line in (*filter(None, [opened.sandbox.notice]), *_notes(snapshot)):
+            note(line)
+        found = earlier or survey(checkout, functions, tests, count_tests)
+        for line in found.notes:
+            note(line)
+        with folder.opened(Manifest(inputs=inputs, survey=found), tree, is_new=earlier is None):
+            if earlier is not None:
+                note(f"resuming the set in {spec.output}; --fresh makes it again")
+            try:
+                remember(tree, Path(os.path.abspath(environment)), (root, output))
+            except (OSError, StoreError):
+                note("the cache can't be written, so runs of this set need --python again")
+            shown = {path: module for path, module in modules.items() if path not in found.of_tests}
+            maker = _ProblemMaker(
+                checkout,
+                shown,
+                documented,
+                found,
+                history,
+                since,
+                ".".join(python.version.split(".")[:2]),
+                spec.fill_in,
+            )
+            decided = folder.problems.keys() | folder.left_out.keys()
+            waiting = [one for one in functions if one.id not in decided and one.module.path in shown]
+            return folder, _fill(folder, maker, waiting, spec, listener)
+
+
+def _documented(functions: Sequence[Function], modules: Mapping[str, Module]) -> frozenset[str]:
+    """The ids of the functions that have a docstring, or that inherit one."""
+    by_name = {module.name: module for module in modules.values()}
+    return frozenset(one.id for one in functions if one.definition.summary or documented_base(one, by_name))
+
+
+def _notes(snapshot: Snapshot) -> Iterable[str]:
+    groups = {"files that git does not track are in the set": snapshot.untracked}
+    groups |= {f"files that {why} are not in the set": paths for why, paths in snapshot.withheld.items()}
+    for what, paths in groups.items():
+        if paths:
+            more = f" and {len(paths) - _MAX_PATHS_IN_NOTE} more" if len(paths) > _MAX_PATHS_IN_NOTE else ""
+            yield f"{what}: {', '.join(map(quote_path, paths[:_MAX_PATHS_IN_NOTE]))}{more}"
+
+
+@dataclass(frozen=True, slots=True)
+class _ProblemMaker:
+    """Turns a function of the repository into a problem in which the model has to write the function's body."""
+
+    checkout: Checkout
+    modules: Mapping[str, Module]
+    documented: frozenset[str]
+    survey: Survey
+    history: History
+    since: date | None
+    python: str
+    fill_in: int | None
+
+    def unfit(self, function: Function) -> LeftOut | None:
+        """Why a function cannot become a problem, if that is clear without running it; otherwise ``None``."""
+        if function.id not in self.documented:
+            return LeftOut(id=function.id, reason=Reason.UNDOCUMENTED)
+        if not function.body:
+            return LeftOut(id=function.id, reason=Reason.ONE_LINE)
+        if function.id not in self.survey.tests:
+            return LeftOut(id=function.id, reason=Reason.UNTESTED)
+        if self.since is not None and ((day := self._written(function)) is None or day < self.since):
+            return LeftOut(id=function.id, reason=Reason.OLDER, detail=str(day or "git does not know its date"))
+        return None
+
+    def make(self, function: Function, screening: Screening) -> JSONObject | LeftOut:
+        """The record of the function's problem, or why it has none."""
+        path, definition = function.module.path, function.definition
+        blank = BlankRecord(
+            tree=TREE,
+            path=path,
+            name=definition.name,
+            line=definition.line,
+            body=[definition.docstring + 1, definition.last],
+            roots=list(self.checkout.roots),
+            tests=self.survey.tests[function.id],
+        )
+        problem = with_blank(Problem(function.id, "", Language.PYTHON), blank, self.checkout.tree)
+        screened = screening.screen(problem, "\n".join(function.body))
+        if isinstance(screened, LeftOut):
+            return screened
+        day = self._written(function)
+        stored = blank.model_copy(update={"fill_in": self.fill_in}).model_dump(exclude_none=True)
+        return {
+            "id": function.id,
+            "category": function.module.name,
+            "concept": path,  # a prompt shows the other functions of its file, so a split must not separate them
+            **({} if day is None else {"date": str(day)}),
+            "in_process": screened.in_process,
+            "time_limit": screened.limits.cpu_s,
+            "prompt": function_prompt(function, self.modules, self.python, self.survey.exceptions.get(function.id, ())),
+            "repo_function": {**stored, "tests": parts_of(screened)[0].expected_tests},
+        }
+
+    def _written(self, function: Function) -> date | None:
+        return self.history.written(function.module.path, function.definition.docstring + 1, function.body)
+
+
+def _fill(
+    folder: SetFolder, maker: _ProblemMaker, functions: Sequence[Function], spec: FromRepoSpec, listener: Listener
+) -> int:
+    """Keep or reject each function in order, until the limit is reached. Returns how many were not tried."""
+    waiting = deque[Function]()
+    for function in functions:
+        if (left_out := maker.unfit(function)) is None:
+            waiting.append(function)
+        else:
+            folder.add(left_out)
+    limit = len(folder.problems) + len(waiting) if spec.limit is None else spec.limit
+    screening, workers = Screening(maker.checkout), spec.worker_count
+    running = deque[Future[JSONObject | LeftOut]]()
+    pool = ThreadPoolExecutor(workers, "screening")
+    try:
+        while True:  # results are stored in order, so that the set does not depend on the number of workers
+            while waiting and len(running) < min(4 * workers, limit - len(folder.problems)):
+                running.append(pool.submit(maker.make, waiting.popleft(), screening))
+            if not running:
+                return len(waiting)
+            kept = len(folder.problems)
+            listener(Counted("problems", kept, min(limit, kept + len(running) + len(waiting))))
+            folder.add(running.popleft().result())
+    finally:
+        pool.shutdown(cancel_futures=True)

@@ -1,0 +1,182 @@
+"""Divides a commit into its change to the source, which an agent has to make, and its change to the tests."""
+
+from __future__ import annotations
+
+import difflib
+import re
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from pathlib import PurePosixPath
+
+from halo_forge.problems.projects.commits import differing
+from halo_forge.tasks.commit import inline_tests
+from halo_forge.tasks.project import own_tests
+from halo_forge.types.languages import NAMES, Language
+from halo_forge.types.project import Roles, Tree, comes_with_tests, is_test_file
+from halo_forge.verifiers.joining import braces
+
+_NO_SOURCE = re.compile(r"(?:^|/)\.|^docs?/|\.(?:md|mdx|rst|adoc)$|(?:^|/)[A-Z-]+(?:\.txt)?$")
+_EXTENSIONS = NAMES | {
+    **dict.fromkeys(("cjs", "mjs", "jsx"), Language.JAVASCRIPT),
+    **dict.fromkeys(("mts", "cts"), Language.TYPESCRIPT),
+    **dict.fromkeys(("hh", "ipp", "inl"), Language.CPP),
+}
+_DECLARES = re.compile(r"(?:^|/)(?:pom\.xml|CMakeLists\.txt|\.[^/]*)$|\.(?:cmake|gradle|gradle\.kts)$")
+_PYTHON_STRINGS = (r"#[^\n]*", r'"""(?:[^\\]|\\.)*?"""', r"'''(?:[^\\]|\\.)*?'''", r'"(?:[^"\\\n]|\\.)*"')
+LEXERS: Mapping[Language | None, braces.Lexer] = {
+    Language.PYTHON: braces.Lexer(*_PYTHON_STRINGS, r"'(?:[^'\\\n]|\\.)*'"),
+    Language.GO: braces.GO,
+    Language.RUST: braces.VALID_RUST,
+    **dict.fromkeys((Language.JAVASCRIPT, Language.TYPESCRIPT), braces.JAVASCRIPT),
+    **dict.fromkeys((Language.C, Language.CPP), braces.C_FAMILY),
+    **dict.fromkeys((Language.CSHARP, Language.JAVA, Language.PHP), braces.JAVA),
+}
+_COMMENT = re.compile(r"/\*|//(?!go:)")  # go:embed and go:build are code
+_COPYRIGHT = re.compile(r"copyright|©", re.IGNORECASE)
+_NAMES_A_VERSION = re.compile(r"version", re.IGNORECASE)
+_TAG_OF_AN_IMAGE = re.compile(r"^(\s*(?:FROM(?: +--\S+)*|image:) +[^\s:@]+)[:@][\w.:@-]+(?=(?: +AS +\S+)?$)", re.I)
+_ONLY_SETS_A_VERSION = re.compile(r"""[^<>()]*[=: ]\s*["']?v?\d+(?:\.\d+)+[\w.+-]*["']?[,;]?\s*""")  # VERSION = "1.2"
+_LONGEST_LINE = 200  # characters; a longer one may be a whole minified program
+_NUMBERS = re.compile(r"\d+(?:[.-]\d+)*")
+
+
+@dataclass(frozen=True, slots=True)
+class Edit:
+    """The text of a file, or of a part of it, before and after a commit. It is empty where the file is missing."""
+
+    path: str
+    before: str
+    after: str
+
+    def added_lines(self) -> list[str]:
+        """The lines that are new. A line that is only moved or indented is not."""
+        old = {line.strip() for line in self.before.split("\n")}
+        return [line for line in self.after.split("\n") if line.strip() not in old]
+
+    def changes_behaviour(self) -> bool:
+        """Whether it changes more than comments, the years of a copyright, and lines that set a version."""
+        return _essence(self.path, self.before) != _essence(self.path, self.after)
+
+    def patch(self) -> str:
+        """The edit as a patch, for a file that exists before and after it."""
+        old, new = (re.findall(r".*\n|.+", text) for text in (self.before, self.after))
+        lines = difflib.unified_diff(old, new, f"a/{self.path}", f"b/{self.path}")
+        ended = (line if line.endswith("\n") else f"{line}\n\\ No newline at end of file\n" for line in lines)
+        return f"diff --git a/{self.path} b/{self.path}\n{''.join(ended)}" if old != new else ""
+
+
+@dataclass(frozen=True, slots=True)
+class Change:
+    """A commit, as three trees and as edits.
+
+    Attributes:
+        tested: the source of `before` with the files of `after` that come with the tests.
+        source: the edits to everything but tests, their configuration and documentation.
+        tests: the edits to test files, and to the tests inside source files.
+    """
+
+    before: Tree
+    tested: Tree
+    after: Tree
+    source: tuple[Edit, ...]
+    tests: tuple[Edit, ...]
+    roles: Roles
+
+    @classmethod
+    def of(cls, before: Tree, committed: Tree, paths: Sequence[str], roles: Roles) -> Change:
+        """The change that takes the files `paths` from the tree `committed`."""
+        tested = _with_files(before, committed, filter(roles.comes_with_tests, paths))
+        after = _with_files(before, committed, paths)
+        source, tests = [], []
+        for path in differing(before, after):
+            old, new = text_of(before, path), text_of(after, path)
+            if is_source(path, roles):
+                old_source, old_tests = inline_tests.split(path, old)
+                new_source, new_tests = inline_tests.split(path, new)
+                source.append(Edit(path, old_source, new_source))
+                tests.append(Edit(path, old_tests, new_tests))
+            elif _is_test(path, roles):
+                tests.append(Edit(path, old, new))
+        return cls(
+            before,
+            tested,
+            after,
+            source=tuple(edit for edit in source if edit.before.strip() != edit.after.strip()),
+            tests=tuple(edit for edit in tests if edit.after not in ("", edit.before)),
+            roles=roles,
+        )
+
+    @property
+    def changes_only_test_files(self) -> bool:
+        """Whether no helper and no data has changed, on which other tests could depend."""
+        return all(own_tests.defines_tests(edit.after) for edit in self.tests)
+
+    def with_manifests_of(self, other: Tree, manifests: Iterable[str]) -> Change:
+        """The change in whose trees these files are as `other` has them."""
+        paths = list(manifests)
+        before, tested, after = (_with_files(tree, other, paths) for tree in (self.before, self.tested, self.after))
+        return replace(self, before=before, tested=tested, after=after)
+
+    def with_inline_tests(self) -> Change:
+        """The change in which `tested` also has the new tests that stand in source files."""
+        files = dict(self.tested.files)
+        for edit in self.tests:
+            if is_source(edit.path, self.roles) and edit.path in files:
+                source = inline_tests.removed(edit.path, text_of(self.before, edit.path))
+                files[edit.path] = f"{source.rstrip()}{edit.after}\n".encode(errors="surrogateescape")
+        return replace(self, tested=Tree(files, self.tested.executable))
+
+
+def is_source(path: str, roles: Roles) -> bool:
+    """Whether a change to this file may change what the project does."""
+    return not roles.comes_with_tests(path) and not is_documentation(path)
+
+
+def is_documentation(path: str) -> bool:
+    """Whether a file is documentation, or has settings of other tools than the tests."""
+    return _NO_SOURCE.search(path) is not None
+
+
+def _is_test(path: str, roles: Roles) -> bool:
+    """Whether a file is a test, a helper or data, as opposed to a declaration of tests or dependencies."""
+    if not roles.comes_with_tests(path):
+        return False
+    return is_test_file(path) or not (comes_with_tests(path) or _DECLARES.search(path) or is_documentation(path))
+
+
+def language_of(path: str) -> Language | None:
+    """The language of a file, by its extension."""
+    return _EXTENSIONS.get(PurePosixPath(path).suffix.removeprefix("."))
+
+
+def text_of(tree: Tree, path: str) -> str:
+    """The text of a file; empty if the tree lacks it."""
+    return tree.files.get(path, b"").decode(errors="surrogateescape")
+
+
+def _essence(path: str, text: str) -> list[str]:
+    """The lines of a file that can change what it does."""
+    language = language_of(path)
+    if (lexer := LEXERS.get(language)) is not None:
+        code, position = [], 0
+        for found in lexer.literals(text):
+            if _COMMENT.match(found[0]) or (language is Language.PYTHON and found[0].startswith("#")):
+                code.append(text[position : found.start()])
+                position = found.end()
+        text = "".join([*code, text[position:]])
+    lines = [_TAG_OF_AN_IMAGE.sub(r"\1", line.rstrip()) for line in text.split("\n") if line.strip()]
+    return [_NUMBERS.sub("", line) if _has_only_dated_numbers(line) else line for line in lines]
+
+
+def _has_only_dated_numbers(line: str) -> bool:
+    if len(line) > _LONGEST_LINE:
+        return False
+    return bool(_COPYRIGHT.search(line) or (_NAMES_A_VERSION.search(line) and _ONLY_SETS_A_VERSION.fullmatch(line)))
+
+
+def _with_files(tree: Tree, other: Tree, paths: Iterable[str]) -> Tree:
+    """`tree` with these files as `other` has them, or without them if it has none."""
+    taken = set(paths)
+    files = {path: content for path, content in tree.files.items() if path not in taken}
+    files |= {path: other.files[path] for path in sorted(taken & other.files.keys())}
+    return Tree(files, (tree.executable - taken) | (other.executable & taken))

@@ -1,0 +1,295 @@
+"""Finds the definitions in a source file with tree-sitter, with their signatures and without their bodies."""
+
+from __future__ import annotations
+
+import functools
+import re
+import textwrap
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from importlib import import_module
+from typing import TYPE_CHECKING
+
+from halo_forge.data.from_repo.commits.change import language_of
+from halo_forge.types.languages import Language
+
+if TYPE_CHECKING:
+    import tree_sitter
+    from tree_sitter import Node
+
+WORD = re.compile(r"[^\W\d]\w*")
+_NOTHING = "(?!)"
+_FUNCTION_VALUES = ("arrow_function", "function_expression", "function", "generator_function")
+_VALUES = ("body", "value", "right", "default_value", "accessors")
+_NO_SIGNATURE = ("field_initializer_list", "initializer_list", "block")
+_DECORATORS = ("decorator", "attribute_item")
+_MACRO_BEFORE_A_DEFINITION = re.compile(rb"(?:(?<=^class )|(?<=^struct )|^[ \t]*)[A-Z]+_[A-Z_]+(?=\s+[A-Za-z])", re.M)
+_HAS_A_NAME = re.compile(r"declarator$|^variable_(?:declaration|name)$|^(?:property|const)_element$|^name$")
+_COMMENT_AT_END = re.compile(r"(?:\n\s*(?:#|//) .*)+\Z")
+_DEEPEST = 100  # nodes; generated code can nest without limit
+
+
+@dataclass(frozen=True, slots=True)
+class Definition:
+    """A name that a file defines or passes on.
+
+    Attributes:
+        signature: its text up to its body or its value.
+        owners: the definitions that it is a member of, outermost first.
+        is_type: whether it has members.
+        is_import: whether it is defined elsewhere. The signature is then the whole statement.
+    """
+
+    name: str
+    signature: str
+    owners: tuple[Definition, ...]
+    is_public: bool
+    is_type: bool = False
+    is_import: bool = False
+
+    @property
+    def key(self) -> tuple[str, ...]:
+        """Equal for two definitions that callers cannot tell apart."""
+        signature = "" if self.is_import else self.signature
+        return self.name, re.sub(r"[\s,]", "", signature), *(owner.name for owner in self.owners)
+
+
+@dataclass(frozen=True, slots=True)
+class Grammar:
+    """What the nodes of one language's grammar mean. All but `package` are patterns; most match a node's type.
+
+    Attributes:
+        package: the module of the grammar, and the function in it.
+        definitions: the nodes that define a name.
+        types: those that have members.
+        wrappers: the nodes whose start belongs to the signature of the definition in them, such as ``export``.
+        private: matches ``NAME OWNER``, followed by the signature on a second line, if only the project may use it.
+        attribute: finds the members that a method's body defines.
+        imports: matches the start of a statement that makes the names after it available.
+    """
+
+    package: tuple[str, str]
+    definitions: str
+    types: str
+    private: str
+    wrappers: str = _NOTHING
+    attribute: str = _NOTHING
+    imports: str = _NOTHING
+
+
+def _javascript(package: str, function: str) -> Grammar:
+    return Grammar(
+        (package, function),
+        definitions=r"(?:generator_)?function_(?:declaration|signature)|variable_declarator|type_alias_declaration"
+        r"|(?:abstract_)?method_(?:definition|signature)|(?:public_)?field_definition|property_(?:signature|identifier)"
+        r"|enum_assignment|assignment_expression",
+        types=r"(?:abstract_)?class_declaration|(?:interface|enum)_declaration|internal_module",
+        wrappers=r"export_statement|(?:lexical|variable|ambient)_declaration",
+        private=r"_|.*\n(?:static )?(?:#|private\b|protected\b)",
+        attribute=r"(?m)^\s*(this\.(\w+))\s*=(?!=)",
+        imports=r"export\s+(?:type\s+)?(?=[{*])|module\.exports\s*=\s*(?=\{[\w\s,]*\})",
+    )
+
+
+def _with_classes(package: str, function: str = "language") -> Grammar:
+    return Grammar(
+        (package, function),
+        definitions=r"(?:method|constructor|field|constant|const|property|enum_member|annotation_type_element)_declaration"
+        r"|enum_(?:constant|case)|function_definition",
+        types=r"(?:class|interface|enum|record|struct|trait|namespace|annotation_type)_declaration",
+        private=r"(?s:.*\n[^(]*\bprivate\b)",
+    )
+
+
+# It reads C too, whose headers have the same extension.
+_CPP = Grammar(
+    ("tree_sitter_cpp", "language"),
+    definitions=r"(?:function|type)_definition|(?:field_|alias_)?declaration|enumerator|preproc_(?:function_)?def",
+    types=r"(?:class|struct|union|enum)_specifier|namespace_definition",
+    wrappers=r"template_declaration",
+    private=r"\w+ \nstatic (?!inline|constexpr)",
+)
+GRAMMARS: Mapping[Language | None, Grammar] = {
+    Language.PYTHON: Grammar(
+        ("tree_sitter_python", "language"),
+        definitions=r"function_definition|assignment",
+        types=r"class_definition",
+        private=r"_(?!_\w+__ )",
+        attribute=r"(?m)^\s*(self\.(\w+)(?:\s*:[^=\n]+?)?)\s*=(?!=)",
+        imports=r"from\s+\S+\s+import\b",
+    ),
+    Language.GO: Grammar(
+        ("tree_sitter_go", "language"),
+        definitions=r"(?:function|method|field)_declaration|method_elem|(?:const|var)_spec|type_alias",
+        types=r"type_spec",
+        wrappers=r"(?:type|const|var)_declaration",
+        private=r"[^A-Z]",
+    ),
+    Language.RUST: Grammar(
+        ("tree_sitter_rust", "language"),
+        definitions=r"(?:function|function_signature|const|static|type)_item|enum_variant|field_declaration"
+        r"|associated_type|macro_definition",
+        types=r"(?:struct|enum|union|trait|impl|mod)_item",
+        private=r"(?!.*\b(?:enum|trait|for)\b).*\n(?:#.*\n)*+(?!pub\s|impl\b|macro_rules)",
+        imports=r"(?:pub(?:\([^)]*\))?\s+)?use\b",
+    ),
+    Language.JAVASCRIPT: _javascript("tree_sitter_javascript", "language"),
+    Language.TYPESCRIPT: _javascript("tree_sitter_typescript", "language_typescript"),
+    Language.C: _CPP,
+    Language.CPP: _CPP,
+    Language.JAVA: _with_classes("tree_sitter_java"),
+    Language.CSHARP: _with_classes("tree_sitter_c_sharp"),
+    Language.PHP: _with_classes("tree_sitter_php", "language_php"),
+}
+_TSX = _javascript("tree_sitter_typescript", "language_tsx")
+
+
+def definitions(path: str, text: str) -> list[Definition]:
+    """The definitions of a file, apart from local ones. There are none if its language is unknown."""
+    from tree_sitter import Parser
+
+    if (grammar := _TSX if path.endswith(".tsx") else GRAMMARS.get(language_of(path))) is None:
+        return []
+    source = text.encode(errors="replace")
+    # The parser does not know macros such as LIBRARY_EXPORT, and takes them for types.
+    parsed = _MACRO_BEFORE_A_DEFINITION.sub(lambda macro: b" " * len(macro[0]), source) if grammar is _CPP else source
+    root = Parser(_language(*grammar.package)).parse(parsed).root_node
+    return list(_Reader(grammar, source).members(root, (), 0))
+
+
+@functools.cache
+def _language(package: str, function: str) -> tree_sitter.Language:
+    import tree_sitter
+
+    return tree_sitter.Language(getattr(import_module(package), function)())
+
+
+@dataclass(frozen=True, slots=True)
+class _Reader:
+    grammar: Grammar
+    source: bytes
+
+    def members(self, parent: Node, owners: tuple[Definition, ...], depth: int) -> Iterator[Definition]:
+        """The definitions below a node. Whatever is no definition is searched too, such as an ``#if``."""
+        is_open = not (self.grammar is _CPP and parent.parent is not None and parent.parent.type == "class_specifier")
+        for node in parent.named_children if depth < _DEEPEST else ():
+            if node.type == "access_specifier":
+                is_open = self._text(node) != "private"
+            for found in self._read(node, owners, depth + 1):
+                yield found if is_open else Definition(found.name, found.signature, found.owners, is_public=False)
+
+    def _read(self, node: Node, owners: tuple[Definition, ...], depth: int) -> Iterator[Definition]:
+        grammar, text = self.grammar, self._text(node)
+        is_statement = node.type.endswith(("_statement", "_declaration"))
+        if is_statement and (start := re.match(grammar.imports, text)):
+            yield from (
+                Definition(name, text, owners, True, is_import=True) for name in WORD.findall(text, start.end())
+            )
+        elif (inner := self._type_in(node)) is not None:
+            yield from self._type(inner, node, owners, depth)
+        elif re.fullmatch(grammar.definitions, node.type):
+            if (name := self._name(node)) is not None:
+                yield self._definition(name, self._signature(node, _value(node)), owners)
+            for signature, name in re.findall(grammar.attribute, text) if owners else ():
+                yield self._definition(name, signature, owners)
+        elif "call" not in node.type and "expression" not in node.type.removesuffix("expression_statement"):
+            yield from self.members(node, owners, depth)
+
+    def _type_in(self, node: Node) -> Node | None:
+        """The node of the type that this one defines, as in C's ``typedef struct {…} name``."""
+        inner = node.child_by_field_name("type") if self.grammar is _CPP else None
+        if inner is not None and inner.child_by_field_name("body") is not None:
+            return inner
+        if node.type == "type_alias_declaration":
+            return node if any(child.type == "object_type" for child in node.children) else None
+        return node if re.fullmatch(self.grammar.types, node.type) else None
+
+    def _type(self, node: Node, whole: Node, owners: tuple[Definition, ...], depth: int) -> Iterator[Definition]:
+        body = node.child_by_field_name("body") or node.child_by_field_name("value")
+        if node.type == "type_spec":  # Go's
+            kind = node.child_by_field_name("type")
+            has_members = kind is not None and kind.type in ("struct_type", "interface_type")
+            body = kind if has_members else None
+        name = self._name(whole) or self._name(node) or ""
+        if body is not None and node.type == "type_spec":
+            signature = f"{self._signature(node, body)} {body.type.removesuffix('_type')}"
+        elif body is not None and body.type == "ordered_field_declaration_list":  # a tuple struct of Rust
+            signature = self._signature(node, None)
+        else:
+            signature = self._signature(whole, body)
+        if whole.type == "type_definition":
+            signature += f" {{ … }} {name}"
+        definition = self._definition(name, signature, owners, is_type=not signature.startswith("namespace"))
+        if node.type != "impl_item" or node.child_by_field_name("trait") is not None:  # or it only groups methods
+            yield definition
+        if body is not None:
+            yield from self.members(body, (*owners, definition), depth)
+
+    def _definition(
+        self, name: str, signature: str, owners: tuple[Definition, ...], *, is_type: bool = False
+    ) -> Definition:
+        owner = " ".join(owners[-1].signature.split()) if owners else ""
+        is_private = re.match(self.grammar.private, f"{name} {owner}\n{signature}") is not None
+        return Definition(name, signature, owners, not is_private, is_type)
+
+    def _name(self, node: Node) -> str | None:
+        if node.type == "assignment_expression":
+            found = re.match(r"(?:(?:module\.)?exports|\w+(?:\.prototype)?)\.(\w+)\s*=", self._text(node))
+            return None if found is None or found[1] == "exports" else found[1]
+        while node.named_children and node.type not in ("destructor_name", "operator_name"):
+            fields = (
+                "declarator",
+                "name",
+                "left",
+                "property",
+                *(("type",) if node.type.startswith(("impl", "gen")) else ()),
+            )
+            if node.type == "qualified_identifier":  # in C++, the body of a member that its class has declared
+                return None
+            inner = next(filter(None, map(node.child_by_field_name, fields)), None)
+            # Some grammars give no name to the child that has the name.
+            inner = inner or next((one for one in node.named_children if _HAS_A_NAME.search(one.type)), None)
+            if inner is None:
+                return None
+            node = inner
+        return found[0] if (found := WORD.search(self._text(node))) else None
+
+    def _signature(self, node: Node, value: Node | None) -> str:
+        """The text of a node up to its value, with the keywords and decorators before it."""
+        first, keywords = node, ""
+        while first.parent is not None and re.fullmatch(self.grammar.wrappers, first.parent.type):
+            if first.prev_named_sibling is not None and first.prev_named_sibling.type == first.type:
+                keywords = f"{self._text(first.parent.children[0])} "  # one of several in a statement
+                break
+            first = first.parent
+        start = first
+        while start.prev_named_sibling is not None and start.prev_named_sibling.type in _DECORATORS:
+            start = start.prev_named_sibling
+        # Python's grammar puts the first comments of a body before it. They may explain the solution.
+        while value is not None and value.prev_sibling is not None and value.prev_sibling.type == "comment":
+            value = value.prev_sibling
+        end = node.end_byte if value is None else value.start_byte
+        indent = " " * start.start_point.column
+        text = textwrap.dedent(indent + self.source[start.start_byte : end].decode(errors="replace"))
+        text = re.sub(r"^(const|var|type) \(\s*(?://.*\s*)*", r"\1 ", text)  # the first of a group in Go
+        return keywords + re.sub(r"(?:\s*(?:=>|[=:;{]))?\s*\Z", "", _COMMENT_AT_END.sub("", text.rstrip()))
+
+    def _text(self, node: Node) -> str:
+        return self.source[node.start_byte : node.end_byte].decode(errors="replace")
+
+
+def _value(node: Node) -> Node | None:
+    """The body or the value of a definition. That of a function which is a value starts after its parameters."""
+    if node.type in ("type_alias_declaration", "enum_variant"):
+        return node.child_by_field_name("value") if node.type == "enum_variant" else None
+    if node.type == "macro_definition":
+        return node.children[2]
+    early = next((child for child in node.children if child.type in _NO_SIGNATURE), None)
+    value = early or next(filter(None, map(node.child_by_field_name, _VALUES)), None)
+    if value is not None:
+        return value.child_by_field_name("body") or value if value.type in _FUNCTION_VALUES else value
+    inner = next((child for child in node.children if _HAS_A_NAME.search(child.type)), None)
+    if inner is not None and inner.type != "function_declarator" and (value := _value(inner)) is not None:
+        return value
+    is_alias = "alias" in node.type or node.type == "type_item"  # it has no value to hide
+    return None if is_alias else next((child for child in node.children if child.type == "="), None)

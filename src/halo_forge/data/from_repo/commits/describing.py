@@ -1,0 +1,128 @@
+"""Has the user's model write a task's description from the change and its tests: ``--describe``."""
+
+from __future__ import annotations
+
+import difflib
+import re
+import threading
+from collections.abc import Iterable, Sequence
+from typing import cast
+
+from halo_forge.data.from_repo.commits.change import Change, Edit
+from halo_forge.data.from_repo.commits.quoting import Quotes
+from halo_forge.data.from_repo.screening import LeftOut, Reason
+from halo_forge.errors import Cancelled, ModelError, quote
+from halo_forge.models.base import Engine, SamplingSettings
+from halo_forge.models.messages import Message, Prompt, Reply, Request, encodable
+from halo_forge.models.registry import EngineRequest, ModelSource, open_engine
+from halo_forge.runs.inputs import fetched
+from halo_forge.types import Anomaly, FinishReason
+from halo_forge.types.events import Listener
+
+_INSTRUCTIONS = """\
+You write a task for a programmer from a real commit. The programmer gets the repository as it was before the commit, \
+your text, and the signatures of the new public names. They see neither the change nor its tests. Those tests then \
+judge their work.
+
+Write the task as a good issue would state it:
+- Say what is wrong or missing today, and what should happen instead.
+- State all the behaviour that the failing tests check, including their edge cases. Give the exact names, options, \
+defaults, error types and texts that the tests rely on, because the programmer cannot guess them.
+- Give no solution. Do not say which lines to change or how, and do not quote the change. Do not copy the tests or \
+mention them. A short example of a call and its result is fine.
+- Leave out whatever the tests do not need.
+
+Reject the task if no such text can make it fair: for example, if the tests check private details of one \
+implementation, or if stating what they need would give the whole solution away.
+
+Reply with the text between <task> and </task>, or with the reason between <reject> and </reject>."""
+_QUOTES = "Your text quotes this line of the change: {line}\nWrite it again, and describe only the behaviour."
+_ANSWER = re.compile(r"<(task|reject)>((?:(?!<\1>).)*?)</\1>", re.S)
+_SETTINGS = SamplingSettings(max_tokens=8192, needs_chat="--describe")  # with room for thinking
+_LONGEST_PROMPT = 60_000  # characters
+_MOST_NAMED, _LONGEST_NAME = 40, 150  # of the failing tests
+_CONTEXT_LINES = 8
+
+
+class Describer:
+    """Asks one model. Safe to use from several threads, which wait for each other."""
+
+    def __init__(self, source: ModelSource, listener: Listener, cancel: threading.Event) -> None:
+        """Raises `ModelError` if the model cannot be used."""
+        engine = open_engine(EngineRequest(fetched(source, listener, cancel), _SETTINGS, _LONGEST_PROMPT))
+        if not hasattr(engine, "reply"):
+            engine.close()
+            raise ModelError(f"--describe needs a chat model, and {source.name} is none; name a model or a server")
+        self._engine, self._cancel = cast("Engine", engine), cancel
+        self._lock = threading.Lock()
+        self.name = self._engine.info.name
+
+    def close(self) -> None:
+        self._engine.close()
+
+    def describe(self, name: str, change: Change, message: str, failing: Sequence[str]) -> str | LeftOut:
+        """The description of the task `name`, or why it has none. A text that quotes the change gets a second try.
+
+        Raises:
+            ModelError: the model or its server failed, which says nothing about the task.
+        """
+        messages = [Message("user", encodable(describing_prompt(change, message, failing)))]
+        for _ in range(2):
+            reply = self._ask(name, messages)
+            if reply.finish_reason is FinishReason.CONTEXT or Anomaly.PROMPT_CUT in (reply.anomalies or ()):
+                return LeftOut(id=name, reason=Reason.NOT_DESCRIBED, detail="the prompt does not fit into its context")
+            kind, text = [("", ""), *_ANSWER.findall(reply.text)][-1]
+            if not text.strip():
+                return LeftOut(id=name, reason=Reason.NOT_DESCRIBED, detail=f"it replied {quote(reply.text)}")
+            if kind == "reject":
+                return LeftOut(id=name, reason=Reason.REJECTED, detail=text.strip())
+            if (line := Quotes(change).first_in(text)) is None:
+                return str(text).strip()
+            messages += [Message("assistant", reply.text), Message("user", encodable(_QUOTES.format(line=line)))]
+        return LeftOut(id=name, reason=Reason.NOT_DESCRIBED, detail=f"it quotes the change: {line}")
+
+    def _ask(self, name: str, messages: Sequence[Message]) -> Reply:
+        with self._lock:
+            replies = list(self._engine.reply([Request(Prompt(name, tuple(messages)))], self._cancel))
+        if self._cancel.is_set():
+            raise Cancelled("stopped")
+        if replies[0].finish_reason in (FinishReason.ERROR, FinishReason.REFUSED):
+            words = replies[0].error or replies[0].refusal
+            raise ModelError(f"{self.name} gave no description of {name}: {words}; run the same command to resume")
+        return replies[0]
+
+
+def destination(source: ModelSource) -> str:
+    """A sentence that says where the code goes."""
+    addresses = [] if source.address is None else [source.address, *source.further_addresses]
+    if not addresses:
+        return f"{source.name} describes the tasks on this machine, and no code leaves it"
+    return f"the change and the tests of each task are sent to {', '.join(address.base for address in addresses)}"
+
+
+def can_be_described(change: Change, message: str) -> bool:
+    """Whether the question about a change is short enough, whichever tests fail."""
+    return len(describing_prompt(change, message, ())) <= _LONGEST_PROMPT - _MOST_NAMED * _LONGEST_NAME
+
+
+def describing_prompt(change: Change, message: str, failing: Sequence[str]) -> str:
+    """The question about a change. The tests `failing` fail without it."""
+    more = [f"and {len(failing) - _MOST_NAMED} more"] if len(failing) > _MOST_NAMED else []
+    parts = {
+        "message": message,
+        "change": _diff(change.source),
+        "tests": _diff(change.tests),
+        "failing_tests": "\n".join([*(name[:_LONGEST_NAME] for name in failing[:_MOST_NAMED]), *more]),
+    }
+    return "\n\n".join([*(f"<{tag}>\n{text}\n</{tag}>" for tag, text in parts.items()), _INSTRUCTIONS])
+
+
+def _diff(edits: Iterable[Edit]) -> str:
+    lines: list[str] = []
+    for edit in edits:
+        if "\0" in edit.after:
+            lines.append(f"{edit.path} is a binary file that changes")
+        else:
+            old, new = edit.before.splitlines(), edit.after.splitlines()
+            lines += difflib.unified_diff(old, new, edit.path, edit.path, n=_CONTEXT_LINES, lineterm="")
+    return "\n".join(lines)

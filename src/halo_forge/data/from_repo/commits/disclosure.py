@@ -1,0 +1,264 @@
+"""Decides what an agent is told about a commit, and finds the names and texts of the change that it still cannot know.
+
+Nothing is run here. The result is a variant of the change with other names and texts in their place. A test that the
+variant fails needs one of them, and `screening` drops it. So a false alarm costs one run, and at worst a task.
+
+Limits: a test can also need behaviour that the message does not mention, which nothing here can see.
+"""
+
+from __future__ import annotations
+
+import codecs
+import posixpath
+import re
+import textwrap
+from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
+from dataclasses import dataclass
+
+from halo_forge.answers.code_blocks import whole_files
+from halo_forge.data.from_repo.commits.change import LEXERS, Change, Edit, is_source, language_of, text_of
+from halo_forge.data.from_repo.commits.definitions import WORD, Definition, definitions
+from halo_forge.data.from_repo.commits.roles import is_build_file
+from halo_forge.data.from_repo.commits.standard_names import standard_names
+from halo_forge.tasks.commit import inline_tests
+from halo_forge.types.languages import Language
+from halo_forge.types.project import Tree
+
+DECLARED = "The hidden tests use these new or changed declarations. Their bodies and values are left out."
+# In these languages, a test can use only names that some file declares.
+_DECLARE_ALL_NAMES = (Language.C, Language.CPP, Language.CSHARP, Language.JAVA)
+_CONSTRUCTORS = frozenset({"__init__", "__new__", "constructor"})
+_IMPORT_KEYWORDS = frozenset({"as", "crate", "from", "self", "type"})
+_PLACEHOLDER = re.compile(r"\\.|%(?:\(\w+\))?[-+#\d.]*[a-zA-Z]|\$?\{[^{}]*\}")
+_NO_TEXT = re.compile(r"\s*(?:/[/*]|#)")  # a comment
+_IMPORT = re.compile(r"""\s*(?:import\b|(?:[\w.]+ )?"[\w./-]+"\s*$|.*\b(?:from |require\()["']|[rR]?"{3})""")
+_MESSAGE = re.compile(r"""["'`].*\w\w +\w\w""", re.S)
+_SHORTEST_TEXT = 3  # characters
+_MOST_NAMED = 10  # files
+
+Span = tuple[int, int]
+
+
+@dataclass(frozen=True, slots=True)
+class Knowledge:
+    """What an agent knows of a commit.
+
+    Attributes:
+        prompt: the task.
+        unknown: the names and texts that the change shares with its tests, and that the agent cannot know.
+        variant: by path, the source files of the change in which these are replaced.
+    """
+
+    prompt: str
+    unknown: tuple[str, ...]
+    variant: Mapping[str, str]
+
+
+def knowledge_of(change: Change, message: str, usage: str) -> Knowledge:
+    """What an agent knows of a change that has this message. `usage` is the command that runs the tests."""
+    new_tests = "\n".join(line for edit in change.tests for line in edit.added_lines())
+    in_new_tests = set(WORD.findall(new_tests))
+    shown, private = _interface(change, message, in_new_tests)
+    listings = whole_files({path: _listing(group) for path, group in shown.items()})
+    ending = (
+        f"Run the existing tests with {_command(usage)}. They have to keep passing, unless they contradict the "
+        "description. Hidden tests will check your change."
+    )
+    prompt = _prompt(change, message, [DECLARED, listings, ending] if shown else [ending])
+
+    known = _Known(prompt, change.before)
+    shared = {word for edit in change.source for word in _new_words(edit, change.after)} & in_new_tests
+    names = private | {word for word in shared if not known.has_name(word)}
+    spans = {edit.path: list(_unknown_texts(edit, new_tests, known)) for edit in change.source}
+    texts = {edit.after[start:end] for edit in change.source for start, end in spans[edit.path]}
+    return Knowledge(prompt, tuple(sorted(names | texts)), _variant(change, names, spans))
+
+
+def with_visible_tests(change: Change, message: str, usage: str) -> Knowledge:
+    """Like `knowledge_of`, for an agent that can read the tests, so that they need nothing that it cannot know."""
+    paths = [edit.path for edit in change.tests if edit.path in change.tested.files]
+    named = ", ".join(f"`{path}`" for path in paths[:_MOST_NAMED]) + (", …" if len(paths) > _MOST_NAMED else "")
+    ending = (
+        f"The repository already has the tests for this change, in {named}. Run the tests with {_command(usage)}. "
+        "Make the new ones pass, and keep the others passing."
+    )
+    return Knowledge(_prompt(change, message, [ending]), (), {})
+
+
+def _interface(change: Change, message: str, in_new_tests: Set[str]) -> tuple[dict[str, list[Definition]], set[str]]:
+    """The new definitions that the agent is told, by path, and the private names that the new tests use."""
+    in_tests = {word for edit in change.tests for word in WORD.findall(edit.after)}
+    in_message = set(WORD.findall(message))
+    new = [(edit.path, definition) for edit in change.source for definition in _new_definitions(edit)]
+    is_told = {one: one.is_public or one.name in in_message for _, one in new}
+    # The members of a private type that the tests do not use would only give the implementation away.
+    internal = {one.name for _, one in new if not one.is_public} - in_tests
+    offered = [(path, one) for path, one in new if is_told[one] and internal.isdisjoint(_owners(one))]
+    told = {one for _, one in offered if _is_used(one, in_tests)}
+    # A new type that a test or a signature names comes with all its members.
+    in_signatures = {word for one in told for word in WORD.findall(one.signature)}
+    told |= {one for _, one in offered if one.is_type and one.name in in_signatures}
+    told |= {one for _, one in offered if one.owners and one.owners[-1].is_type and one.owners[-1] in told}
+
+    shown: dict[str, list[Definition]] = {}
+    for path, one in offered:
+        if one in told:
+            shown.setdefault(path, []).append(one)
+    private = {one.name for _, one in new if not is_told[one]} & in_new_tests
+    return shown, private - {one.name for one in told}
+
+
+def _new_definitions(edit: Edit) -> Iterator[Definition]:
+    """The definitions that are new in a file, or that have a new signature."""
+    old = {definition.key for definition in definitions(edit.path, edit.before)}
+    # Only a package imports names for others.
+    shows_imports = language_of(edit.path) is not Language.PYTHON or edit.path.endswith("__init__.py")
+    for definition in definitions(edit.path, edit.after):
+        if definition.key not in old and (shows_imports or not definition.is_import):
+            yield definition
+
+
+def _owners(definition: Definition) -> list[str]:
+    """The names of the types that a definition is a member of, or the words of a Go method's receiver."""
+    receiver = re.match(r"func \([^)]*\)", definition.signature)
+    return [owner.name for owner in definition.owners] if receiver is None else WORD.findall(receiver[0])
+
+
+def _is_used(definition: Definition, words: Set[str]) -> bool:
+    if definition.name in _CONSTRUCTORS:
+        return bool(definition.owners) and definition.owners[-1].name in words
+    return definition.name in words and not (definition.is_import and definition.name in _IMPORT_KEYWORDS)
+
+
+def _prompt(change: Change, message: str, ending: Sequence[str]) -> str:
+    """The task, with what the agent has to know of the build files that it cannot change."""
+    parts = ["Make the following change to this repository.", message] if message else []
+    fixed = [path for path in change.roles.supplied if is_build_file(path)]
+    if fixed:
+        parts.append(
+            f"Your changes to {', '.join(f'`{path}`' for path in fixed)} are not kept, because it defines tests."
+        )
+    listed = "\n".join(text_of(change.after, path) for path in change.after.files if _lists_sources(path, change))
+    created = (edit.path for edit in change.source if edit.path not in change.before.files)
+    if expected := [path for path in created if posixpath.basename(path) in listed]:
+        parts.append(f"The build will expect these new files: {', '.join(f'`{path}`' for path in expected)}.")
+    return "\n\n".join([*parts, *ending])
+
+
+def _lists_sources(path: str, change: Change) -> bool:
+    return is_build_file(path) and change.roles.comes_with_tests(path)
+
+
+def _command(usage: str) -> str:
+    return f"`{usage}`, and read their results in the file `$REPORT`" if "REPORT" in usage else f"`{usage}`"
+
+
+def _listing(group: Iterable[Definition]) -> str:
+    """The signatures, each member indented below that of its owner."""
+    lines: dict[tuple[str, ...], str] = {}
+    for definition in group:
+        signatures = [one.signature for one in (*definition.owners, definition)]
+        for depth, signature in enumerate(signatures):
+            lines.setdefault(tuple(signatures[: depth + 1]), textwrap.indent(signature, "    " * depth))
+    return "\n".join(lines.values())
+
+
+class _Known:
+    """Everything that an agent can read: its prompt and its tree."""
+
+    def __init__(self, prompt: str, tree: Tree) -> None:
+        self._prompt = " ".join(prompt.split())
+        self._files = [*tree.files.values(), "\n".join(tree.files).encode()]
+
+    def is_stated(self, text: str) -> bool:
+        """Whether the prompt has the text as whole words. Their case counts, as it does for a test."""
+        return _has_words(self._prompt, " ".join(text.split()))
+
+    def has_name(self, name: str) -> bool:
+        """Whether a name is known. The prompt may have it in any case, because the project's style decides that."""
+        return _has_words(self._prompt.lower(), name.lower()) or self.has(name)
+
+    def has(self, text: str) -> bool:
+        """Whether the text occurs in the prompt or in the tree as whole words."""
+        if self.is_stated(text):
+            return True
+        wanted = text.encode(errors="surrogateescape")
+        return any(_has_words(file.decode(errors="surrogateescape"), text) for file in self._files if wanted in file)
+
+
+def _has_words(text: str, words: str) -> bool:
+    return words in text and re.search(rf"(?<!\w){re.escape(words)}(?!\w)", text) is not None
+
+
+def _new_words(edit: Edit, tree: Tree) -> set[str]:
+    """The identifiers that the code of a file did not have before, apart from those of its language and libraries."""
+    language = language_of(edit.path)
+    if (lexer := LEXERS.get(language)) is None:
+        return set(WORD.findall(edit.after)) - set(WORD.findall(edit.before))
+    before, after = (set(WORD.findall(lexer.mask_literals(text))) for text in (edit.before, edit.after))
+    if language in _DECLARE_ALL_NAMES:
+        return {definition.name for definition in definitions(edit.path, edit.after)} & (after - before)
+    own = {name.partition(".")[0] for path in tree.files for name in path.split("/")}
+    return after - before - standard_names(language, edit.after, own)
+
+
+def _unknown_texts(edit: Edit, tests: str, known: _Known) -> Iterator[Span]:
+    """The longest runs of words in a file's new strings that the tests repeat, and that are not known."""
+    undone = Edit(edit.path, before=edit.after, after=edit.before)
+    removed = {_wording(edit.before[start:end]) for start, end in _new_strings(undone)} - {()}
+    for start, end in _new_strings(edit):
+        # If only the punctuation or the placeholders of a message change, the tree has its words, but not its new form.
+        is_known = known.is_stated if _wording(edit.after[start:end]) in removed else known.has
+        # A placeholder or an escape ends a run, because the tests have its value there.
+        fixed = _PLACEHOLDER.sub(lambda found: "\0" * len(found[0]), edit.after[start:end])
+        words = list(WORD.finditer(fixed))
+        first = 0
+        while first < len(words):
+            last = first
+            while last < len(words) and _has_words(tests, fixed[words[first].start() : words[last].end()]):
+                last += 1
+            if last > first:
+                span = start + words[first].start(), start + words[last - 1].end()
+                if span[1] - span[0] >= _SHORTEST_TEXT and not is_known(edit.after[span[0] : span[1]]):
+                    yield span
+            first = max(last, first + 1)
+
+
+def _wording(string: str) -> tuple[str, ...]:
+    """The words of a quoted message. A pattern, a key and a line of a language that has no lexer here have none."""
+    fixed = _PLACEHOLDER.sub(" ", string)
+    return tuple(WORD.findall(fixed)) if _MESSAGE.match(fixed) else ()
+
+
+def _new_strings(edit: Edit) -> Iterator[Span]:
+    """The string literals that a file did not have before. In a file of another kind, each new line is one."""
+    lexer = LEXERS.get(language_of(edit.path))
+    strings = re.finditer(r".+", edit.after) if lexer is None else lexer.literals(edit.after)
+    for found in strings:
+        line = edit.after[edit.after.rfind("\n", 0, found.start()) + 1 : found.end()]
+        if not (_NO_TEXT.match(found[0]) or _IMPORT.match(line) or found[0] in edit.before):
+            yield found.span()
+
+
+def _variant(change: Change, names: Set[str], spans: Mapping[str, list[Span]]) -> dict[str, str]:
+    """The source files that differ once the texts at `spans` are scrambled, and `names` are renamed everywhere."""
+    variant = {edit.path: _scrambled(edit.after, spans[edit.path]) for edit in change.source if spans[edit.path]}
+    if not names:
+        return variant
+    named = re.compile(rf"\b(?:{'|'.join(sorted(names))})\b")
+    languages = {language_of(edit.path) for edit in change.source} - {None}
+    edited = {edit.path for edit in change.source}
+    for path in change.after.files:
+        if path in edited or (is_source(path, change.roles) and language_of(path) in languages):
+            text = variant.get(path) or inline_tests.removed(path, text_of(change.after, path))
+            if named.search(text):
+                variant[path] = named.sub(r"\g<0>Other", text)
+    return variant
+
+
+def _scrambled(text: str, spans: Iterable[Span]) -> str:
+    """The text with other letters in these spans. Its length stays the same."""
+    for start, end in spans:
+        letters = re.sub(r"[^\W\x00-\x7f]", "x", codecs.encode(text[start:end], "rot13"))
+        text = text[:start] + letters + text[end:]
+    return text

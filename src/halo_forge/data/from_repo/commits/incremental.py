@@ -1,0 +1,103 @@
+"""Builds the commits of a CMake project incrementally while a set is made.
+
+Each tree starts from the last one that was built, whose files are kept in memory as an archive. An answer is never
+built like this: the archive has the compiled code of other commits, and so perhaps the answer.
+"""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+
+from halo_forge._util.scripts import shell_script
+from halo_forge.sandbox.base import RESULT_PATH, Command
+from halo_forge.sandbox.environment import MEBIBYTE
+from halo_forge.tasks.commit.verifier import CommitVerifier
+from halo_forge.tasks.project.applying import Patched
+from halo_forge.tasks.project.command import TestRun, encoded, tree_archive
+from halo_forge.tasks.project.verifier import project_of
+from halo_forge.types import Problem
+from halo_forge.types.project import Project, Tree
+
+_ARCHIVE = "built.tar"  # beside the project's directory
+_MAX_ARCHIVE_MB = 512
+_BUILT, _FAILED = 0, 1  # the statuses of incremental.sh with which there is an archive
+
+
+@dataclass(frozen=True, slots=True)
+class _Built:
+    """The sources that were built, and the project's directory afterwards."""
+
+    files: Mapping[str, bytes]
+    build: str
+    archive: bytes
+    has_succeeded: bool
+
+
+class IncrementalVerifier(CommitVerifier):
+    """Runs tests like its base, but compiles only what has changed. Only the strict sandbox has a fixed path for that.
+
+    Attributes:
+        clean_build_s: the CPU time of the first build, which an answer's build takes too.
+    """
+
+    clean_build_s = 0.0
+    _latest: _Built | None = None
+    _is_possible = True
+
+    def run_tests(self, problem: Problem, changed: Mapping[str, str], patched: Patched | None = None) -> TestRun:
+        project = project_of(problem)
+        if (built := self._built(problem, _final_tree(project, changed, patched))) is None:
+            return super().run_tests(problem, changed, patched)
+        # A build that has failed is repeated for its messages, and ends at once.
+        build = f"tar -xof ../{_ARCHIVE}" + ("" if built.has_succeeded else f" && {project.build}")
+        command = self._command(replace(problem, project=replace(project, build=build)), changed, patched)
+        return self._run(problem, _with_archive(command, built.archive))
+
+    def _built(self, problem: Problem, tree: Tree) -> _Built | None:
+        project, latest = project_of(problem), self._latest
+        if not self._is_possible or project.build is None:
+            return None
+        if latest is not None and (latest.files, latest.build) == (tree.files, project.build):
+            return latest
+        old = {} if latest is None else latest.files
+        removed = [path for path in old if path not in tree.files]
+        newer = Tree({path: data for path, data in tree.files.items() if old.get(path) != data}, tree.executable)
+        dependencies = self.dependencies(problem)
+        build = f"{self.surroundings.of(project, dependencies).linking}\n{project.build}"
+        script = shell_script(__package__, "incremental.sh")
+        argv = (
+            "/bin/sh",
+            "-c",
+            script,
+            "build",
+            RESULT_PATH,
+            _ARCHIVE,
+            shlex.join(["rm", "-f", "--", *removed]),
+            build,
+        )
+        limits = replace(self._limits(problem), file_mb=_MAX_ARCHIVE_MB)
+        command = Command(argv, limits, stdin=tree_archive(newer), wants_result=True)
+        done = self.surroundings.run(
+            project, dependencies, _with_archive(command, latest.archive) if latest else command
+        )
+        if done.exit_code not in (_BUILT, _FAILED) or len(done.result) >= _MAX_ARCHIVE_MB * MEBIBYTE:
+            self._is_possible = False  # the build is too large, or has reached a limit that a clean one will report
+            return None
+        if latest is None:
+            self.clean_build_s = done.cpu_s
+        built = self._latest = _Built(tree.files, project.build, done.result, done.exit_code == _BUILT)
+        return built
+
+
+def _final_tree(project: Project, changed: Mapping[str, str], patched: Patched | None) -> Tree:
+    files = {**project.tree.files, **{path: encoded(text) for path, text in changed.items()}}
+    deleted = frozenset() if patched is None else patched.deleted
+    return Tree({path: content for path, content in files.items() if path not in deleted}, project.tree.executable)
+
+
+def _with_archive(command: Command, archive: bytes) -> Command:
+    more_mb = 2 * len(archive) // MEBIBYTE
+    limits = replace(command.limits, tmp_mb=command.limits.tmp_mb + more_mb, file_mb=command.limits.file_mb + more_mb)
+    return replace(command, files={**command.files, _ARCHIVE: archive}, limits=limits)

@@ -1,0 +1,137 @@
+"""Reads the commits of a repository with git's plumbing commands, which write nothing and run no hooks."""
+
+from __future__ import annotations
+
+import hashlib
+import os
+import subprocess
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass
+from datetime import UTC, date, datetime
+from pathlib import Path
+
+from halo_forge.data.from_repo.files import is_secret
+from halo_forge.data.from_repo.history import git_command
+from halo_forge.errors import UserError, last_line, quote_path
+from halo_forge.problems.projects.tree import LEFT_OUT
+from halo_forge.types.project import is_inside
+
+_PLAIN_MODES = frozenset({"000000", "100644", "100755"})  # the first stands for a missing file
+_DEEPEST_BRANCH = 20  # people who pull from each other can nest branches to any depth
+# A partial clone would download missing files, and store them in the repository.
+_NO_DOWNLOADS = {"GIT_NO_LAZY_FETCH": "1", "GIT_ALLOW_PROTOCOL": "none"}
+
+
+@dataclass(frozen=True, slots=True)
+class Entry:
+    """A commit in the history.
+
+    Attributes:
+        day: the committer's date, in UTC.
+        order: the committer's Unix time, raised where necessary to exceed that of each parent.
+    """
+
+    hash: str
+    parents: tuple[str, ...]
+    day: date
+    order: int
+
+
+class Log:
+    """The history of HEAD. All paths are relative to `root`, which may be a directory inside the repository.
+
+    Every method raises `UserError` if git fails.
+
+    Attributes:
+        entries: the commits, newest first.
+        branches: for each merge of a branch, the commits that it brings in, oldest first. A merge that only brings a
+            branch up to date is not among them.
+        key: identifies the repository and the directory in it, in every full clone.
+    """
+
+    def __init__(self, root: Path, kept: Collection[str] = ()) -> None:
+        """The files `kept` count although they may be secret."""
+        self._root = root
+        self._kept = kept
+        self._by_hash: dict[str, Entry] = {}
+        for line in git(root, "rev-list", "--topo-order", "--reverse", "--timestamp", "--parents", "HEAD").splitlines():
+            time, name, *parents = line.decode().split()
+            order = max([int(time), *(self._by_hash[parent].order + 1 for parent in parents)])
+            self._by_hash[name] = Entry(name, tuple(parents), datetime.fromtimestamp(int(time), UTC).date(), order)
+        self.entries = sorted(self._by_hash.values(), key=lambda entry: (entry.order, entry.hash), reverse=True)
+        self.branches: dict[str, list[Entry]] = {}
+        self._follow(self.entries[0].hash, set())
+        directory = git(root, "rev-parse", "--show-prefix")
+        self.key = hashlib.sha256(self.entries[-1].hash.encode() + directory).hexdigest()[:32]
+
+    def message(self, entry: Entry) -> str:
+        """The whole message of a commit."""
+        output = git(self._root, "rev-list", "--max-count=1", "--encoding=UTF-8", "--format=%B", entry.hash)
+        return output.decode(errors="replace").partition("\n")[2].strip()
+
+    def changed_paths(self, entry: Entry) -> list[str]:
+        """The plain files that a commit adds, changes or deletes, compared with its first parent."""
+        fields = self._compare(entry, ["--raw", "-z"]).decode(errors="surrogateescape").split("\0")
+        changes = zip(fields[::2], fields[1::2], strict=False)
+        plain = (path for modes, path in changes if _PLAIN_MODES.issuperset(modes[1:].split()[:2]))
+        return [path for path in plain if is_kept(path) or path in self._kept]
+
+    def changed_by_each(self, entries: Sequence[Entry]) -> dict[str, list[str]]:
+        """The paths that each of many commits changes, by its hash. One call of git is far quicker than one each."""
+        pairs = "".join(f"{entry.hash} {entry.parents[0]}\n" for entry in entries).encode()
+        output = git(self._root, "diff-tree", "--stdin", "-r", "--relative", "--name-only", "-z", stdin=pairs)
+        changed: dict[str, list[str]] = {entry.hash: [] for entry in entries}
+        paths: list[str] = []
+        for field in output.decode(errors="surrogateescape").split("\0")[:-1]:
+            if field in changed:
+                paths = changed[field]
+            else:
+                paths.append(field)
+        return changed
+
+    def patch(self, entry: Entry, paths: Sequence[str]) -> bytes:
+        """What a commit does to these files, as a patch."""
+        options = ["--patch", "--binary", "--no-ext-diff", "--no-textconv"]
+        return self._compare(entry, options, paths) if paths else b""
+
+    def _follow(self, tip: str, seen: set[str], depth: int = 0) -> list[Entry]:
+        """The commits up to `tip` that are not `seen`, oldest first. The branches among them are noted."""
+        line = []
+        name: str | None = tip
+        while name is not None and name not in seen:
+            seen.add(name)
+            line.append(self._by_hash[name])
+            name = next(iter(line[-1].parents), None)
+        commits = []
+        for entry in reversed(line):
+            if len(entry.parents) == 2 and depth < _DEEPEST_BRANCH:
+                branch = self._follow(entry.parents[1], seen, depth + 1)
+                self.branches |= {entry.hash: branch} if branch else {}
+                commits += branch
+            commits.append(entry)
+        return commits
+
+    def _compare(self, entry: Entry, options: Sequence[str], paths: Sequence[str] = ()) -> bytes:
+        commits = (entry.parents[0], entry.hash)
+        return git(self._root, "--literal-pathspecs", "diff-tree", "-r", "--relative", *options, *commits, "--", *paths)
+
+
+def git(root: Path, *arguments: str, stdin: bytes = b"") -> bytes:
+    """The output of git in the directory `root`. Raises `UserError` if it fails."""
+    command = git_command(root, *arguments)
+    done = subprocess.run(command, input=stdin, capture_output=True, env=os.environ | _NO_DOWNLOADS, check=False)
+    if done.returncode != 0:
+        raise unreadable(root, last_line(done.stderr))
+    return done.stdout
+
+
+def unreadable(root: Path, cause: str) -> UserError:
+    """The error for a repository whose history cannot be read."""
+    advice = "name a full clone with at least one commit"
+    return UserError(f"git cannot read the commits of {quote_path(str(root))} ({cause}); {advice}")
+
+
+def is_kept(path: str) -> bool:
+    """Whether a tracked file may enter a set."""
+    names = path.split("/")
+    return is_inside(path) and LEFT_OUT.isdisjoint(names) and not is_secret(names[-1])

@@ -1,0 +1,247 @@
+"""The test runners that are recognised. To add one, add an entry to `RUNNERS`."""
+
+from __future__ import annotations
+
+import posixpath
+import re
+import shlex
+from collections.abc import Callable, Collection, Mapping, Sequence
+from dataclasses import dataclass, replace
+from pathlib import PurePosixPath
+
+from halo_forge.data.from_repo.commits.change import Edit
+from halo_forge.tasks.project.command import WITH_REPORT
+from halo_forge.tasks.project.own_tests import split_tests
+from halo_forge.types.languages import Language
+
+_MOST_NAMED = 100  # tests on a command line; for more, their files are named
+_GOOGLETEST_SUITE = re.compile(r"^TEST(?:_[FP])?\(\s*(\w+)", re.MULTILINE)  # "TEST_F(Parser, Empty)"
+
+
+@dataclass(frozen=True, slots=True)
+class Runner:
+    """How a project's tests are recognised and run.
+
+    Attributes:
+        language: that of a task whose changed files show none.
+        command: runs the tests. An agent is told it.
+        reporting: the further arguments with which it runs all tests, and writes a report to ``$REPORT``. If
+            `writes_report` is false, a report is made from what the command does.
+        test_files: a pattern of the paths that may have its tests.
+        manifest: the file that marks the directory in which it is run; ``None`` if it needs none.
+        has_packages: whether a directory below the top can have a manifest of its own, and is then tested by itself.
+        ecosystems: the package managers whose installed packages it needs, as keys of `ECOSYSTEMS`.
+        selection: gives the arguments that select the tests in some files or directories; ``None`` if it has none.
+        everything: the arguments that select all tests.
+        directory: where a runner without a manifest is run.
+        is_compiled: whether its tests are repeated in the sandbox that has built them, because building takes long.
+        of_edits: gives further arguments that select only the tests which some edits change, as far as they show them.
+        by_name: gives the arguments that select some reported tests, given also the files of its directory.
+    """
+
+    name: str
+    language: Language
+    command: str
+    reporting: str = ""
+    test_files: str = ""
+    manifest: str | None = None
+    has_packages: bool = False
+    ecosystems: tuple[str, ...] = ()
+    selection: Callable[[Sequence[str]], str] | None = shlex.join
+    everything: str = ""
+    directory: str = ""
+    writes_report: bool = True
+    is_compiled: bool = False
+    of_edits: Callable[[Sequence[Edit]], str] | None = None
+    by_name: Callable[[Collection[str], Collection[str]], list[str]] | None = None
+
+    def usage(self, paths: Sequence[str]) -> str:
+        """The command for the tests in these files or directories, or for all."""
+        chosen = self.selection(paths) if paths and self.selection is not None else self.everything
+        return f"{self.command} {chosen}".strip()
+
+    def test(self, paths: Sequence[str]) -> str:
+        """Like `usage`, with a report."""
+        if self.name == NODE_TEST:  # it takes whatever follows a path for another one
+            return f"{self.command} {self.reporting}{self.usage(paths).removeprefix(self.command)}"
+        return self._with_report(self.usage(paths))
+
+    def test_of_edits(self, paths: Sequence[str], edits: Sequence[Edit]) -> str:
+        """Like `test`, for as few tests as have all that the `edits` change in the files `paths`."""
+        further = self.of_edits(edits) if self.of_edits is not None else ""
+        return self._with_report(f"{self.usage(paths)} {further}") if further else self.test(paths)
+
+    def test_by_name(self, names: Collection[str], files: Collection[str]) -> str | None:
+        """Like `test`, for some reported tests; ``None`` if they can't be selected."""
+        arguments = self.by_name(names, files) if self.by_name is not None else []
+        return self._with_report(f"{self.command} {shlex.join(arguments)}") if arguments else None
+
+    def _with_report(self, command: str) -> str:
+        whole = f"{command} {self.reporting}".strip()
+        return whole if self.writes_report else f"{WITH_REPORT} {shlex.quote(whole)}"
+
+
+def in_directory(directory: str, command: str) -> str:
+    """A command that runs in a directory below the top. An empty command stays empty."""
+    return f"(cd {shlex.quote(directory)} && {command})" if directory and command else command
+
+
+def _go_packages(paths: Sequence[str]) -> str:
+    return shlex.join(dict.fromkeys(posixpath.dirname(one) if one.endswith(".go") else f"{one}/..." for one in paths))
+
+
+def changed_tests(edits: Sequence[Edit]) -> list[str]:
+    """The names or titles of the tests that these edits add or change."""
+    changed = []
+    for edit in edits:
+        old, new = split_tests(edit.before)[0], split_tests(edit.after)[0]
+        changed += [name for name, source in new.items() if source.strip() != old.get(name, "").strip()]
+    return changed
+
+
+def _go_tests(edits: Sequence[Edit]) -> str:
+    names = changed_tests(edits)
+    return shlex.join(["-run", f"^({'|'.join(names)})$"]) if names else ""
+
+
+def _ctest_tests(edits: Sequence[Edit]) -> str:
+    """CTest knows no files, but a test is usually named after its file or its suite. If none is, all are run."""
+    stems = {re.sub(r"^tests?_|_?(?:unit)?tests?$", "", PurePosixPath(edit.path).stem, flags=re.I) for edit in edits}
+    suites = {name for edit in edits for name in _GOOGLETEST_SUITE.findall(edit.after)}
+    if not (names := sorted(name for name in stems | suites if re.fullmatch(r"[\w-]+", name))):
+        return ""
+    pattern = shlex.quote("|".join(names))
+    is_known = f"ctest --test-dir {BUILD_DIRECTORY} -N -R {pattern} | grep -q 'Test *#'"
+    return f'-R "$({is_known} && echo {pattern} || echo .)"'
+
+
+def _pytest_ids(names: Collection[str], files: Collection[str]) -> list[str]:
+    """Turn the report's ``tests.test_a.TestB.test_c[1]`` into ``tests/test_a.py::TestB::test_c[1]``."""
+    ids: dict[str, str] = {}
+    for name in sorted(names):
+        dotted, bracket, parameters = name.partition("[")
+        parts = dotted.split(".")
+        for end in range(len(parts) - 1, 0, -1):
+            if (file := f"{'/'.join(parts[:end])}.py") in files:
+                # pytest refuses all ids if it does not know one, and odd parameters are changed in a report.
+                own = bracket + parameters if re.fullmatch(r"[\w./ -]*\]", parameters) else ""
+                ids["::".join([file, *parts[end:]]) + own] = file
+                break
+    return list(ids if len(ids) <= _MOST_NAMED else dict.fromkeys(ids.values()))
+
+
+def _unittest_names(names: Collection[str], files: Collection[str]) -> list[str]:
+    own = sorted(name for name in names if re.fullmatch(r"[\w.]+", name) and not name.startswith("unittest."))
+    return own if len(own) <= _MOST_NAMED else list(dict.fromkeys(name.rsplit(".", 2)[0] for name in own))
+
+
+def _module(path: str) -> str:
+    return posixpath.normpath(path).removesuffix(".py").replace("/", ".")
+
+
+def _django_labels(paths: Sequence[str]) -> str:
+    return shlex.join(_module(path) if path.endswith(".py") else posixpath.normpath(path) for path in paths)
+
+
+def _unittest_modules(paths: Sequence[str]) -> str:
+    """unittest's own discovery takes one directory, and names the tests otherwise if that is no package."""
+    modules = [shlex.quote(_module(path)) for path in paths if path.endswith(".py")]
+    directories = [posixpath.normpath(path) for path in paths if not path.endswith(".py")]
+    return " ".join([*modules, *(f"$(find {shlex.quote(one)} -name 'test*.py' | sort)" for one in directories)])
+
+
+def _maven_tests(paths: Sequence[str]) -> str:
+    inside = [found[1] for path in paths if (found := re.search(r"src/test/java/(.+)", path))]
+    classes = [name.removesuffix(".java") if name.endswith(".java") else f"{name}/**/*Test*" for name in inside]
+    modules = [path.partition("/src")[0] for path in paths if "src/test/java/" not in path]
+    arguments = [f"-Dtest={','.join(classes)}", "-Dsurefire.failIfNoSpecifiedTests=false"] if classes else []
+    return shlex.join([*arguments, *(["--also-make", "--projects", ",".join(modules)] if modules else [])])
+
+
+def _javascript(name: str, command: str, reporting: str) -> Runner:
+    test_files = r"(?:[._-](?:test|spec)|(?:^|/)(?:test[^/]*|(?:__tests__|tests?|spec)/.*))\.[cm]?[jt]sx?$"
+    return Runner(name, Language.JAVASCRIPT, command, reporting, test_files, "package.json", True, ("node",))
+
+
+NODE_TEST = "node --test"
+BUILD_DIRECTORY = "cmake-build"
+PYTEST = Runner(
+    "pytest",
+    Language.PYTHON,
+    command="python -m pytest",
+    reporting='-q --maxfail=0 --continue-on-collection-errors --junitxml="$REPORT"',
+    test_files=r"(?:^|/)(?:test_[^/]*|[^/]*_test|tests)\.py$",
+    by_name=_pytest_ids,
+)
+UNITTEST = Runner(
+    "unittest",
+    Language.PYTHON,
+    command="python -m unittest",
+    test_files=r"(?:^|/)test[^/]*\.py$",
+    selection=_unittest_modules,
+    writes_report=False,
+    by_name=_unittest_names,
+)
+DJANGO = replace(UNITTEST, name="Django", command="python manage.py test --noinput", selection=_django_labels)
+RUNNERS: Mapping[str, Runner] = {
+    "pytest": PYTEST,  # stands for all tests in Python; `python_runner` may take unittest or Django in its place
+    "go": Runner(
+        "go test",
+        Language.GO,
+        command="go test",
+        reporting='-count=1 -json >"$REPORT"',
+        test_files=r"_test\.go$",
+        manifest="go.mod",
+        has_packages=True,
+        ecosystems=("go",),
+        selection=_go_packages,
+        everything="./...",
+        is_compiled=True,
+        of_edits=_go_tests,
+    ),
+    "cargo": Runner(
+        "cargo test",
+        Language.RUST,
+        command="cargo test --tests",  # without the tests in comments, which are the answer's own
+        reporting='>"$REPORT"',
+        test_files=r"\.rs$",
+        manifest="Cargo.toml",
+        ecosystems=("cargo",),
+        selection=None,
+        everything="--workspace",
+        is_compiled=True,
+    ),
+    "ctest": Runner(
+        "CTest",
+        Language.CPP,
+        command=f"ctest --test-dir {BUILD_DIRECTORY} --output-on-failure",
+        reporting='--output-junit "$REPORT"',
+        test_files=r"(?i:test).*\.c(?:c|pp|xx)?$",
+        manifest="CMakeLists.txt",
+        ecosystems=("cmake",),
+        selection=None,
+        is_compiled=True,
+        of_edits=_ctest_tests,
+    ),
+    "maven": Runner(
+        "Maven",
+        Language.JAVA,
+        command="mvn --batch-mode --quiet test",
+        reporting='-Dmaven.test.failure.ignore; status=$?; mkdir "$REPORT"; '
+        """find . -path '*/target/*' -name 'TEST-*.xml' -exec mv --backup=numbered -t "$REPORT" {} +; exit $status""",
+        test_files=r"(?:^|/)src/test/.*\.java$",
+        manifest="pom.xml",
+        ecosystems=("maven",),
+        selection=_maven_tests,
+        is_compiled=True,
+    ),
+    # A package's own script replaces the command of these; see `scripts`.
+    "vitest": _javascript("vitest", "vitest run", '--coverage.enabled=false --reporter=junit --outputFile="$REPORT"'),
+    "jest": _javascript(
+        "jest",
+        "jest",
+        '--runInBand --no-watchman --coverage=false --bail=0 --silent --forceExit --json --outputFile="$REPORT"',
+    ),
+    "mocha": _javascript("mocha", "mocha", '--no-bail --exit --reporter xunit --reporter-options output="$REPORT"'),
+    "node": _javascript(NODE_TEST, NODE_TEST, '--test-reporter=junit --test-reporter-destination="$REPORT"'),
+}

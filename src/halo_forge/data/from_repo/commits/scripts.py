@@ -1,0 +1,187 @@
+"""Reads how the packages of a JavaScript project are tested and built, from the scripts in their ``package.json``.
+
+A script that calls others is written out, so that no package manager has to run in the sandbox. Nothing is run here.
+"""
+
+from __future__ import annotations
+
+import fnmatch
+import json
+import posixpath
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
+
+from halo_forge.data.from_repo.commits.runners import RUNNERS, Runner, in_directory
+from halo_forge.tasks.dependencies.installed.base import named
+from halo_forge.types import JSONObject
+from halo_forge.types.project import Tree
+
+_QUOTED = r""""(?:[^"\\]|\\.)*"|'[^']*'"""
+_STEP = re.compile(rf"(?:{_QUOTED}|[^&;]|(?<!&)&(?!&))+")
+_WORD = re.compile(rf"(?:{_QUOTED}|\S)+")
+_ASSIGNMENT = re.compile(r"[A-Za-z_]\w*=")
+_CALL = re.compile(
+    r"(?P<before>.*?)\b(?:npm(?: run(?:-script)?)?|pnpm(?: run)?|yarn(?: run)?|node --run)(?: -s| --silent)? "
+    r"(?P<name>[\w:.-]+)(?: --(?= |$))?(?P<arguments>.*)"
+)
+_CALL_OF_SEVERAL = re.compile(r"(?:run-[sp]|npm-run-all2?) (.*)")
+_EXECUTES = re.compile(r"^(?:npx(?: --no-install)?|pnpm exec|yarn exec) (?!-)")
+_PROGRAM = re.compile(r"(?:.*/)?_?(vitest|jest|mocha)(?:\.[cm]?js)?")
+_CHECKS_STYLE = re.compile(r"lint|prettier|biome|standard|\bxo\b|--noEmit|\btsd\b|attw|knip|size-limit|format", re.I)
+# Options for reports, coverage and watching, which would conflict with those of `Runner.reporting`.
+_DROPPED = re.compile(
+    r"--(?:(?:test-)?reporters?(?:-[\w-]+)?|outputFile\S*|(?:collect|experimental-test-|test-)?[cC]overage[\w.-]*"
+    r"|watch(?:All)?|ui|bail|runInBand|maxWorkers|json|run)(?:=.*)?|-[ROwbi]"
+)
+_TAKES_A_VALUE = re.compile(
+    r"--(?:(?:test-)?reporters?(?:-[\w-]+)?|outputFile|maxWorkers|require|import|(?:experimental-)?loader|timeout|slow|ui"
+    r"|config|file|extension|ignore|exclude|f?grep|node-option|project|dir|root|environment|env|mode|pool|globals"
+    r"|retries|conditions|env-file|rootDir|selectProjects|test(?:Timeout|Match|Regex|Environment|PathPatterns?)"
+    r"|test-(?:timeout|concurrency|name-pattern)|testPathIgnorePatterns)|-[ROrtusgcnC]"
+)
+_DEPENDENCIES = ("dependencies", "devDependencies", "peerDependencies")
+_DEEPEST_CALL = 5
+
+
+@dataclass(frozen=True, slots=True)
+class Package:
+    """A directory with a ``package.json``. `directory` is empty for the top."""
+
+    directory: str
+    manifest: JSONObject
+
+    @property
+    def scripts(self) -> dict[str, str]:
+        return {name: text for name, text in self._table("scripts").items() if isinstance(text, str)}
+
+    @property
+    def dependencies(self) -> list[str]:
+        return [name for key in _DEPENDENCIES for name in self._table(key)]
+
+    def steps(self, script: str, depth: int = 0) -> Iterator[str]:
+        """The commands of a script, with those of the scripts that it calls and of its ``pre`` script."""
+        scripts = self.scripts
+        text = " && ".join(scripts[name] for name in (f"pre{script}", script) if name in scripts)
+        for step in map(str.strip, _STEP.findall(text) if depth < _DEEPEST_CALL else ()):
+            if (call := _CALL.fullmatch(step)) and call["name"] in scripts:
+                *first, last = [*self.steps(call["name"], depth + 1)] or [":"]
+                yield from (*first, call["before"] + last + call["arguments"])
+            elif several := _CALL_OF_SEVERAL.fullmatch(step):
+                names = (name for word in several[1].split() for name in fnmatch.filter(scripts, word.strip("'\"")))
+                yield from (inner for name in names for inner in self.steps(name, depth + 1))
+            elif step:
+                yield _EXECUTES.sub("", step)
+
+    def own_runner(self) -> tuple[Runner, list[str]] | None:
+        """The runner with the command of the package's test script, and the earlier steps, which may build."""
+        names = [name for name in self.scripts if re.match(r"test|unit|mocha|jest", name)]
+        for name in sorted(names, key=lambda name: (name != "test", "unit" not in name, len(name))):
+            before: list[str] = []
+            for step in self.steps(name):
+                if (runner := _runner_of(step)) is not None:
+                    return runner, before
+                before += [] if _CHECKS_STYLE.search(step) else [step]
+        return None
+
+    def installed_runner(self) -> Runner | None:
+        """The runner that the package depends on."""
+        return next((RUNNERS[name] for name in ("vitest", "jest", "mocha") if name in self.dependencies), None)
+
+    def build_steps(self) -> list[str]:
+        script = next((name for name in ("build", "compile") if name in self.scripts), "")
+        return [step for step in self.steps(script) if not _CHECKS_STYLE.search(step)] if script else []
+
+    def is_built(self, tree: Tree) -> bool:
+        """Whether a tree has the files from which the package is imported."""
+        entries = re.findall(
+            r'"([^"*]+\.[cm]?js)"', json.dumps([self.manifest.get(key) for key in ("main", "exports")])
+        )
+        return all(posixpath.normpath(posixpath.join(self.directory, entry)) in tree.files for entry in entries)
+
+    def _table(self, key: str) -> JSONObject:
+        table = self.manifest.get(key)
+        return table if isinstance(table, dict) else {}
+
+
+def packages_in(tree: Tree) -> dict[str, Package]:
+    """The packages of a tree, by directory."""
+    packages = {}
+    for path in named(tree, "package.json"):
+        with suppress(ValueError, TypeError):
+            packages[posixpath.dirname(path)] = Package(posixpath.dirname(path), dict(json.loads(tree.files[path])))
+    return packages
+
+
+def runner_for(directory: str, packages: Mapping[str, Package]) -> Runner | None:
+    """The runner that is started in a directory; ``None`` if the tests there are run from further up, or not at all."""
+    if (package := packages.get(directory)) is None:
+        return None
+    if (own := package.own_runner()) is not None:
+        return own[0]
+    has_own_config = not directory or "test" in package.scripts
+    return package.installed_runner() if has_own_config else None
+
+
+def builds_for(directories: Sequence[str], tree: Tree) -> list[str]:
+    """The commands that the tests of some packages may need first. Each builds more than the one before it."""
+    packages = packages_in(tree)
+    by_name = {package.manifest.get("name"): package for package in packages.values() if package.directory}
+    tested = [packages[directory] for directory in directories if directory in packages]
+    ordered: dict[str, Package] = {}
+
+    def add_dependencies(package: Package, seen: set[str]) -> None:
+        for other in filter(None, map(by_name.get, package.dependencies)):
+            if other.directory not in seen and other.directory not in ordered:
+                add_dependencies(other, seen | {other.directory})
+                ordered[other.directory] = other
+
+    for package in tested:
+        # The tests at the top of a workspace are those of all its packages.
+        for member in [package] if package.directory else packages.values():
+            add_dependencies(member, {member.directory})
+    needed = [
+        in_directory(one.directory, " && ".join(one.build_steps()))
+        for one in ordered.values()
+        if not one.is_built(tree)
+    ]
+    own = []
+    for package in tested:
+        before = (package.own_runner() or (None, []))[1]
+        steps = before or ([] if package.is_built(tree) else package.build_steps())
+        own.append(in_directory(package.directory, " && ".join(steps)))
+    return list(dict.fromkeys(" && ".join(filter(None, steps)) for steps in ([], needed, dict.fromkeys(needed + own))))
+
+
+def _runner_of(step: str) -> Runner | None:
+    """The runner that a command starts, with the command's settings and without its wrappers, such as c8."""
+    words = _WORD.findall(step)
+    words = words[: next((at for at, word in enumerate(words) if re.match(r"\d?[|<>]", word)), len(words))]
+    for at, word in enumerate(words):
+        is_node = word in ("node", "tsx") and "--test" in words[at:]
+        name = "node" if is_node else program[1] if (program := _PROGRAM.fullmatch(word)) else None
+        if name is None:
+            continue
+        variables = list(filter(_ASSIGNMENT.match, words[:at]))
+        # As in: node --experimental-vm-modules node_modules/jest/bin/jest.js
+        start = words[words.index("node") : at + 1] if "node" in words[:at] else [word]
+        options, paths = _options_and_paths(words[at + 1 :])
+        if name == "vitest":
+            start, paths = [*start, "run"], [path for path in paths if path not in ("run", "watch", "dev")]
+        return replace(RUNNERS[name], command=" ".join([*variables, *start, *options]), everything=" ".join(paths))
+    return None
+
+
+def _options_and_paths(words: Sequence[str]) -> tuple[list[str], list[str]]:
+    options, paths = [], []
+    rest = list(words)
+    while rest:
+        word = rest.pop(0)
+        has_value = _TAKES_A_VALUE.fullmatch(word) and rest and not rest[0].startswith("-")
+        value = [rest.pop(0)] if has_value else []
+        if not word.startswith("-"):
+            paths.append(word)
+        elif word != "--" and (not _DROPPED.fullmatch(word) or (word == "--ui" and value)):  # mocha's --ui tdd
+            options += [word, *value]
+    return options, paths

@@ -1,0 +1,201 @@
+"""The commands with which one runner builds and tests each commit. `recognition` finds a repository's runners.
+
+A suite is the tests that one start of a runner runs: those of the whole project, of a Go module or of a JavaScript
+package. A commit is tested with the suites of the files that it changes.
+"""
+
+from __future__ import annotations
+
+import posixpath
+import re
+import shlex
+from collections.abc import Callable, Collection, Iterable, Sequence
+from dataclasses import dataclass, replace
+from functools import partial
+from pathlib import PurePosixPath
+
+from halo_forge.data.from_repo.commits import builds, scripts
+from halo_forge.data.from_repo.commits.change import Edit
+from halo_forge.data.from_repo.commits.runners import BUILD_DIRECTORY, RUNNERS, Runner, in_directory
+from halo_forge.data.from_repo.request import SetRequest
+from halo_forge.errors import UserError
+from halo_forge.tasks.dependencies.installed.base import named
+from halo_forge.tasks.dependencies.installed.cmake import configured_build
+from halo_forge.types.languages import Language
+from halo_forge.types.project import Tree
+
+_CTEST, _CARGO = RUNNERS["ctest"], RUNNERS["cargo"]
+
+
+@dataclass(frozen=True, slots=True)
+class Commands:
+    """One way to test a tree.
+
+    Attributes:
+        directories: those of its suites; an empty one is the top.
+        build: runs first; ``None`` if nothing has to.
+        usage: builds and runs the tests, for an agent.
+        test: runs the tests, and writes their reports to ``$REPORT``.
+        changed_tests: like `test`, without the tests that need no repetition; ``None`` if none can be left out.
+        by_name: gives the command for some reported tests, or ``None``; ``None`` if the runner can't select by name.
+        is_slow_to_start: whether each new sandbox has to build, so that tests are better repeated in the first one.
+    """
+
+    directories: tuple[str, ...]
+    build: str | None
+    usage: str
+    test: str
+    changed_tests: str | None
+    by_name: Callable[[Collection[str]], str | None] | None = None
+    is_slow_to_start: bool = False
+
+
+class Suites:
+    """The suites of one repository that one runner runs.
+
+    Attributes:
+        runner: that runner. A JavaScript package may have another one.
+    """
+
+    def __init__(self, request: SetRequest, newest: Tree, runner: Runner) -> None:
+        """Raises `UserError` if the runner cannot select the tests of ``--tests``."""
+        self._selected = [posixpath.normpath(path) for path in request.tests]
+        self.runner = runner
+        configured = configured_build(request.root) if self.runner is _CTEST else None
+        self._configured = {} if configured is None else configured[1]
+        are_crates = self.runner is _CARGO and all(f"{path}/Cargo.toml" in newest.files for path in self._selected)
+        if self._selected and self.runner.selection is None and not are_crates:
+            what = "only the directories of crates" if self.runner is _CARGO else f"no tests of {self.runner.name}"
+            raise UserError(f"--tests can select {what}; give the whole command with --test")
+
+    @property
+    def build_directories(self) -> tuple[str, ...]:
+        """The directories that the commands create, and that must not become a part of an answer."""
+        return (BUILD_DIRECTORY,) if self.runner is _CTEST else ()
+
+    def test_files(self, paths: Iterable[str]) -> list[str]:
+        """Those of the paths that may have tests of the runner, and that ``--tests`` selects."""
+        return [path for path in paths if re.search(self.runner.test_files, path) and self.is_selected(path)]
+
+    def count_own(self, tree: Tree, paths: Iterable[str]) -> int:
+        """How many of the paths are test files in one of these suites of a tree."""
+        runners = self._runners(tree)
+        return sum(_nearest(path, runners) is not None for path in self.test_files(paths))
+
+    def is_selected(self, path: str) -> bool:
+        """Whether ``--tests`` allows this file."""
+        return not self._selected or any(_is_in(path, chosen) for chosen in self._selected)
+
+    def largest(self, tree: Tree) -> list[list[str]]:
+        """The test files of each suite. The suite with the most comes first."""
+        runners = self._runners(tree)
+        by_suite: dict[str | None, list[str]] = {}
+        for path in self.test_files(tree.files):
+            by_suite.setdefault(_nearest(path, runners), []).append(path)
+        return sorted((paths for suite, paths in by_suite.items() if suite is not None), key=len, reverse=True)
+
+    def ways(
+        self, tree: Tree, changed: Sequence[str], roots: Sequence[str], tests: Sequence[Edit] = ()
+    ) -> list[Commands]:
+        """The ways to test a tree in which some files have `changed`, best first; none if they are in no suite.
+
+        Args:
+            roots: the directories from which Python imports the project.
+            tests: the changes to the tests.
+        """
+        runners = self._runners(tree)
+        directories = {_nearest(path, runners) for path in changed} if self.runner.has_packages else set(runners)
+        suites = {name: runners[name] for name in sorted(runners.keys() & directories) if self._has_selected(name)}
+        if not suites:
+            return []
+        usage, test, of_changed = [], [], []
+        for directory, runner in suites.items():
+            selected = _relative([path for path in self._selected if path != directory], directory)
+            edits = [
+                edit for edit in tests if self.test_files([edit.path]) and _nearest(edit.path, runners) == directory
+            ]
+            usage.append((directory, runner.usage(selected)))
+            test.append((directory, runner.test(selected)))
+            if edits or runner.selection is None:
+                paths = _relative([edit.path for edit in edits], directory)
+                of_changed.append((directory, runner.test_of_edits(paths, edits)))
+        joined = "; ".join(in_directory(directory, command) for directory, command in usage)
+        return [
+            Commands(
+                tuple(suites),
+                build or None,
+                f"{build} && {joined}" if build else joined,
+                _reporting(test, roots),
+                _reporting(of_changed, roots) if of_changed not in ([], test) else None,
+                partial(self._test_by_name, tree, roots) if self.runner.by_name is not None else None,
+                is_slow_to_start=bool(build) or self.runner.is_compiled or self.runner.selection is None,
+            )
+            for build in self._builds(tree, list(suites), roots)
+        ]
+
+    def _test_by_name(self, tree: Tree, roots: Sequence[str], names: Collection[str]) -> str | None:
+        directory = self.runner.directory
+        files = {path.removeprefix("./") for path in _relative(self.test_files(tree.files), directory)}
+        command = self.runner.test_by_name(names, files)
+        return command and _reporting([(directory, command)], roots)
+
+    def _runners(self, tree: Tree) -> dict[str, Runner]:
+        """The runner of each suite, by its directory."""
+        if self.runner is _CARGO and self._selected:
+            return dict.fromkeys(self._selected, replace(_CARGO, everything=""))
+        return _runners_in(tree, self.runner)
+
+    def _has_selected(self, directory: str) -> bool:
+        return self.is_selected(directory) or any(_is_in(path, directory) for path in self._selected)
+
+    def _builds(self, tree: Tree, directories: Sequence[str], roots: Sequence[str]) -> list[str]:
+        if self.runner is _CTEST:
+            return [builds.cmake_build(tree, self._configured)]
+        if self.runner.language is Language.PYTHON and (build := builds.extension_build(tree, roots[0])) is not None:
+            return [build, ""]  # many extensions are optional
+        return scripts.builds_for(directories, tree) if _is_javascript(self.runner) else [""]
+
+
+def count_test_files(runner: Runner, tree: Tree) -> int:
+    """How many files of a tree may have tests that a runner runs."""
+    runners = _runners_in(tree, runner)
+    directories = (_nearest(path, runners) for path in tree.files if re.search(runner.test_files, path))
+    return sum(one is not None and runners[one].name == runner.name for one in directories)
+
+
+def _is_javascript(runner: Runner) -> bool:
+    return runner.manifest == "package.json"
+
+
+def _runners_in(tree: Tree, runner: Runner) -> dict[str, Runner]:
+    if _is_javascript(runner):
+        packages = scripts.packages_in(tree)
+        return {directory: found for directory in packages if (found := scripts.runner_for(directory, packages))}
+    if runner.manifest is not None and runner.has_packages:
+        return dict.fromkeys(map(posixpath.dirname, named(tree, runner.manifest)), runner)
+    return {runner.directory: runner} if runner.manifest is None or runner.manifest in tree.files else {}
+
+
+def _nearest(path: str, directories: Collection[str]) -> str | None:
+    """The innermost of the directories that has this file."""
+    parents = ("" if parent.name == "" else str(parent) for parent in PurePosixPath(path).parents)
+    return next((parent for parent in parents if parent in directories), None)
+
+
+def _is_in(path: str, directory: str) -> bool:
+    return directory in ("", ".", path) or path.startswith(f"{directory}/")
+
+
+def _relative(paths: Iterable[str], directory: str) -> list[str]:
+    """Those of the paths that are in a directory, as they are written there."""
+    return [f"./{posixpath.relpath(path, directory or '.')}" for path in paths if _is_in(path, directory)]
+
+
+def _reporting(commands: Sequence[tuple[str, str]], roots: Sequence[str]) -> str:
+    """One command for several suites, each of which is given as its directory and its command."""
+    path = ":".join(f'"$PWD"/{shlex.quote(root)}' for root in roots)
+    start = f"export PYTHONPATH={path}; " if roots else ""
+    if len(commands) == 1:
+        return start + in_directory(*commands[0])
+    each = (f'(REPORT="$REPORT/{number}"; {in_directory(*command)})' for number, command in enumerate(commands))
+    return f'{start}mkdir "$REPORT"; {"; ".join(each)}'

@@ -1,0 +1,167 @@
+"""Reads the files of a commit, with the submodules and the LFS files that the user's clone has. Nothing is fetched."""
+
+from __future__ import annotations
+
+import hashlib
+import os
+import posixpath
+import re
+from collections.abc import Collection, Iterable
+from contextlib import suppress
+from dataclasses import dataclass, field
+from functools import cached_property
+from pathlib import Path
+
+from halo_forge.data.from_repo.commits.log import git, is_kept, unreadable
+from halo_forge.data.from_repo.files import MAX_FILE_MB, is_secret
+from halo_forge.errors import UserError, quote_path
+from halo_forge.problems.projects.tree import MAX_FILES, MAX_MB
+from halo_forge.sandbox.environment import MEBIBYTE
+from halo_forge.types.project import Tree, is_inside
+
+NOT_CHECKED_OUT = "is a submodule that is not checked out; run git submodule update --init --recursive"
+MAY_BE_SECRET = "may hold credentials, so no task has it; if it holds none, name it with --keep-file"
+_EXECUTABLE, _LINK = "100755", "120000"
+_LFS_POINTER = re.compile(rb"version https://git-lfs\S+\noid sha256:([0-9a-f]{64})\nsize (\d+)\n")
+_TOO_LARGE = f"has more than {MAX_FILE_MB} MB, so no task has it"
+_LIMITS = f"more than {MAX_FILES} files or {MAX_MB} MB"
+
+
+@dataclass(frozen=True)
+class CommitFiles:
+    """The files of a commit.
+
+    Attributes:
+        submodules: the directories whose files come from other repositories.
+        lacking: the tracked paths that `tree` does not have, each with the end of a sentence that says why.
+    """
+
+    tree: Tree
+    submodules: tuple[str, ...] = ()
+    lacking: dict[str, str] = field(default_factory=dict)
+
+    @cached_property
+    def own(self) -> Tree:
+        """The tree without its submodules."""
+        foreign = tuple(f"{directory}/" for directory in self.submodules)
+        return Tree({path: content for path, content in self.tree.files.items() if not path.startswith(foreign)})
+
+
+class Trees:
+    """The trees of one repository, which share their files in memory. Paths are relative to `root`."""
+
+    def __init__(self, root: Path, kept: Collection[str] = ()) -> None:
+        """The files `kept` are read although they may be secret."""
+        self._root = root
+        self._kept = kept
+        self._blobs: dict[str, bytes] = {}
+        self._submodules: dict[str, Trees] = {}
+
+    def of(self, commit: str) -> CommitFiles:
+        """The files of a commit. A link to some of them becomes a copy. Raises `UserError` if git fails."""
+        listed: dict[str, tuple[str, str]] = {}
+        pinned: dict[str, str] = {}
+        lacking: dict[str, str] = {}
+        total = 0
+        listing = git(self._root, "ls-tree", "-r", "-z", "--long", commit).decode(errors="surrogateescape")
+        for line in listing.split("\0")[:-1]:
+            about, _, path = line.partition("\t")
+            mode, kind, name, size = about.split()
+            if not is_kept(path) and path not in self._kept:
+                lacking |= {path: MAY_BE_SECRET} if is_secret(Path(path).name) else {}
+            elif kind == "commit":
+                pinned[path] = name
+            elif not size.isdigit():
+                raise unreadable(self._root, "it lacks some files of its history")
+            elif int(size) > MAX_FILE_MB * MEBIBYTE:
+                lacking[path] = _TOO_LARGE
+            else:
+                listed[path] = mode, name
+                total += int(size)
+        if len(listed) > MAX_FILES or total > MAX_MB * MEBIBYTE:
+            raise UserError(f"{quote_path(str(self._root))} has {_LIMITS}; name the directory of one project")
+        self._load(blob for _, blob in listed.values())
+
+        found = _Collected({path: self._blobs[blob] for path, (mode, blob) in listed.items() if mode != _LINK}, lacking)
+        found.executable.update(path for path, (mode, _) in listed.items() if mode == _EXECUTABLE)
+        self._add_lfs_files(found)
+        for path, pinned_commit in pinned.items():
+            self._add_submodule(found, path, pinned_commit)
+        for path, (mode, blob) in listed.items():
+            if mode == _LINK:
+                _add_link(found, path, os.fsdecode(self._blobs[blob]))
+        return CommitFiles(Tree(found.files, frozenset(found.executable)), tuple(pinned), lacking)
+
+    def _load(self, blobs: Iterable[str]) -> None:
+        missing = sorted(set(blobs) - self._blobs.keys())
+        names = "".join(f"{one}\n" for one in missing).encode()
+        output = git(self._root, "cat-file", "--batch=%(objectsize)", stdin=names) if missing else b""
+        position = 0
+        for blob in missing:
+            start = output.index(b"\n", position) + 1
+            end = start + int(output[position:start])
+            self._blobs[blob] = output[start:end]
+            position = end + 1
+
+    def _add_lfs_files(self, found: _Collected) -> None:
+        for path, pointer in [(path, _LFS_POINTER.match(content)) for path, content in found.files.items()]:
+            if pointer is None:
+                continue
+            if int(pointer[2]) > MAX_FILE_MB * MEBIBYTE:
+                found.lacking[path] = _TOO_LARGE
+            elif (content := self._lfs_content(path, pointer[1].decode())) is None:
+                found.lacking[path] = "is an LFS file that the clone lacks; run git lfs fetch --all"
+            else:
+                found.add(path, {path: content})
+
+    def _lfs_content(self, path: str, digest: str) -> bytes | None:
+        if digest not in self._blobs:
+            objects = self._root / os.fsdecode(git(self._root, "rev-parse", "--git-common-dir")).strip() / "lfs/objects"
+            for file in (objects / digest[:2] / digest[2:4] / digest, self._root / path):
+                with suppress(OSError):
+                    is_small = file.is_file() and file.stat().st_size <= MAX_FILE_MB * MEBIBYTE
+                    if is_small and hashlib.sha256(content := file.read_bytes()).hexdigest() == digest:
+                        self._blobs[digest] = content
+        return self._blobs.get(digest)
+
+    def _add_submodule(self, found: _Collected, path: str, commit: str) -> None:
+        directory = self._root / path
+        if Path(os.path.realpath(directory)) != directory or not (directory / ".git").exists():
+            found.lacking[path] = NOT_CHECKED_OUT
+            return
+        trees = self._submodules.setdefault(path, Trees(directory))
+        found.lacking[path] = f"is a submodule that git cannot read, or that has {_LIMITS}"
+        for version in (commit, "HEAD"):  # a shallow submodule has only the newest version
+            with suppress(UserError):
+                inner = trees.of(version)
+                del found.lacking[path]
+                found.add(path, {f"{path}/{name}": content for name, content in inner.tree.files.items()})
+                found.executable.update(f"{path}/{name}" for name in inner.tree.executable if path not in found.lacking)
+                found.lacking |= {f"{path}/{name}": why for name, why in inner.lacking.items()}
+                return
+
+
+@dataclass(slots=True)
+class _Collected:
+    """The files of a commit while they are read."""
+
+    files: dict[str, bytes]
+    lacking: dict[str, str]
+    executable: set[str] = field(default_factory=set)
+
+    def add(self, path: str, files: dict[str, bytes]) -> None:
+        """Add the files that stand for the tracked `path`, if the tree has room for them."""
+        size = sum(map(len, self.files.values())) + sum(map(len, files.values()))
+        if len(self.files) + len(files) > MAX_FILES or size > MAX_MB * MEBIBYTE:
+            self.lacking[path] = f"would give a task {_LIMITS}"
+        else:
+            self.files |= files
+
+
+def _add_link(found: _Collected, path: str, link: str) -> None:
+    target = posixpath.normpath(posixpath.join(posixpath.dirname(path), link))
+    below = (name for name in found.files if name == target or name.startswith(f"{target}/"))
+    if is_inside(target) and not path.startswith(f"{target}/") and (names := list(below)):
+        found.add(path, {path + name.removeprefix(target): found.files[name] for name in names})
+    else:
+        found.lacking[path] = "is a link to something that no task has"

@@ -1,0 +1,150 @@
+"""Chooses the files of a repository that enter a set.
+
+With git, these are the tracked files, and the others as far as the tests may need them: a generated ``_version.py``, a
+test that is not committed yet. Environments, caches, copies of the source and what looks like a secret stay out.
+
+Limits: secrets are recognised by their file names only.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from pathlib import Path, PurePosixPath
+
+from halo_forge.data.from_repo.history import History
+from halo_forge.errors import UserError, quote_path
+from halo_forge.problems.projects.tree import LEFT_OUT, MAX_FILES, MAX_MB
+from halo_forge.sandbox.environment import MEBIBYTE
+from halo_forge.tasks.dependencies.installed.python import mapped_directories
+from halo_forge.tasks.function.jobs import is_test
+from halo_forge.tasks.function.originals import MANIFEST
+from halo_forge.types.project import Tree, is_inside
+from halo_forge.verifiers.python.interpreter import Interpreter
+
+MAX_FILE_MB = 16
+_MARKER_FILES = (
+    "pyvenv.cfg",
+    "conda-meta",
+    "CACHEDIR.TAG",
+    MANIFEST,
+)  # these mark directories that are not project code
+_COPY = re.compile(r"(?:^|/)(?:build/(?:lib|bdist|temp)(?:[.-][^/]*)?|\.tox|\.nox|\.eggs|htmlcov|\.ipynb_checkpoints)$")
+_OUTPUT = frozenset({"build", "dist", "_build", "site", "results", "__pypackages__"})  # unless tracked, or a package
+_LEFTOVER = re.compile(r"(?:\.(?:py[co]|orig|rej|bak|sw[op])|~|,cover|^\.coverage)$")
+_SECRET = re.compile(r"\.env(?!\.(?:example|sample|template)$)(?:rc|\..*)?|\.(?:netrc|pypirc|npmrc|git-credentials)")
+_MAY_BE_SECRET = re.compile(
+    r"(?i).*\.(?:env|pem|key|p12|pfx|jks|kdbx|tfvars|tfstate)|id_(?:rsa|dsa|ecdsa|ed25519).*"
+    r"|\.?(?:secrets?|credentials?|service.account|local_settings|settings_local)(?:\W.*)?"
+)
+_GENERATED = frozenset({".py", ".pyi", ".so", ".mo"})
+_CONFIGURATION = frozenset({"pyproject.toml", "pytest.ini", ".pytest.ini", "pytest.toml", "setup.cfg", "tox.ini"})
+_SOURCE_DIRECTORIES = ("src", "lib", "python")
+
+
+@dataclass(slots=True)
+class Snapshot:
+    """The files of a repository that were chosen for a set.
+
+    Attributes:
+        untracked: the paths among them that git does not track, if it tracks any.
+        withheld: paths that were left out although the tests may need them, by the reason.
+    """
+
+    tree: Tree = field(default_factory=Tree)
+    untracked: list[str] = field(default_factory=list)
+    withheld: dict[str, list[str]] = field(default_factory=dict)
+
+
+def read_repository(root: Path, history: History) -> Snapshot:
+    """Choose and read the files below `root`, whose symbolic links must already be resolved.
+
+    Raises:
+        UserError: they can't be read, or are too many.
+    """
+    snapshot, files, executable, size = Snapshot(), dict[str, bytes](), set[str](), 0
+    try:
+        for path in _Walk(root, history).files(root, is_in_package=False):
+            if (why := _why_withheld(root, path, history)) is not None:
+                snapshot.withheld.setdefault(why, []).append(path)
+                continue
+            files[path] = (root / path).read_bytes()
+            executable |= {path} if (root / path).stat().st_mode & 0o100 else set()
+            size += len(files[path])
+            if len(files) > MAX_FILES or size > MAX_MB * MEBIBYTE:
+                limit = f"{MAX_FILES} files" if len(files) > MAX_FILES else f"{MAX_MB} MB"
+                raise UserError(f"{quote_path(str(root))} has more than {limit}; name the directory of one project")
+    except OSError as error:
+        raise UserError(f"{quote_path(str(error.filename))} cannot be read: {error.strerror}; check it") from None
+    snapshot.tree = Tree(files, frozenset(executable))
+    snapshot.untracked = sorted(files.keys() - history.tracked) if history.tracked else []
+    return snapshot
+
+
+def is_secret(name: str) -> bool:
+    """Whether a file of this name holds credentials, even if git tracks it."""
+    return _SECRET.fullmatch(name) is not None
+
+
+def import_roots(root: Path, tree: Tree, python: Interpreter) -> tuple[str, ...]:
+    """The directories for ``sys.path``: those of an editable install, ``src`` and the like, and the tree's root."""
+    directories = [*python.directories, *map(str, mapped_directories(python.directories))]
+    installed = (Path(os.path.realpath(one)) for one in directories)
+    named = [path.relative_to(root).as_posix() for path in installed if root in path.parents]
+    usual = [name for name in _SOURCE_DIRECTORIES if f"{name}/__init__.py" not in tree.files]
+    sources = [path for path in tree.files if path.endswith(".py")]
+    return (*(name for name in dict.fromkeys(named + usual) if any(p.startswith(f"{name}/") for p in sources)), ".")
+
+
+class _Walk:
+    def __init__(self, root: Path, history: History) -> None:
+        self._root, self._history = root, history
+        self._with_tracked = _directories(history.tracked)
+        self._with_untracked = _directories(history.untracked)
+
+    def files(self, directory: Path, *, is_in_package: bool) -> Iterator[str]:
+        """The paths of the files that the tests may need."""
+        is_in_package = is_in_package or (directory / "__init__.py").exists()
+        for entry in sorted(directory.iterdir()):
+            path = entry.relative_to(self._root).as_posix()
+            if entry.name in LEFT_OUT or _LEFTOVER.search(entry.name):
+                continue
+            if entry.is_dir() and not entry.is_symlink():
+                if self._enters(entry, path, is_in_package=is_in_package):
+                    yield from self.files(entry, is_in_package=is_in_package)
+            elif self._takes(entry, path, is_in_package=is_in_package):
+                yield path
+
+    def _enters(self, entry: Path, path: str, *, is_in_package: bool) -> bool:
+        if _COPY.search(path) or any(os.path.exists(entry / mark) for mark in _MARKER_FILES):
+            return False
+        if path in self._with_tracked:
+            return True
+        is_output = entry.name in _OUTPUT and not is_in_package and not os.path.exists(entry / "__init__.py")
+        if is_output or entry.name.startswith("."):
+            return False
+        return not self._history.tracked or path in self._with_untracked or is_in_package or entry.suffix == ".egg-info"
+
+    def _takes(self, entry: Path, path: str, *, is_in_package: bool) -> bool:
+        if not self._history.tracked or path in self._history.tracked or entry.parent.suffix == ".egg-info":
+            return True
+        if path in self._history.untracked:
+            return is_in_package or is_test(path) or entry.suffix == ".py" or path in _CONFIGURATION
+        return (is_in_package and entry.suffix in _GENERATED) or entry.name == "_version.py"
+
+
+def _directories(paths: frozenset[str]) -> set[str]:
+    return {str(parent) for path in paths for parent in PurePosixPath(path).parents}
+
+
+def _why_withheld(root: Path, path: str, history: History) -> str | None:
+    real = Path(os.path.realpath(root / path))
+    names = (PurePosixPath(path).name, real.name)
+    is_public = path in history.tracked or (is_test(path) and not history.tracked)  # tests may have dummy keys
+    if any(is_secret(name) or (_MAY_BE_SECRET.fullmatch(name) and not is_public) for name in names):
+        return "may be secret"
+    if not is_inside(path) or not real.is_relative_to(root) or not real.is_file():
+        return "are no plain files of the repository"
+    return f"have more than {MAX_FILE_MB} MB" if real.stat().st_size > MAX_FILE_MB * MEBIBYTE else None

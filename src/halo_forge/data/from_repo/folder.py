@@ -1,0 +1,171 @@
+"""Stores a set in a folder: the source files, the problems, what was rejected and a manifest.
+
+Each function or commit is appended as soon as it is kept or rejected. So the folder is always a usable set, and an
+interrupted build can be resumed.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import shutil
+from collections.abc import Iterator
+from contextlib import ExitStack, closing, contextmanager, suppress
+from pathlib import Path
+
+from pydantic import BaseModel, ValidationError
+
+from halo_forge.data.from_repo.screening import LeftOut, Reason
+from halo_forge.data.from_repo.survey import Survey
+from halo_forge.errors import StoreError, quote_path
+from halo_forge.problems.projects.objects import OBJECTS
+from halo_forge.problems.projects.tree import read_tree
+from halo_forge.problems.registry import SET_FILE
+from halo_forge.store.files import Appender, atomic_write, lock, repair_tail, store_errors, unlock
+from halo_forge.tasks.function.originals import MANIFEST
+from halo_forge.types import JSONObject
+from halo_forge.types.project import Tree
+
+TREE = "tree"
+LEFT_OUT_FILE = "left-out.jsonl"
+_CHECKED_FILE = "checked.json"
+
+
+class Manifest(BaseModel):
+    """The inputs of a set and its test survey, stored for resuming. It contains no paths of this machine.
+
+    Attributes:
+        inputs: the values that determine the problems, keyed by the names that error messages use for them.
+        survey: ``None`` for a set of commits.
+    """
+
+    inputs: JSONObject
+    survey: Survey | None = None
+
+
+class Checked(BaseModel):
+    """The packages with which the tasks of a set of commits were last tested, and the tests that have been flaky."""
+
+    packages: dict[str, str]
+    flaky_tests: list[str]
+
+
+class SetFolder:
+    """The output folder of ``data from-repo``. It must be new or empty, or hold a set from an earlier call.
+
+    Attributes:
+        problems: whether each problem in it is marked ``in_process``, by id.
+        left_out: the rejected functions or commits, by id.
+        flaky_tests: the tests that have been flaky at any of its commits.
+    """
+
+    def __init__(self, path: Path) -> None:
+        """Raises StoreError if `path` exists and is neither an empty folder nor a set from a repository."""
+        self.path = path
+        self.problems: dict[str, bool] = {}
+        self.left_out: dict[str, LeftOut] = {}
+        self.flaky_tests: set[str] = set()
+        self._appenders = {name: Appender(path / name) for name in (SET_FILE, LEFT_OUT_FILE)}
+        with store_errors(path):
+            if os.path.lexists(path) and not (path / MANIFEST).is_file() and (not path.is_dir() or any(path.iterdir())):
+                raise StoreError(f"{quote_path(str(path))} exists, and is no set from a repository; choose another -o")
+
+    def earlier(self, inputs: JSONObject) -> Manifest | None:
+        """The manifest that is stored in this folder; ``None`` if the folder has no set yet.
+
+        Raises:
+            StoreError: the stored set was made from other `inputs`, or its manifest cannot be read.
+        """
+        advice = "choose another -o, or replace it with --fresh"
+        try:
+            manifest = Manifest.model_validate_json((self.path / MANIFEST).read_bytes())
+        except FileNotFoundError:
+            return None
+        except (OSError, ValidationError):
+            raise StoreError(f"{quote_path(str(self.path / MANIFEST))} cannot be read; {advice}") from None
+        if differing := [name for name, value in inputs.items() if manifest.inputs.get(name) != value]:
+            name = differing[0]
+            how = "without" if inputs[name] is True else "with" if manifest.inputs.get(name) is True else "with other"
+            raise StoreError(f"the set in {quote_path(str(self.path))} was made {how} {name}; {advice}")
+        return manifest
+
+    @contextmanager
+    def opened(self, manifest: Manifest, tree: Tree | None, *, is_new: bool) -> Iterator[None]:
+        """Start a new set or resume the stored one. No other process can write to it until the context ends."""
+        with ExitStack() as stack:
+            with store_errors(self.path):
+                self.path.mkdir(parents=True, exist_ok=True)
+                stack.callback(unlock, lock(self.path / MANIFEST))
+                if is_new:
+                    for name in (*self._appenders, _CHECKED_FILE):
+                        (self.path / name).unlink(missing_ok=True)
+                    for name in (OBJECTS, TREE):
+                        shutil.rmtree(self.path / name, ignore_errors=True)
+                    (self.path / MANIFEST).write_bytes(manifest.model_dump_json().encode())  # in place, for the lock
+                (self.path / SET_FILE).touch()  # so that a run recognises even an empty set
+                if tree is not None:
+                    self._write_tree(tree)
+                self._read()
+            for appender in self._appenders.values():
+                stack.enter_context(closing(appender))
+            yield
+
+    def checked(self) -> Checked | None:
+        """What `note_checked` has stored; ``None`` if it has stored nothing."""
+        with suppress(OSError, ValidationError):
+            return Checked.model_validate_json((self.path / _CHECKED_FILE).read_bytes())
+        return None
+
+    def note_checked(self, checked: Checked) -> None:
+        atomic_write(self.path / _CHECKED_FILE, [checked.model_dump_json().encode()])
+
+    def forget(self, reason: Reason) -> None:
+        """Let what was left out for this reason be tried again. Call it before `add`."""
+        self.left_out = {name: one for name, one in self.left_out.items() if one.reason is not reason}
+        atomic_write(self.path / LEFT_OUT_FILE, map(_line, self.left_out.values()))
+
+    def add(self, decided: JSONObject | LeftOut) -> None:
+        """Append the record of a problem, or what is left out."""
+        if isinstance(decided, LeftOut):
+            self._appenders[LEFT_OUT_FILE].append(_line(decided))
+        else:
+            self._appenders[SET_FILE].append(json.dumps(decided).encode() + b"\n")
+        self._note(decided)
+
+    def _note(self, decided: JSONObject | LeftOut) -> None:
+        if isinstance(decided, LeftOut):
+            self.left_out[decided.id] = decided
+            self.flaky_tests.update(decided.flaky_tests or ())
+        else:
+            self.problems[decided["id"]] = bool(decided.get("in_process"))
+            if "repo_commit" in decided:
+                self.flaky_tests.update(decided["repo_commit"]["dropped_tests"]["flaky"])
+
+    def _write_tree(self, tree: Tree) -> None:
+        directory = self.path / TREE
+        with suppress(ValueError):  # it is missing
+            if read_tree(directory).digest == tree.digest:
+                return
+            shutil.rmtree(directory)
+        for path, content in tree.files.items():
+            (directory / path).parent.mkdir(parents=True, exist_ok=True)
+            (directory / path).write_bytes(content)
+            (directory / path).chmod(0o755 if path in tree.executable else 0o644)
+
+    def _read(self) -> None:
+        try:
+            for record in self._records(SET_FILE):
+                self._note(record)
+            for record in self._records(LEFT_OUT_FILE):
+                self._note(LeftOut(**record))
+        except (ValueError, LookupError, TypeError):
+            raise StoreError(f"a line in {quote_path(str(self.path))} is damaged; make it again with --fresh") from None
+
+    def _records(self, name: str) -> list[JSONObject]:
+        file = self.path / name
+        repair_tail(file, json.loads)
+        return [json.loads(line) for line in file.read_bytes().splitlines() if line.strip()] if file.exists() else []
+
+
+def _line(left_out: LeftOut) -> bytes:
+    return json.dumps(left_out.model_dump(exclude_none=True)).encode() + b"\n"

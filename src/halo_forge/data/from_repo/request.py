@@ -1,0 +1,123 @@
+"""Resolves the paths of a spec, for both kinds of set."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from halo_forge.data.from_repo import environments
+from halo_forge.data.from_repo.files import is_secret
+from halo_forge.data.from_repo.history import History
+from halo_forge.data.from_repo.spec import FromRepoSpec
+from halo_forge.errors import UserError, quote_path
+
+_VARIABLE = re.compile(r"[A-Za-z_]\w*", re.ASCII)
+_OF_THE_SANDBOX = frozenset({"PATH", "PWD", "HOME", "TMPDIR", "REPORT", "PREBUILT", "PYTHON", "PYTHONPATH"})
+
+
+@dataclass(frozen=True, slots=True)
+class SetRequest:
+    """A spec with its checked paths.
+
+    Attributes:
+        root, output: the real paths of the repository and of the set.
+        tests: the paths of ``--tests``, relative to the repository.
+        python: the environment of ``--python``, or else the one in the repository, if it has one.
+        other_python: without `python`, the environment that is active or that a tool has made for the project.
+        variables: the values of ``--env``, by name.
+        kept: the paths of ``--keep-file``, relative to the repository.
+    """
+
+    spec: FromRepoSpec
+    root: Path
+    output: Path
+    history: History
+    tests: list[str]
+    python: str | None
+    other_python: environments.FoundEnvironment | None = None
+    variables: dict[str, str] = field(default_factory=dict, repr=False)
+    kept: tuple[str, ...] = ()
+
+    @classmethod
+    def of(cls, spec: FromRepoSpec) -> SetRequest:
+        """Raises `UserError` if a path is wrong."""
+        root, output = (Path(os.path.realpath(path)) for path in (spec.repository, spec.output))
+        if not root.is_dir():
+            raise UserError(f"{quote_path(str(spec.repository))} is no directory; name the one in which you run tests")
+        if root.is_relative_to(output):
+            raise UserError(f"-o {quote_path(str(spec.output))} has the repository in it; name a new directory")
+        history = History(root)
+        tests = [_test_path(root, str(path)) for path in spec.tests]
+        python = environments.in_repository(root, history) if spec.python is None else spec.python
+        other = environments.elsewhere(root, history) if python is None else None
+        kept = tuple(sorted({_kept_path(root, history, str(path)) for path in spec.keep_file}))
+        return cls(
+            spec,
+            root,
+            output,
+            history,
+            tests,
+            None if python is None else str(python),
+            other,
+            _variables(spec.env),
+            kept,
+        )
+
+    @property
+    def typed(self) -> str:
+        """The repository, for a message."""
+        return quote_path(str(self.spec.repository))
+
+    def required_python(self) -> str:
+        """The Python environment. Raises `UserError` if there is none."""
+        if self.python is not None:
+            return self.python
+        if self.other_python is not None:
+            return str(self.other_python.path)
+        raise UserError(
+            f"--python is missing; name or activate an environment in which the tests of {self.typed} pass, and in "
+            "which halo-forge is not installed"
+        )
+
+    def python_note(self) -> str | None:
+        """Says which environment is used, unless the user has named it."""
+        if self.spec.python is not None:
+            return None
+        path, how = self.other_python or (self.python, "which is in the repository")
+        return f"the tests run in the environment {quote_path(str(path))}, {how}; --python names another"
+
+
+def _variables(given: Iterable[str]) -> dict[str, str]:
+    """The values of ``--env``. No message has one, because it may be a secret."""
+    variables = {}
+    for text in given:
+        name, has_value, value = text.partition("=")
+        if not _VARIABLE.fullmatch(name) or "\0" in value:
+            raise UserError("--env takes the name of a variable, or NAME=VALUE")
+        if name in _OF_THE_SANDBOX:
+            raise UserError(f"--env {name}: the sandbox sets this variable itself; leave it out")
+        if not has_value and name not in os.environ:
+            raise UserError(f"--env {name}: there is no such variable; export it, or write {name}=VALUE")
+        variables[name] = value if has_value else os.environ[name]
+    return variables
+
+
+def _kept_path(root: Path, history: History, typed: str) -> str:
+    for path in (Path(os.path.normpath(root / typed)), Path(os.path.realpath(typed))):
+        if path.is_relative_to(root) and (name := path.relative_to(root).as_posix()) in history.tracked:
+            return name
+    advice = "pass its variables with --env instead"
+    if tracked := sorted(path for path in history.tracked if is_secret(Path(path).name)):
+        advice = f"it tracks {', '.join(map(quote_path, tracked[:3]))}"
+    raise UserError(f"--keep-file {quote_path(typed)}: git tracks no such file; {advice}")
+
+
+def _test_path(root: Path, typed: str) -> str:
+    """Convert a test path, relative to the repository or the working directory, to a path in the repository."""
+    for path in (Path(os.path.realpath(root / typed)), Path(os.path.realpath(typed))):
+        if path.is_relative_to(root) and path.exists():
+            return f"./{path.relative_to(root)}"
+    raise UserError(f"--tests {quote_path(typed)} is not in the repository; name a file or a directory of it")

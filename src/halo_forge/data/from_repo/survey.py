@@ -1,0 +1,235 @@
+"""Runs a project's tests once in the sandbox, and chooses for each function some of the passing tests that run it."""
+
+from __future__ import annotations
+
+import json
+import os
+from collections import Counter, defaultdict
+from collections.abc import Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from dataclasses import replace
+
+from pydantic import BaseModel
+
+from halo_forge.data.from_repo.modules import Function
+from halo_forge.errors import UserError, pluralise, quote_path
+from halo_forge.sandbox.base import Command
+from halo_forge.tasks.function.jobs import Checkout, Report
+from halo_forge.tasks.function.originals import MANIFEST
+from halo_forge.types import Execution, JSONObject
+from halo_forge.verifiers.base import failure
+
+MAX_TESTS = 200  # of one problem
+MAX_TEST_FILES = 10
+MAX_TESTS_S = 10.0
+_SUITE_CPU_S = 3600.0
+_SUITE_MEMORY_MB = 4096
+_LONGEST_REASON = 300  # characters
+_MAX_FAILURES_IN_NOTES = 5
+
+
+class Survey(BaseModel):
+    """What one run of the project's tests showed: mainly, which passing tests execute each function.
+
+    Attributes:
+        tests: the chosen tests, by the id of each function that has any.
+        of_tests: the paths of the files that define tests, whatever their names.
+        notes: what the user should know about the run.
+        exceptions: by function id, the exceptions that reach the function's chosen tests. Each is the ``raise``
+            statement, or only the type's name if a called function raised it. Warnings are included if a test checks
+            any.
+        failed: why each test failed or was skipped, by its name.
+    """
+
+    tests: dict[str, list[str]]
+    of_tests: list[str]
+    notes: list[str]
+    exceptions: dict[str, list[str]] = {}
+    failed: dict[str, str] = {}
+
+
+def survey(
+    checkout: Checkout, functions: Sequence[Function], paths: Sequence[str], show: Callable[[int, int], None]
+) -> Survey:
+    """Run the tests in `paths`, or all. `show` is called with the numbers of finished tests and of all tests.
+
+    Raises:
+        UserError: no test passes.
+    """
+    locations = [(one.module.path, one.definition.first, _bare_name(one)) for one in functions]
+    limits = checkout.limits(_SUITE_CPU_S, _SUITE_MEMORY_MB)
+    command = checkout.command("survey", limits, functions=locations, paths=paths)
+    execution, text = _run(checkout, command, show)
+
+    report = Report.of(execution, text)
+    ended = report.having("test")
+    total = report.value("collected")
+    passed = [test for test in ended if test["failure"] is None]
+    if not passed:
+        raise UserError(_why_none_passes(report, execution, _advice(checkout)))
+    failed = {test["test"]: _reason(test["failure"]) for test in ended if test["failure"] is not None}
+
+    notes = [f"{len(passed)} of {pluralise(total, 'test')} passed in the sandbox; problems use only those"]
+    notes += _notes_on_failures(failed, report.having("uncollected"))
+    if len(ended) < total:
+        stopped = failure(execution, limits)
+        why = "exit status 0" if stopped is None else stopped[1].partition("\n")[0]
+        notes.append(f"pytest ended after the test {ended[-1]['test']} ({why}); --tests chooses others")
+
+    tests, exceptions = _tests_and_exceptions(functions, passed)
+    return Survey(
+        tests=tests,
+        exceptions=exceptions,
+        failed=failed,
+        of_tests=sorted({_file(test) for test in ended if test["is_function"]}),
+        notes=notes,
+    )
+
+
+def _notes_on_failures(failed: dict[str, str], uncollected: Sequence[JSONObject]) -> list[str]:
+    shown = list(failed.items())[:_MAX_FAILURES_IN_NOTES]
+    notes = [f"{name} did not pass: {why}" for name, why in shown]
+    if len(failed) > _MAX_FAILURES_IN_NOTES:
+        notes.append(f"{MANIFEST} in the set names all {len(failed)} tests that did not pass")
+    if uncollected:
+        files = pluralise(len(uncollected), "file")
+        example = f"{uncollected[0]['uncollected']}: {_reason(uncollected[0]['detail'])}"
+        notes.append(f"{files} of tests can't be imported, such as {example}")
+    return notes
+
+
+def _tests_and_exceptions(
+    functions: Sequence[Function], passed: Sequence[JSONObject]
+) -> tuple[dict[str, list[str]], dict[str, list[str]]]:
+    """`Survey.tests` and `Survey.exceptions`. The report names a function by its index in `functions`."""
+    tests_that_run = defaultdict(list)
+    for test in passed:
+        for number in test["functions"]:
+            tests_that_run[number].append(test)
+    tests = {}
+    exceptions = {}
+    for number, function in enumerate(functions):
+        chosen = _chosen(function, tests_that_run[number])
+        if chosen:
+            tests[function.id] = [test["test"] for test in chosen]
+        if expected := _exceptions(function, number, chosen):
+            exceptions[function.id] = expected
+    return tests, exceptions
+
+
+def _run(checkout: Checkout, command: Command, show: Callable[[int, int], None]) -> tuple[Execution, bytes]:
+    """Run the test command in the sandbox, and return how it ended and the JSON lines that it printed.
+
+    While it runs, `show` is called with the numbers of finished tests and of all tests.
+    """
+    reader, writer = os.pipe()
+
+    def run() -> Execution:
+        try:
+            with open(os.devnull, "rb") as nothing:
+                return checkout.context.run(replace(command, streams=(nothing.fileno(), writer)))
+        finally:
+            os.close(writer)
+
+    lines = []
+    total = 0
+    ended = 0
+    with ThreadPoolExecutor(1, "survey") as thread, open(reader, "rb") as output:
+        execution = thread.submit(run)
+        for line in output:
+            lines.append(line)
+            with suppress(ValueError):  # it was killed while it wrote
+                found = json.loads(line)
+                total = found.get("collected", total)
+                if "test" in found:
+                    ended += 1
+                show(ended, total)
+        return execution.result(), b"".join(lines)
+
+
+def _advice(checkout: Checkout) -> str:
+    if b"mesonpy" in checkout.tree.files.get("pyproject.toml", b""):
+        return "projects of meson-python work only if their tests pass from the source files, without a build"
+    return "check that the project's tests pass in the environment of --python"
+
+
+def _why_none_passes(report: Report, execution: Execution, advice: str) -> str:
+    if uncollected := report.having("uncollected"):
+        file = quote_path(uncollected[0]["uncollected"])
+        why = _reason(uncollected[0]["detail"])
+        return f"{file} can't be imported: {why}; {advice}"
+    if report.value("collected") is None:
+        why = _reason(execution.stderr.decode(errors="replace"))
+        return f"pytest does not start: {why}; {advice}"
+    if report.value("collected") == 0:
+        return "pytest finds no tests; name the directory in which you run pytest"
+    first = next(iter(report.having("test")), {"test": "the first", "failure": "it ends pytest"})
+    why = _reason(first["failure"])
+    return f"no test passes in the sandbox, which has no network: {first['test']}: {why}"
+
+
+def _reason(output: str) -> str:
+    """The line of pytest's output that names an error."""
+    lines = [line for line in output.splitlines() if line.strip()]
+    errors = [line for line in lines if line.startswith(("E ", "ERROR")) or "error: " in line]
+    last = (errors or lines or ["no message"])[-1]
+    return last.removeprefix("E ").strip()[:_LONGEST_REASON]
+
+
+def _chosen(function: Function, tests: Sequence[JSONObject]) -> list[JSONObject]:
+    """Choose the tests that are most specific to a function, within the limits, in the order in which they ran."""
+    chosen: list[int] = []
+    files: set[str] = set()
+    seconds = 0.0
+    for at in _most_specific_first(function, tests):
+        more_files = files | {_file(tests[at])}
+        more_seconds = seconds + tests[at]["seconds"]
+        if len(chosen) < MAX_TESTS and len(more_files) <= MAX_TEST_FILES and more_seconds <= MAX_TESTS_S:
+            chosen.append(at)
+            files = more_files
+            seconds = more_seconds
+    return [tests[at] for at in sorted(chosen)]
+
+
+def _most_specific_first(function: Function, tests: Sequence[JSONObject]) -> list[int]:
+    """The indices of the tests: first those named after the function, then those that run few other functions.
+
+    A test with many parameters does not crowd out the others. The doctests of the function's own file are left out,
+    because the prompt shows them.
+    """
+    name = _bare_name(function).strip("_").lower()
+    variants = Counter[str]()
+    ranks = {}
+    for at, test in enumerate(tests):
+        if _file(test) == function.module.path:
+            continue
+        without_parameters = test["test"].partition("[")[0]
+        variants[without_parameters] += 1
+        is_named_after = name in without_parameters.partition("::")[2].lower()
+        ranks[at] = (not is_named_after, variants[without_parameters], len(test["functions"]))
+    return sorted(ranks, key=ranks.__getitem__)
+
+
+def _exceptions(function: Function, number: int, tests: Sequence[JSONObject]) -> list[str]:
+    """The exceptions and warnings that `tests` expect from a function. `number` is its index in the report."""
+    events = (event for test in tests for event in test["exceptions"])
+    raised = sorted((line, name) for raiser, line, name in events if raiser == number)
+    found = []
+    for line, name in raised:
+        statements = (text for first, last, text in function.definition.raises if first <= line <= last)
+        # A statement such as `raise error` says less than the name of the type.
+        informative = (text for text in statements if name in text or "(" in text)
+        found.append(next(informative, name))
+    if any(test["expects_warning"] for test in tests):
+        found += function.definition.warns
+    return list(dict.fromkeys(found))
+
+
+def _bare_name(function: Function) -> str:
+    """The name of a function without those of its classes."""
+    return function.definition.name.rpartition(".")[2]
+
+
+def _file(test: JSONObject) -> str:
+    return str(test["test"]).partition("::")[0]

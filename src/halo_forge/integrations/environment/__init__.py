@@ -1,0 +1,330 @@
+"""`Environment` opens the tasks of a problem set for a trainer (docs/reference/agent-training.md).
+
+This module is the caller's side, and holds no sandbox. `process` does the work in a child process, with the parts of a
+run. `trl` fits an environment into TRL's trainers, and `halo_forge.integrations.serve.sessions` offers one over HTTP.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+import os
+import threading
+import weakref
+from collections.abc import Iterable, Iterator, Mapping
+from concurrent.futures import Future
+from contextlib import contextmanager, suppress
+from typing import TYPE_CHECKING, Any, ClassVar, NamedTuple, Self
+
+from halo_forge._util.remote import RemoteObject
+from halo_forge.errors import JudgeError, UserError, did_you_mean, errors_about_keywords, quote, require_linux
+from halo_forge.types import JSONObject, Verdict
+
+if TYPE_CHECKING:
+    from halo_forge.integrations.environment.trl import TrlRollouts
+
+SETTINGS = (
+    *("limit", "only", "since", "until", "shuffle", "shard"),
+    *("agent_format", "agent_config", "max_steps", "system_prompt"),
+    *("time_limit", "memory_limit", "compile_flags", "python", "workers", "cluster", "sandbox"),
+)
+"""The settings of a run that an environment takes too."""
+OVER = "The episode is over, so the command was not run."
+
+
+class Description(NamedTuple):
+    """What a caller knows of an environment without asking its process.
+
+    Attributes:
+        prompts: the system message and the task, by the ids of the problems that can be judged.
+        room: the most open episodes; ``None`` on a Ray cluster.
+    """
+
+    prompts: dict[str, tuple[str, str]]
+    tools: list[JSONObject]
+    max_steps: int
+    room: int | None
+
+
+class Environment:
+    """The problems of a set as tasks for an agent, with the prompts, limits and verdicts of ``benchmark run --agent``.
+
+    Safe to use from several threads. It can be pickled, and used after a fork; the copy has its own processes.
+
+    Args:
+        prompts: anything that `halo_forge.run` takes as problems.
+        allow_in_process: accept problems whose tests run in the answer's own process, and projects without a warning.
+        settings: those of `SETTINGS`, as for `halo_forge.run`.
+
+    Raises:
+        UserError: a setting is invalid, or the problems can't be judged on this machine.
+    """
+
+    _KEYWORDS: ClassVar[Mapping[str, str]] = {
+        **{name: name for name in ("prompts", *SETTINGS)},
+        "allow_in_process": "allow_in_process=True",
+    }
+
+    def __init__(
+        self,
+        prompts: str | os.PathLike[str] | Iterable[Mapping[str, Any]],
+        *,
+        allow_in_process: bool = False,
+        **settings: Any,
+    ) -> None:
+        require_linux()
+        from halo_forge.runs.spec import RunSpec  # needs Linux
+
+        for name in settings:
+            if name not in SETTINGS:
+                raise UserError(f"an environment has no setting {quote(name)}{did_you_mean(name, SETTINGS)}")
+        if not isinstance(allow_in_process, bool):
+            raise UserError(f"allow_in_process is {allow_in_process!r:.60}; give True or False")
+        with errors_about_keywords(self._KEYWORDS):
+            spec = RunSpec.model_validate({"prompts": prompts, "model": "the trainer's", "agent": True, **settings})
+            self._opening = (spec, allow_in_process)
+            self._directory = os.getcwd()  # a copy finds the same files, wherever it is used
+            self._forget_process()
+            remote = self._process()
+            try:
+                self._description: Description = remote.call("description")
+            except BaseException:  # after Ctrl-C, the process would continue to build or to wait for a cluster
+                remote.close(timeout_s=0)
+                raise
+
+    def _forget_process(self) -> None:
+        self._remote: RemoteObject | None = None
+        self._rollouts: TrlRollouts | None = None
+        self._keys = itertools.count()
+        self._is_closed = False
+
+    def __getstate__(self) -> dict[str, object]:
+        return {name: vars(self)[name] for name in ("_opening", "_directory", "_description")}
+
+    def __setstate__(self, state: dict[str, object]) -> None:
+        vars(self).update(state)
+        self._forget_process()
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await asyncio.to_thread(self.close)
+
+    @property
+    def problem_ids(self) -> list[str]:
+        """The ids of the problems that can be judged, in the set's order."""
+        return list(self._description.prompts)
+
+    @property
+    def tools(self) -> list[JSONObject]:
+        """The tool ``bash`` in the form of OpenAI's chat API; no tool in the format ``text``."""
+        return self._description.tools
+
+    @property
+    def max_steps(self) -> int:
+        """The most commands of one episode."""
+        return self._description.max_steps
+
+    @property
+    def max_episodes(self) -> int | None:
+        """How many episodes this machine can keep open at once; ``None`` on a Ray cluster."""
+        return self._description.room
+
+    def rows(self) -> list[JSONObject]:
+        """One row of a data set for each problem: its ``problem_id``, and its first messages as ``prompt``."""
+        return [{"prompt": _messages(*texts), "problem_id": name} for name, texts in self._description.prompts.items()]
+
+    def open(self, problem_id: str) -> OpenEpisode:
+        """Start an episode in a new workspace.
+
+        Raises:
+            UserError: there is no such problem.
+            JudgeError: the workspace can't be opened, or the problem's reference fails here.
+        """
+        episode = self.start(problem_id)
+        try:
+            episode._opened.result()
+        except BaseException:
+            episode.abandon()
+            raise
+        return episode
+
+    async def aopen(self, problem_id: str) -> OpenEpisode:
+        """Like `open`, without blocking the event loop."""
+        episode = self.start(problem_id)
+        try:
+            await asyncio.wrap_future(episode._opened)
+        except BaseException:
+            episode.abandon()
+            raise
+        return episode
+
+    def start(self, problem_id: str) -> OpenEpisode:
+        """Like `open`, but return at once. If the workspace can't be opened, the episode's methods raise the error."""
+        self.check_id(problem_id)
+        first_messages = self._description.prompts[problem_id]
+        return OpenEpisode(self, self._process(), next(self._keys), problem_id, *first_messages)
+
+    def check_id(self, problem_id: object) -> None:
+        """Raise `UserError` unless this is one of `problem_ids`."""
+        if not isinstance(problem_id, str):
+            raise UserError(f"a problem's id has to be a string, not {type(problem_id).__name__}")
+        if problem_id not in self._description.prompts:
+            raise UserError(f"the environment has no problem {quote(problem_id)}; take an id from its rows")
+
+    def for_trl(self) -> object:
+        """TRL's ``environment_factory``, for a data set of `rows`."""
+        from halo_forge.integrations.environment.trl import TrlRollouts
+
+        if not self.tools:
+            raise UserError("TRL's environments work with tool calls, and this one has the format text; use tools")
+        self._rollouts = self._rollouts or TrlRollouts()
+        return self._rollouts.add(self)
+
+    def close(self) -> None:
+        """Remove all workspaces, and end the environment's processes. May be called twice."""
+        with _starting:
+            self._is_closed, remote, self._remote = True, self._remote, None
+        if remote is not None:
+            remote.close()
+
+    def _process(self) -> RemoteObject:
+        """The environment's process. A copy starts its own, and one that has ended is replaced."""
+        with _starting:
+            if self._is_closed:
+                raise UserError("this environment is closed; make another one")
+            if self._remote is None or not self._remote.is_alive:
+                factory = "halo_forge.integrations.environment.process:open_episodes"
+                self._remote = RemoteObject(factory, *self._opening, cwd=self._directory)
+                weakref.finalize(self, self._remote.stop)
+            return self._remote
+
+
+class OpenEpisode:
+    """One attempt at a problem, in a workspace of its own. Its calls take effect in the order in which they are made.
+
+    If halo-forge fails, a method raises `JudgeError`, and so does every later one: such an episode has no reward. An
+    episode that is not closed ends when it is garbage collected, or with its environment.
+
+    Attributes:
+        prompt: the task, which is the first message after `system_prompt`.
+        done: whether the agent has used its last step, or has submitted its work as its ``agent_config`` asks.
+    """
+
+    def __init__(
+        self, environment: Environment, remote: RemoteObject, key: int, problem_id: str, system_prompt: str, prompt: str
+    ) -> None:
+        self.problem_id = problem_id
+        self.system_prompt = system_prompt
+        self.prompt = prompt
+        self.done = False
+        self._environment = environment  # which would otherwise be collected, and end the episode
+        self._remote = remote
+        self._key = key
+        self._numbers = itertools.count()  # of its commands
+        self._finalizer = weakref.finalize(self, remote.notify, "close_episode", key)
+        self._opened = self._submit("open", problem_id)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.aclose()
+
+    @property
+    def messages(self) -> list[JSONObject]:
+        """`system_prompt` and `prompt` as chat messages."""
+        return _messages(self.system_prompt, self.prompt)
+
+    def run(self, command: str) -> str:
+        """Run a command in a new shell, and return the text that the model gets. After `done`, nothing is run."""
+        with self._command(command) as running:
+            observation, self.done = running.result()
+        return str(observation)
+
+    async def arun(self, command: str) -> str:
+        """Like `run`, without blocking the event loop. If it is cancelled, the command is killed."""
+        with self._command(command) as running:
+            observation, self.done = await asyncio.wrap_future(running)
+        return str(observation)
+
+    def patch(self) -> str:
+        """What would be judged now: the patch, or for an ordinary problem the text of its file."""
+        return str(self._submit("patch").result())
+
+    async def apatch(self) -> str:
+        """Like `patch`, without blocking the event loop."""
+        return str(await asyncio.wrap_future(self._submit("patch")))
+
+    def verdict(self) -> Verdict:
+        """Judge the work so far. The outcome is never ``judge_error``, because `JudgeError` is raised instead."""
+        verdict: Verdict = self._submit("verdict").result()
+        return verdict
+
+    async def averdict(self) -> Verdict:
+        """Like `verdict`, without blocking the event loop."""
+        verdict: Verdict = await asyncio.wrap_future(self._submit("verdict"))
+        return verdict
+
+    def close(self) -> None:
+        """Kill a running command, and remove the workspace. May be called twice."""
+        if self._finalizer.detach():
+            with suppress(JudgeError, UserError):  # the workspace has ended with its process
+                self._remote.call("close_episode", self._key)
+
+    async def aclose(self) -> None:
+        """Like `close`, without blocking the event loop."""
+        if self._finalizer.detach():
+            with suppress(JudgeError, UserError):
+                await asyncio.wrap_future(self._remote.submit("close_episode", self._key))
+
+    def abandon(self) -> None:
+        """Like `close`, but return at once."""
+        self._finalizer()
+
+    @contextmanager
+    def _command(self, command: str) -> Iterator[Future[Any]]:
+        """Start a command, and kill it if the caller stops waiting for it."""
+        if not isinstance(command, str):
+            raise UserError(f"a command has to be a string, not {type(command).__name__}")
+        number = next(self._numbers)
+        running = self._submit("run", number, command)
+        try:
+            yield running
+        finally:
+            if not running.done():
+                self._remote.notify("interrupt", self._key, number)
+
+    def _submit(self, method: str, *arguments: object) -> Future[Any]:
+        if not self._finalizer.alive:
+            raise UserError("this episode is closed; run commands and ask for its verdict before you close it")
+        return self._remote.submit(method, self._key, *arguments, in_order_with=self._key)
+
+
+def _messages(system_prompt: str, prompt: str) -> list[JSONObject]:
+    return [{"role": "system", "content": system_prompt}, {"role": "user", "content": prompt}]
+
+
+_starting = threading.Lock()
+
+
+def _after_fork() -> None:
+    global _starting
+    _starting = threading.Lock()  # another thread may have held it
+
+
+if hasattr(os, "register_at_fork"):  # Windows has no fork
+    os.register_at_fork(after_in_child=_after_fork)

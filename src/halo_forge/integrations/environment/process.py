@@ -1,0 +1,180 @@
+"""The process behind an `Environment`. It is a run with ``--agent`` in which the caller takes the model's place.
+
+The problems, the judge, the workspaces and the prompts are opened by the run's own code, so they can't differ from it.
+"""
+
+from __future__ import annotations
+
+import logging
+import threading
+import time
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+from dataclasses import dataclass
+
+from halo_forge._util.remote import sendable
+from halo_forge.errors import Cancelled, JudgeError, UserError
+from halo_forge.integrations.environment import OVER, Description
+from halo_forge.judge.hosts.capacity import room
+from halo_forge.judge.hosts.host import Host
+from halo_forge.problems.gaps import refuse_gaps
+from halo_forge.rewards.settings import check_forgeable
+from halo_forge.runs.agent import agent_solver
+from halo_forge.runs.episodes import open_workspaces
+from halo_forge.runs.inputs import choose_problems
+from halo_forge.runs.judging import Judging, open_judging
+from halo_forge.runs.spec import RunSpec
+from halo_forge.sandbox.base import ThreadCancel
+from halo_forge.solvers.agent.config import template_variables
+from halo_forge.solvers.agent.solver import AgentSolver
+from halo_forge.solvers.conversation import BASH
+from halo_forge.tasks.registry import kind_of
+from halo_forge.types import Answer, Problem, Sample, Verdict
+from halo_forge.types.episode import AgentFormat, Episode
+from halo_forge.types.events import Event, Note, ignore
+from halo_forge.verifiers.verdict import judge
+
+_log = logging.getLogger(__name__)
+
+
+@dataclass(slots=True)
+class _State:
+    """An open episode. Its calls come one after the other."""
+
+    problem: Problem
+    started: float
+    steps: int = 0
+    submitted: str | None = None
+    failure: str | None = None
+
+
+class Episodes:
+    """The open episodes of an environment, by keys that the caller chooses. See `OpenEpisode` for the methods."""
+
+    def __init__(self, spec: RunSpec, solver: AgentSolver, judging: Judging, host: Host) -> None:
+        assert solver.agent.max_steps is not None  # without prices, nothing else could end an episode
+        self._config = solver.config
+        self._max_steps = solver.agent.max_steps
+        self._sampling = spec.sampling_settings()
+        self._verifier = judging.verifier
+        self._host = host
+        self._problems = {problem.id: problem for problem in judging.problems.problems if problem.fault is None}
+        self._room = room(judging.local_workers) if judging.nodes is None else None
+        self._judging = threading.Semaphore(judging.workers)
+        self._lock = threading.Lock()
+        self._states: dict[int, _State] = {}
+        self._holders: set[int] = set()  # the episodes that count against the room
+
+    def description(self) -> Description:
+        prompts = {name: self._first_messages(problem) for name, problem in self._problems.items()}
+        tools = [BASH.as_dict()] if self._config.format is AgentFormat.TOOLS else []
+        return Description(prompts, tools, self._max_steps, None if self._room is None else self._room.episodes)
+
+    def _first_messages(self, problem: Problem) -> tuple[str, str]:
+        kind, system_prompt = kind_of(problem), self._sampling.of(problem).system_prompt
+        return self._config.first_messages(kind.describe(problem), kind.path or self._config.path, system_prompt)
+
+    def open(self, key: int, problem_id: str) -> None:
+        if problem_id not in self._problems:
+            raise JudgeError("the set has changed since the environment was made, and no longer has this problem")
+        self._states[key] = _State(self._problems[problem_id], time.monotonic())
+        with self._working(key) as state:
+            with self._lock:
+                if self._room is not None and len(self._holders) >= self._room.episodes:
+                    raise JudgeError(f"{len(self._holders)} episodes are open already, and {self._room.limit}")
+                self._holders.add(key)
+            config = self._config
+            try:
+                self._host.open(key, state.problem, config.path, config.env, config.command_cpu_s)
+            except BaseException:
+                self._holders.discard(key)
+                raise
+
+    def run(self, key: int, number: int, command: str) -> tuple[str, bool]:
+        """The observation, and whether the episode is over. For `number`, see `Host.run`."""
+        with self._working(key) as state:
+            if state.submitted is not None or state.steps >= self._max_steps:
+                return OVER, True
+            state.steps += 1
+            try:
+                result = self._host.run(key, number, command)
+            except Cancelled:
+                if key not in self._states:
+                    raise
+                return "", False  # it was interrupted, so nobody waits for this
+            state.submitted = self._config.submitting.submission(result)
+            if state.submitted is not None:
+                return "", True
+            task, seconds = kind_of(state.problem).describe(state.problem), time.monotonic() - state.started
+            told = self._config.observation(command, result, **template_variables(task, state.steps, seconds=seconds))
+            return told, state.steps >= self._max_steps
+
+    def interrupt(self, key: int, number: int) -> None:
+        self._host.interrupt(key, number)
+
+    def patch(self, key: int) -> str:
+        with self._working(key) as state:
+            return self._answer(key, state).text
+
+    def verdict(self, key: int) -> Verdict:
+        with self._working(key) as state:
+            answer = self._answer(key, state)
+            episode = Episode(self._config.format, "", "", left_out=answer.left_out)
+            sample = Sample(state.problem.id, 0, answer.text, answer.form, episode=episode)
+            with self._judging:
+                verdict = judge(self._verifier, state.problem, sample)
+            if verdict.score is None:
+                raise JudgeError(verdict.detail)
+            return verdict
+
+    def _answer(self, key: int, state: _State) -> Answer:
+        return self._host.answer(key, self._config.submitting.patch(state.submitted))
+
+    def close_episode(self, key: int) -> None:
+        self._states.pop(key, None)
+        self._holders.discard(key)
+        self._host.close_episode(key)
+
+    @contextmanager
+    def _working(self, key: int) -> Iterator[_State]:
+        """An episode that has not failed. After a failure, its files may not be what the model believes."""
+        state = self._states.get(key)
+        if state is None:
+            raise JudgeError("the episode is closed")
+        if state.failure is not None:
+            raise JudgeError(state.failure)
+        try:
+            yield state
+        except Exception as error:
+            state.failure = "the episode is closed" if isinstance(error, Cancelled) else str(sendable(error))
+            raise JudgeError(state.failure) from error
+
+
+@contextmanager
+def open_episodes(spec: RunSpec, allow_in_process: bool) -> Iterator[Episodes]:
+    """Open what a run of `spec` would. Raises `UserError` if that run could not start."""
+    problems = choose_problems(spec).problems
+    refuse_gaps(problems.problems, "an environment for agents")
+    for problem in problems.problems:
+        check_forgeable(problem, allow_in_process=allow_in_process)
+    solver = agent_solver(spec, ignore)  # its notes are about sampling and prices, which are the trainer's business
+    assert solver is not None
+    cancel = ThreadCancel()
+    with open_judging(problems, spec, _log_note, cancel, for_trainer=True) as judging:
+        _leave_out_faulty(judging.problems.problems)
+        with open_workspaces(judging, cancel, None) as workspaces, closing(Host(workspaces, cancel)) as host:
+            yield Episodes(spec, solver, judging, host)
+
+
+def _leave_out_faulty(problems: tuple[Problem, ...]) -> None:
+    faulty = [problem for problem in problems if problem.fault is not None]
+    if len(faulty) == len(problems):
+        raise UserError(f"no problem of the set can be judged: {faulty[0].fault}")
+    if faulty:
+        message = "%d of %d problems cannot be judged, and are left out ('%s': %s)"
+        _log.warning(message, len(faulty), len(problems), faulty[0].id, faulty[0].fault)
+
+
+def _log_note(event: Event) -> None:
+    if isinstance(event, Note):
+        _log.warning("%s", event.text)

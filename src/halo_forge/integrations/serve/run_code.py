@@ -1,0 +1,160 @@
+"""Implements SandboxFusion's ``/run_code`` API, which trainers such as verl call, on halo-forge's sandbox.
+
+Differences: the time limit leaves out the time that a program waits for a CPU. If the request sets no memory
+limit, it is 4 GB. Languages that halo-forge does not have are a `SandboxError`, never a failure of the program.
+"""
+
+from __future__ import annotations
+
+import base64
+from enum import StrEnum
+from pathlib import PurePosixPath
+from typing import Annotated
+
+from pydantic import AfterValidator, BaseModel, Field
+
+from halo_forge.errors import HaloForgeError, UserError, quote
+from halo_forge.integrations.serve.programs import BuildResult, Programs, ProgramToRun, fetched_files
+from halo_forge.problems.jsonl import MAX_MEMORY_MB, MAX_TIME_S
+from halo_forge.types import Execution, KilledBy
+from halo_forge.types.languages import NAMES, Language
+from halo_forge.verifiers.base import SIGKILL
+
+_NAMES = {**NAMES, "nodejs": Language.JAVASCRIPT}
+_DEFAULT_MEMORY_MB, _MIN_MEMORY_MB = 4096, 16
+_TIME_LIMITS = (KilledBy.CPU, KilledBy.WALL)
+
+
+def _inside(path: str) -> str:
+    if not path or "\0" in path or path.startswith("/") or ".." in PurePosixPath(path).parts:
+        raise ValueError("has to be a path below the working directory")
+    return path
+
+
+_Path = Annotated[str, AfterValidator(_inside)]
+_Seconds = Annotated[float, Field(gt=0, le=MAX_TIME_S)]
+
+
+class RunCodeRequest(BaseModel):
+    """A program to run. Files are encoded in Base64."""
+
+    code: str
+    language: str
+    stdin: str | None = None
+    compile_timeout: _Seconds = 10.0
+    run_timeout: _Seconds = 10.0
+    memory_limit_MB: Annotated[int, Field(le=MAX_MEMORY_MB)] = -1
+    files: dict[_Path, str | None] = {}
+    fetch_files: list[_Path] = []
+
+
+Request = RunCodeRequest  # the released name
+
+
+class RunCodeStatus(StrEnum):
+    """The overall status of a ``/run_code`` request."""
+
+    SUCCESS = "Success"
+    FAILED = "Failed"  # the program does not compile, does not end in time, or ends with another status than 0
+    SANDBOX_ERROR = "SandboxError"  # nothing is known about the program
+
+
+Status = RunCodeStatus  # the released name
+
+
+class CommandStatus(StrEnum):
+    """How a compiler or a program ended."""
+
+    FINISHED = "Finished"
+    TIME_LIMIT_EXCEEDED = "TimeLimitExceeded"
+
+
+class CommandResult(BaseModel):
+    """The exit status and the output of a compiler or a program."""
+
+    status: CommandStatus = CommandStatus.FINISHED
+    execution_time: float | None = None
+    return_code: int | None = None
+    stdout: str = ""
+    stderr: str = ""
+
+
+class Response(BaseModel):
+    """The response to a ``/run_code`` request: the results of compiling and running the program."""
+
+    status: RunCodeStatus
+    message: str = ""
+    compile_result: CommandResult | None = None
+    run_result: CommandResult | None = None
+    executor_pod_name: str | None = None
+    files: dict[str, str] = {}
+
+
+async def run_code(programs: Programs, request: RunCodeRequest) -> Response:
+    """Compile and run a program. Cancelling this ends it."""
+    try:
+        program = _program(request)
+        build = await programs.build(program)
+        if build.command is None:
+            return Response(status=RunCodeStatus.FAILED, compile_result=_compile_result(build))
+        execution = await programs.run(build.command, request.stdin or "")
+    except HaloForgeError as error:
+        return Response(status=RunCodeStatus.SANDBOX_ERROR, message=str(error))
+    result = _run_result(execution)
+    return Response(
+        status=RunCodeStatus.SUCCESS if result.return_code == 0 else RunCodeStatus.FAILED,
+        compile_result=None if build.wall_s is None else _compile_result(build),
+        run_result=result,
+        files={
+            name: base64.b64encode(content).decode()
+            for name, content in (fetched_files(execution) if program.fetched else {}).items()
+        },
+    )
+
+
+def _program(request: RunCodeRequest) -> ProgramToRun:
+    language = _NAMES.get(request.language.lower())
+    if language is None:
+        known = ", ".join(sorted({"nodejs", *Language} - {Language.JAVASCRIPT}))
+        raise UserError(f"no language {quote(request.language)} here; there are {known}")
+    try:
+        files = tuple(
+            (path, base64.b64decode(content)) for path, content in request.files.items() if content is not None
+        )
+    except ValueError as error:
+        raise UserError(f"a file is not valid Base64: {error}") from None
+    memory_mb = request.memory_limit_MB
+    return ProgramToRun(
+        language=language,
+        code=request.code,
+        compile_s=request.compile_timeout,
+        run_s=request.run_timeout,
+        memory_mb=max(_MIN_MEMORY_MB, memory_mb) if memory_mb > 0 else _DEFAULT_MEMORY_MB,
+        files=files,
+        fetched=tuple(request.fetch_files),
+    )
+
+
+def _compile_result(build: BuildResult) -> CommandResult:
+    if build.killed_by in _TIME_LIMITS:
+        return CommandResult(status=CommandStatus.TIME_LIMIT_EXCEEDED, execution_time=build.wall_s, stderr=build.error)
+    return CommandResult(execution_time=build.wall_s, return_code=int(build.command is None), stderr=build.error)
+
+
+def _run_result(execution: Execution) -> CommandResult:
+    stderr = execution.stderr.decode(errors="replace")
+    if execution.killed_by in _TIME_LIMITS:
+        status, code = CommandStatus.TIME_LIMIT_EXCEEDED, None
+    else:
+        status, code = CommandStatus.FINISHED, execution.exit_code
+        if execution.killed_by is not None:
+            code, stderr = -SIGKILL, f"{stderr}\nkilled at the limit of its {execution.killed_by}"
+        elif execution.signal is not None:
+            code = -execution.signal
+    return CommandResult(
+        status=status,
+        execution_time=execution.wall_s,
+        return_code=code,
+        stdout=execution.stdout.decode(errors="replace"),
+        stderr=stderr,
+    )

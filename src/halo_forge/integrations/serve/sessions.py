@@ -1,0 +1,166 @@
+"""Offers an `Environment` as the sessions of a NeMo Gym resources server. `app` has the HTTP routes.
+
+Clients show the model the body of any response to a tool call, even of an error. And one of them takes the reward of
+``/verify`` whatever else the response says. So after a failure of ours, ``/verify`` answers with an HTTP error.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import secrets
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from http import HTTPStatus
+
+from halo_forge.errors import JudgeError, UserError, quote
+from halo_forge.integrations.environment import OVER, Environment, OpenEpisode
+from halo_forge.integrations.serve.refused import Refused
+from halo_forge.types import JSONObject, Verdict
+from halo_forge.types.episode import TOOL_ARGUMENT, TOOL_NAME
+
+COOKIE = "halo_forge_session"
+_CHECKS_PER_EXPIRY = 10
+MAX_WAITING = 4096  # for a session; each holds a connection
+_MAX_ENDED = 10_000  # sessions whose result is kept for a repeated request
+
+
+@dataclass(slots=True)
+class _Session:
+    episode: OpenEpisode
+    used_at: float
+    requests: int = 0  # under way
+    failure: str | None = None
+    verdict: asyncio.Future[Verdict | str] | None = None  # or why there is none
+
+
+class Sessions:
+    """The sessions of a server, by the values of their cookies. Use it from one event loop."""
+
+    def __init__(self, environment: Environment, *, most: int, idle_s: float, wait_s: float) -> None:
+        """At most `most` sessions are open at once, and further ones wait for up to `wait_s` seconds.
+
+        One without a request for `idle_s` seconds is closed.
+        """
+        self.max_steps = environment.max_steps
+        self._environment = environment
+        self._most = most
+        self._idle_s = idle_s
+        self._wait_s = wait_s
+        self._room = asyncio.Semaphore(most)
+        self._waiting = 0
+        self._open: dict[str, _Session] = {}
+        self._ended: dict[str, _Session] = {}
+
+    def __len__(self) -> int:
+        return len(self._open)
+
+    def rows(self) -> Iterator[JSONObject]:
+        """The data set, as NeMo Gym and verifiers read it."""
+        tools = [{"type": "function", **tool["function"], "strict": False} for tool in self._environment.tools]
+        for row in self._environment.rows():
+            yield {"responses_create_params": {"input": row["prompt"], "tools": tools}, "problem_id": row["problem_id"]}
+
+    def problem_of(self, row: JSONObject) -> str:
+        """The id of a row's problem. Raises `UserError` if the environment has no such problem."""
+        if "problem_id" not in row:
+            raise UserError("'problem_id' is missing; take the rows from GET /rows")
+        self._environment.check_id(row["problem_id"])
+        return str(row["problem_id"])
+
+    async def seed(self, problem_id: str) -> str:
+        """Start a session once there is room, and return its name. The workspace is opened meanwhile."""
+        await self._wait_for_room()
+        try:
+            episode = self._environment.start(problem_id)
+        except BaseException:
+            self._room.release()
+            raise
+        name = secrets.token_urlsafe()
+        self._open[name] = _Session(episode, time.monotonic())
+        return name
+
+    async def _wait_for_room(self) -> None:
+        full = f"{self._most} sessions are open already"
+        if self._waiting >= MAX_WAITING:
+            raise Refused(HTTPStatus.SERVICE_UNAVAILABLE, f"{full}, and {MAX_WAITING:,} more wait; try again")
+        self._waiting += 1
+        try:
+            async with asyncio.timeout(self._wait_s):
+                await self._room.acquire()
+        except TimeoutError:
+            why = f"{full}, and this one got no turn within {self._wait_s:g} s (--session-wait); try again"
+            raise Refused(HTTPStatus.SERVICE_UNAVAILABLE, why) from None
+        finally:
+            self._waiting -= 1
+
+    async def call(self, name: str | None, tool: str, arguments: object) -> str:
+        """The text that the model gets for a tool call. A wrong call is the model's mistake, and gets a text too."""
+        with self._using(name) as session:
+            command = arguments.get(TOOL_ARGUMENT) if isinstance(arguments, dict) else None
+            if tool != TOOL_NAME:
+                return f"There is no tool {tool[:100]!r}."
+            if not isinstance(command, str):
+                return f"The tool call has no text as its argument '{TOOL_ARGUMENT}'."
+            return OVER if session.verdict is not None else await session.episode.arun(command)
+
+    def fail(self, name: str | None, why: str) -> None:
+        """Give a session no reward, because its model has not got the result of a call."""
+        if name in self._open and self._open[name].verdict is None:
+            self._open[name].failure = self._open[name].failure or why
+
+    async def verify(self, name: str | None, row: JSONObject) -> Verdict:
+        """End a session, and return its verdict. A repeated request gets the same one.
+
+        Raises:
+            JudgeError: it has none.
+        """
+        with self._using(name) as session:
+            assert name is not None
+            if row.get("problem_id", session.episode.problem_id) != session.episode.problem_id:
+                raise UserError(f"the session is of problem {quote(session.episode.problem_id)}, and this row is not")
+            session.verdict = session.verdict or asyncio.ensure_future(self._judge(name, session))
+            verdict = await asyncio.shield(session.verdict)
+        if isinstance(verdict, str):
+            raise JudgeError(verdict)
+        return verdict
+
+    async def _judge(self, name: str, session: _Session) -> Verdict | str:
+        try:
+            return session.failure or await session.episode.averdict()
+        except JudgeError as error:
+            return str(error)
+        finally:
+            self._close(name)
+            self._ended[name] = session
+            if len(self._ended) > _MAX_ENDED:
+                del self._ended[next(iter(self._ended))]
+
+    def _close(self, name: str) -> None:
+        self._open.pop(name).episode.abandon()
+        self._room.release()
+
+    async def expire(self) -> None:
+        """Close idle sessions, until this is cancelled."""
+        while True:
+            await asyncio.sleep(self._idle_s / _CHECKS_PER_EXPIRY)
+            now = time.monotonic()
+            for name, session in list(self._open.items()):
+                if not session.requests and session.verdict is None and now - session.used_at > self._idle_s:
+                    self._close(name)
+
+    @contextmanager
+    def _using(self, name: str | None) -> Iterator[_Session]:
+        if name is None:
+            raise UserError("the session's cookie is missing; start with POST /seed_session")
+        session = self._open.get(name) or self._ended.get(name)
+        if session is None:
+            why = f"there is no such session; one ends after {self._idle_s:g} s without a request"
+            raise Refused(HTTPStatus.GONE, why)
+        session.requests += 1
+        try:
+            yield session
+        finally:
+            session.requests -= 1
+            session.used_at = time.monotonic()

@@ -1,0 +1,423 @@
+"""`ClusterVerifier`: a verifier whose samples are judged on other machines.
+
+Samples that wait at the same time are sent as one batch. Every judge has two batches in flight, so that it never waits
+for the next one. The samples of a lost judge go to the others. Judges that join during a run get work within seconds.
+"""
+
+from __future__ import annotations
+
+import itertools
+import logging
+import queue
+import threading
+import time
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
+from concurrent.futures import CancelledError, Future, InvalidStateError
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
+from typing import NamedTuple, Protocol
+
+from halo_forge.errors import Cancelled, ClusterLost, HaloForgeError, JudgeError, ToolchainError, first_line
+from halo_forge.types import JSONObject, Language, Problem, Sample, Turn, Verdict
+from halo_forge.verifiers.base import Verifier
+from halo_forge.verifiers.registry import judges_by_program
+
+_log = logging.getLogger(__name__)
+
+BATCHES = 2  # batches in flight for each judge
+_MAX_LOST_JUDGES = 3  # a sample gets no verdict after this many judges were lost while judging it alone
+_CHECK_EVERY_S = 2.0  # between checks for new judges, and between probes of one that does not answer
+_POLL_S = 0.1  # how soon callers notice that the run was cancelled
+_END_TIMEOUT_S = 2.0  # for threads at the end
+_GRACE_S = 5.0  # how long to wait for the other judges once the first one is ready
+_BATCH_S = 1.0  # how long judging a batch should take: a lost one has to be judged again
+_MAX_BATCH = 32  # samples; sending a single one takes several times as long as judging a short program
+_WORKERS_PER_CPU = 4  # samples in flight for each CPU of the judges
+_MIN_WORKERS, _MAX_WORKERS = 128, 512  # threads that wait for verdicts: enough for machines that join later
+_MAX_CPUS = 256  # one process cannot keep more CPUs busy, so the rest are left to other runs
+
+
+class JudgeLost(Exception):
+    """A judge does not answer. Its samples have to be judged by others."""
+
+
+class ProcessorsBusy(Exception):
+    """A judge cannot start, or take samples, because other work uses its CPUs."""
+
+
+class SampleToJudge(NamedTuple):
+    """A sample to send to a judge, with its earlier tries if there are any. The judge already has the problems."""
+
+    sample: Sample
+    history: tuple[Turn, ...] | None = None
+
+    def problem(self, problems: Mapping[str, Problem]) -> Problem:
+        """The sample's problem from `problems`, with the sample's earlier tries added."""
+        problem = problems[self.sample.problem_id]
+        return problem if self.history is None else problem.in_try(self.history)
+
+
+Answer = SampleToJudge  # the released name
+
+
+class RemoteJudge(Protocol):
+    """A process on another machine that judges batches of samples."""
+
+    @property
+    def machine(self) -> str:
+        """The name of the machine on which this judge runs."""
+
+    @property
+    def cpus(self) -> int:
+        """The number of CPUs of this judge, which is how many samples it judges at the same time."""
+
+    def open(self) -> str:
+        """Prepare the judge for work. Returns the tier of its sandbox.
+
+        Raises:
+            HaloForgeError: this machine must not judge; the message says why, and is shown after its name.
+            JudgeLost: the judge no longer answers.
+            ProcessorsBusy: other work uses its CPUs.
+        """
+
+    def judge(self, answers: Sequence[SampleToJudge]) -> list[Verdict]:
+        """Judge a batch.
+
+        Raises:
+            JudgeLost: the judge no longer answers.
+            ProcessorsBusy: other work uses its CPUs.
+        """
+
+    def is_reachable(self) -> bool | None:
+        """Probe a judge that was lost, and return whether it can judge again; ``None`` if that is not known yet."""
+
+    def close(self) -> None:
+        """Release the judge's CPUs, so that `Cluster.new_judges` returns another judge for them."""
+
+
+class Cluster(Protocol):
+    """The machines of a run."""
+
+    def new_judges(self) -> Iterable[RemoteJudge]:
+        """Judges for the CPUs that have no judge yet, for example because a machine has joined.
+
+        Each is started when it is taken from the iterator.
+
+        Raises:
+            ClusterLost: there will never be a judge again.
+        """
+
+    def description(self) -> JSONObject:
+        """What the result records of the cluster, apart from its machines."""
+
+
+@dataclass(slots=True)
+class _Waiting:
+    answer: SampleToJudge
+    verdict: Future[Verdict]
+    is_alone: bool = False  # a judge was lost while it had this sample, so it is sent alone in case it was the cause
+    lost: list[str] = field(default_factory=list)  # machines that were lost while it was alone
+
+
+class ClusterVerifier:
+    """Judges with all machines of `cluster`. Callers of `verify` wait for their verdict.
+
+    Attributes:
+        by_program: see `halo_forge.verifiers.registry.judges_by_program`.
+        tiers: the sandbox tiers that its judges use.
+    """
+
+    def __init__(self, inner: Verifier, tools: Mapping[str, str], cluster: Cluster, cancel: threading.Event) -> None:
+        """Create the verifier. `open` starts the judges.
+
+        Args:
+            inner: the verifier that every machine has.
+            tools: the tool versions that `inner` returned when it was prepared on this machine.
+        """
+        self.name = inner.name
+        self.languages = inner.languages
+        self.by_program = judges_by_program(inner)
+        self.tiers: set[str] = set()
+        self._tools = tools
+        self._cluster = cluster
+        self._cancel = cancel
+        self._closed = threading.Event()
+        self._waiting: queue.SimpleQueue[_Waiting | None] = queue.SimpleQueue()  # `None` wakes a thread at the end
+        self._watcher = threading.Thread(target=self._watch, name="halo-forge-cluster", daemon=True)
+        self._threads: list[threading.Thread] = []  # one for each judge that was started
+        self._why_lost: str | None = None  # the whole cluster
+        self._asked: set[Future[Verdict]] = set()
+        self._changed = threading.Condition()  # guards everything below
+        self._starting: set[RemoteJudge] = set()
+        self._ready: set[RemoteJudge] = set()
+        self._suspected_lost: set[RemoteJudge] = set()  # have to answer before they get samples again
+        self._is_busy = False  # whether a judge could not start because no CPUs were free
+        self._given_up = Counter[str]()  # judges that did not start because their CPUs were busy, by machine
+        self._batch_sizes: dict[RemoteJudge, int] = {}  # as many samples as a judge manages in `_BATCH_S`
+        self._judged: dict[str, int] = {}  # samples by machine
+        self._warned: dict[str, str] = {}  # machine -> the last warning, because it may have many judges
+
+    def open(self) -> None:
+        """Start the judges, and return when all are ready, or some seconds after the first one.
+
+        Raises:
+            ToolchainError: no machine can judge.
+            Cancelled: the run was cancelled.
+        """
+        while not self._ready:
+            self._is_busy = False
+            self._start_new()
+            with self._changed:
+                while self._starting and not (self._ready or self._cancel.is_set()):
+                    self._changed.wait(_POLL_S)
+            if self._cancel.is_set():
+                raise Cancelled("stopped")
+            if not (self._ready or self._is_busy):
+                raise ToolchainError("no machine of the cluster can judge; the lines above say why")
+        with self._changed:
+            self._changed.wait_for(lambda: not self._starting, _GRACE_S)
+        self._watcher.start()
+
+    def close(self) -> None:
+        """Stop all judges and threads, so that none of them calls Ray after the run has left the cluster."""
+        self._closed.set()
+        if self._watcher.is_alive():
+            self._watcher.join()
+        with self._changed:
+            judges = self._ready | self._starting
+        for judge in judges:  # closing a judge interrupts its current work
+            judge.close()
+            for _ in range(BATCHES):
+                self._waiting.put(None)
+        end = time.monotonic() + _END_TIMEOUT_S
+        for thread in self._threads:
+            thread.join(max(0.0, end - time.monotonic()))
+
+    @property
+    def workers(self) -> int:
+        """How many samples should be in flight at once to keep the cluster busy."""
+        return min(_MAX_WORKERS, max(_MIN_WORKERS, _WORKERS_PER_CPU * self._cpu_count()))
+
+    def description(self) -> JSONObject:
+        """The cluster for the result file, with the number of samples that each machine has judged in this session."""
+        with self._changed:
+            return {**self._cluster.description(), "machines": dict(sorted(self._judged.items()))}
+
+    def prepare(self, languages: frozenset[Language]) -> Mapping[str, str]:
+        """Check that the tools for these languages are installed. All machines have the same tools."""
+        return self._tools
+
+    def verify(self, problem: Problem, sample: Sample) -> Verdict:
+        """Have a machine of the cluster judge one sample, and wait for the verdict."""
+        sample = replace(sample, episode=None)  # it is large, and no verifier reads it
+        waiting = _Waiting(SampleToJudge(sample, problem.history if problem.wants_errors else None), Future())
+        self._asked.add(waiting.verdict)
+        self._waiting.put(waiting)
+        try:
+            return waiting.verdict.result()
+        except CancelledError:
+            self.check_connection()
+            raise Cancelled("stopped") from None
+        finally:
+            self._asked.discard(waiting.verdict)
+
+    def check_connection(self) -> None:
+        """Raise `ClusterLost` if there will never be a judge again."""
+        if self._why_lost is not None:
+            raise ClusterLost(self._why_lost)
+
+    def usable_judges(self) -> list[RemoteJudge]:
+        """The judges that are ready, and are not suspected to be lost."""
+        with self._changed:
+            return list(self._ready - self._suspected_lost)
+
+    def suspect(self, judge: RemoteJudge, error: JudgeLost) -> None:
+        """Give the machine of a judge that did not answer no more work, until it answers again."""
+        with self._changed:
+            if judge not in self._ready:  # its machine may have a new judge by now
+                return
+            self._suspected_lost |= {other for other in self._ready if other.machine == judge.machine}
+        self._warn(judge, f"was lost ({first_line(error)}); others take over its work")
+
+    def _cpu_count(self) -> int:
+        with self._changed:
+            return sum(judge.cpus for judge in self._ready | self._starting)
+
+    def _watch(self) -> None:
+        """Start judges on machines that join, and cancel all pending verdicts once the run has to end."""
+        checked_at, had_judges = time.monotonic(), True
+        while not self._closed.wait(_POLL_S):
+            if self._cancel.is_set() or self._why_lost is not None:
+                for verdict in tuple(self._asked):
+                    verdict.cancel()
+            elif time.monotonic() - checked_at > _CHECK_EVERY_S:
+                checked_at = time.monotonic()
+                try:
+                    self._start_new()
+                except ClusterLost as error:
+                    self._why_lost = str(error)
+                    continue
+                except Exception:  # raised by the cluster's library; the next check may succeed
+                    _log.debug("checking for new machines failed", exc_info=True)
+                has_judges = bool(self.usable_judges())
+                if had_judges and not has_judges:
+                    _log.warning("no machine is left to judge; the run waits for one, and Ctrl-C keeps what is judged")
+                had_judges = has_judges
+
+    def _start_new(self) -> None:
+        judges = iter(self._cluster.new_judges())
+        while self._cpu_count() < _MAX_CPUS and (judge := next(judges, None)) is not None:
+            with self._changed:
+                self._starting.add(judge)
+            thread = threading.Thread(target=self._use, args=(judge,), name="halo-forge-judge", daemon=True)
+            self._threads = [*(other for other in self._threads if other.is_alive()), thread]
+            thread.start()
+
+    def _use(self, judge: RemoteJudge) -> None:
+        """Open a judge, and send it batches until it is lost."""
+        is_ready = self._open_judge(judge)
+        with self._changed:
+            self._starting.discard(judge)
+            if is_ready:
+                self._ready.add(judge)
+                self._warned.pop(judge.machine, None)
+            self._changed.notify_all()
+        if not is_ready:
+            return
+        feeders = [threading.Thread(target=self._feed, args=(judge,), daemon=True) for _ in range(BATCHES)]
+        for feeder in feeders:
+            feeder.start()
+        for feeder in feeders:
+            feeder.join()
+        with self._changed:
+            self._ready.discard(judge)
+            self._suspected_lost.discard(judge)
+            self._batch_sizes.pop(judge, None)
+        judge.close()
+
+    def _open_judge(self, judge: RemoteJudge) -> bool:
+        """Open a judge, and return whether it is ready.
+
+        A failed one is retried later, unless its machine was refused.
+        """
+        try:
+            self.tiers.add(self._open_when_free(judge))
+        except HaloForgeError as error:
+            self._warn(judge, f"is left out: {error}")
+            return False
+        except ProcessorsBusy:
+            self._is_busy = True
+        except Exception as error:
+            self._warn(judge, f"cannot judge: {first_line(error)}")
+        else:
+            return True
+        judge.close()
+        return False
+
+    def _open_when_free(self, judge: RemoteJudge) -> str:
+        """Open a judge, and keep waiting while its machine is busy: a new judge would only start from the beginning.
+
+        It is given up only if the cluster may have other CPUs that are free, and each time later than before.
+        """
+        for waits in itertools.count():
+            with suppress(ProcessorsBusy):
+                return judge.open()
+            if not self._ready:
+                self._warn(judge, "is busy with other work; the run starts when CPUs are free")
+            has_alternatives = self._cpu_count() >= _MAX_CPUS and waits >= self._given_up[judge.machine]
+            if has_alternatives or self._closed.wait(_CHECK_EVERY_S):
+                break
+        self._given_up[judge.machine] += 1
+        raise ProcessorsBusy
+
+    def _warn(self, judge: RemoteJudge, what: str) -> None:
+        with self._changed:
+            is_known = self._warned.get(judge.machine) == what
+            self._warned[judge.machine] = what
+        if not is_known:
+            _log.warning("%s %s", judge.machine, what)
+
+    def _feed(self, judge: RemoteJudge) -> None:
+        """Send batches to a judge, one after another, until it is lost permanently."""
+        while not self._closed.is_set():
+            if judge in self._suspected_lost:
+                if (is_reachable := judge.is_reachable()) is None:
+                    self._closed.wait(_CHECK_EVERY_S)
+                    continue
+                if not is_reachable:
+                    return
+                self._suspected_lost.discard(judge)
+            batch = self._next_batch(judge)
+            if judge in self._suspected_lost:  # its machine was lost meanwhile
+                self._put_back(batch)
+            elif batch:
+                self._judge(judge, batch)
+
+    def _judge(self, judge: RemoteJudge, batch: Sequence[_Waiting]) -> None:
+        started = time.monotonic()
+        try:
+            verdicts = judge.judge([waiting.answer for waiting in batch])
+        except ProcessorsBusy:
+            self._put_back(batch)
+            self._closed.wait(_CHECK_EVERY_S)
+        except JudgeLost as error:
+            if self._closed.is_set() or self._cancel.is_set():
+                return
+            self.suspect(judge, error)
+            self._requeue_lost(batch, judge)
+        except JudgeError as error:
+            self._fail(batch, str(error))
+        except Exception as error:  # our own bug; another judge would hit it too
+            _log.debug("a batch for %s failed", judge.machine, exc_info=True)
+            self._fail(batch, f"{type(error).__name__}: {first_line(error)}")
+        else:
+            rate = len(batch) / max(time.monotonic() - started, 0.001)
+            with self._changed:
+                self._batch_sizes[judge] = max(1, min(_MAX_BATCH, int(_BATCH_S * rate)))
+                self._judged[judge.machine] = self._judged.get(judge.machine, 0) + len(batch)
+            for waiting, verdict in zip(batch, verdicts, strict=True):
+                with suppress(InvalidStateError):  # the run was cancelled
+                    waiting.verdict.set_result(verdict)
+
+    def _next_batch(self, judge: RemoteJudge) -> list[_Waiting]:
+        """The next batch of samples for `judge`; empty if none are waiting.
+
+        A batch is never more than a fair share, so that no judge is idle while others have the last samples.
+        """
+        batch: list[_Waiting] = []
+        most = 1
+        with suppress(queue.Empty):
+            while len(batch) < most:
+                waiting = self._waiting.get(timeout=0.0 if batch else _CHECK_EVERY_S)
+                if waiting is None:
+                    break
+                if batch and waiting.is_alone:
+                    self._waiting.put(waiting)
+                    break
+                batch.append(waiting)
+                if not waiting.is_alone:
+                    # One share stays in the queue, for the judge that is done next.
+                    share = len(self._asked) // (BATCHES * len(self._ready) + 1)
+                    most = max(most, min(share, self._batch_sizes.get(judge, 1)))
+        return batch
+
+    def _put_back(self, batch: Iterable[_Waiting]) -> None:
+        for waiting in batch:
+            self._waiting.put(waiting)
+
+    def _requeue_lost(self, batch: Iterable[_Waiting], judge: RemoteJudge) -> None:
+        """Queue the samples of a lost judge again. A sample that seems to crash every judge fails instead."""
+        for waiting in batch:
+            if waiting.is_alone:
+                waiting.lost.append(judge.machine)
+            waiting.is_alone = True
+            if len(waiting.lost) < _MAX_LOST_JUDGES:
+                self._waiting.put(waiting)
+            else:
+                self._fail([waiting], f"machines were lost while they judged it: {', '.join(waiting.lost)}")
+
+    def _fail(self, batch: Iterable[_Waiting], why: str) -> None:
+        for waiting in batch:
+            with suppress(InvalidStateError):
+                waiting.verdict.set_exception(JudgeError(why))

@@ -1,0 +1,226 @@
+"""The machines of a Ray cluster. The process of the run has to be on one of them.
+
+Up to four CPUs of a machine share a judge, because one Python process cannot keep more of them busy with short
+programs. Ray is not asked to restart or retry anything: it waits 15 seconds to be sure that a machine is gone, while we
+can give that machine's samples to others after one second.
+
+Limits: several runs can share a cluster, but a judge keeps its CPUs until its run ends. A trainer's judges
+reserve none, because each of its processes has its own.
+"""
+
+from __future__ import annotations
+
+import logging
+import random
+import signal
+import socket
+import threading
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass, field
+from typing import Any
+
+import ray
+from ray.exceptions import ActorUnavailableError, GetTimeoutError, RayError, RayTaskError
+from ray.util.scheduling_strategies import NodeAffinitySchedulingStrategy
+
+from halo_forge.errors import HaloForgeError, ToolchainError, UserError, first_line, quote
+from halo_forge.judge.cluster.dispatch import BATCHES, JudgeLost, ProcessorsBusy, SampleToJudge
+from halo_forge.judge.cluster.node import WAITING_PER_CPU, Installation, NodeJob, NodeJudge, NodeReport, report
+from halo_forge.judge.hosts.capacity import EpisodeCapacity
+from halo_forge.judge.hosts.placing import COMMANDS_PER_CPU
+from halo_forge.types import JSONObject, Problem, Verdict
+
+AUTO = "auto"
+_CPUS_PER_JUDGE = 4
+_CONNECT_S = 10.0
+_REPORT_S = 120.0
+_PLACING_S = 30.0  # after which a judge whose process has not started is called busy
+_SPARE_CALLS = 4  # for a probe, and for asking about a command, interrupting it and closing its episode
+
+
+@contextmanager
+def joined(address: str) -> Iterator[None]:
+    """Connect to a running Ray cluster until the context ends.
+
+    Raises:
+        UserError: there is none at `address`, or it does not accept this machine.
+    """
+    _check_address(address)
+    on_terminate = signal.getsignal(signal.SIGTERM)  # Ray sets its own, which ends the process at once
+    try:
+        ray.init(address, log_to_driver=False, logging_level=logging.ERROR, configure_logging=False)
+    except ConnectionError as error:
+        why = "no Ray runs on this machine; start it, or name a cluster's head as HOST:PORT"
+        if address != AUTO:
+            why = f"{first_line(error)} (for a server of halo-forge serve, write http://{address})"
+        raise UserError(f"--cluster {quote(address)}: {why}") from error
+    except (RayError, RuntimeError, ValueError, TimeoutError) as error:
+        raise UserError(f"--cluster {quote(address)}: {first_line(error)}") from error
+    finally:
+        if threading.current_thread() is threading.main_thread():
+            signal.signal(signal.SIGTERM, on_terminate)
+    try:
+        yield
+    finally:
+        ray.shutdown()
+
+
+def _check_address(address: str) -> None:
+    """Refuse a malformed or unreachable address quickly. Ray would try for a minute, and may then end the process."""
+    if address == AUTO:
+        return
+    host, colon, port = address.rpartition(":")
+    if not (host and colon and port.isdecimal()) or "/" in address:
+        raise UserError(f"--cluster {quote(address)}: give HOST:PORT of the cluster's head, or auto")
+    try:
+        socket.create_connection((host.strip("[]"), int(port)), _CONNECT_S).close()
+    except (OSError, OverflowError) as error:
+        raise UserError(f"--cluster {quote(address)}: nothing answers there ({error}); see 'ray status'") from None
+
+
+@dataclass(frozen=True, slots=True)
+class _CpuGroup:
+    """The CPUs of one node that one judge uses."""
+
+    node: str
+    first: int
+    machine: str = field(compare=False)
+    cpus: int = field(compare=False)
+
+
+class RayCluster:
+    """The Ray cluster to which `joined` has connected, as a source of judges."""
+
+    def __init__(self, job: NodeJob, problems: Mapping[str, Problem], here: Installation) -> None:
+        """Create the source of judges. Machines whose installation differs from `here` are left out."""
+        self._job = job
+        self._problems = ray.put(problems)  # sent to each machine once
+        self._here = here
+        self._in_use: set[_CpuGroup] = set()
+
+    def new_judges(self) -> Iterator[RayJudge]:
+        """Judges for the CPUs of the Ray cluster that have none yet."""
+        groups = list(_cpu_groups())
+        random.shuffle(groups)  # other runs may use the same cluster, and would all start with the first CPUs
+        for group in groups:
+            if group not in self._in_use:
+                self._in_use.add(group)
+                yield RayJudge(group, self._job, self._problems, self._here, self._in_use.discard)
+
+    def description(self) -> JSONObject:
+        """What the result file records about the Ray cluster."""
+        return {"ray": ray.__version__}
+
+
+class RayJudge:
+    """A `NodeJudge` on one node of the cluster. A run uses it through `halo_forge.judge.cluster.ray_process`."""
+
+    def __init__(
+        self,
+        group: _CpuGroup,
+        job: NodeJob,
+        problems: ray.ObjectRef,
+        here: Installation,
+        release: Callable[[_CpuGroup], None],
+    ) -> None:
+        self._group = group
+        self._release = release
+        self.machine = group.machine
+        self.cpus = group.cpus
+        self._opening = (job, problems, group.cpus)
+        self._here = here
+        options = {
+            "num_cpus": group.cpus if job.reserves_cpus else 0,
+            "max_concurrency": BATCHES + (COMMANDS_PER_CPU + WAITING_PER_CPU) * group.cpus + _SPARE_CALLS,
+            "scheduling_strategy": NodeAffinitySchedulingStrategy(group.node, soft=False),
+            # Ray would kill the sandbox's guard process, and then nothing would kill the judge's other descendants.
+            "runtime_env": {"env_vars": {"RAY_kill_child_processes_on_worker_exit": "false"}},
+        }
+        self._actor = ray.remote(NodeJudge).options(**options).remote()
+
+    def open(self) -> tuple[str, EpisodeCapacity]:
+        """Prepare this Ray actor for judging, and return the tier of its sandbox and its room for episodes."""
+        try:
+            ray.get(self._actor.ping.remote(), timeout=_PLACING_S)
+            there, tier, room = ray.get(self._actor.open.remote(*self._opening))
+        except RayTaskError as error:
+            ray.kill(self._actor)
+            if isinstance(error.cause, HaloForgeError):
+                raise error.cause from None
+            raise ToolchainError(first_line(error.cause)) from error
+        except GetTimeoutError as error:
+            raise ProcessorsBusy from error
+        except RayError as error:
+            raise JudgeLost(_last_line(error)) from error
+        if (difference := self._here.difference(there)) is not None:
+            ray.kill(self._actor)
+            raise ToolchainError(difference)
+        return str(tier), room
+
+    def judge(self, answers: Sequence[SampleToJudge]) -> list[Verdict]:
+        """Judge a batch of samples in this Ray actor."""
+        try:
+            verdicts: list[Verdict] = ray.get(self._actor.judge.remote(answers))
+        except RayError as error:
+            raise JudgeLost(type(error).__name__) from error
+        return verdicts
+
+    def call_host(self, method: str, *arguments: object) -> Any:
+        """Call a method of the host of episodes in this Ray actor."""
+        try:
+            value = ray.get(self._actor.call_host.remote(method, *arguments))
+        except RayError as error:
+            raise JudgeLost(type(error).__name__) from error
+        if isinstance(value, HaloForgeError):
+            raise value
+        return value
+
+    def is_reachable(self) -> bool | None:
+        """Whether this judge, which was lost, can judge again; ``None`` if that is not known yet."""
+        try:
+            ray.get(self._actor.ping.remote())
+        except ActorUnavailableError:
+            return None
+        except RayError:
+            return False
+        return True
+
+    def close(self) -> None:
+        """End the Ray actor, which releases its CPUs."""
+        if ray.is_initialized():
+            with suppress(RayError):
+                ray.kill(self._actor)
+        self._release(self._group)
+
+
+def reports() -> Iterator[tuple[str, int, NodeReport | str]]:
+    """For each node: its name, its number of CPUs, and its report or the reason why there is none."""
+    groups = list(_cpu_groups())
+    nodes = {group.node: group.machine for group in groups}
+    cpus = {name: sum(group.cpus for group in groups if group.node == name) for name in nodes}
+    asked = {
+        name: ray.remote(report)
+        .options(num_cpus=0, max_retries=0, scheduling_strategy=NodeAffinitySchedulingStrategy(name, soft=False))
+        .remote()
+        for name in nodes
+    }
+    for name, machine in nodes.items():
+        try:
+            yield machine, cpus[name], ray.get(asked[name], timeout=_REPORT_S)
+        except RayError as error:
+            yield machine, cpus[name], _last_line(error)
+
+
+def _cpu_groups() -> Iterator[_CpuGroup]:
+    for node in ray.nodes():
+        cpus = int(node["Resources"].get("CPU", 0)) if node["Alive"] else 0
+        for first in range(0, cpus, _CPUS_PER_JUDGE):
+            count = min(_CPUS_PER_JUDGE, cpus - first)
+            yield _CpuGroup(node["NodeID"], first, node["NodeManagerHostname"], count)
+
+
+def _last_line(error: RayError) -> str:
+    """The line that says what went wrong. Ray puts a traceback of the other machine before it."""
+    lines = [line.strip() for line in str(error).splitlines() if line.strip()]
+    return next((line for line in reversed(lines) if "Error: " in line), lines[0] if lines else type(error).__name__)

@@ -1,0 +1,146 @@
+"""Keeps Ray's client in a child process, and offers the judges of `halo_forge.judge.cluster.ray_nodes` through it.
+
+When its cluster goes away, Ray's client ends its whole process with status 1, from native code that no handler sees.
+Here that ends only the child, and the run can say what has happened.
+"""
+
+from __future__ import annotations
+
+import itertools
+import os
+import threading
+from collections.abc import Iterator, Mapping, Sequence
+from concurrent.futures import wait
+from contextlib import contextmanager
+from importlib import import_module
+from types import ModuleType
+from typing import Any
+
+from halo_forge._util.remote import RemoteObject
+from halo_forge.errors import ClusterLost, HostLost, UserError, pip_install, quote
+from halo_forge.judge.cluster.dispatch import Cluster, JudgeLost, ProcessorsBusy, RemoteJudge, SampleToJudge
+from halo_forge.judge.cluster.node import WAITING_PER_CPU, Installation, NodeJob
+from halo_forge.judge.hosts.capacity import EpisodeCapacity
+from halo_forge.judge.hosts.concurrency import Turns
+from halo_forge.judge.hosts.placing import COMMANDS_PER_CPU
+from halo_forge.types import JSONObject, Problem, Verdict
+
+_END_TIMEOUT_S = 5.0  # without its cluster, Ray's client waits for a minute
+
+
+def import_ray_nodes() -> ModuleType:
+    """Import and return `halo_forge.judge.cluster.ray_nodes`. Raises `UserError` if Ray is not installed."""
+    os.environ["RAY_ENABLE_AUTO_CONNECT"] = "0"  # Ray must not start a cluster by itself; it reads this on import
+    try:
+        return import_module("halo_forge.judge.cluster.ray_nodes")
+    except ModuleNotFoundError as error:
+        raise UserError(f"--cluster needs {error.name}; run: {pip_install('halo-forge[cluster]')}") from error
+
+
+class RayProcess:
+    """Implements `dispatch.Cluster`. Its first call raises `UserError` if Ray can't be joined."""
+
+    def __init__(
+        self, address: str, job: NodeJob, problems: Mapping[str, Problem], here: Installation, cancel: threading.Event
+    ) -> None:
+        self._address = address
+        self._cancel = cancel
+        self._description: JSONObject | None = None
+        self._child = RemoteObject(f"{__name__}:open_client", address, job, problems, here)
+
+    def new_judges(self) -> Iterator[RemoteJudge]:
+        try:
+            # It is asked for now, because the result needs it even if the cluster is gone by then.
+            self._description = self._description or self._child.call("description", cancel=self._cancel)
+            while (found := self._child.call("new_judge", cancel=self._cancel)) is not None:
+                yield _ChildsJudge(self._child, *found)
+        except HostLost as error:
+            raise ClusterLost(
+                f"the connection to the Ray cluster {quote(self._address)} has ended. Finished work is kept: to "
+                "resume, repeat the command when 'ray status' shows the cluster again, or without --cluster"
+            ) from error
+
+    def description(self) -> JSONObject:
+        return self._description or {}
+
+    def close(self) -> None:
+        """Leave the cluster."""
+        self._child.close(_END_TIMEOUT_S)
+
+
+class _ChildsJudge:
+    """A `RayJudge` of the child, as a `halo_forge.judge.cluster.episodes.HostingJudge`."""
+
+    def __init__(self, child: RemoteObject, number: int, machine: str, cpus: int) -> None:
+        self._child = child
+        self._number = number
+        self.machine = machine
+        self.cpus = cpus
+        self.room = EpisodeCapacity(0, "it is not open yet")
+        self.turns = Turns(COMMANDS_PER_CPU * cpus, max_waiting=WAITING_PER_CPU * cpus)
+
+    def open(self) -> str:
+        tier, self.room = self._call("open")
+        return str(tier)
+
+    def judge(self, answers: Sequence[SampleToJudge]) -> list[Verdict]:
+        return list(self._call("judge", answers))
+
+    def call_host(self, cancel: threading.Event, method: str, *arguments: object) -> Any:
+        return self._call("call_host", method, *arguments, cancel=cancel)
+
+    def is_reachable(self) -> bool | None:
+        try:
+            can_judge: bool | None = self._call("is_reachable")
+        except JudgeLost:
+            return False
+        return can_judge
+
+    def close(self) -> None:
+        wait([self._child.submit("close_judge", self._number)], _END_TIMEOUT_S)
+
+    def _call(self, method: str, *arguments: object, cancel: threading.Event | None = None) -> Any:
+        try:
+            value = self._child.call("call_judge", self._number, method, *arguments, cancel=cancel)
+        except HostLost as error:
+            raise JudgeLost("Ray's client has ended") from error
+        if isinstance(value, JudgeLost | ProcessorsBusy):
+            raise value
+        return value
+
+
+class _Client:
+    """The child's side. It knows its judges by their numbers."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        self.description = cluster.description
+        self._cluster = cluster
+        self._numbers = itertools.count()
+        self._judges: dict[int, RemoteJudge] = {}
+
+    def new_judge(self) -> tuple[int, str, int] | None:
+        if (judge := next(iter(self._cluster.new_judges()), None)) is None:
+            return None
+        self._judges[number := next(self._numbers)] = judge
+        return number, judge.machine, judge.cpus
+
+    def call_judge(self, number: int, method: str, *arguments: object) -> Any:
+        """Call a judge's method. The two exceptions that `RemoteObject` would not pass on are returned."""
+        if (judge := self._judges.get(number)) is None:
+            return JudgeLost("it was closed")
+        try:
+            return getattr(judge, method)(*arguments)
+        except (JudgeLost, ProcessorsBusy) as error:
+            return error
+
+    def close_judge(self, number: int) -> None:
+        if (judge := self._judges.pop(number, None)) is not None:
+            judge.close()
+
+
+@contextmanager
+def open_client(address: str, job: NodeJob, problems: Mapping[str, Problem], here: Installation) -> Iterator[_Client]:
+    """Join the cluster, in the child."""
+    ray_nodes = import_ray_nodes()
+    with ray_nodes.joined(address):
+        yield _Client(ray_nodes.RayCluster(job, problems, here))

@@ -1,0 +1,175 @@
+"""Servers of ``halo-forge serve`` that judge for a run, without Ray.
+
+Limits: a server judges with the default compiler flags, and prepares no dependencies. Every request carries its
+problem, so large tests are judged faster on a Ray cluster.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import socket
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
+from urllib.parse import urlsplit
+
+import httpx
+
+from halo_forge.errors import JudgeError, ToolchainError, UserError, first_line
+from halo_forge.judge.cluster.dispatch import JudgeLost, ProcessorsBusy, SampleToJudge
+from halo_forge.judge.cluster.node import Installation, NodeJob
+from halo_forge.problems.wire import to_wire
+from halo_forge.tasks.registry import kind_of
+from halo_forge.types import JSONObject, Language, Limits, Outcome, Problem, SampleKey, Verdict
+from halo_forge.verifiers.registry import AUTO
+
+_CONNECT_S = 10.0
+_KEEP_ALIVE = (  # a machine that is switched off is noticed after 20 s
+    (socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1),
+    (socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, 5),
+    (socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, 5),
+    (socket.IPPROTO_TCP, socket.TCP_KEEPCNT, 3),
+)
+
+
+class ServerCluster:
+    """A cluster that consists of ``halo-forge serve`` servers at the given addresses."""
+
+    def __init__(
+        self, addresses: Sequence[str], job: NodeJob, problems: Mapping[str, Problem], here: Installation
+    ) -> None:
+        """Check the settings. Servers whose installation differs from `here` are left out.
+
+        Raises:
+            UserError: servers cannot judge with these settings.
+        """
+        config = job.config
+        if config.verifier != AUTO or config.compile_flags is not None or config.unsafe:
+            raise UserError("--verifier, --compile-flags and --unsafe are not for servers that judge; leave them out")
+        if config.sandbox != AUTO:
+            raise UserError("--sandbox is not for servers that judge; give it to halo-forge serve")
+        limits = config.limits
+        if replace(Limits(), cpu_s=limits.cpu_s, memory_mb=limits.memory_mb) != limits:
+            raise UserError("these problems have limits that no server applies; judge them here or on a Ray cluster")
+        self._problems = {name: _with_own_limits(problem, limits) for name, problem in problems.items()}
+        self._languages = job.languages
+        self._here = here
+        self._unused = set(addresses)
+
+    def new_judges(self) -> Iterator[ServerJudge]:
+        """Judges for the servers that have none yet."""
+        for address in tuple(self._unused):
+            self._unused.discard(address)
+            yield ServerJudge(address, self._languages, self._problems, self._here, self._unused)
+
+    def description(self) -> JSONObject:
+        """What the result file records about the judging servers."""
+        return {}
+
+
+class ServerJudge:
+    """One ``halo-forge serve`` server, used as a `halo_forge.judge.cluster.dispatch.RemoteJudge`."""
+
+    def __init__(
+        self,
+        address: str,
+        languages: frozenset[Language],
+        problems: Mapping[str, Problem],
+        here: Installation,
+        unused: set[str],
+    ) -> None:
+        self.machine = urlsplit(address).netloc.rpartition("@")[2]  # without a password
+        self.cpus = 1  # `open` asks for the number
+        self._address = address
+        self._languages = languages
+        self._problems = problems
+        self._here = here
+        self._unused = unused
+        token = os.environ.get("HALO_FORGE_TOKEN")
+        self._client = httpx.Client(
+            base_url=address,
+            headers={} if token is None else {"Authorization": f"Bearer {token}"},
+            timeout=httpx.Timeout(None, connect=_CONNECT_S),  # a batch may have many slow programs
+            transport=httpx.HTTPTransport(socket_options=_KEEP_ALIVE),
+        )
+
+    def open(self) -> str:
+        """Check that the server can judge this run, and return the tier of its sandbox."""
+        response = self._post("/tools", {"languages": sorted(self._languages)})
+        if response.is_error:
+            raise self._refused(f"it refuses: {response.text}")
+        about = response.json()
+        if (difference := self._here.difference(Installation(**about["installation"]))) is not None:
+            raise self._refused(difference)
+        if about["compile_flags"] is not None:
+            raise self._refused("it was started with --compile-flags")
+        self.cpus = about["workers"]
+        return str(about["sandbox"])
+
+    def judge(self, answers: Sequence[SampleToJudge]) -> list[Verdict]:
+        """Send a batch of samples to the server, and return its verdicts."""
+        verdicts: dict[SampleKey, Verdict] = {}
+        groups: dict[object, list[SampleToJudge]] = {}
+        for answer in answers:
+            groups.setdefault((answer.sample.problem_id, answer.history), []).append(answer)
+        for group in groups.values():
+            problem, same = group[0].problem(self._problems), [answer.sample for answer in group]
+            texts = [{"text": sample.text, "form": sample.form} for sample in same]
+            response = self._post("/verdicts", {**to_wire(problem), "answers": texts})
+            if response.is_error:
+                raise JudgeError(f"{self.machine} refuses it: {response.text}")
+            for sample, verdict in zip(same, response.json()["verdicts"], strict=True):
+                own = {"problem_id": problem.id, "index": sample.index, "outcome": Outcome(verdict["outcome"])}
+                verdicts[sample.key] = Verdict(**{**verdict, **own})
+        return [verdicts[answer.sample.key] for answer in answers]
+
+    def is_reachable(self) -> bool | None:
+        """Whether this server, which was lost, can judge again; ``None`` if that is not known yet.
+
+        This is never true: a restarted server may have another version, so it has to be opened again.
+        """
+        try:
+            self._client.get("/health")
+        except httpx.HTTPError:
+            return None
+        return False
+
+    def close(self) -> None:
+        """Stop using the server."""
+        self._client.close()
+        self._unused.add(self._address)
+
+    def _post(self, path: str, body: JSONObject) -> httpx.Response:
+        """Post `body` and return the response.
+
+        Raises `JudgeLost` or `ProcessorsBusy` if the server cannot judge now.
+        """
+        content = json.dumps(body).encode()  # ASCII, because answers may have half a surrogate pair
+        try:
+            response = self._client.post(path, content=content)
+        except httpx.HTTPError as error:
+            raise JudgeLost(first_line(error)) from error
+        if response.status_code == httpx.codes.SERVICE_UNAVAILABLE:
+            raise ProcessorsBusy
+        if response.is_server_error and response.status_code != httpx.codes.NOT_IMPLEMENTED:
+            raise JudgeLost(f"HTTP {response.status_code}")
+        return response
+
+    def _refused(self, why: str) -> ToolchainError:
+        self._client.close()
+        return ToolchainError(why)
+
+
+def _with_own_limits(problem: Problem, of_run: Limits) -> Problem:
+    """The problem with the run's limits where it has none, because a server does not know the run."""
+    own, limits = problem.limits, kind_of(problem).limits(of_run)
+    if limits is None:
+        return problem
+    return replace(
+        problem,
+        limits=replace(
+            own,
+            cpu_s=limits.cpu_s if own.cpu_s is None else own.cpu_s,
+            memory_mb=limits.memory_mb if own.memory_mb is None else own.memory_mb,
+        ),
+    )

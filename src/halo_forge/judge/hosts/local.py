@@ -1,0 +1,93 @@
+"""The hosts of this machine: this process, and child processes that are started as more episodes are open.
+
+Python runs one thread at a time, so a single process can supervise only the commands of a few CPUs. A few episodes stay
+in this process, because starting a child costs more than their steps do.
+"""
+
+from __future__ import annotations
+
+import math
+import threading
+from collections import Counter
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import replace
+from functools import partial
+from typing import Any
+
+from halo_forge._util.remote import RemoteObject
+from halo_forge.judge.hosts.concurrency import Turns
+from halo_forge.judge.hosts.host import Host
+from halo_forge.judge.hosts.placing import COMMANDS_PER_CPU, Place
+from halo_forge.sandbox.base import AUTO, Tier
+from halo_forge.sandbox.environment import speedups_enabled
+from halo_forge.tasks.registry import Tasks
+from halo_forge.tasks.shell import AgentWorkspaces
+from halo_forge.types import Problem
+from halo_forge.verifiers.config import JudgeConfig
+
+FEW_EPISODES = 8  # what this process keeps, and what a child has before another one is started
+_CPUS_PER_CHILD = 2
+
+
+class LocalHosts:
+    """Chooses a process of this machine for each episode. Safe to use from several threads at once."""
+
+    def __init__(
+        self, tasks: Tasks, config: JudgeConfig, workers: int, cancel: threading.Event, expected: int | None = None
+    ) -> None:
+        """Start no process yet. Raises `ToolchainError` if this machine can't run episodes.
+
+        Args:
+            tasks: those of this process, which were opened with `config` and `cancel`.
+            expected: how many episodes will be open at once, if that is known.
+        """
+        self._tasks = tasks
+        self._cancel = cancel
+        self._own = Host(AgentWorkspaces(tasks))
+        self._max_own = FEW_EPISODES if expected is None or expected <= FEW_EPISODES else 0
+        self._max_children = math.ceil(workers / _CPUS_PER_CHILD)
+        tier = tasks.context.judge.sandbox.tier
+        # A child judges nothing, so it needs no plug-in. It must not fall back to another sandbox.
+        self._config = replace(config, verifier=AUTO, sandbox=AUTO if tier is Tier.UNSAFE else tier.value)
+        self._turns = Turns(COMMANDS_PER_CPU * workers)
+        self._lock = threading.Lock()
+        self._children: list[RemoteObject] = []
+        self._episodes = Counter[RemoteObject | None]()  # `None` is this process
+
+    @contextmanager
+    def place(self, problem: Problem) -> Iterator[Place]:
+        """The host for an episode of `problem`, until the context ends."""
+        with self._lock:
+            child = self._choose()
+            self._episodes[child] += 1
+        try:
+            if child is None:
+                yield Place(self._call_own, self._turns, self._cancel)
+                return
+            # Here, where the verdict needs the result too, so that no child runs the reference again.
+            with self._turns.take(self._cancel):
+                self._tasks.of(problem).check(problem)
+            yield Place(partial(child.call, cancel=self._cancel), self._turns, self._cancel)
+        finally:
+            with self._lock:
+                self._episodes[child] -= 1
+
+    def close(self) -> None:
+        """End the children."""
+        for child in self._children:  # all of them first, so that they end in parallel
+            child.stop()
+        for child in self._children:
+            child.close()
+
+    def _choose(self) -> RemoteObject | None:
+        if self._episodes[None] < self._max_own or not speedups_enabled():
+            return None
+        self._children = [child for child in self._children if child.is_alive]
+        are_full = all(self._episodes[child] >= FEW_EPISODES for child in self._children)
+        if are_full and len(self._children) < self._max_children:
+            self._children.append(RemoteObject("halo_forge.judge.hosts.host:open_host", self._config))
+        return min(self._children, key=self._episodes.__getitem__)
+
+    def _call_own(self, method: str, *arguments: object) -> Any:
+        return getattr(self._own, method)(*arguments)

@@ -1,0 +1,86 @@
+"""Offers hosts as the `Workspaces` of an agent. Which host gets an episode is decided elsewhere."""
+
+from __future__ import annotations
+
+import itertools
+import threading
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import AbstractContextManager, contextmanager, suppress
+from dataclasses import dataclass, field
+from typing import Any
+
+from halo_forge.errors import Cancelled, JudgeError
+from halo_forge.judge.hosts.concurrency import Turns
+from halo_forge.tasks.registry import kind_of
+from halo_forge.types import Answer, CommandResult, Problem
+
+COMMANDS_PER_CPU = 2  # a command may wait instead of computing
+
+
+@dataclass(frozen=True, slots=True)
+class Place:
+    """The host of one episode.
+
+    Attributes:
+        call: calls a method of `host.Host`, given its name and its arguments. It raises `HostLost` if
+            the host has ended.
+        turns: limits how many episodes set up a workspace or run a command at once, because each needs memory.
+        cancel: ends a call, or the wait for a turn.
+    """
+
+    call: Callable[..., Any]
+    turns: Turns
+    cancel: threading.Event
+
+
+class HostedWorkspaces:
+    """Implements `halo_forge.solvers.episodes.workspaces.Workspaces`. Safe to use from several threads at once."""
+
+    def __init__(self, place: Callable[[Problem], AbstractContextManager[Place]]) -> None:
+        """`place` chooses the host of an episode, for as long as the episode lasts."""
+        self._place = place
+        self._keys = itertools.count()
+
+    def describe(self, problem: Problem) -> str:
+        return kind_of(problem).describe(problem)
+
+    @contextmanager
+    def open(self, problem: Problem, path: str, env: Mapping[str, str], cpu_s: float) -> Iterator[_HostedShell]:
+        key = next(self._keys)
+        with self._place(problem) as place:
+            try:
+                with place.turns.take(place.cancel):
+                    real_path = place.call("open", key, problem, path, dict(env), cpu_s)
+                yield _HostedShell(place, key, real_path)
+            finally:
+                with suppress(JudgeError, Cancelled):  # the workspace ends with its host at the latest
+                    place.call("close_episode", key)
+
+
+@dataclass(frozen=True, slots=True)
+class _HostedShell:
+    place: Place
+    key: int
+    path: str
+    numbers: Iterator[int] = field(default_factory=itertools.count)
+
+    def run(self, command: str) -> CommandResult:
+        number = next(self.numbers)
+        with self.place.turns.take(self.place.cancel, self._is_waiting):
+            try:
+                result: CommandResult = self.place.call("run", self.key, number, command)
+            except Cancelled:  # that ends only the wait for another process
+                with suppress(JudgeError, Cancelled):
+                    self.place.call("interrupt", self.key, number)
+                raise
+        return result
+
+    def _is_waiting(self) -> bool:
+        with suppress(JudgeError, Cancelled):  # the command's own call reports that
+            return bool(self.place.call("is_waiting", self.key))
+        return False
+
+    def answer(self, submitted: str | None = None) -> Answer:
+        with self.place.turns.take(self.place.cancel):
+            answer: Answer = self.place.call("answer", self.key, submitted)
+        return answer

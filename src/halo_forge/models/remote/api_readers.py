@@ -1,0 +1,263 @@
+"""Collects what a server sends, with one reader for each API: chat and text completions, Responses, Messages, Ollama.
+
+Each reader says by an event's shape whether it is of its API, because gateways do not always reply in the API that was
+asked. `halo_forge.models.remote.reply` decides what the collected pieces mean.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from dataclasses import dataclass, field
+from typing import Any
+
+from halo_forge.models.remote.failures import AnswerFailed, count_in, reports_loop
+from halo_forge.models.remote.token_counts import read_usage
+from halo_forge.models.remote.tool_calls import CallReader
+from halo_forge.models.wire import anthropic, responses
+from halo_forge.models.wire.chat import EchoReader
+from halo_forge.types import JSONObject
+
+# The finish reasons which say that the model tried to call a tool.
+BROKEN_CALLS = ("malformed_function_call", "function_call_filter", "unexpected_tool_call", "schema_enforcement_failed")
+_NATIVE_FAILURE = re.compile("error|abort|cancel|timeout|insufficient", re.IGNORECASE)
+# A server may have the same reasoning in several of these.
+_REASONING_FIELDS = (
+    "reasoning_content",
+    "reasoning",
+    "reasoning_text",
+    "thinking",
+    "reasoning_details",
+    "thinking_blocks",
+)
+_THINKING_PARTS = ("thinking", "reasoning")
+LOOPED = "repetition"  # the finish reason of an answer that was aborted because it repeats one token
+_LOOP_TOKENS = 30  # equal tokens in a row, after which older versions of Ollama end a reply without an error
+_LOOP_AT_START = re.compile(rf"\s{{{_LOOP_TOKENS}}}|\s*(\S{{1,40}}?)(?:\s*\1){{{_LOOP_TOKENS - 1}}}")
+
+_ITEM_EVENT = "response.output_item.done"
+_LAST_RESPONSE_EVENTS = ("response.completed", "response.incomplete", "response.failed")
+
+
+@dataclass(slots=True)
+class Pieces:
+    """The parts of one answer that have been received so far."""
+
+    text: list[str] = field(default_factory=list)
+    reasoning: list[str] = field(default_factory=list)
+    token_ids: list[int] | None = None
+    reason: str | None = None
+    calls: CallReader = field(default_factory=CallReader)
+    chat_echo: EchoReader = field(default_factory=EchoReader)
+    other_echo: JSONObject | None = None  # of an API that has a form of its own
+
+    def add(self, message: dict[str, Any]) -> None:
+        """Add a message or a delta, in the terms of chat completions."""
+        thoughts, text = _split_content(message.get("content") or message.get("text") or message.get("refusal"))
+        for name in _REASONING_FIELDS:
+            if not thoughts and name in message:
+                thoughts = "".join(_split_content(message[name]))
+        self.calls.add(message)
+        self.chat_echo.add(message)
+        self.text.append(text)
+        self.reasoning.append(thoughts)
+
+    def ends_in_loop(self, *, streamed: bool) -> bool:
+        """Whether the last tokens are all equal, apart from white space. A stream has one token in each event."""
+        tokens = [thoughts + text for thoughts, text in zip(self.reasoning, self.text, strict=True) if thoughts or text]
+        if not streamed:
+            return _LOOP_AT_START.match("".join(tokens)[::-1]) is not None
+        return len(tokens) >= _LOOP_TOKENS and len({token.strip() for token in tokens[-_LOOP_TOKENS:]}) == 1
+
+
+@dataclass(slots=True)
+class Received:
+    """What has arrived of a reply so far.
+
+    Attributes:
+        answers: by their index. Only the completion APIs have more than one.
+        usage, model, provider: as the server has written them.
+    """
+
+    answers: dict[int, Pieces] = field(default_factory=lambda: defaultdict(Pieces))
+    usage: JSONObject = field(default_factory=dict)
+    model: object = None
+    provider: object = None
+
+    def add_envelope(self, event: JSONObject) -> None:
+        """Read what all APIs but Messages have beside their answers."""
+        self.model = event.get("model") or self.model
+        self.provider = event.get("provider") or self.provider
+        self.usage = _object(event.get("usage")) or self.usage
+
+
+class ApiReader:
+    """Reads the events of one API into `Received`. A whole reply that was not streamed is one event."""
+
+    def __init__(self, received: Received, max_tokens: int) -> None:
+        self._received = received
+        self._max_tokens = max_tokens
+
+    def accepts(self, event: JSONObject) -> bool:
+        """Whether an event is of this API."""
+        raise NotImplementedError
+
+    def read(self, event: JSONObject) -> None:
+        """Read an event that it accepts."""
+        raise NotImplementedError
+
+    def finish(self) -> None:
+        """Add what can only be read after the last event. Raises `AnswerFailed` if that event is missing."""
+
+
+class MessagesReader(ApiReader):
+    """Anthropic's Messages API."""
+
+    _message: anthropic.MessageReader | None = None
+
+    def accepts(self, event: JSONObject) -> bool:
+        return event.get("type") in anthropic.EVENTS and "choices" not in event
+
+    def read(self, event: JSONObject) -> None:
+        self._message = self._message or anthropic.MessageReader()
+        self._message.add(event)
+
+    def finish(self) -> None:
+        if (message := self._message) is None:
+            return
+        pieces = self._received.answers[0]
+        pieces.reason = pieces.reason or message.stop_reason
+        if pieces.reason is None:
+            raise AnswerFailed("the stream ended before the answer did")
+        pieces.add(message.message())
+        pieces.other_echo = message.echo()
+        self._received.model = message.model
+        self._received.usage = message.usage()
+
+
+class LoopReader(ApiReader):
+    """The error with which Ollama aborts an answer that repeats one token, in any of its APIs."""
+
+    def accepts(self, event: JSONObject) -> bool:
+        return reports_loop(_unwrapped(event))
+
+    def read(self, event: JSONObject) -> None:
+        self._received.add_envelope(_unwrapped(event))
+        self._received.answers[0].reason = LOOPED
+
+
+class CompletionsReader(ApiReader):
+    """OpenAI's chat completions and text completions."""
+
+    def accepts(self, event: JSONObject) -> bool:
+        return isinstance(event.get("choices"), list)
+
+    def read(self, event: JSONObject) -> None:
+        self._received.add_envelope(event)
+        for position, choice in enumerate(event["choices"]):
+            if isinstance(choice, dict):
+                index = count_in(choice, "index")
+                self._read_choice(choice, self._received.answers[position if index is None else index])
+
+    @staticmethod
+    def _read_choice(choice: JSONObject, pieces: Pieces) -> None:
+        pieces.add(_object(choice.get("delta") or choice.get("message") or choice))
+        if isinstance(ids := choice.get("token_ids"), list) and all(type(one) is int for one in ids):
+            pieces.token_ids = [] if pieces.token_ids is None else pieces.token_ids
+            pieces.token_ids += ids
+        if reason := choice.get("finish_reason"):
+            pieces.reason = str(reason)
+            native = str(choice.get("native_finish_reason"))  # OpenRouter maps some of a provider's failures to "stop"
+            if _NATIVE_FAILURE.search(native) or native.lower() in BROKEN_CALLS:
+                pieces.reason = native
+
+
+class ResponsesReader(ApiReader):
+    """OpenAI's Responses API. The last event of a stream repeats all that came before, so its deltas are not read."""
+
+    _streamed_items: tuple[JSONObject, ...] = ()
+
+    def accepts(self, event: JSONObject) -> bool:
+        return "output" in event or event.get("type") in (_ITEM_EVENT, *_LAST_RESPONSE_EVENTS)
+
+    def read(self, event: JSONObject) -> None:
+        if event.get("type") == _ITEM_EVENT:
+            self._streamed_items += (_object(event.get("item")),)
+        response = _unwrapped(event)
+        self._received.add_envelope(response)
+        if "output" in response:
+            self._read_response(response, self._received.answers[0])
+
+    def _read_response(self, response: JSONObject, pieces: Pieces) -> None:
+        listed = response["output"] if isinstance(response["output"], list) else ()
+        items = tuple(map(_object, listed)) or self._streamed_items  # some gateways do not repeat them at the end
+        pieces.other_echo = responses.echo_of(items)
+        for item in items:
+            if item.get("type") == "reasoning":
+                pieces.add({"reasoning": item.get("content") or item.get("summary")})
+            else:
+                pieces.add(item)
+        pieces.reason = _object(response.get("incomplete_details")).get("reason") or response.get("status")
+        if pieces.reason == "completed" and (read_usage(self._received.usage).completion or 0) >= self._max_tokens:
+            pieces.reason = "max_output_tokens"  # llama-server and Ollama call every response complete
+
+
+class OllamaReader(ApiReader):
+    """Ollama's own ``/api/chat`` and ``/api/generate``."""
+
+    def accepts(self, event: JSONObject) -> bool:
+        return "done" in event
+
+    def read(self, event: JSONObject) -> None:
+        self._received.add_envelope(event)
+        pieces = self._received.answers[0]
+        pieces.add(_object(event.get("message")) or {"text": event.get("response"), "thinking": event.get("thinking")})
+        pieces.reason = event.get("done_reason") or ("stop" if event["done"] else None)
+        if event["done"]:
+            counts = {"prompt_tokens": event.get("prompt_eval_count"), "completion_tokens": event.get("eval_count")}
+            self._received.usage = counts
+
+
+READERS = (MessagesReader, LoopReader, CompletionsReader, ResponsesReader, OllamaReader)
+"""An event goes to the first reader that accepts it."""
+
+
+def delta_of(event: JSONObject) -> JSONObject:
+    """The text and the reasoning that a streamed event of any API adds, as a delta of chat completions."""
+    kind, delta = event.get("type"), event.get("delta")
+    if kind == "response.output_text.delta":
+        return {"content": delta}
+    if kind == "response.reasoning_text.delta":
+        return {"reasoning": delta}
+    if kind == "content_block_delta":  # of Messages, with the field ``text`` or ``thinking``
+        return _object(delta)
+    if event.get("done") is False:  # Ollama's
+        return _object(event.get("message"))
+    choices = event.get("choices")
+    choice = _object(choices[0]) if isinstance(choices, list) and choices else {}
+    return {} if choice.get("finish_reason") else _object(choice.get("delta"))  # after the last one come the counts
+
+
+def _unwrapped(event: JSONObject) -> JSONObject:
+    """The response in the last event of a Responses stream, or else the event itself."""
+    return _object(event.get("response")) if event.get("type") in _LAST_RESPONSE_EVENTS else event
+
+
+def _split_content(content: object) -> tuple[str, str]:
+    """Split a message's content into (thinking, answer). Mistral and multimodal servers send a list of parts."""
+    if isinstance(content, str):
+        return "", content
+    thoughts, text = "", ""
+    for part in content if isinstance(content, list) else ():
+        fields = part if isinstance(part, dict) else {"text": part}
+        inner = next((fields[key] for key in ("text", "thinking", "summary", "refusal") if key in fields), None)
+        part_text = "".join(_split_content(inner))
+        if fields.get("type") in _THINKING_PARTS:
+            thoughts += part_text
+        else:
+            text += part_text
+    return thoughts, text
+
+
+def _object(value: object) -> JSONObject:
+    return value if isinstance(value, dict) else {}

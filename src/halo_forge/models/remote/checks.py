@@ -1,0 +1,150 @@
+"""Check that a server's answer comes from the requested model, covers the whole prompt, and obeys ``--thinking``.
+
+Servers can get all three wrong without reporting an error. Whether the answer is correct is not checked here.
+"""
+
+from __future__ import annotations
+
+import logging
+import re
+
+from halo_forge.errors import ModelError
+from halo_forge.models.base import SamplingSettings
+from halo_forge.models.remote.model_names import is_other_model
+from halo_forge.models.remote.reply import Choice
+from halo_forge.models.remote.server_kinds import LLAMACPP, OTHER, ServedModel
+from halo_forge.types import Anomaly, FinishReason, thinking
+
+_log = logging.getLogger(__name__)
+
+_WORD = re.compile(r"[^\W_]+")
+_TOKENS_PER_WORD = 0.8  # less than any tokenizer needs
+_SHORTEST_CUT = 200  # a truncated prompt keeps at least this many tokens; a lower count has another cause
+_SLACK = 4  # servers may stop this many tokens before or after the end of their context
+_EMPTY_THINKING = 4  # tokens of the thinking tags with nothing between them
+_WHOLE = (FinishReason.STOP, FinishReason.CODE)  # such an answer has got past any thinking
+_TRIES_TO_THINK = 3  # answers without thinking before an error; a model may skip it on an easy problem
+
+
+class AnswerChecks:
+    """Checks the answers of one model. Each finding is logged when it first occurs."""
+
+    def __init__(self, model: ServedModel, settings: SamplingSettings, base: str) -> None:
+        self.context = model.context  # some servers report the context length only later
+        self.switch_refusal: str | None = None  # the server's message, if it refused the field `thinking`
+        self._model = model
+        self._settings = settings
+        self._base = base
+        self._logged: set[Anomaly] = set()
+        self._switch_works = False
+        self._answers_without_thinking = 0
+        if model.answered_as is not None:
+            self._is_other_model(model.answered_as)
+
+    @property
+    def missing_thinking_error(self) -> ModelError | None:
+        """The error to raise if thinking was requested but no answer so far contains any; otherwise ``None``."""
+        if self._switch_works or not self._answers_without_thinking:
+            return None
+        return self._ignored_option_error(
+            "--thinking on" if self._settings.thinking else "--reasoning-effort", "does not think"
+        )
+
+    def trust_switch(self) -> None:
+        """Assume that the server obeys the thinking setting, even if its answers show no thinking."""
+        self._switch_works = True
+
+    def model_of(self, choice: Choice) -> str | None:
+        """The name of the model that wrote an answer, as far as the server reveals it."""
+        is_echo = choice.model == self._model.name and self._model.kind is LLAMACPP  # old versions echo the name
+        return (self._model.answered_as if is_echo else None) or choice.model
+
+    def anomalies(self, choice: Choice, prompt: str, max_tokens: int) -> tuple[Anomaly, ...]:
+        """The ways in which an answer differs from the request, such as a different model or a truncated prompt.
+
+        Raises:
+            ModelError: the server ignores the thinking switch.
+        """
+        if choice.finish in (FinishReason.CONTEXT, FinishReason.ERROR):
+            return ()
+        name = self.model_of(choice)
+        found = {
+            Anomaly.OTHER_MODEL: name is not None and self._is_other_model(name),
+            Anomaly.PROMPT_CUT: not choice.is_estimated and self._is_prompt_cut(choice, prompt),
+            Anomaly.CONTEXT_FULL: self._is_context_full(choice, max_tokens),
+            Anomaly.THOUGHT_ANYWAY: self._thought_anyway(choice),
+            Anomaly.TOKENS_ESTIMATED: choice.is_estimated,
+        }
+        return tuple(anomaly for anomaly, is_found in found.items() if is_found)
+
+    def _is_other_model(self, name: str) -> bool:
+        model = self._model
+        if name in model.aliases or not is_other_model(model.name, name, answers_any_name=model.answers_any_name):
+            return False
+        self._warn(Anomaly.OTHER_MODEL, f"answers with {name}, not with {model.name}")
+        return True
+
+    def _is_prompt_cut(self, choice: Choice, prompt: str) -> bool:
+        """Whether the server truncated the prompt: it counted too few tokens, or exceeded its own context length."""
+        if (tokens := choice.usage.prompt) is None:
+            return False
+        is_cut = _SHORTEST_CUT <= tokens < _TOKENS_PER_WORD * len(_WORD.findall(prompt))
+        if self.context is not None:
+            is_cut = is_cut or tokens + (choice.usage.completion or 0) > self.context + _SLACK
+        if is_cut:
+            self._warn(Anomaly.PROMPT_CUT, "cuts prompts to fit its context; give it a longer one")
+        return is_cut
+
+    def _is_context_full(self, choice: Choice, max_tokens: int) -> bool:
+        if choice.finish is FinishReason.LENGTH and choice.at_end_of_context:
+            return True
+        if self.context is None or choice.usage.prompt is None or choice.usage.completion is None:
+            return False
+        is_at_end = choice.usage.prompt + choice.usage.completion >= self.context - _SLACK
+        return choice.finish is FinishReason.LENGTH and choice.usage.completion < max_tokens and is_at_end
+
+    def _thought_anyway(self, choice: Choice) -> bool:
+        """Whether the model thought despite ``--thinking off``, although the server obeyed that setting earlier.
+
+        This is only a caveat. If the server has never obeyed the thinking setting, whether on or off, `ModelError` is
+        raised instead.
+        """
+        settings = self._settings
+        if settings.thinking is False:
+            thought = _has_thought(choice)
+            if thought and not self._switch_works:
+                raise self._ignored_option_error("--thinking off", "still thinks")
+            self._switch_works = self._switch_works or choice.finish in _WHOLE
+            return thought
+        # A hosted model may skip thinking at a low effort, and refuses an effort that it does not have.
+        has_effort = settings.reasoning_effort not in (None, "none") and self._model.kind is not OTHER
+        if (settings.thinking or has_effort) and not self._switch_works:
+            hidden = (choice.usage.completion or 0) > len(choice.text.encode(errors="replace")) + _EMPTY_THINKING
+            self._switch_works = hidden or _has_thought(choice)
+            # If the chat template opened the thinking, only the closing tag shows that the model thought.
+            is_whole = choice.finish in _WHOLE or self._model.chat_template is not None
+            self._answers_without_thinking += is_whole
+            if self._answers_without_thinking >= _TRIES_TO_THINK and (error := self.missing_thinking_error) is not None:
+                raise error
+        return False
+
+    def _ignored_option_error(self, option: str, seen: str) -> ModelError:
+        refusal = "" if self.switch_refusal is None else f" (it refused the field 'thinking': {self.switch_refusal})"
+        return ModelError(
+            f"the server at {self._base} ignores {option}: {self._model.name} {seen}{refusal}; leave it out, or send "
+            "the server's own switch with --request-field"
+        )
+
+    def _warn(self, anomaly: Anomaly, what: str) -> None:
+        if anomaly not in self._logged:
+            self._logged.add(anomaly)
+            _log.warning("the server at %s %s", self._base, what)
+
+
+def _has_thought(choice: Choice) -> bool:
+    if choice.reasoning or (choice.usage.thinking or 0) > _EMPTY_THINKING:
+        return True
+    if (marks := thinking.marks_of(choice.text)) is not None:
+        return bool(choice.text.partition(marks.start)[2].partition(marks.end)[0].strip())
+    before, end, _ = choice.text.partition(f"\n{thinking.THINK.end}")  # if the template opened the thinking
+    return bool(end and before.strip())

@@ -1,0 +1,265 @@
+"""Engine ``openai``: a model behind a server with OpenAI's interface (vLLM, llama-server, SGLang, Ollama, hosted ones).
+
+Each sample is a separate request with its own seed, so that a finished sample is delivered even if others fail. Only
+vLLM returns several samples of a prompt for one request: its choice i gets the seed plus i, as in `Prompt.seed_of`, and
+it reports the token ids of each choice. For a llama-server, `affinity` orders the samples so that its cache is of use.
+
+`asking` gets the samples of one request, `request_format` and `reply` write and read it, and `http` retries it. This
+module decides whether failures concern single samples or the whole run.
+
+Limits: no server guarantees that a sample is independent of the other requests that it processes, so
+`ModelInfo.deterministic` is false. ``Sample.seed`` is ``None`` if the server accepts no seed. Servers other than
+llama-server, vLLM and SGLang apply their own top-k and penalties. `prompts` says what is known of whether a model is a
+chat model.
+"""
+
+from __future__ import annotations
+
+import os
+import threading
+from collections.abc import Awaitable, Callable, Generator, Iterable, Iterator, Mapping, Sequence
+from contextlib import closing
+from dataclasses import replace
+from functools import partial
+from itertools import chain
+from pathlib import PurePath
+from typing import TypeVar
+
+import httpx
+
+from halo_forge.errors import EngineError
+from halo_forge.models.base import Capabilities, ModelInfo, SamplingSettings, split_requests
+from halo_forge.models.messages import Prompt, Reply, Request
+from halo_forge.models.prompt_style import WITHOUT_TEMPLATE, PromptChoice
+from halo_forge.models.prompting import style_of
+from halo_forge.models.remote import servers
+from halo_forge.models.remote.address import Address
+from halo_forge.models.remote.affinity import SlotAffinity
+from halo_forge.models.remote.fingerprint import take_fingerprint
+from halo_forge.models.remote.http import RetryPolicy, ServerClient
+from halo_forge.models.remote.prompts import ServedPrompts, find_prompts, known_tokens
+from halo_forge.models.remote.request_format import RequestFormat
+from halo_forge.models.remote.requesting import Asker
+from halo_forge.models.remote.server_kinds import OLLAMA, OTHER, Api, ServedModel
+from halo_forge.models.request_pool import AsyncRequestPool, EventLoopThread
+from halo_forge.types import JSONObject, PromptStyle
+
+T = TypeVar("T")
+
+_GREEDY = 1e-5  # below this temperature vLLM decodes greedily, and then refuses several samples in one request
+_BASE_TIMEOUT_S = 300.0  # a request times out after this many seconds without data …
+_TIMEOUT_PER_TOKEN_S = 0.2  # … plus this many for each token, since a server may not stream them
+_OUTAGE_WITH_OTHERS_S = 30.0
+_STARTUP_OUTAGE_S, _STARTUP_ATTEMPTS = 2.0, 3
+# If this many problems in a row get no answer, the server is at fault and not the prompts. Failures arrive sooner than
+# answers, so this many rounds of concurrent requests have to fail too.
+_FAILED_PROBLEMS, _FAILED_ROUNDS = 10, 3
+
+
+class OpenAIEngine:
+    def __init__(
+        self,
+        address: Address,
+        settings: SamplingSettings,
+        *,
+        key: str | None = None,
+        concurrency: int | None = None,
+        retry: RetryPolicy | None = None,
+        longest_answer: int | None = None,
+        chosen: Mapping[str, str] | None = None,
+        has_others: bool = False,
+        dry_run: bool = False,
+    ) -> None:
+        """Connect to the server and find the model.
+
+        Args:
+            concurrency: number of concurrent samples; the default depends on the kind of server.
+            longest_answer: tokens of the longest answer, if problems override `settings`; by default from `settings`.
+            chosen: see `halo_forge.models.registry.EngineRequest.chosen`.
+            has_others: whether the run has other servers. If so, the engine gives up on this one sooner.
+            dry_run: whether no request for text may be sent, not even to test the model's name.
+        """
+        style = style_of(settings, PromptStyle.CHAT)
+        answer = settings.max_total_tokens if longest_answer is None else longest_answer
+        if retry is None:
+            retry = RetryPolicy(_BASE_TIMEOUT_S + _TIMEOUT_PER_TOKEN_S * answer)
+            retry = replace(retry, max_outage_s=_OUTAGE_WITH_OTHERS_S) if has_others else retry
+
+        async def find(client: ServerClient) -> tuple[ServedModel, ServedPrompts]:
+            found = await servers.find_served_model(client, address, style, dry_run=dry_run)
+            return found, await find_prompts(client, found, settings)
+
+        model, prompts = _ask_with_short_retries(address, key, find)
+        model = replace(model, template_defaults=prompts.template_defaults)
+        self._choice, style = prompts.choice, prompts.choice.style
+        self._dry_run = dry_run
+        self.settings = servers.accepted_settings(settings, style, model)
+        form = _first_format(model, style, address, settings)
+        form.chosen(self.settings)  # raises for settings that the server is known to ignore
+        self._has_others = has_others
+        self._lanes = _lanes(model, address) if concurrency is None else concurrency
+        # A request that waits in the server's queue would get any slot, and not the one that has its prompt.
+        self._keeps_slots = model.slots is not None and self._lanes <= model.slots and not settings.reuses_prompts
+        self._concurrency = self._lanes if self._keeps_slots else concurrency or model.kind.concurrency
+        self._is_hosted = model.kind is OTHER and not address.is_local and key is not None
+        self._client = ServerClient(address, key, retry)
+        self._asker = Asker(self._client, form, self.settings, chosen or {}, self._concurrency)
+        self.info = ModelInfo(
+            # llama-server names a model by its path
+            name=PurePath(model.name).stem if model.name.endswith(".gguf") else model.name,
+            source=f"{address.base}{'' if address.api is None else address.api.value}#{model.name}",
+            engine="openai",
+            engine_version=f"httpx {httpx.__version__}, server: {model.kind.name}",
+            deterministic=False,
+        )
+        self._loop = EventLoopThread()
+
+    def reply(self, requests: Iterable[Request], cancel: threading.Event) -> Iterator[Reply]:
+        with closing(self._replies(requests, cancel)) as samples:
+            yield from self._unless_all_fail(self._once_thinking_works(samples, cancel), cancel)
+
+    def _replies(self, requests: Iterable[Request], cancel: threading.Event) -> Generator[Reply, None, None]:
+        affinity = SlotAffinity(requests, self._concurrency) if self._keeps_slots else None
+        groups = affinity or chain.from_iterable(
+            split_requests([request], partial(self._group_size, request.prompt)) for request in requests
+        )
+        pool = AsyncRequestPool(self._loop, groups, self._asker.answer, self._concurrency, cancel)
+        with closing(pool.samples()) as samples:
+            for sample in samples:
+                if affinity is not None:
+                    affinity.finished(sample)
+                yield sample
+
+    def close(self) -> None:
+        if not self._loop.loop.is_closed():
+            self._loop.close(self._client.close())
+
+    @property
+    def prompt_choice(self) -> PromptChoice:
+        """The prompts in use. A server may say only in reply to the first request that it has no chat template."""
+        return self._choice if self._asker.format.style is self._choice.style else WITHOUT_TEMPLATE
+
+    def known_tokens(self, texts: Sequence[str]) -> list[str] | None:
+        """See `halo_forge.models.fim.KnowsTokens`."""
+        return self._loop.start(known_tokens(self._client, self._asker.format.model, texts)).result()
+
+    def fingerprint(self) -> JSONObject:
+        """See `halo_forge.models.base.ServesWeights`."""
+        taken = take_fingerprint(self._client, self._asker.format.model, may_generate=not self._dry_run)
+        return self._loop.start(taken).result()
+
+    @property
+    def omitted_settings(self) -> tuple[str, ...]:
+        """The sampling settings that the server refused, so that its own defaults apply."""
+        return self._asker.format.omitted
+
+    @property
+    def outage_s(self) -> float | None:
+        """For how long the server has been down; ``None`` while it works."""
+        return self._client.outage_s
+
+    @property
+    def capabilities(self) -> Capabilities:
+        return Capabilities(
+            lanes=self._lanes,
+            context=self._asker.checks.context,
+            tool_advice=self._asker.format.model.kind.tool_advice,
+            polls=True,
+            tells_context_later=self._asker.needs_context,
+            is_hosted=self._is_hosted,
+        )
+
+    def _group_size(self, prompt: Prompt) -> int:
+        settings = self.settings.of(prompt)
+        may_be_greedy = settings.temperature < _GREEDY or "temperature" in (settings.left_to_server or ())
+        may_end_early = prompt.program_end is not None  # closing a stream ends all its samples
+        return 1 if may_be_greedy or may_end_early else min(self._asker.format.group, self._concurrency)
+
+    def _once_thinking_works(self, samples: Iterable[Reply], cancel: threading.Event) -> Iterator[Reply]:
+        """Yield the samples, but delay them while the server may be ignoring the thinking setting.
+
+        If the server does ignore it, an error is raised and none of these samples is stored.
+        """
+        held: list[Reply] = []
+        for sample in samples:
+            held.append(sample)
+            if self._asker.checks.missing_thinking_error is None:
+                yield from held
+                held = []
+        if held and not cancel.is_set() and (error := self._asker.checks.missing_thinking_error) is not None:
+            raise error
+
+    def _unless_all_fail(self, samples: Iterable[Reply], cancel: threading.Event) -> Iterator[Reply]:
+        """Yield the samples, and raise an error if the server fails on too many problems in a row.
+
+        Failed samples are delayed until the server answers another prompt.
+        """
+        failed: list[Reply] = []
+        problems: set[str] = set()
+        for sample in samples:
+            if sample.error is None:
+                yield from (*failed, sample)
+                failed, problems = [], set()
+            elif sample.prompt_id in self._asker.moderated:
+                yield sample
+            else:
+                failed.append(sample)
+                problems.add(sample.prompt_id)
+                if len(problems) >= _FAILED_PROBLEMS and len(failed) >= _FAILED_ROUNDS * self._concurrency:
+                    raise self._gave_up(failed)
+        if cancel.is_set():
+            return
+        if failed and not self._asker.has_answered and (self._asker.refusal is not None or self._has_others):
+            raise self._gave_up(failed)
+        yield from failed
+
+    def _gave_up(self, failed: list[Reply]) -> Exception:
+        if self._asker.refusal is not None and not self._asker.has_answered:
+            return self._asker.refusal
+        last = failed[-1]
+        return EngineError(
+            f"the server at {self._client.base} gave no answer for {len(failed)} samples in a row, the last of problem "
+            f"'{last.prompt_id}': {last.error}"
+        )
+
+
+def _first_format(
+    model: ServedModel, style: PromptStyle, address: Address, settings: SamplingSettings
+) -> RequestFormat:
+    if address.api is None and model.is_anthropic and settings.reuses_prompts:
+        # Anthropic's chat completions have no prompt cache, and return no thinking that could be sent back.
+        return replace(RequestFormat.of(model, style, Api.MESSAGES), may_fall_back=True)
+    return RequestFormat.of(model, style, address.api)
+
+
+def _lanes(model: ServedModel, address: Address) -> int:
+    """How many conversations can run side by side without driving each other out of the server's cache."""
+    if model.kind is not OLLAMA:
+        return min(model.kind.concurrency, model.slots or model.kind.concurrency)
+    # Ollama has one slot unless this variable gives it more, and its API does not say how many it has.
+    slots = os.environ.get("OLLAMA_NUM_PARALLEL", "") if address.is_local else ""
+    return max(1, int(slots)) if slots.isascii() and slots.isdecimal() else 1
+
+
+def default_sampling(address: Address, key: str | None) -> dict[str, float] | None:
+    """The server's own sampling settings, named as in `SamplingSettings`; ``None`` if it does not show them."""
+    return _ask_with_short_retries(address, key, lambda client: servers.default_sampling(client, address))
+
+
+def _ask_with_short_retries(address: Address, key: str | None, ask: Callable[[ServerClient], Awaitable[T]]) -> T:
+    """Call `ask` with a client that retries briefly, so that an unreachable server is reported soon.
+
+    The retries are enough for a server that is just starting.
+    """
+
+    async def asked() -> T:
+        client = ServerClient(
+            address, key, RetryPolicy(30.0, max_outage_s=_STARTUP_OUTAGE_S, max_attempts=_STARTUP_ATTEMPTS)
+        )
+        try:
+            return await ask(client)
+        finally:
+            await client.close()
+
+    with closing(EventLoopThread()) as loop:
+        return loop.start(asked()).result()

@@ -1,0 +1,287 @@
+"""Classify a server's errors as rejections, temporary errors or failures of the model. Nothing is retried here.
+
+Limits: there is no common form for errors, so most kinds are told apart by the words in the server's message. An error
+in unknown words is left to `halo_forge.models.remote.refusals`, which tests the server instead.
+"""
+
+from __future__ import annotations
+
+import email.utils
+import re
+import time
+from contextlib import suppress
+from typing import Any
+
+import httpx
+
+from halo_forge.errors import EngineError
+from halo_forge.types import JSONObject
+
+_MAX_MESSAGE_CHARS = 300  # characters of a server's message
+_MAX_PAGE_BYTES = 10_000
+_TAGS = re.compile(r"<(style|script)\b.*?</\1>|<[^>]*>", re.DOTALL | re.IGNORECASE)  # of a page in HTML
+_RETRIED = frozenset({408, 409, 425, 429})  # HTTP statuses that are retried, besides 5xx
+_NO_QUOTA = "insufficient_quota"  # an HTTP 429 that waiting does not resolve
+_RATE_LIMITS = ("rate_limit_exceeded", "rate_limit_error", "too_many_requests")  # in a reply with HTTP status 200
+_LOOP = "token repeat limit reached"  # Ollama
+_CONTEXT = re.compile(
+    r"context_length_exceeded|exceed_context_size|context (length|size|window)|prompt is too long|reduce the length"
+    r"|max_model_len|maximum model length|kv cache is full|space in the kv cache"
+    r"|input token count .{0,20}exceeds|`inputs` must have less than|input is too long|range of input length"
+    r"|prompt too long|prompt exceeds max|exceeded model token limit|exceeds? context limit|request_too_large"
+    r"|maximum (allowed )?(input|prompt) (length|tokens)|exceeds the maximum allowed length"
+    r"|prompt token count .{0,20}exceeds|input tokens exceed"
+)
+_NAMES_A_LENGTH = re.compile(r"prompt|input|messages|context_length_exceeded|request_too_large|\d\d")
+_CONTEXT_LENGTH = re.compile(r"(?:max_model_len=(?:max_total_tokens=)?|maximum context length is )(\d+)")
+_POLICY = re.compile(
+    r"invalid_prompt|flagged|moderation|content.policy|usage polic|data_?inspection|content exists risk"
+)
+# A model's tool call that the server could not parse.
+_BROKEN_CALL = re.compile(
+    r"failed to parse (tool call|input at pos)|does not match the expected \S+ format|error parsing tool call"
+    r"|invalid diff: now finding less tool calls|tool_use_failed|failed to call a function"
+    r"|tool call validation failed|output_parse_failed"  # Groq
+    r"|xml syntax error|expected element type|failed to parse (xml|json|arguments|function call):"  # Ollama
+    r"|(invalid|incomplete \w+) tool call:|mismatched arg_key|tool '[^']*' not found|empty function name"
+    r"|harmonyerror|tokens remaining in message header|while expecting start token"  # gpt-oss in vLLM and SGLang
+)
+_SERVER_FAULT = re.compile(
+    r"while running the model|unexpectedly stopped|has terminated|crashed|segmentation fault|out.?of.?memory"  # a crash
+    r"|cuda error|engine.?(dead|core)|compute error"
+    r"|unavailable|bad gateway|gateway time|timed out|no healthy upstream"  # down
+    r"|connection (refused|reset|closed|error)|network.error|shutting down|loading model"
+    r"|overloaded|\bbusy\b|at capacity|over capacity|rate.?limit|too many requests|throttl"  # too much work
+    r"|resource.?exhausted|insufficient.system"
+    r"|\bcredits?\b|quota|\bbalance\b|billing"  # no money
+)
+_QUOTED_INPUT = re.compile(r"""input_value=|["']input["']:|\braw=""")  # the conversation follows, with any words in it
+_STARTS_QUOTATION = re.compile(r"""(?=: | ['"`])""")
+_ESCAPED_SPACE = re.compile(r"\\++[nrt]")  # in JSON, which the arguments of a call are once more
+# HTTP statuses that say by themselves that the request is not at fault: the key, the account, time, or load.
+_OF_THE_SERVER = frozenset({401, 402, 408, 429, 504, 524, 529})
+_ONLY_RESPONSES = re.compile(r"v1/responses|responses api|not a chat model|operation (does not work|is unsupported)")
+
+
+class RequestRejected(Exception):
+    """The server rejected the request, so sending it again unchanged usually does not help.
+
+    Attributes:
+        status: the HTTP status.
+        code: the server's error code, or its error type; may be empty.
+        param: the field of the request that is at fault, if the server names it.
+        prompt_tokens: length of a prompt that is too long, if the server reports it.
+        context: length of the model's context, if the server reports it.
+    """
+
+    def __init__(self, status: int, message: str, details: JSONObject, request: str = "") -> None:
+        """`request` is the text that was sent. What the message quotes from it says nothing about the server."""
+        super().__init__(message)
+        self.status = status
+        self.message = message
+        # llama.cpp repeats the HTTP status in "code", and names the error in "type"
+        self.code: str = next((details[key] for key in ("code", "type") if isinstance(details.get(key), str)), "")
+        self.param = details.get("param")
+        self.prompt_tokens = count_in(details, "n_prompt_tokens")
+        self._own_words = _without_quotations(message, request)
+        stated = _CONTEXT_LENGTH.search(self._own_words)
+        self.context = int(stated[1]) if stated else count_in(details, "n_ctx")
+        self._searched_text = f"{self.code} {self._own_words.partition(': ')[2]}".lower()
+
+    def names(self, field: str) -> bool:
+        """Whether the server's error mentions this field of the request."""
+        return self.param == field or re.search(rf"\b{re.escape(field)}\b", self._own_words) is not None
+
+    @property
+    def lacks_chat_template(self) -> bool:
+        """Whether the server refuses a chat because its model is a base model."""
+        return self.status in (400, 422) and "chat template" in self.message.lower()
+
+    @property
+    def is_about_context(self) -> bool:
+        """Whether the server's context was too small, either for this request or for all concurrent ones together."""
+        return self.status in (400, 413, 422, 500, 502) and _CONTEXT.search(self._searched_text) is not None
+
+    @property
+    def is_shared_context_full(self) -> bool:
+        """Whether the context is full and nothing says that this request is too long for it.
+
+        Where parallel requests share one context, the server then aborts all of them.
+        """
+        if not self.is_about_context:
+            return False
+        if self.prompt_tokens is not None:
+            return self.context is not None and self.prompt_tokens < self.context
+        # llama.cpp's message, which LM Studio or a gateway may quote
+        if "context size has been exceeded" in self._searched_text:
+            return True
+        return _NAMES_A_LENGTH.search(self._searched_text) is None
+
+    @property
+    def is_cut_in_thought(self) -> bool:
+        """Whether the model used up its tokens while thinking, which OpenAI may report as a refusal."""
+        return self.status == 400 and "output limit was reached" in self._searched_text
+
+    @property
+    def is_about_policy(self) -> bool:
+        """Whether a service's moderation refused the prompt. That happens to harmless prompts, and not every time."""
+        return self.status in (400, 403, 422, 451) and _POLICY.search(self._searched_text) is not None
+
+    @property
+    def is_about_a_call(self) -> bool:
+        """Whether the server could not parse the tool call that the model wrote. That counts against the model."""
+        return self.status in (400, 500, 502) and reports_broken_call(self._searched_text)
+
+    @property
+    def may_be_refusal(self) -> bool:
+        """Whether this request may be the cause. It is not if the server has crashed, or is down, busy or unpaid."""
+        return self.status not in _OF_THE_SERVER and not reports_server_fault(self._searched_text)
+
+    @property
+    def asks_for_responses_api(self) -> bool:
+        """Whether the error suggests that the model is only available through the Responses API (``/responses``)."""
+        return self.status in (400, 404) and _ONLY_RESPONSES.search(self._searched_text) is not None
+
+
+class TransientError(Exception):
+    """An error that may be temporary.
+
+    Attributes:
+        busy: whether the server is working but overloaded.
+        retry_after_s: how long the server asks to wait before the next attempt.
+        may_be_refusal: whether the server stated the error itself, and this request may be its cause.
+    """
+
+    def __init__(
+        self, message: str, *, busy: bool = False, retry_after_s: float = 0.0, may_be_refusal: bool = False
+    ) -> None:
+        super().__init__(message)
+        self.may_be_refusal = may_be_refusal
+        self.busy = busy
+        self.retry_after_s = retry_after_s
+
+
+class AnswerFailed(TransientError):
+    """The server accepted the request, but did not return a complete answer. Each retry may cost tokens."""
+
+
+class EmptyAnswer(AnswerFailed):
+    """The server ended the answer in the usual way, but it has neither a text nor a token."""
+
+
+class NoAnswer(EngineError):
+    """One request keeps failing, although the server is up."""
+
+
+def reported_error(event: JSONObject) -> JSONObject | None:
+    """The part of a reply with HTTP status 200, or of one event of a stream, that reports an error under ``error``."""
+    if event.get("type") == "error" and "error" not in event:  # the Responses API
+        return {"error": event}
+    choices = event.get("choices")
+    parts = (event, event.get("response"), *(choices if isinstance(choices, list) else ()))
+    return next((part for part in parts if isinstance(part, dict) and part.get("error")), None)
+
+
+def reports_loop(event: JSONObject | None) -> bool:
+    """Whether the server reports that it aborted an answer for repeating one token. That counts against the model."""
+    error = None if event is None else reported_error(event)
+    return error is not None and _LOOP in str(error["error"])
+
+
+def reports_broken_call(message: str) -> bool:
+    """Whether a server's error message says that it could not parse the model's tool call."""
+    return _BROKEN_CALL.search(message.lower()) is not None
+
+
+def reports_server_fault(message: str) -> bool:
+    """Whether a server's error message says that it has crashed, or is down, overloaded or out of credit."""
+    own_words = _QUOTED_INPUT.split(message.lower())[0]
+    return _SERVER_FAULT.search(own_words) is not None
+
+
+def failure(response: httpx.Response, content: JSONObject | None, key: str | None) -> Exception:
+    """Build the exception for a server's error response. Its message is one line, without the API key.
+
+    Args:
+        content: the body; for HTTP status 200, its `reported_error`.
+    """
+    details = None if content is None else content.get("error")
+    details = details if isinstance(details, dict) else {}
+    status = response.status_code
+    if response.is_success:  # gateways and streams report an error this way, with the HTTP status as its code
+        status = details["code"] if type(details.get("code")) is int else httpx.codes.BAD_GATEWAY
+        status = status if 400 <= status < 600 else httpx.codes.BAD_GATEWAY
+        if (details.get("code") or details.get("type")) in _RATE_LIMITS:
+            status = httpx.codes.TOO_MANY_REQUESTS
+    message = without_key(f"HTTP {response.status_code}: {_message(response, content)}", key)[:_MAX_MESSAGE_CHARS]
+    rejected = RequestRejected(status, message, details, response.request.content.decode(errors="replace"))
+    may_be_temporary = (status in _RETRIED or status >= 500) and status != httpx.codes.NOT_IMPLEMENTED
+    if not may_be_temporary or rejected.code == _NO_QUOTA or rejected.is_about_context or rejected.is_about_a_call:
+        return rejected
+    busy = status == httpx.codes.TOO_MANY_REQUESTS
+    kind = AnswerFailed if response.is_success and not busy else TransientError
+    pause_s = _retry_after(response.headers.get("retry-after", ""))
+    return kind(message, busy=busy, retry_after_s=pause_s, may_be_refusal=rejected.may_be_refusal and not pause_s)
+
+
+def unreadable(body: bytes, key: str | None, kind: type[TransientError]) -> TransientError:
+    """The exception for a reply that has a status of success, but is not JSON, such as the page of a firewall."""
+    text = without_key(one_line(_TAGS.sub(" ", body[:_MAX_PAGE_BYTES].decode(errors="replace"))), key)
+    message = f"the reply is not JSON: {text or 'it is empty'}"[:_MAX_MESSAGE_CHARS]
+    return kind(message, may_be_refusal=not reports_server_fault(text))
+
+
+def _without_quotations(message: str, request: str) -> str:
+    """An error's message without the parts that repeat the request. Such a part follows a colon or a quotation mark."""
+    status, separator, words = message.partition(": ")
+    first, *later = _STARTS_QUOTATION.split(words)
+    if not later:
+        return message
+    sent = _plain_words(_ESCAPED_SPACE.sub(" ", request))
+    kept = (part for part in later if " " not in _plain_words(part) or _plain_words(part) not in sent)
+    return status + separator + first + "".join(kept)
+
+
+def _plain_words(text: str) -> str:
+    return " ".join(re.findall(r"\w+", text.lower()))
+
+
+def without_key(text: str, key: str | None) -> str:
+    """A server's text with the API key masked, because some servers echo the key."""
+    return text if key is None else text.replace(key, "[key]")
+
+
+def one_line(text: str) -> str:
+    """A server's text without line ends and control characters."""
+    return " ".join("".join(c if c.isprintable() else " " for c in text).split())
+
+
+def count_in(counts: object, *keys: str) -> int | None:
+    """The first non-negative integer that a JSON object has under one of `keys`; ``None`` if there is none."""
+    values = (counts.get(key) for key in keys) if isinstance(counts, dict) else ()
+    return next((value for value in values if type(value) is int and value >= 0), None)
+
+
+def _message(response: httpx.Response, content: JSONObject | None) -> str:
+    if response.is_redirect:
+        location = response.headers.get("location")
+        return "a redirect without a location" if location is None else one_line(f"it has moved to {location}")
+    error: Any = content
+    provider_messages = []
+    while isinstance(error, dict):  # the message may be nested several objects deep
+        metadata = error.get("metadata")
+        provider_messages += [metadata["raw"]] if isinstance(metadata, dict) and "raw" in metadata else []  # OpenRouter
+        error = next((error[key] for key in ("error", "message", "detail") if error.get(key)), None)
+    if error is not None:
+        return one_line(" ".join(map(str, [error, *provider_messages])))
+    text = str((content or {}).get("error")) if response.is_success else _TAGS.sub(" ", response.text)
+    return one_line(text) or response.reason_phrase
+
+
+def _retry_after(header: str) -> float:
+    """Seconds to wait, from a number or a date (RFC 9110, 10.2.3); 0 if the header is neither."""
+    with suppress(ValueError):
+        return max(0.0, float(header.strip() or 0))
+    with suppress(ValueError, OverflowError):
+        return max(0.0, email.utils.parsedate_to_datetime(header).timestamp() - time.time())
+    return 0.0

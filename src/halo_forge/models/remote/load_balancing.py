@@ -1,0 +1,280 @@
+"""One model on several servers. Each server gets work as fast as it answers.
+
+A sample's seed does not depend on the server, so a run can be resumed with other servers. A server that fails is
+dropped if others still answer, and they take over its requests. If no server answers, all are retried for some minutes.
+"""
+
+from __future__ import annotations
+
+import logging
+import queue
+import threading
+import time
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from dataclasses import replace
+
+from halo_forge.errors import EngineError, ModelError, first_line
+from halo_forge.models.base import (
+    Capabilities,
+    Engine,
+    ServesWeights,
+    capabilities,
+    omitted_settings,
+    outage_s,
+    split_requests,
+)
+from halo_forge.models.fim import KnowsTokens
+from halo_forge.models.messages import NOTHING_YET, Reply, Request
+from halo_forge.models.prompt_style import PromptChoice, prompt_choice
+from halo_forge.models.remote.address import Address
+from halo_forge.models.remote.fingerprint import Match, compare_fingerprints
+from halo_forge.types import JSONObject, SampleKey
+
+_log = logging.getLogger(__name__)
+
+_SAMPLES_PER_REQUEST = 16  # samples of a problem that go to the same server, which then processes the prompt once
+_QUEUE_SIZE = 256  # samples that may wait for the consumer
+_POLL_S = 0.1
+_OTHERS_ANSWER_S = 30.0  # if no server has delivered a sample for this long, all are assumed to be failing
+_MAX_OUTAGE_S = 300.0  # of all servers together
+_MAX_OPENING = 32  # servers that are connected to at the same time
+
+
+class SeveralServers:
+    """An `Engine` that distributes requests over several servers with the same model."""
+
+    def __init__(self, engines: Sequence[Engine]) -> None:
+        """Combine the engines, which are closed with this one.
+
+        Raises:
+            ModelError: they do not have the same model, or are of different kinds.
+        """
+        first = engines[0].info
+        for other in (engine.info for engine in engines[1:]):
+            if replace(other, source=first.source) != first:
+                raise ModelError(
+                    f"the servers differ: {first.source} has {first.name} ({first.engine_version}), and {other.source} "
+                    f"{other.name} ({other.engine_version})"
+                )
+        self._engines = engines
+        self.settings = engines[0].settings
+        self.info = replace(first, source=", ".join(engine.info.source for engine in engines))
+
+    @property
+    def prompt_choice(self) -> PromptChoice | None:
+        return prompt_choice(self._engines[0])
+
+    def known_tokens(self, texts: Sequence[str]) -> Collection[str] | None:
+        first = self._engines[0]
+        return first.known_tokens(texts) if isinstance(first, KnowsTokens) else None
+
+    def fingerprint(self) -> JSONObject:
+        """The first server's fingerprint. Raises `ModelError` if another server has other weights."""
+        first, *others = (one.fingerprint() if isinstance(one, ServesWeights) else {} for one in self._engines)
+        for engine, other in zip(self._engines[1:], others, strict=True):
+            if (finding := compare_fingerprints(first, other)).match is Match.OTHER:
+                sources = f"{engine.info.source} has other weights than {self._engines[0].info.source}"
+                raise ModelError(f"the servers differ: {sources} ({finding.observed})")
+        return first
+
+    @property
+    def omitted_settings(self) -> tuple[str, ...]:
+        """The sampling settings that are left out of requests, because a server refused them."""
+        return tuple(dict.fromkeys(name for engine in self._engines for name in omitted_settings(engine)))
+
+    @property
+    def outage_s(self) -> float | None:
+        """For how long all servers have been down; ``None`` while one works."""
+        outages = [seconds for engine in self._engines if (seconds := outage_s(engine)) is not None]
+        return min(outages) if len(outages) == len(self._engines) else None
+
+    @property
+    def capabilities(self) -> Capabilities:
+        each = [capabilities(engine) for engine in self._engines]
+        context = min((one.context for one in each if one.context is not None), default=None)
+        later = all(one.tells_context_later for one in each)
+        return replace(each[0], lanes=sum(one.lanes for one in each), context=context, tells_context_later=later)
+
+    def reply(self, requests: Iterable[Request], cancel: threading.Event) -> Iterator[Reply]:
+        """Yield the replies to `requests`, from whichever servers answer."""
+        yield from _Dispatcher(self._engines, requests, cancel).samples()
+
+    def close(self) -> None:
+        """Close the engines of all servers."""
+        for engine in self._engines:
+            engine.close()
+
+
+def open_several(open_one: Callable[[Address], Engine], addresses: Sequence[Address]) -> SeveralServers:
+    """Open an engine for each address. Servers that do not answer are left out, unless none does.
+
+    Raises:
+        ModelError: no server can be used, or they differ.
+    """
+    engines: list[Engine] = []
+    errors: list[ModelError] = []
+    with ThreadPoolExecutor(min(_MAX_OPENING, len(addresses))) as threads:
+        for opening in [threads.submit(open_one, address) for address in addresses]:
+            try:
+                engines.append(opening.result())
+            except ModelError as error:
+                errors.append(error)
+    if not engines:
+        raise errors[0]
+    for left_out in errors:
+        _log.warning("left out: %s", left_out)
+    try:
+        return SeveralServers(engines)
+    except ModelError:
+        for engine in engines:
+            engine.close()
+        raise
+
+
+class _Dispatcher:
+    """Distributes one iterable of requests over the servers, with a thread for each server."""
+
+    def __init__(self, engines: Sequence[Engine], requests: Iterable[Request], cancel: threading.Event) -> None:
+        self._engines = engines
+        self._requests = split_requests(requests, lambda: _SAMPLES_PER_REQUEST)
+        self._stopped = _LinkedEvent(cancel)
+        self._unassigned: list[Request] = []  # those of servers that failed, and those that wait for their server
+        self._working = list(engines)  # the servers that have not failed
+        self._is_drained = False
+        self._all_pending: dict[SampleKey, Request] = {}
+        self._changed = threading.Condition()
+        self._last_sample = time.monotonic()  # of any server
+        self._done: queue.Queue[Reply | BaseException | None] = queue.Queue(_QUEUE_SIZE)
+
+    def samples(self) -> Iterator[Reply]:
+        for engine in self._engines:
+            threading.Thread(target=self._serve, args=(engine,), name="halo-forge-server", daemon=True).start()
+        running = len(self._engines)
+        failure: EngineError | None = None
+        try:
+            while running:
+                try:
+                    item = self._done.get(timeout=_POLL_S)
+                except queue.Empty:
+                    if self._stopped.is_set():
+                        return
+                    continue
+                if isinstance(item, Reply):
+                    yield item
+                    continue
+                running -= 1
+                if isinstance(item, EngineError):
+                    failure = item
+                    if running:
+                        _log.warning("%s; the other servers continue without it", first_line(item))
+                elif item is not None:
+                    raise item
+            if failure is not None and self._unassigned:
+                raise failure
+        finally:
+            self._stopped.set()
+
+    def _serve(self, engine: Engine) -> None:
+        """Send requests to one server until none is left. Its last item in the queue is an exception or ``None``."""
+        pending: dict[SampleKey, Request] = {}
+        result: BaseException | None = None
+        try:
+            while self._wait_for_request(engine):
+                try:
+                    self._ask(engine, pending)
+                except EngineError:
+                    silent_s = time.monotonic() - self._last_sample
+                    if not _OTHERS_ANSWER_S < silent_s < _MAX_OUTAGE_S:
+                        raise
+                finally:
+                    self._take_back(pending)
+        except BaseException as error:
+            result = error
+        with self._changed:
+            self._working.remove(engine)
+            self._changed.notify_all()
+        self._put(result)
+
+    def _ask(self, engine: Engine, pending: dict[SampleKey, Request]) -> None:
+        for sample in engine.reply(self._assigned_requests(engine, pending), self._stopped):
+            self._last_sample = time.monotonic()
+            self._put(sample)
+            with self._changed:
+                del pending[sample.key], self._all_pending[sample.key]
+                self._changed.notify_all()
+
+    def _take_back(self, pending: dict[SampleKey, Request]) -> None:
+        """Make the requests that one server has not answered available to all servers again."""
+        with self._changed:
+            self._unassigned += pending.values()
+            for key in pending:
+                del self._all_pending[key]
+            pending.clear()
+            self._changed.notify_all()
+
+    def _wait_for_request(self, engine: Engine) -> bool:
+        """Wait for an unassigned request, and return False if there will be none.
+
+        This waits as long as other servers have pending samples, because those servers may fail.
+        """
+        with self._changed:
+            while not (self._stopped.is_set() or self._is_drained):
+                if (request := self._take(engine)) is not None and request is not NOTHING_YET:
+                    self._unassigned.append(request)
+                    return True
+                # All servers end the pass together, because a conversation's next request may be for any of them.
+                self._is_drained = not (self._unassigned or self._all_pending)
+                if self._is_drained:
+                    self._changed.notify_all()
+                else:
+                    self._changed.wait(_POLL_S)
+        return False
+
+    def _take(self, engine: Engine) -> Request | None:
+        """The next request for one server; `NOTHING_YET` or ``None`` if there is none. The caller holds the lock."""
+        for at in reversed(range(len(self._unassigned))):
+            if self._may_answer(engine, self._unassigned[at]):
+                return self._unassigned.pop(at)
+        for request in self._requests:
+            if self._may_answer(engine, request):
+                return request
+            self._unassigned.append(request)
+            self._changed.notify_all()
+        return None
+
+    def _may_answer(self, engine: Engine, request: Request) -> bool:
+        """A conversation stays with the server that has its earlier turns in its cache, unless that has failed."""
+        lane = request.prompt.lane
+        own = engine if lane is None else self._engines[lane % len(self._engines)]
+        return own is engine or own not in self._working
+
+    def _assigned_requests(self, engine: Engine, pending: dict[SampleKey, Request]) -> Iterator[Request]:
+        """Yield requests for one server, and record each of their samples as pending."""
+        while True:
+            with self._changed:
+                request = self._take(engine)
+                if request is None:
+                    return
+                for index in request.indices:
+                    one = Request(request.prompt, index, 1)
+                    pending[request.prompt.id, index] = self._all_pending[request.prompt.id, index] = one
+            yield request
+
+    def _put(self, item: Reply | BaseException | None) -> None:
+        while not self._stopped.is_set():
+            with suppress(queue.Full):
+                self._done.put(item, timeout=_POLL_S)
+                return
+
+
+class _LinkedEvent(threading.Event):
+    """An event that also counts as set while the event `other` is set."""
+
+    def __init__(self, other: threading.Event) -> None:
+        super().__init__()
+        self._other = other
+
+    def is_set(self) -> bool:
+        return super().is_set() or self._other.is_set()

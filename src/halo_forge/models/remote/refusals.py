@@ -1,0 +1,42 @@
+"""Finds out by experiment whether a server refuses one request, or fails in general. No error is read here.
+
+A request that keeps failing alternates with a control request. If the server answers every control and fails every
+time in between, the request is the cause, whatever the status and the words of the error.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+
+from halo_forge.models.remote.failures import RequestRejected, TransientError
+
+_FAILURES_BEFORE_CONTROL = 3  # most failures pass by themselves, and need no further request
+_CONTROLS = 2
+
+
+class Refused(Exception):
+    """A server keeps refusing one request while it answers others. The message has the server's words."""
+
+    def __init__(self, last: RequestRejected | TransientError) -> None:
+        super().__init__(str(last))
+        self.last = last
+
+
+class RefusalTest:
+    """Follows the failures of one request. `control` sends a control request, and returns whether it was answered."""
+
+    def __init__(self, control: Callable[[], Awaitable[bool]]) -> None:
+        self._control = control
+        self._failures = 0
+        self._answered_controls = 0  # in a row
+
+    async def note(self, failure: RequestRejected | TransientError) -> None:
+        """Count a failed attempt. Raises `Refused` once it is clear that the request is the cause."""
+        if not failure.may_be_refusal:
+            self._answered_controls = 0
+            return
+        if self._answered_controls >= _CONTROLS:
+            raise Refused(failure)
+        self._failures += 1
+        if self._failures >= _FAILURES_BEFORE_CONTROL:
+            self._answered_controls = self._answered_controls + 1 if await self._control() else 0

@@ -1,0 +1,230 @@
+"""Turns a server's reply, streamed or whole, into its answers. `api_readers` knows the form of each API.
+
+A reply that does not hold the model's whole answer raises `AnswerFailed`, whatever its HTTP status. A model's reasoning
+is kept apart from its answer, and counted in its tokens. If there is nothing but reasoning, the text is the reasoning
+after an opening tag that is never closed, so that a draft in it is not judged as the answer.
+
+Ollama aborts an answer that repeats one token. The text up to there is the model's whole answer.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from dataclasses import dataclass, field, replace
+
+from halo_forge.models.messages import ToolCall
+from halo_forge.models.remote.api_readers import BROKEN_CALLS, LOOPED, READERS, Pieces, Received, delta_of
+from halo_forge.models.remote.failures import (
+    AnswerFailed,
+    EmptyAnswer,
+    one_line,
+    reports_server_fault,
+)
+from halo_forge.models.remote.token_counts import read_timings, read_usage
+from halo_forge.models.remote.tool_calls import UNPARSED_CALL
+from halo_forge.types import FinishReason, JSONObject
+from halo_forge.types.thinking import THINK, thinks
+from halo_forge.types.usage import Usage
+
+_OF_CALLS = ("tool_calls", "tool_use", "function_call", *BROKEN_CALLS)
+# Servers invent their own finish reasons for failures, so any reason that is not listed here counts as a failure.
+_FINISH_REASONS = {
+    word: reason
+    for reason, names in {
+        FinishReason.STOP: "stop stop_sequence eos eos_token end end_turn end_of_turn normal complete completed",
+        FinishReason.LENGTH: "length max_tokens max_output_tokens model_length model_context_window_exceeded",
+        FinishReason.FILTERED: "content_filter content_filtered safety recitation refusal sensitive blocklist spii "
+        "prohibited_content guardrail_intervened",
+        FinishReason.UNKNOWN: " ".join((*_OF_CALLS, LOOPED)),
+    }.items()
+    for word in names.split()
+}
+_END_OF_CONTEXT = ("model_length", "model_context_window_exceeded")  # Mistral, Anthropic
+_INTERRUPTED = re.compile("abort|cancel|timeout")  # by the server, for reasons of its own
+_LONGEST_NAME = 200
+_MOST_BYTES_PER_TOKEN = 4  # on average, in an answer with code
+
+
+@dataclass(frozen=True, slots=True)
+class Choice:
+    """One of the answers in a server's reply. Unknown values are ``None``."""
+
+    text: str
+    finish: FinishReason
+    usage: Usage = field(default_factory=Usage)
+    token_ids: tuple[int, ...] | None = None
+    reasoning: str | None = None
+    model: str | None = None
+    provider: str | None = None
+    at_end_of_context: bool = False  # the server says that its context ended the answer
+    tool_calls: tuple[ToolCall, ...] = ()
+    broken_call: str | None = None
+    broken_call_text: str | None = None
+    echo: JSONObject | None = None
+    is_estimated: bool = False  # whether the server has not counted `usage`
+
+
+class ReplyReader:
+    """Parses the reply to a request for `count` answers of up to `max_tokens` tokens.
+
+    It implements `halo_forge.models.remote.http.Reader`.
+    """
+
+    def __init__(
+        self,
+        count: int,
+        max_tokens: int,
+        *,
+        is_chat: bool,
+        is_ollama: bool = False,
+        has_tools: bool = False,
+        ends_here: Callable[[list[str], bool], bool] | None = None,
+    ) -> None:
+        """`ends_here` gets the pieces of a single answer and whether it has reasoning, and may end its stream."""
+        self._ends_here = ends_here
+        self._streamed = Pieces()  # of that answer
+        self._timings: object = None  # llama-server's counts so far
+        self.is_done = False
+        self._has_tools = has_tools
+        self._count = count
+        self._max_tokens = max_tokens
+        self._is_chat = is_chat
+        self._is_ollama = is_ollama
+        self._received = Received()
+        self._readers = [reader(self._received, max_tokens) for reader in READERS]
+
+    def feed(self, event: JSONObject) -> None:
+        """Parse one JSON object from the server: the next event of a streamed reply, or a whole unstreamed reply."""
+        if self._ends_here is not None and (delta := delta_of(event)):
+            self._streamed.add(delta)
+            self._timings = event.get("timings")
+            self.is_done = self._ends_here(self._streamed.text, any(self._streamed.reasoning))
+        for reader in self._readers:
+            if reader.accepts(event):
+                reader.read(event)
+                return
+        self._received.add_envelope(event)  # a stream may end with an event that has only the counts
+
+    def finish(self, *, streamed: bool) -> list[Choice]:
+        """The answers in the order of their index, once the whole reply has been fed."""
+        if self.is_done:
+            return [self._ended_early()]
+        for reader in self._readers:
+            reader.finish()
+        usage = read_usage(self._received.usage)
+        answers = [pieces for _, pieces in sorted(self._received.answers.items())]
+        if not answers and usage.completion:
+            answers = [Pieces() for _ in range(self._count)]  # Gemini, if the model only thought
+        if len(answers) < self._count:
+            why = f"the reply has {len(answers)} of {self._count} answers" if answers else "the reply has no answer"
+            raise AnswerFailed(why, may_be_refusal=not answers)
+        if self._is_ollama and answers[0].reason is None and answers[0].ends_in_loop(streamed=streamed):
+            answers[0].reason = LOOPED
+        if streamed and not self._received.usage and any(pieces.reason is None for pieces in answers):
+            raise AnswerFailed("the stream ended before the answer did")
+        return [self._choice(pieces, usage) for pieces in answers[: self._count]]
+
+    def _ended_early(self) -> Choice:
+        """The answer of a stream that was closed. Its tokens are estimated unless the server has counted them."""
+        pieces, received = self._streamed, self._received
+        text, reasoning = "".join(pieces.text), "".join(pieces.reasoning)
+        ids = received.answers[0].token_ids
+        usage = read_usage(received.usage) if received.usage else read_timings(self._timings)
+        is_estimated = usage.completion is None and ids is None
+        if usage.completion is None:
+            # Most servers send an event for each token, and hosted ones an event for several.
+            at_least = len((reasoning + text).encode(errors="replace")) // _MOST_BYTES_PER_TOKEN
+            usage = replace(usage, completion=max(len(pieces.text), at_least) if ids is None else len(ids))
+        return Choice(
+            text,
+            FinishReason.CODE,
+            usage,
+            None if ids is None else tuple(ids),
+            reasoning=reasoning if reasoning.strip() else None,
+            model=_name(received.model),
+            provider=_name(received.provider),
+            is_estimated=is_estimated,
+        )
+
+    def _choice(self, pieces: Pieces, usage: Usage) -> Choice:
+        """One answer, given the `usage` of the whole reply."""
+        finish = _stated_finish(pieces.reason)
+        token_ids = None if pieces.token_ids is None else tuple(pieces.token_ids)
+        if self._count > 1:  # the usage is that of all answers together
+            usage = replace(usage, completion=None if token_ids is None else len(token_ids), thinking=None)
+        text, reasoning = "".join(pieces.text), "".join(pieces.reasoning)
+        reasoning = reasoning if reasoning.strip() else ""  # templates write empty thinking if it is switched off
+        calls, broken_call = pieces.calls.finish()
+        if not pieces.calls and _reason_word(pieces.reason) in _OF_CALLS:
+            broken_call = UNPARSED_CALL
+        if pieces.reason is None and self._is_chat and not calls:
+            finish = self._unstated_finish(text, usage.completion, has_thought=bool(reasoning or usage.thinking))
+
+        choice = Choice(
+            text,
+            finish,
+            usage,
+            token_ids,
+            reasoning=reasoning if reasoning and not thinks(text) else None,
+            model=_name(self._received.model),
+            provider=_name(self._received.provider),
+            at_end_of_context=pieces.reason in _END_OF_CONTEXT,
+        )
+        if self._has_tools:
+            echo = pieces.other_echo or pieces.chat_echo.finish(text, reasoning)
+            sent = broken_call and pieces.calls.as_text()
+            choice = replace(
+                choice, tool_calls=calls, broken_call=broken_call, broken_call_text=sent, echo=echo or None
+            )
+        if text.strip() or choice.tool_calls or choice.broken_call or finish is FinishReason.FILTERED:
+            return choice
+        return self._without_answer(choice, has_looped=pieces.reason == LOOPED)
+
+    def _without_answer(self, choice: Choice, *, has_looped: bool) -> Choice:
+        """A choice that has neither a text nor a call. Raises `EmptyAnswer` if the server seems to have lost them."""
+        text, usage = choice.text, choice.usage
+        is_cut = choice.finish is FinishReason.LENGTH
+        # A completion may end at once, or after a line break. A chat model always writes something.
+        is_lost = self._is_chat and not is_cut
+        is_lost = is_lost or (not text and (usage.completion == 0 or choice.finish is FinishReason.UNKNOWN))
+        if is_lost and not (choice.reasoning or usage.completion or has_looped):
+            raise EmptyAnswer("the answer is empty, and no token was generated", may_be_refusal=True)
+        has_only_thought = choice.reasoning or usage.thinking or (is_cut and self._is_chat and not text)
+        if not has_only_thought:
+            return choice
+        thinking = f"{THINK.start}\n{choice.reasoning or ''}"  # the server may hide it
+        return replace(choice, text=thinking, reasoning=None, usage=replace(usage, thinking=usage.completion))
+
+    def _unstated_finish(self, text: str, n_tokens: int | None, *, has_thought: bool) -> FinishReason:
+        """Infer the finish reason of a chat answer for which the server gave none.
+
+        A token count does not prove that the answer is complete: gateways also count the tokens of an interrupted one.
+        """
+        if n_tokens is None:
+            return FinishReason.UNKNOWN
+        if n_tokens >= self._max_tokens:
+            return FinishReason.LENGTH
+        _, fence, rest = text.rpartition("```")
+        if (fence and rest[:1].isalpha()) or not (text.strip() or has_thought):
+            raise AnswerFailed("the answer breaks off, and has no finish reason")
+        return FinishReason.UNKNOWN
+
+
+def _stated_finish(reason: str | None) -> FinishReason:
+    """What a server's finish reason means. Raises `AnswerFailed` if the server has aborted the answer."""
+    if reason is None:
+        return FinishReason.UNKNOWN
+    word = _reason_word(reason)
+    if word not in _FINISH_REASONS:
+        why = f"the server aborted the reply (finish reason {_name(str(reason))})"
+        raise AnswerFailed(why, may_be_refusal=not (reports_server_fault(word) or _INTERRUPTED.search(word)))
+    return _FINISH_REASONS[word]
+
+
+def _reason_word(reason: str | None) -> str:
+    return str(reason).lower().partition(":")[0]  # Gemini has "content_filter: RECITATION"
+
+
+def _name(value: object) -> str | None:
+    return (one_line(value[:_LONGEST_NAME]) or None) if isinstance(value, str) else None

@@ -1,0 +1,411 @@
+"""Get the samples of one request from a server, retrying until there are answers or a reason for giving up.
+
+A server's failure is never the model's: a sample without an answer has `FinishReason.ERROR`. Only a prompt that is
+longer than the context, an answer that a content filter withheld, one that was aborted in a loop, and a refusal of what
+the model wrote (`halo_forge.models.remote.refusals`) count against the model.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Mapping
+from dataclasses import replace
+from functools import partial
+from pathlib import PurePath
+
+from halo_forge.errors import ModelError, NoToolCalls
+from halo_forge.models import prompting, token_healing
+from halo_forge.models.base import SamplingSettings
+from halo_forge.models.messages import Message, Prompt, Reply, Request
+from halo_forge.models.remote import servers
+from halo_forge.models.remote.checks import AnswerChecks
+from halo_forge.models.remote.early_stop import EarlyStop
+from halo_forge.models.remote.failures import EmptyAnswer, NoAnswer, RequestRejected, TransientError
+from halo_forge.models.remote.http import ServerClient
+from halo_forge.models.remote.refusals import RefusalTest, Refused
+from halo_forge.models.remote.reply import Choice, ReplyReader
+from halo_forge.models.remote.request_format import RequestFormat, rejected_settings, request_body, without_rejected
+from halo_forge.models.remote.sampling_fields import ThinkingField
+from halo_forge.models.remote.server_kinds import OLLAMA, Api
+from halo_forge.models.remote.throttle import Throttle
+from halo_forge.models.remote.tool_calls import UNPARSED_CALL
+from halo_forge.types import FinishReason, PromptStyle, thinking
+from halo_forge.types.usage import NO_TOKENS, Usage
+
+_log = logging.getLogger(__name__)
+
+_SAMPLES_PER_REQUEST = 4  # if the server reports the token ids of each
+_PROMPT_SPECIFIC_STATUSES = (400, 413, 422, 451)  # HTTP statuses of rejections that a single prompt may cause
+_REJECTIONS_BEFORE_OTHER_ECHO = 2  # a single one may be chance
+_CONTROL = "Reply with OK."
+
+
+class Asker:
+    """Sends requests to one model, and adapts their format whenever the server rejects a part of it.
+
+    Attributes:
+        format: the request format that the server accepts, as far as it is known.
+        checks: checks the answers, and remembers what they have shown about the server.
+        has_answered: whether any request has been answered.
+        needs_context: whether the server will report its context only after the next answer.
+        moderated: ids of the problems whose prompts the service's moderation refused.
+        refusal: the error for the last rejection whose cause may be one prompt or every request. It ends the run if no
+            prompt gets an answer.
+    """
+
+    def __init__(
+        self,
+        client: ServerClient,
+        form: RequestFormat,
+        settings: SamplingSettings,
+        chosen: Mapping[str, str],
+        concurrency: int,
+    ) -> None:
+        self.format = form
+        self.has_answered = False
+        self.moderated: set[str] = set()
+        self.refusal: ModelError | None = None
+        self._client = client
+        self._settings = settings
+        self._chosen = chosen
+        self._accepted_echo: set[str] = set()
+        self.checks = AnswerChecks(form.model, settings, client.base)
+        self._throttle = Throttle(concurrency)
+        self.needs_context = form.model.kind is OLLAMA
+        self._joins_indentation: bool | None = None
+        self._testing_tokenizer = asyncio.Lock()
+        self._early_stop = EarlyStop(form.model, {**form.model.template_defaults, **settings.template_arguments})
+
+    async def answer(self, request: Request) -> list[Reply]:
+        """Get all samples of one request from the server, with retries.
+
+        Raises:
+            ModelError: the server refuses something that the user has to change.
+            EngineError: the server is down.
+        """
+        try:
+            form, choices = await self._until_answered(request)
+        except NoAnswer as error:
+            return self._no_answer(request, str(error))
+        except Refused as refused:
+            if (choice := _meaning_of(refused, request.prompt)) is None:
+                return request.refused(str(refused))
+            form, choices = self.format, [choice] * request.count
+        else:
+            await self._learn(request.prompt, form, choices[0])
+        sent = self._as_sent(request, form)
+        replies = (self._reply(sent, offset, choice, form) for offset, choice in enumerate(choices))
+        return [token_healing.restored(reply, request.prompt, sent.prompt) for reply in replies]
+
+    def _as_sent(self, request: Request, form: RequestFormat) -> Request:
+        if form.style is PromptStyle.CHAT:
+            return request
+        return replace(request, prompt=token_healing.healed(request.prompt, joins=bool(self._joins_indentation)))
+
+    async def _test_tokenizer(self, request: Request, form: RequestFormat, test: RefusalTest) -> None:
+        """Find out once whether the model's tokenizer joins a line break with the indentation after it.
+
+        Few servers have a route to their tokenizer, but nearly all count the tokens of a prompt.
+        """
+        if form.style is PromptStyle.CHAT or not token_healing.depends_on_tokenizer(request.prompt):
+            return
+        async with self._testing_tokenizer:
+            if self._joins_indentation is not None:
+                return
+            counts = []
+            for text in token_healing.PROBES:
+                probe = Request(replace(request.prompt, text=text, ends_before_code=False), request.first_index)
+                (choice,) = await self._send(probe, form, form.fewest_tokens, test)
+                counts.append(choice.usage.prompt)
+            # Other counts are made up, or are not of the raw text.
+            self._joins_indentation = counts[0] == counts[1] and counts[0] in token_healing.PROBE_TOKENS
+
+    async def _until_answered(self, request: Request) -> tuple[RequestFormat, list[Choice]]:
+        """The format that the server accepted, and its answers. Raises `NoAnswer` or `Refused` if it gave none."""
+        prompt = request.prompt
+        test = RefusalTest(partial(self._answers_control, request))
+        rejections = 0
+        while True:
+            try:
+                async with self._throttle.slot() as width:
+                    form = self.format
+                    await self._test_tokenizer(request, form, test)
+                    choices = await self._within_context(self._as_sent(request, form), form, test)
+            except RequestRejected as rejected:
+                if self._adapt(prompt, form, rejected):
+                    continue
+                if rejected.is_shared_context_full and self._throttle.narrow(width):
+                    continue
+                rejections += 1
+                if rejections == _REJECTIONS_BEFORE_OTHER_ECHO:
+                    answered = await self._with_other_echo(request, form, rejected)
+                    if answered is not None:
+                        return answered
+                await self._pause_or_give_up(prompt, form, rejected, rejections, test)
+                continue
+            if not (form.sent_stops(prompt) and any(map(_stopped_in_thinking, choices))):
+                return form, choices
+            self.format = replace(self.format, thinks=True)
+
+    async def _pause_or_give_up(
+        self, prompt: Prompt, form: RequestFormat, rejected: RequestRejected, rejections: int, test: RefusalTest
+    ) -> None:
+        is_last = rejections >= self._client.retry.max_failed_answers
+        is_tested = prompt.in_conversation and rejected.may_be_refusal
+        if is_tested:
+            await test.note(rejected)
+        if is_last or not is_tested:
+            is_worth_asking_again, why = self._classify(prompt, form, rejected)
+            if is_last or not is_worth_asking_again:
+                raise NoAnswer(why)
+        await asyncio.sleep(self._client.retry.delay_s(rejections))
+
+    async def _answers_control(self, request: Request) -> bool:
+        """Whether the server answers a request that differs from this one only in what the model has written.
+
+        For a first question, that is what the model writes now. So the question also has to pass with a limit of one
+        token, or else the prompt is at fault, which is not the model's work.
+        """
+        form, one = self.format, replace(request, count=1)
+        if not request.prompt.in_conversation and not await self._answers(one, form, form.fewest_tokens):
+            return False
+        is_answered = await self._answers(_control_question(request), form)
+        self.has_answered = self.has_answered or is_answered
+        return is_answered
+
+    async def _answers(self, request: Request, form: RequestFormat, max_tokens: int | None = None) -> bool:
+        """Whether one attempt at a request gets any answer."""
+        max_tokens = max_tokens or self._settings.of(request.prompt).max_total_tokens
+        body = request_body(request, self._settings, form, max_tokens)
+        reader = _reader(request, form, max_tokens)
+        try:
+            await self._client.request_once(self._url(form), body, reader, as_anthropic=form.api is Api.MESSAGES)
+        except TransientError:
+            return False
+        except RequestRejected as rejected:
+            return rejected.is_cut_in_thought
+        return True
+
+    async def _with_other_echo(
+        self, request: Request, form: RequestFormat, rejected: RequestRejected
+    ) -> tuple[RequestFormat, list[Choice]] | None:
+        """Send the model's earlier thinking in other ways, and keep the first way that is answered."""
+        while (echo := form.echo.after(rejected, request.prompt, self._accepted_echo)) is not None:
+            form = replace(form, echo=echo)
+            try:
+                choices = await self._within_context(
+                    request, form, RefusalTest(partial(self._answers_control, request))
+                )
+            except RequestRejected as again:
+                rejected = again
+                continue
+            if refused := sorted(echo.left_out - self.format.echo.left_out):
+                message = "the server at %s refuses its own field %s, so the model does not see its earlier thinking"
+                _log.warning(message, self._client.base, " and ".join(refused))
+            self.format = replace(self.format, echo=echo)
+            return form, choices
+        return None
+
+    def _url(self, form: RequestFormat) -> str:
+        return f"{self._client.root if form.api.is_ollamas else self._client.base}{form.api.value}"
+
+    async def _send(self, request: Request, form: RequestFormat, max_tokens: int, test: RefusalTest) -> list[Choice]:
+        async def on_failure(failure: TransientError) -> None:
+            if failure.may_be_refusal:
+                await servers.free_ollama_slot(self._client, form.model)
+            await test.note(failure)
+
+        try:
+            return await self._client.request(
+                self._url(form),
+                request_body(request, self._settings, form, max_tokens),
+                f"problem '{request.prompt.id}'",
+                partial(_reader, request, form, max_tokens, self._early_stop),
+                as_anthropic=form.api is Api.MESSAGES,
+                on_failure=on_failure,
+            )
+        except RequestRejected as rejected:
+            if rejected.is_about_a_call:
+                await servers.free_ollama_slot(self._client, form.model)
+            raise
+
+    async def _within_context(self, request: Request, form: RequestFormat, test: RefusalTest) -> list[Choice]:
+        """Send a request and return its choices, with a lower token limit if the server's context requires it.
+
+        A rejection that counts against the model (content filter, unfinished thinking, too long a prompt) is returned
+        as choices with the matching finish reason.
+        """
+        max_tokens = self._settings.of(request.prompt).max_total_tokens
+        try:
+            return await self._send(request, form, max_tokens, test)
+        except RequestRejected as rejected:
+            if rejected.code == "content_filter":  # of a hosted server
+                return [Choice("", FinishReason.FILTERED, Usage(completion=0))] * request.count
+            if rejected.is_about_a_call and request.prompt.tools:
+                return [Choice("", FinishReason.UNKNOWN, broken_call=UNPARSED_CALL)] * request.count
+            # Without tools, it is the answer itself that the server could not parse, unless it parses nothing at all.
+            if rejected.is_about_a_call and await self._answers(_control_question(request), form):
+                raise Refused(rejected) from rejected
+            if rejected.is_cut_in_thought:
+                return [Choice(f"{thinking.THINK.start}\n", FinishReason.LENGTH)] * request.count
+            if not rejected.is_about_context or rejected.is_shared_context_full:
+                raise
+            too_long = rejected
+        self.checks.context = context = too_long.context or self.checks.context
+        try:
+            (probe,) = await self._send(replace(request, count=1), form, form.fewest_tokens, test)
+        except RequestRejected as again:
+            if not again.is_about_context or again.is_shared_context_full:
+                raise
+            return [Choice("", FinishReason.CONTEXT, Usage(again.prompt_tokens, completion=0))] * request.count
+        # The prompt fits, so the answer may fill the rest of the context.
+        if context is None or probe.usage.prompt is None:
+            if request.prompt.has_replies:  # the conversation has filled it
+                return [Choice("", FinishReason.CONTEXT, Usage(probe.usage.prompt, completion=0))]
+            raise too_long
+        return await self._send(request, form, max(1, min(max_tokens, context - probe.usage.prompt)), test)
+
+    def _adapt(self, prompt: Prompt, form: RequestFormat, rejected: RequestRejected) -> bool:
+        """Adapt the request format to a rejection, and return whether there is a new format to try.
+
+        A concurrent request may have adapted the format already.
+        """
+        # Once the format has worked, an error that names one of its fields is more likely about the conversation.
+        is_proven = prompt.in_conversation and self.has_answered and not rejected_settings(form, rejected)
+        if self.format is form and not is_proven:
+            adapted = without_rejected(form, rejected, self._settings, self._chosen, is_chat=prompt.in_conversation)
+            self.format = adapted or form
+            if "thinking" in self.format.dropped - form.dropped:
+                self.checks.switch_refusal = rejected.message
+        return self.format is not form
+
+    def _classify(self, prompt: Prompt, form: RequestFormat, rejected: RequestRejected) -> tuple[bool, str]:
+        """Whether a rejected request may succeed if it is repeated, and the error text for its samples otherwise.
+
+        Raises:
+            ModelError: no request can succeed.
+        """
+        base, model = self._client.base, form.model.name
+        if rejected.is_shared_context_full:
+            return True, f"the server's context was full each time ({rejected.message}); give it a longer one"
+        why = f"the server refused the prompt: {rejected.message}"
+        if rejected.is_about_policy:
+            self.moderated.add(prompt.id)
+            return True, why
+        if rejected.is_about_context:
+            most = self._settings.of(prompt).max_total_tokens
+            why = (
+                f"leaves no room for an answer of {most} tokens (--max-tokens) in the context of the server at {base} "
+                f"({rejected.message}); lower it, or give the server a longer one"
+            )
+            self.refusal = ModelError(f"problem '{prompt.id}' {why}")
+            return self.has_answered, f"the prompt {why}"
+        settings = rejected_settings(form, rejected)
+        options = [self._chosen[name] for name in settings if name in self._chosen]
+        for option, fields in form.chosen(self._settings).items():
+            options += [option] if any(map(rejected.names, fields)) else []
+        if prompt.tools and not self.has_answered and "tool" in rejected.message.lower():
+            raise NoToolCalls(f"the server at {base} refuses tools: {rejected.message}") from rejected
+        if form.api is Api.OLLAMA_GENERATE and rejected.status in servers.NOT_FOUND:
+            raise ModelError(
+                f"Ollama puts every prompt to /v1/completions into the chat template, and {self._client.root}"
+                f"{form.api.value} refuses ({rejected.message}); give the address of Ollama itself, or use chat prompts"
+            )
+        self.refusal = servers.rejection_error(rejected, base, model, options)
+        if rejected.status not in _PROMPT_SPECIFIC_STATUSES or ((options or settings) and not self.has_answered):
+            raise self.refusal from rejected
+        return self.has_answered, why
+
+    async def _learn(self, prompt: Prompt, form: RequestFormat, choice: Choice) -> None:
+        if choice.finish is FinishReason.CONTEXT:
+            return
+        self.has_answered = True
+        self._accepted_echo |= form.echo.sent_fields(prompt)
+        self._throttle.note_answer()
+        if form.thinking is not ThinkingField.PLAIN and "thinking" not in form.dropped:
+            self.checks.trust_switch()  # the server asked for this format, and Anthropic hides the thinking
+        # Token ids give the length of each sample, so later requests may ask for several.
+        has_lengths = form.model.kind.gives_ids and choice.token_ids is not None
+        if has_lengths and form.group == 1 and self.format is form and "seed" in form.names:
+            self.format = replace(form, group=_SAMPLES_PER_REQUEST)
+        if self.needs_context:  # Ollama reports the context length only once the model is loaded
+            self.checks.context = await servers.ollama_context(self._client, form.model.name)
+            self.needs_context = False
+
+    def _no_answer(self, request: Request, why: str) -> list[Reply]:
+        nothing = Choice("", FinishReason.ERROR, NO_TOKENS)
+        return [replace(self._reply(request, at, nothing, self.format), error=why) for at in range(request.count)]
+
+    def _reply(self, request: Request, offset: int, choice: Choice, form: RequestFormat) -> Reply:
+        prompt, index, settings = request.prompt, request.first_index + offset, self._settings
+        if prompt.ending(form.style) is not None:
+            choice = self._early_stop.applied(prompt, choice)
+        text, finish = choice.text, choice.finish
+        if form.style is PromptStyle.CHAT:
+            asked = "\n".join(message.content for message in prompt.messages)
+            text = text.removeprefix(prompt.answer_start)  # some servers repeat the prefilled start of the answer
+        else:
+            asked = prompt.text
+        if (cut := _before_stop(text, prompt.stop(form.style))) is not None:
+            text, finish = cut, FinishReason.STOP
+        anomalies = self.checks.anomalies(replace(choice, finish=finish), asked, settings.of(prompt).max_total_tokens)
+        model = None if finish in (FinishReason.CONTEXT, FinishReason.ERROR) else self.checks.model_of(choice)
+        if model is not None and model.endswith(".gguf"):
+            model = PurePath(model).name  # its directory may differ between servers
+        return Reply(
+            prompt.id,
+            index,
+            text,
+            form.style,
+            finish,
+            token_ids=choice.token_ids,
+            seed=prompt.seed_of(index) if "seed" in form.names else None,
+            reasoning=choice.reasoning,
+            model=f"{model} at {choice.provider}" if model and choice.provider else model,
+            anomalies=anomalies or None,
+            tool_calls=choice.tool_calls,
+            broken_call=choice.broken_call,
+            broken_call_text=choice.broken_call_text,
+            echo=choice.echo,
+            **choice.usage.fields(),
+        )
+
+
+def _reader(request: Request, form: RequestFormat, max_tokens: int, stop: EarlyStop | None = None) -> ReplyReader:
+    may_end_early = request.prompt.ending(form.style) is not None
+    return ReplyReader(
+        request.count,
+        max_tokens,
+        is_chat=form.style is PromptStyle.CHAT,
+        is_ollama=form.model.kind is OLLAMA,
+        has_tools=bool(request.prompt.tools),
+        ends_here=partial(stop.ends_here, request.prompt) if stop is not None and may_end_early else None,
+    )
+
+
+def _control_question(request: Request) -> Request:
+    """A short question with the settings of `request`."""
+    question = replace(request.prompt, messages=(Message("user", _CONTROL),), text=_CONTROL, tools=())
+    return Request(question, request.first_index)
+
+
+def _meaning_of(refused: Refused, prompt: Prompt) -> Choice | None:
+    """The answer that a refusal stands for, if its kind is known."""
+    if isinstance(refused.last, EmptyAnswer):
+        return Choice("", FinishReason.STOP)
+    if isinstance(refused.last, RequestRejected) and refused.last.is_about_context and prompt.has_replies:
+        return Choice("", FinishReason.CONTEXT, Usage(completion=0))
+    return None
+
+
+def _stopped_in_thinking(choice: Choice) -> bool:
+    return choice.finish is FinishReason.STOP and thinking.is_thinking_still(choice.text)
+
+
+def _before_stop(text: str, stops: tuple[str, ...]) -> str | None:
+    """The text up to the first stop sequence after the thinking; ``None`` if there is none."""
+    end = -1 if thinking.thinks(text) else text.find(thinking.THINK.end)  # the template may have opened the thinking
+    start = 0 if end < 0 else end + len(thinking.THINK.end)
+    cut = prompting.truncate_at_stop(text[start:], stops)
+    return None if cut is None else text[:start] + cut

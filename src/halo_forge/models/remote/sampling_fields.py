@@ -1,0 +1,141 @@
+"""The request fields for top-k, penalties and thinking, which OpenAI's interface lacks or servers name differently."""
+
+from __future__ import annotations
+
+from enum import Enum, auto
+
+from halo_forge.errors import ModelError
+from halo_forge.models import fim, negligible_tokens
+from halo_forge.models.base import OFF, SamplingSettings
+from halo_forge.models.remote.server_kinds import LLAMACPP, OLLAMA, SGLANG, VLLM, Api, ServedModel
+from halo_forge.types import JSONObject
+
+_LLAMACPP_NAMES = {"repetition_penalty": "repeat_penalty"}  # Ollama's too
+_LLAMACPP_ORDER = ["penalties", "temperature", "top_k", "top_p", "min_p"]
+_LONG_CONTEXT = 131_072
+_MIN_THINK_BUDGET = 1024  # tokens of thinking; Anthropic takes no fewer
+
+
+class ThinkingField(Enum):
+    """The formats of the request field ``thinking``.
+
+    To enable thinking, each Anthropic model accepts only one of `BUDGET` and `ADAPTIVE`. To disable it, some take
+    `BETWEEN_TOOLS` instead of `PLAIN`.
+    """
+
+    PLAIN = auto()
+    BUDGET = auto()
+    ADAPTIVE = auto()
+    BETWEEN_TOOLS = auto()
+
+    def value_for(self, settings: SamplingSettings) -> JSONObject:
+        """The field's value. Without ``--think-budget``, half of the tokens are for thinking."""
+        if not settings.thinking:
+            return {"type": "between_tools" if self is ThinkingField.BETWEEN_TOOLS else "disabled"}
+        if self is not ThinkingField.BUDGET:
+            return {"type": "adaptive" if self is ThinkingField.ADAPTIVE else "enabled"}
+        by_default = max(_MIN_THINK_BUDGET, settings.max_total_tokens // 2)
+        return {"type": "enabled", "budget_tokens": settings.think_budget or by_default}
+
+
+def optional_fields(model: ServedModel, api: Api, settings: SamplingSettings, thinking: ThinkingField) -> JSONObject:
+    """The request fields that may be dropped if the server rejects them."""
+    kind, left = model.kind, settings.left_to_server or ()
+    unsent = {*left, *(_LLAMACPP_NAMES.get(name) for name in left), *(["samplers"] if left else [])}
+    fields = {
+        name: value
+        for name, value in kind.extra_fields.items()
+        if name not in unsent and name not in settings.in_use(OFF)
+    }
+    # Any other setting could change the order of the samplers, or the temperature that the limit is computed for.
+    if kind is LLAMACPP and settings.temperature > 0 and not (left or settings.in_use(OFF) or settings.request_fields):
+        # The server's own penalties must stay off, so their sampler is not listed.
+        fields |= negligible_tokens.dropped_first(settings, penalties=False)
+    # Servers leave special tokens out of the text, where the stop sequences have to find them.
+    if settings.fim_template is not None and kind is LLAMACPP:
+        fields["preserved_tokens"] = list(fim.end_tokens(settings.fim_template))
+    if settings.fim_template is not None and kind in (VLLM, SGLANG):
+        fields["skip_special_tokens"] = False
+    if settings.fim_template is not None and api.is_ollamas:
+        # Ollama 0.24 penalises repeated tokens by default, and the code in a gap repeats the names around it.
+        fields["options"] = {_LLAMACPP_NAMES.get(name, name): off for name, off in OFF.items() if name not in left}
+    if settings.stop_after_code and kind is LLAMACPP:
+        fields["timings_per_token"] = True  # a stream that is closed never gets the counts at its end
+    if settings.reuses_prompts and (api is Api.MESSAGES or model.is_openrouter):
+        fields["cache_control"] = {"type": "ephemeral"}  # Claude's prompts are cached only on request
+    if settings.offers_tools and api is Api.RESPONSES:
+        fields["include"] = ["reasoning.encrypted_content"]
+    if kind.think_budget is not None and settings.think_budget is not None:
+        fields[kind.think_budget] = settings.think_budget
+    if model.template_defaults:
+        fields["chat_template_kwargs"] = dict(model.template_defaults)
+    if settings.thinking is None or kind.renders_template or api.is_ollamas:
+        return fields
+    # Each service has its own field for thinking, so all are sent. The reply shows whether one of them worked.
+    if api is Api.RESPONSES:
+        return fields if settings.thinking else {**fields, "reasoning": {"effort": "none"}}
+    if api is Api.MESSAGES:
+        return {**fields, "thinking": thinking.value_for(settings)}
+    fields["chat_template_kwargs"] = settings.template_arguments
+    fields["thinking"] = thinking.value_for(settings)
+    if not settings.thinking:
+        return {**fields, "reasoning_effort": "none"}
+    if settings.reasoning_effort is None:  # OpenRouter's switch, which an effort implies
+        fields["reasoning"] = {"enabled": True}
+    return fields
+
+
+def chosen_fields(model: ServedModel, api: Api, settings: SamplingSettings) -> dict[str, JSONObject]:
+    """The request fields that the user asked for, by command-line option. Later entries override earlier ones.
+
+    Raises:
+        ModelError: the server is known to ignore one of the options.
+    """
+    chosen: dict[str, JSONObject] = {}
+    for name, value in settings.in_use(OFF).items():
+        chosen[f"--{name.replace('_', '-')}"] = _sampler_fields(model, api, name, value)
+    if settings.thinking is not None and model.kind.renders_template:
+        chosen["--thinking"] = {"chat_template_kwargs": settings.template_arguments}
+    elif settings.thinking is not None and api.is_ollamas:
+        chosen["--thinking"] = {"think": settings.thinking}
+    if settings.reasoning_effort is not None:
+        chosen["--reasoning-effort"] = _effort_fields(model, api, settings.reasoning_effort)
+    for name, value in (settings.request_fields or {}).items():
+        chosen[f"--request-field {name}"] = {name: value}
+    return chosen
+
+
+def _sampler_fields(model: ServedModel, api: Api, name: str, value: float) -> JSONObject:
+    if model.kind is OLLAMA and not api.is_ollamas and name != "presence_penalty":
+        raise ModelError(
+            f"Ollama ignores --{name.replace('_', '-')} at /v1, and its own interface (/api) cannot be reached; "
+            "leave it out, or give the address of Ollama itself"
+        )
+    if api is Api.MESSAGES and name != "top_k":
+        raise ModelError(
+            f"the Messages API has no --{name.replace('_', '-')}; leave it out, or end the address in {Api.CHAT.value}"
+        )
+    if model.kind is not LLAMACPP and not api.is_ollamas:
+        return {name: value}
+    fields: JSONObject = {_LLAMACPP_NAMES.get(name, name): value}
+    if name.endswith("_penalty"):
+        fields["repeat_last_n"] = model.context or _LONG_CONTEXT  # by default only the last 64 tokens
+    return {"options": fields} if api.is_ollamas else {**fields, "samplers": _LLAMACPP_ORDER}
+
+
+def _effort_fields(model: ServedModel, api: Api, effort: str) -> JSONObject:
+    if model.chat_template is not None and "reasoning_effort" not in model.chat_template:
+        raise ModelError(f"the chat template of {model.name} has no reasoning effort; leave out --reasoning-effort")
+    if api is Api.MESSAGES and not model.kind.renders_template:
+        return {"output_config": {"effort": effort}}
+    if model.is_anthropic:
+        raise ModelError(
+            "Anthropic's OpenAI-compatible API ignores --reasoning-effort; leave it out, and use --thinking and "
+            "--think-budget"
+        )
+    if api.is_ollamas:
+        return {"think": False if effort == "none" else effort}
+    if api is Api.RESPONSES:
+        return {"reasoning": {"effort": effort}}
+    to_template = {"chat_template_kwargs": {"reasoning_effort": effort}} if model.kind.renders_template else {}
+    return to_template if model.kind is LLAMACPP else {"reasoning_effort": effort, **to_template}

@@ -1,0 +1,113 @@
+"""The kinds of servers that halo-forge knows, and the request fields that each accepts beyond OpenAI's API."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from enum import Enum
+from pathlib import Path
+
+from halo_forge.models.chat_template import ChatTemplate
+
+FEW_TOKENS = 16  # some models refuse a lower limit
+
+
+class Api(Enum):
+    """An endpoint that generates text. The value is its URL path."""
+
+    CHAT = "/chat/completions"
+    COMPLETIONS = "/completions"
+    RESPONSES = "/responses"
+    MESSAGES = "/messages"  # Anthropic's
+    # At /v1, Ollama puts a completion's prompt into the chat template, and cuts what does not fit its context.
+    OLLAMA_CHAT = "/api/chat"
+    OLLAMA_GENERATE = "/api/generate"
+
+    @property
+    def is_ollamas(self) -> bool:
+        return self in (Api.OLLAMA_CHAT, Api.OLLAMA_GENERATE)
+
+
+@dataclass(frozen=True, slots=True)
+class ServerKind:
+    """A server program, such as vLLM or Ollama, and the features of its API."""
+
+    name: str
+    owned_by: str  # its value of ``owned_by`` in the list of models
+    concurrency: int  # number of concurrent samples: enough to keep the server busy, without a needlessly long queue
+    # request fields that switch off what the server applies by default (top-k, min-p, …)
+    extra_fields: Mapping[str, object] = field(default_factory=dict)
+    # whether it returns the token ids of each choice, which give the length of each of n choices
+    gives_ids: bool = False
+    # the request field that limits a model's thinking, after which the model continues with its answer
+    think_budget: str | None = None
+    # request fields that make the server continue a prefilled answer; `None` if it is not known to support that
+    continuing: Mapping[str, object] | None = None
+    # whether it passes ``chat_template_kwargs`` to the model's chat template
+    renders_template: bool = False
+    tool_advice: str = "choose a model that can call tools"  # what makes tool calls work
+
+
+LLAMACPP = ServerKind(
+    "llama-server",
+    "llamacpp",
+    8,
+    {
+        "samplers": ["temperature", "top_p"],  # only these are applied, in this order
+        "top_k": 0,
+        "min_p": 0.0,
+        "repeat_penalty": 1.0,
+        "cache_prompt": True,  # older builds compute each prompt again without it
+    },
+    think_budget="thinking_budget_tokens",
+    continuing={},
+    renders_template=True,
+    tool_advice="start it with --jinja, and with --chat-template-file if the model's own template ignores tools",
+)
+VLLM = ServerKind(
+    "vLLM",
+    "vllm",
+    256,
+    # by default it applies the model's generation_config.json
+    {"top_k": -1, "min_p": 0.0, "repetition_penalty": 1.0, "return_token_ids": True},
+    gives_ids=True,
+    continuing={"add_generation_prompt": False, "continue_final_message": True},
+    renders_template=True,
+    tool_advice="start it with --enable-auto-tool-choice and the --tool-call-parser that fits the model",
+)
+SGLANG = ServerKind(
+    "SGLang",
+    "sglang",
+    128,
+    {"top_k": -1, "min_p": 0.0, "repetition_penalty": 1.0},
+    continuing={"continue_final_message": True},
+    renders_template=True,
+    tool_advice="start it with the --tool-call-parser that fits the model",
+)
+OLLAMA = ServerKind("Ollama", "library", 4)
+OTHER = ServerKind("unknown", "", 16)
+KINDS = (LLAMACPP, VLLM, SGLANG, OLLAMA)
+
+
+@dataclass(frozen=True, slots=True)
+class ServedModel:
+    """A model as its server describes it."""
+
+    name: str  # what requests call it
+    kind: ServerKind
+    context: int | None = None  # the limit on tokens of prompt and answer together, if the server reports it
+    aliases: frozenset[str] = frozenset()  # other names that the server lists for the same weights
+    answers_any_name: bool = False  # whether the server ignores the requested name and uses its loaded model
+    answered_as: str | None = None  # the model that answers, if the server does not list `name`
+    has_ollama_api: bool = False  # false behind a proxy that passes on only ``/v1``
+    chat_template: str | None = None  # if the server shows it
+    is_anthropic: bool = False  # whether the server is Anthropic's own
+    ollama_version: tuple[int, ...] | None = None
+    is_openrouter: bool = False
+    slots: int | None = None  # how many conversations the server keeps in its cache, if it says so
+    template: ChatTemplate | None = None  # `chat_template`, with the special tokens that it may print
+    file: Path | None = None  # the GGUF file of a llama-server on this machine
+    facts: Mapping[str, object] = field(default_factory=dict)  # what the server lists about the weights themselves
+    template_defaults: Mapping[str, object] = field(
+        default_factory=dict
+    )  # see `halo_forge.models.remote.prompts.ServedPrompts`

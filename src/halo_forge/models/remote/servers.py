@@ -1,0 +1,280 @@
+"""Find the requested model and the kind of its server.
+
+A server identifies itself in its list of models (``owned_by``).
+
+The model does not have to be in that list: the list may be incomplete (OpenRouter), use other names (Azure) or be
+missing. An unlisted model is tested with a tiny request, so that a wrong name is reported before a run starts.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import os
+import re
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+from typing import Any
+from urllib.parse import quote
+
+from halo_forge.errors import EngineError, ModelError, did_you_mean
+from halo_forge.models.base import SamplingSettings
+from halo_forge.models.chat_template import ChatTemplate
+from halo_forge.models.gguf import file_size
+from halo_forge.models.remote.address import API_KEY, Address
+from halo_forge.models.remote.failures import RequestRejected, count_in
+from halo_forge.models.remote.http import ANTHROPIC_HOST, ServerClient
+from halo_forge.models.remote.reply import ReplyReader
+from halo_forge.models.remote.server_kinds import FEW_TOKENS, KINDS, LLAMACPP, OLLAMA, OTHER, Api, ServedModel
+from halo_forge.types import JSONObject, PromptStyle
+
+_log = logging.getLogger(__name__)
+
+_SHOWN_MODELS = 20
+NOT_FOUND = (404, 405, 501)
+_UNAUTHORIZED = (401, 403)
+_NO_VALID_KEY, _PAYMENT_REQUIRED = 401, 402
+_ANSWER_ANY_NAME = (LLAMACPP.owned_by, "organization_owner", "koboldcpp")  # the second is LM Studio
+# The keys of a listed model that show the kind of server.
+_SERVER_KEYS = ("id", "owned_by", "type", "display_name", "top_provider")
+_WEIGHT_FACTS = ("n_params", "n_vocab", "size")  # that llama-server lists
+_MAX_HEADER_BYTES = 32 * 2**20  # of a GGUF file, with its vocabulary
+_OPENROUTER_HOST = "openrouter.ai"
+_OLLAMA_FREES_ITS_SLOT = (0, 33)  # the first version that does so after an error of its parser
+_UNLOAD_POLLS, _UNLOAD_POLL_S = 100, 0.1
+_LLAMACPP_DEFAULTS = {
+    "temperature": "temperature",
+    "top_p": "top_p",
+    "top_k": "top_k",
+    "min_p": "min_p",
+    "presence_penalty": "presence_penalty",
+    "repetition_penalty": "repeat_penalty",
+}
+
+
+def accepted_settings(settings: SamplingSettings, style: PromptStyle, model: ServedModel) -> SamplingSettings:
+    """The settings, with their protocol adapted to this kind of server as the protocol's original harness does."""
+    protocol = settings.protocol
+    if protocol is not None and not protocol.stops_hosted_models and model.kind is OTHER:
+        protocol = replace(protocol, chat_stop=())
+        settings = replace(settings, protocol=protocol)
+    can_continue = model.kind.continuing is not None
+    if protocol is None or not protocol.answer_start or can_continue or style is PromptStyle.COMPLETION:
+        return settings
+    if protocol.without_start is None:
+        raise ModelError(
+            f"--protocol {protocol.name} prefills the model's answer, and only vLLM, SGLang and llama-server are known "
+            f"to continue it (the kind of this server: {model.kind.name}); use one of them, or leave --protocol out"
+        )
+    _log.warning(
+        "this server may not continue a prefilled answer, so it gets the alternative prompt of %s", protocol.harness
+    )
+    return replace(settings, protocol=protocol.without_start)
+
+
+async def find_served_model(
+    client: ServerClient, address: Address, style: PromptStyle, *, dry_run: bool = False
+) -> ServedModel:
+    """Find the requested model and the kind of server. A dry run does not test a model that is not listed."""
+    cards: list[dict[str, Any]] = []
+    unreachable: ModelError | None = None
+    try:
+        cards = await _list_models(client)
+    except RequestRejected as rejected:
+        if address.model is None or (dry_run and rejected.status == _NO_VALID_KEY):
+            raise rejection_error(rejected, address.base, None) from rejected
+    except EngineError as error:
+        unreachable = ModelError(f"{error}; start the server, or correct its address")
+        if address.model is None or dry_run:
+            raise unreachable from error
+    answered_as = None
+    if address.model is None:
+        card = _only_model(cards, address.base)
+    elif (listed := next((card for card in cards if _is_named(card, address.model)), None)) is not None:
+        card = listed
+    else:
+        try:
+            if dry_run:
+                hint = did_you_mean(address.model, [card["id"] for card in cards])
+                _log.warning("the server does not list '%s'%s; only a real run tests that name", address.model, hint)
+            else:
+                answered_as = await _send_test_request(client, address.model, style)
+        except RequestRejected as rejected:
+            is_wrong_name = rejected.status not in (400, 422) or address.model in rejected.message
+            if is_wrong_name and not rejected.asks_for_responses_api:
+                raise _no_model(rejected, address.base, address.model, cards) from rejected
+        except EngineError as error:
+            if unreachable is not None:
+                raise unreachable from error
+        card = cards[0] if cards else {"id": address.model}  # any listed model shows the kind of server
+        if len(cards) != 1 or card.get("owned_by") != LLAMACPP.owned_by:
+            model = await _described(client, {key: card[key] for key in _SERVER_KEYS if key in card}, ())
+            return replace(model, name=address.model, aliases=frozenset(), answered_as=answered_as)
+        model = await _described(client, card, cards)  # llama-server has only this one
+        if address.model in model.aliases:
+            return replace(model, name=address.model)
+        return replace(model, name=address.model, aliases=frozenset(), answered_as=card["id"])
+    return await _described(client, card, cards)
+
+
+async def default_sampling(client: ServerClient, address: Address) -> dict[str, float] | None:
+    """The sampling settings that llama-server applies by default; ``None`` for other servers."""
+    params = (await _props(client, address.model)).get("default_generation_settings")
+    params = params.get("params", params) if isinstance(params, dict) else None
+    if not isinstance(params, dict):
+        return None
+    values = {setting: params.get(name) for setting, name in _LLAMACPP_DEFAULTS.items()}
+    # llama-server stores them as 32-bit floats, and shows 0.8 as 0.800000011920929.
+    return {setting: round(value, 6) for setting, value in values.items() if isinstance(value, int | float)} or None
+
+
+async def ollama_context(client: ServerClient, name: str) -> int | None:
+    """The context length, in tokens, with which Ollama has loaded a model; ``None`` if it is unknown."""
+    return count_in(await _loaded_model(client, name), "context_length") or None
+
+
+async def free_ollama_slot(client: ServerClient, model: ServedModel) -> None:
+    """Unload the model of an older Ollama, which never frees the slot of an answer that its parser has rejected.
+
+    All later requests would wait for that slot. The next one loads the model again.
+    """
+    if model.ollama_version is None or model.ollama_version >= _OLLAMA_FREES_ITS_SLOT:
+        return
+    if await client.look_up(f"{client.root}/api/generate", {"model": model.name, "keep_alive": 0}):
+        for _ in range(_UNLOAD_POLLS):  # a request that comes too soon would keep the model loaded
+            if await _loaded_model(client, model.name) is None:
+                return
+            await asyncio.sleep(_UNLOAD_POLL_S)
+
+
+async def _loaded_model(client: ServerClient, name: str) -> JSONObject | None:
+    loaded = (await client.look_up(f"{client.root}/api/ps")).get("models")
+    for model in loaded if isinstance(loaded, list) else ():
+        if isinstance(model, dict) and {model.get("name"), model.get("model")} & {name, f"{name}:latest"}:
+            return model
+    return None
+
+
+async def _described(client: ServerClient, card: Mapping[str, Any], cards: Sequence[Mapping[str, Any]]) -> ServedModel:
+    """Build a `ServedModel` from `card`, one of the entries (`cards`) of a server's list of models."""
+    name, owner = card["id"], card.get("owned_by")
+    kind = next((kind for kind in KINDS if kind.owned_by == owner), OTHER)
+    version = None
+    if kind is OLLAMA or (kind is OTHER and name.split("/")[-2:-1] == [owner]):  # Ollama's owner is the namespace
+        version = (await client.look_up(f"{client.root}/api/version")).get("version")
+        kind = OLLAMA if version is not None or name.startswith(("hf.co/", "huggingface.co/")) else kind
+    aliases = {name, *(map(str, card["aliases"]) if isinstance(card.get("aliases"), list) else ())}
+    aliases |= {other["id"] for other in cards if card.get("root") and other.get("root") == card["root"]}
+    props = await _props(client, name) if kind is LLAMACPP else {}
+    template = props.get("chat_template")
+    tokens = {name: str(props.get(name) or "") for name in ("bos_token", "eos_token")}
+    facts = {name: count for name in _WEIGHT_FACTS if (count := count_in(card.get("meta"), name))}
+    is_anthropics_card = owner is None and card.get("type") == "model" and "display_name" in card
+    return ServedModel(
+        name,
+        kind,
+        context=count_in(card, "max_model_len", "max_input_tokens") or count_in(card.get("meta"), "n_ctx"),
+        aliases=frozenset(aliases),
+        answers_any_name=owner in _ANSWER_ANY_NAME,
+        has_ollama_api=version is not None,
+        ollama_version=None if version is None else tuple(map(int, re.findall(r"\d{1,9}", str(version)))),
+        chat_template=template if isinstance(template, str) else None,
+        is_anthropic=is_anthropics_card or client.host == ANTHROPIC_HOST,
+        is_openrouter="top_provider" in card or f".{client.host}".endswith(f".{_OPENROUTER_HOST}"),
+        slots=count_in(props, "total_slots") or None,
+        template=ChatTemplate(template, **tokens) if isinstance(template, str) else None,
+        file=_local_file(props.get("model_path"), facts.get("size")) if client.is_local else None,
+        facts=facts,
+    )
+
+
+def _local_file(path: object, tensor_bytes: int | None) -> Path | None:
+    """The file that a llama-server on this machine names, if this process sees one of the right size there.
+
+    The server may have another working directory, or run in a container.
+    """
+    if not isinstance(path, str) or tensor_bytes is None or not os.path.isfile(path) or not os.access(path, os.R_OK):
+        return None
+    try:
+        header_bytes = file_size(Path(path)) - tensor_bytes
+    except (ModelError, OSError):
+        return None
+    return Path(path) if 0 <= header_bytes <= _MAX_HEADER_BYTES else None
+
+
+async def _props(client: ServerClient, model: str | None) -> JSONObject:
+    """The reply of llama-server's ``/props`` endpoint. A server with several models needs the name of one."""
+    props = await client.look_up(f"{client.root}/props")
+    if props.get("role") == "router" and model is not None:
+        return await client.look_up(f"{client.root}/props?model={quote(model, safe='')}")
+    return props
+
+
+def rejection_error(rejected: RequestRejected, base: str, model: str | None, options: Sequence[str] = ()) -> ModelError:
+    """The error for a request that the server rejected, with advice for the user.
+
+    Args:
+        options: options of the command line that the server does not accept.
+    """
+    if options:
+        advice = f"leave out {' or '.join(options)}"
+    elif rejected.status in _UNAUTHORIZED:
+        advice = f"set {API_KEY} to a valid key for it"
+    elif rejected.status in NOT_FOUND:
+        advice = f"is {base} right, and its model '{model}'?" if model else f"is {base} right? It usually ends in /v1"
+    elif rejected.status == _PAYMENT_REQUIRED:
+        advice = "add credit to your account there"
+    else:
+        advice = "change what it does not take"
+    return ModelError(f"the server at {base} refuses: {rejected.message}; {advice}")
+
+
+async def _list_models(client: ServerClient) -> list[dict[str, Any]]:
+    url, about = f"{client.base}/models", "the list of its models"
+    try:
+        cards = (await client.get(url, about)).get("data")
+    except RequestRejected as rejected:
+        try:
+            cards = (await client.get(url, about, as_anthropic=True)).get("data")
+        except (RequestRejected, EngineError):
+            raise rejected from None
+    cards = cards if isinstance(cards, list) else []
+    return [card for card in cards if isinstance(card, dict) and isinstance(card.get("id"), str)]
+
+
+async def _send_test_request(client: ServerClient, model: str, style: PromptStyle) -> str | None:
+    """Send the smallest request that the model can answer. Returns the model that the reply names."""
+    is_chat = style is PromptStyle.CHAT
+    prompt: JSONObject = {"messages": [{"role": "user", "content": "Hi"}]} if is_chat else {"prompt": "Hi"}
+    url = client.base + (Api.CHAT if is_chat else Api.COMPLETIONS).value
+    body = {"model": model, "max_tokens": FEW_TOKENS, **prompt}
+    reader = partial(ReplyReader, 1, FEW_TOKENS, is_chat=is_chat)
+    (choice,) = await client.request(url, body, f"model '{model}'", reader)
+    return choice.model
+
+
+def _is_named(card: Mapping[str, Any], name: str) -> bool:
+    return name in (card["id"], card["id"].removesuffix(":latest"))  # users of Ollama write "name" for "name:latest"
+
+
+def _only_model(cards: Sequence[Mapping[str, Any]], base: str) -> Mapping[str, Any]:
+    if len(cards) == 1:
+        return cards[0]
+    if not cards:
+        raise ModelError(f"the server at {base} has no model; load one, or name it: {base}#NAME")
+    raise ModelError(f"the server at {base} has {_names(cards)}; name one: --model {base}#{cards[0]['id']}")
+
+
+def _no_model(rejected: RequestRejected, base: str, model: str, cards: Sequence[Mapping[str, Any]]) -> ModelError:
+    """The error for a named model that the server refuses."""
+    if not cards or rejected.status in (*_UNAUTHORIZED, _PAYMENT_REQUIRED):
+        return rejection_error(rejected, base, model)
+    hint = did_you_mean(model, [card["id"] for card in cards])
+    return ModelError(f"the server at {base} has no model '{model}'{hint}; it has {_names(cards)} ({rejected.message})")
+
+
+def _names(cards: Sequence[Mapping[str, Any]]) -> str:
+    more = f" and {len(cards) - _SHOWN_MODELS} more" if len(cards) > _SHOWN_MODELS else ""
+    return ", ".join(card["id"] for card in cards[:_SHOWN_MODELS]) + more

@@ -1,0 +1,52 @@
+"""Reads the ``usage`` object of a reply. Services differ in its keys, and in what each count includes."""
+
+from __future__ import annotations
+
+from halo_forge.models.remote.failures import count_in
+from halo_forge.types import JSONObject
+from halo_forge.types.usage import Usage
+
+
+def read_usage(usage: JSONObject) -> Usage:
+    """The token counts in a reply's ``usage``."""
+    return Usage(*_tokens(usage), cached=_cached_tokens(usage), cache_write=_written_tokens(usage))
+
+
+def read_timings(timings: object) -> Usage:
+    """The token counts in llama-server's ``timings``, which it can send with each token."""
+    computed, cached = count_in(timings, "prompt_n"), count_in(timings, "cache_n")
+    return Usage(
+        None if computed is None else computed + (cached or 0), count_in(timings, "predicted_n"), cached=cached
+    )
+
+
+def _tokens(usage: JSONObject) -> tuple[int | None, int | None, int | None]:
+    """The tokens of the prompt, the generated ones including the reasoning, and those of the reasoning alone."""
+    prompt = count_in(usage, "prompt_tokens", "input_tokens")
+    generated = count_in(usage, "completion_tokens", "output_tokens")
+    total = count_in(usage, "total_tokens")
+    details = usage.get("completion_tokens_details") or usage.get("output_tokens_details")
+    reasoning = count_in(details, "reasoning_tokens", "thinking_tokens")
+    reasoning = count_in(usage, "reasoning_tokens") if reasoning is None else reasoning
+    if total is not None and prompt is not None:
+        uncounted = total - prompt - (generated or 0)
+        cached = sum(count_in(usage, f"cache_{use}_input_tokens") or 0 for use in ("read", "creation"))
+        if uncounted > 0 and uncounted == cached:
+            return prompt + uncounted, generated, reasoning  # Anthropic's way to count a cached prompt
+        if uncounted > 0:  # Gemini and xAI count reasoning only in the total
+            return prompt, total - prompt, reasoning if reasoning or generated is None else uncounted
+    if generated is not None and reasoning is not None and reasoning > generated:
+        generated += reasoning
+    return prompt, generated, reasoning
+
+
+def _cached_tokens(usage: JSONObject) -> int | None:
+    """The prompt tokens that came from a cache, as OpenAI, DeepSeek or Anthropic report them."""
+    cached = count_in(usage.get("prompt_tokens_details") or usage.get("input_tokens_details"), "cached_tokens")
+    return count_in(usage, "prompt_cache_hit_tokens", "cache_read_input_tokens") if cached is None else cached
+
+
+def _written_tokens(usage: JSONObject) -> int | None:
+    """The prompt tokens that were written to a cache, as OpenRouter or Anthropic report them; ``None`` for none."""
+    details = usage.get("prompt_tokens_details") or usage.get("input_tokens_details")
+    return count_in(details, "cache_write_tokens") or count_in(usage, "cache_creation_input_tokens") or None

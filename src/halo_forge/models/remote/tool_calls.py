@@ -1,0 +1,142 @@
+"""Assembles the tool calls of one answer from a server's events. The server has parsed the model's own syntax.
+
+By OpenAI's rules, a call's first chunk has its index, id and name, and later ones have that index and more of the
+arguments. Other servers leave the index out or count it wrongly, change the id, repeat the name, or send the arguments
+again. All of that is read as the same calls, so that it does not count as the model's mistake.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from itertools import groupby, pairwise
+from typing import Any
+
+from halo_forge.models.messages import ToolCall
+from halo_forge.models.remote.failures import count_in
+from halo_forge.models.wire.chat import SIGNATURE
+from halo_forge.types import JSONObject
+
+UNPARSED_CALL = "The tool call could not be parsed."
+_BAD_JSON = "The arguments of the tool call are not a valid JSON object."
+
+
+@dataclass(slots=True)
+class _Chunks:
+    """What has arrived of one call."""
+
+    index: int | None
+    id: str = ""
+    names: list[str] = field(default_factory=list)
+    arguments: list[str] = field(default_factory=list)
+    echo: JSONObject | None = None
+
+    @property
+    def name(self) -> str:
+        """A name may be repeated, or come in pieces."""
+        return "".join(name for name, _ in groupby(self.names))
+
+    def objects(self) -> list[JSONObject] | None:
+        """The arguments of the call; ``None`` if they are broken.
+
+        There are several if the server gave several calls one index and no ids.
+        """
+        pieces = self.arguments
+        found = _objects_in("".join(pieces))
+        if found is None and all(later.startswith(earlier) for earlier, later in pairwise(pieces)):
+            found = _objects_in(pieces[-1])  # each chunk has all the arguments so far
+        if found is None:
+            return None
+        distinct = [one for one, _ in groupby(filter(None, found))]  # without repeats, or `{}` as a placeholder
+        return None if len(distinct) > max(1, len(self.names)) else distinct or [{}]
+
+
+@dataclass(slots=True)
+class CallReader:
+    """Collects the calls in a message, or in the deltas of a streamed one."""
+
+    _calls: list[_Chunks] = field(default_factory=list)
+
+    def __bool__(self) -> bool:
+        return bool(self._calls)
+
+    def add(self, message: dict[str, Any]) -> None:
+        """Read a message, a delta, or an item of the Responses API."""
+        if message.get("type") == "function_call":
+            self._add_chunk({"index": len(self._calls), "id": message.get("call_id"), "function": message})
+        if isinstance(message.get("function_call"), dict):  # the form before ``tool_calls``
+            self._add_chunk({"index": 0, "function": message["function_call"]})
+        calls = message.get("tool_calls")
+        for call in calls if isinstance(calls, list) else ():
+            if isinstance(call, dict):
+                self._add_chunk(call)
+
+    def _add_chunk(self, chunk: dict[str, Any]) -> None:
+        function = chunk["function"] if isinstance(chunk.get("function"), dict) else {}
+        index = count_in(chunk, "index")
+        call_id = str(chunk.get("id") or "")
+        name = str(function.get("name") or "")
+        call = self._continued_call(index, call_id, has_name=bool(name))
+        if call is None:
+            self._calls.append(call := _Chunks(index))
+        call.id = call.id or call_id
+        if name:
+            call.names.append(name)
+        if (arguments := function.get("arguments")) not in (None, ""):  # Ollama sends an object
+            call.arguments.append(arguments if isinstance(arguments, str) else json.dumps(arguments))
+        if SIGNATURE in chunk:
+            call.echo = {SIGNATURE: chunk[SIGNATURE]}
+
+    def _continued_call(self, index: int | None, call_id: str, *, has_name: bool) -> _Chunks | None:
+        """The call that a chunk belongs to; ``None`` if it starts a new one."""
+        at_index = [call for call in self._calls if index is None or call.index == index]
+        if with_id := [call for call in at_index if call_id and call.id == call_id]:
+            return with_id[-1]
+        if not at_index:
+            is_only_arguments = self._calls and not (has_name or call_id)
+            return self._calls[-1] if is_only_arguments else None
+        call = at_index[-1]
+        if not has_name:
+            return call
+        if index is None:
+            return None
+        # Gemini gives every call the index 0. But a new id in the middle of a call does not start another one.
+        return None if call_id and call.id and _objects_in("".join(call.arguments)) else call
+
+    def finish(self) -> tuple[tuple[ToolCall, ...], str | None]:
+        """The calls and ``None``. If one of them is broken: no calls, and what is wrong."""
+        calls = []
+        for call in self._without_repeats():
+            if (objects := call.objects()) is None:
+                return (), _BAD_JSON
+            first, *further = objects
+            calls.append(ToolCall(call.id, call.name, first, call.echo))
+            calls += [ToolCall("", call.name, arguments) for arguments in further]
+        return tuple(calls), None
+
+    def as_text(self) -> str | None:
+        """The name and the unparsed arguments of each call, to show a broken one; ``None`` without calls."""
+        return "\n".join(f"{call.name} {''.join(call.arguments)}" for call in self._calls) or None
+
+    def _without_repeats(self) -> Iterator[_Chunks]:
+        """The calls, without the closing chunks that repeat a streamed call under a new id."""
+        for earlier, call in zip([None, *self._calls], self._calls, strict=False):
+            was_streamed = earlier is not None and earlier.index == call.index and len(earlier.arguments) > 1
+            if earlier is None or not was_streamed or call.objects() not in (earlier.objects(), [{}]):
+                yield call
+
+
+def _objects_in(text: str) -> list[JSONObject] | None:
+    """The JSON objects that follow each other in a text; ``None`` if it has anything else."""
+    objects = []
+    while text := text.lstrip():
+        try:
+            value, end = json.JSONDecoder().raw_decode(text)
+        except (ValueError, RecursionError):
+            return None
+        if not isinstance(value, dict):
+            return None
+        objects.append(value)
+        text = text[end:]
+    return objects

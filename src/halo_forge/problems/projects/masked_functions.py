@@ -1,0 +1,116 @@
+"""Reads the key ``repo_function``, which ``data from-repo`` writes: a function whose body the model must write.
+
+The stored source tree is complete. The problem overlays the function's file with a copy that lacks the body, and only
+that copy enters the sandbox.
+"""
+
+from __future__ import annotations
+
+import io
+import re
+import tokenize
+from dataclasses import replace
+from typing import Annotated
+
+from pydantic import BaseModel, ConfigDict, Field
+
+from halo_forge.answers.code_blocks import code_block
+from halo_forge.errors import quote
+from halo_forge.problems.fields import Text
+from halo_forge.problems.projects.keys import TextOrPath
+from halo_forge.types import Problem, SampleForm
+from halo_forge.types.project import PLACEHOLDER, MaskedFunction, Project, Tree, is_inside
+
+_REQUEST_START = "The body of `"
+_CHARACTERS_PER_TOKEN = 3  # fewer than code usually has, so that the budget holds
+_SUFFIX_SHARE = 0.25  # of the budget
+
+
+class BlankRecord(BaseModel):
+    """The function and its tests (docs/reference/from-repo.md). Lines count from 1."""
+
+    model_config = ConfigDict(strict=True, extra="forbid", frozen=True, defer_build=True)
+
+    tree: TextOrPath
+    path: Text
+    name: Text
+    line: int
+    body: Annotated[list[int], Field(min_length=2, max_length=2)]
+    roots: list[Text]
+    tests: Annotated[list[Text], Field(min_length=1)]
+    fill_in: Annotated[int, Field(ge=1)] | None = None
+
+
+def with_blank(problem: Problem, fields: BlankRecord, tree: Tree) -> Problem:
+    """The problem with a project in which the model must write the body of the function that `fields` names.
+
+    Unless the problem has a reference solution, the original function becomes that solution.
+
+    Raises:
+        ValueError: the tree has no such function; the message says what to do.
+    """
+    lines = source_lines(tree.files.get(fields.path, b""))
+    first, last = fields.body
+    name = re.escape(fields.name.rpartition(".")[2])
+    if not 0 < fields.line < first <= last <= len(lines) or not re.search(rf"\bdef\s+{name}\b", lines[fields.line - 1]):
+        where = f"line {fields.line} of {quote(fields.path)}"
+        raise ValueError(f"{quote(fields.name)} is not in {where}; if the tree was changed, make the set again")
+    if not all(root == "." or is_inside(root) for root in fields.roots):
+        raise ValueError("'repo_function.roots' has a path that is not inside the tree; write one like src")
+    blanked = [*lines[: first - 1], placeholder_for(lines[first - 1 : last]), *lines[last:]]
+    original = "\n".join(lines[fields.line - 1 : last]) + "\n"
+    project = Project(
+        tree=tree,
+        editable=(fields.path,),
+        test="",
+        files={fields.path: "\n".join(blanked)},
+        expected_tests=tuple(dict.fromkeys(fields.tests)),
+        task=problem.prompt.rpartition(f"\n\n{_REQUEST_START}")[0] or None,
+    )
+    blank = MaskedFunction(fields.name, fields.line, tuple(fields.roots), original)
+    problem = replace(problem, project=project, blank=blank)
+    if fields.fill_in is not None:
+        return _as_gap(problem, "\n".join(lines[first - 1 : last]), fields.fill_in)
+    return replace(problem, solution=problem.solution or code_block(original, "python"))
+
+
+def _as_gap(problem: Problem, body: str, tokens: int) -> Problem:
+    """The problem for a completion model, which gets about so many tokens of the file around the `body`."""
+    before, after = problem.around_body()
+    room = tokens * _CHARACTERS_PER_TOKEN
+    # What one side does not need goes to the other. Only whole lines are kept.
+    suffix_room = max(int(room * _SUFFIX_SHARE), room - len(before))
+    if len(after) > suffix_room:
+        after = after[: after.rfind("\n", 0, suffix_room) + 1]
+    if len(before) > room - len(after):
+        before = before[len(before) - (room - len(after)) - 1 :].partition("\n")[2]
+    return replace(
+        problem, prompt=before, suffix=after, prompt_is_code=True, solution=body, solution_form=SampleForm.COMPLETION
+    )
+
+
+def answer_request(name: str, what: str) -> str:
+    """The last paragraph of a prompt, which asks for the function `name` in a code block. An agent does not get it."""
+    return (
+        f"{_REQUEST_START}{name}` is now `{PLACEHOLDER}`. Answer with the whole {what} in one code block, with any "
+        "imports and new helpers that it needs. You need not repeat the docstring. The rest of the file stays as is."
+    )
+
+
+def source_lines(source: bytes) -> list[str]:
+    """The lines of a Python file as Python counts them, whatever its encoding and line ends.
+
+    Raises:
+        ValueError: it is not in the encoding that it declares.
+    """
+    try:
+        encoding, _ = tokenize.detect_encoding(io.BytesIO(source).readline)
+        return re.split(r"\r\n|\r|\n", source.decode(encoding))
+    except (SyntaxError, LookupError) as error:
+        raise ValueError(f"a Python file can't be read: {error}") from None
+
+
+def placeholder_for(body: list[str]) -> str:
+    """The line that replaces a function's body: `PLACEHOLDER`, indented like that body."""
+    code = next((line for line in body if line.strip() and not line.lstrip().startswith("#")), "")
+    return code.removesuffix(code.lstrip()) + PLACEHOLDER

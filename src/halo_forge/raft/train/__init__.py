@@ -1,1 +1,0 @@
-"""The training process. `halo_forge.raft.phases` starts it."""

@@ -1,0 +1,44 @@
+"""The process that runs a tracker. Its argument is the tracker's name, and its standard input has the record.
+
+Trackers print, start threads and processes, install signal and exit handlers, and wait minutes for a network. They run
+in a separate process so that none of this affects a run.
+
+Standard output gets one line of JSON: ``{"failed": null}``, or the reason in place of ``null``. All other output goes
+to standard error.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import sys
+from importlib import import_module
+
+from halo_forge.errors import first_line
+from halo_forge.report.tracking.base import TrackerRecord
+
+_QUIET = {  # defaults that the user's environment overrides: no data is sent to anyone but the tracker
+    "MLFLOW_DISABLE_TELEMETRY": "true",
+    "MLFLOW_HTTP_REQUEST_MAX_RETRIES": "3",  # the default retries for longer than `post` waits
+    "WANDB_ERROR_REPORTING": "false",
+    "HF_HUB_DISABLE_TELEMETRY": "1",
+}
+
+
+def main(name: str) -> None:
+    """Log the record from standard input, and print whether that worked."""
+    answer = os.fdopen(os.dup(1), "w")
+    os.dup2(2, 1)
+    for variable, value in _QUIET.items():
+        os.environ.setdefault(variable, value)
+    failed = None
+    try:
+        import_module(f"halo_forge.report.tracking.{name}").log(TrackerRecord(**json.load(sys.stdin)))
+    except BaseException as error:  # a tracker may raise anything, and may call sys.exit()
+        kind, message = type(error).__name__, first_line(error)
+        failed = kind if message == kind else f"{kind}: {message}"
+    print(json.dumps({"failed": failed}), file=answer, flush=True)
+
+
+if __name__ == "__main__":
+    main(sys.argv[1])

@@ -1,0 +1,71 @@
+"""Runs a tracker in a separate process with a time limit. Its errors are returned as text."""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import subprocess
+import tempfile
+import threading
+import time
+from dataclasses import asdict
+
+from halo_forge._util.child import Child, python_module
+from halo_forge.report.tracking.base import TrackerRecord
+
+TIMEOUT_S = 120.0  # enough to upload a result's few megabytes over a slow connection
+_POLL_S = 0.1
+_LONGEST = 300  # characters of a reason
+_SECRET = re.compile(r"KEY|TOKEN|PASSWORD|SECRET|CREDENTIAL", re.IGNORECASE)  # in the names of environment variables
+_SHORTEST_SECRET = 6
+_LOGIN = re.compile(r"//[^/\s@]+@")
+
+
+def post(tracker: str, record: TrackerRecord, cancel: threading.Event, timeout_s: float = TIMEOUT_S) -> str | None:
+    """Log `record` to `tracker` in a separate process.
+
+    Returns:
+        ``None`` on success, otherwise the reason in one line without secrets. A tracker's exceptions are not raised.
+    """
+    try:
+        reason = _run_child(tracker, record, cancel, timeout_s)
+    except OSError as error:  # the process or a temporary file could not be created
+        reason = str(error)
+    return None if reason is None else _without_secrets(reason)
+
+
+def _run_child(tracker: str, record: TrackerRecord, cancel: threading.Event, timeout_s: float) -> str | None:
+    with tempfile.TemporaryFile() as stdin, tempfile.TemporaryFile() as stdout:
+        stdin.write(json.dumps(asdict(record)).encode())
+        stdin.seek(0)
+        command = python_module("halo_forge.report.tracking.child", tracker)
+        with Child(command, stdin=stdin, stdout=stdout, stderr=subprocess.DEVNULL) as child:
+            if (why := _wait(child, cancel, timeout_s)) is not None:
+                return why
+        stdout.seek(0)
+        try:
+            failed: str | None = json.load(stdout)["failed"]
+        except ValueError:
+            return f"its process ended with status {child.process.returncode}"
+        return failed
+
+
+def _wait(child: Child, cancel: threading.Event, timeout_s: float) -> str | None:
+    """Wait until the child ends. Returns the reason if it has to be ended early."""
+    deadline = time.monotonic() + timeout_s
+    while child.process.poll() is None:
+        if cancel.wait(_POLL_S):
+            return "stopped"
+        if time.monotonic() > deadline:
+            return f"no answer within {timeout_s:g} s"
+    return None
+
+
+def _without_secrets(reason: str) -> str:
+    """The reason as one line, with everything removed that could be a password."""
+    for name, value in os.environ.items():
+        if _SECRET.search(name) and len(value) >= _SHORTEST_SECRET:
+            reason = reason.replace(value, "***")
+    line = " ".join(_LOGIN.sub("//***@", reason).split())
+    return line if len(line) <= _LONGEST else f"{line[:_LONGEST]}…"

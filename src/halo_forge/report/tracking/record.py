@@ -1,0 +1,164 @@
+"""Converts a result, or the steps of a RAFT run, to tracker records (docs/reference/results.md)."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+from typing import Any
+
+from halo_forge.report.tracking.base import Setting, TrackerRecord
+from halo_forge.results.raft_run import BASELINE, Cycle, RaftRun, SampleFigures
+from halo_forge.results.schema import Result
+from halo_forge.types import Estimate
+
+_NUMBERS = {
+    "total",
+    "passed",
+    "solved",
+    "unscored",
+    "missing",
+    "samples",
+    "outcomes",
+    "by_category",
+    "tokens",
+    "timing",
+    "cost",
+    "hardware",
+    "later_tries",
+    "feedback_gain",
+}
+_SIGNS = {"@": "_at_", "^": "_hat_", "+": "p"}
+_LONGEST_NAME = 60  # of one part; MLflow allows 250 in all
+_LONGEST_TEXT = 500  # the result file has the full text
+
+
+def record_of(result: Result, run_id: str, path: Path) -> TrackerRecord:
+    """The tracker record for the result at `path`."""
+    file = path.resolve()
+    return TrackerRecord(run_id, path.stem, settings_of(result), metrics_of(result), 0, str(file), str(file.parent))
+
+
+def settings_of(result: Result) -> dict[str, Setting]:
+    """The ``run`` section of the result as flat settings, without ``null`` values. Long texts are cut."""
+    run = {key: value for key, value in result.run.items() if key != "k"}  # k only selects the metrics that are shown
+    return flat_settings({**run, "judged_by": result.judged_by})
+
+
+def flat_settings(settings: Mapping[str, Any]) -> dict[str, Setting]:
+    """Settings with flat names such as ``sampling/top_p``, without ``None`` values. Long texts are cut."""
+    return {name: _setting(value) for name, value in _flat(settings)}
+
+
+def rate_metrics(name: str, estimate: Estimate) -> Iterator[tuple[str, float]]:
+    """A rate and its bounds as metrics, without unknown values. `name` has to be one that trackers accept."""
+    for suffix, value in (("", estimate.value), ("_low", estimate.low), ("_high", estimate.high)):
+        if value is not None:
+            yield name + suffix, value
+
+
+def metrics_of(result: Result) -> dict[str, float]:
+    """Every number of the result as a flat metric, without ``None`` values."""
+    metrics = {key: value for name, rate in result.rates.items() for key, value in rate_metrics(_part(name), rate)}
+    for name, value in _flat(result.model_dump(include=_NUMBERS, exclude_none=True, exclude_unset=True)):
+        if isinstance(value, int | float) and not isinstance(value, bool):
+            metrics[name] = value
+    for tries, gain in result.feedback_gain.items():
+        if gain is not None and gain.interval is not None:
+            metrics |= rate_metrics(f"feedback_gain/{tries}/difference", Estimate(None, *gain.interval, 0, 0))
+    return metrics
+
+
+def _flat(value: Mapping[str, Any], prefix: str = "") -> Iterator[tuple[str, Any]]:
+    """The values in nested mappings, with unique names such as ``sampling/top_p``. ``None`` values are left out."""
+    taken: set[str] = set()
+    for key, inner in value.items():
+        part = _part(str(key))
+        while part in taken:
+            part += "_"
+        taken.add(part)
+        if isinstance(inner, Mapping):
+            yield from _flat(inner, f"{prefix}{part}/")
+        elif inner is not None:
+            yield f"{prefix}{part}", inner
+
+
+def _part(key: str) -> str:
+    """Convert `key` to a part of a name that every tracker accepts."""
+    for sign, replacement in _SIGNS.items():
+        key = key.replace(sign, replacement)
+    key = re.sub(r"[^A-Za-z0-9_.-]", "_", key)[:_LONGEST_NAME]
+    return key if key.strip(".") else "_" + key.replace(".", "_")
+
+
+def _setting(value: Any) -> Setting:
+    if isinstance(value, bool | int | float):
+        return value
+    text = ", ".join(map(str, value)) if isinstance(value, list | tuple) else str(value)
+    return text if len(text) <= _LONGEST_TEXT else f"{text[:_LONGEST_TEXT]}…"
+
+
+_PARTS = ("train", "dev", "test")  # hundreds of problem ids, which have their own files
+
+
+def raft_records(run: RaftRun, run_id: str, summary: Path) -> list[TrackerRecord]:
+    """The records of a run in the order of their steps. `summary` is the path of its summary file."""
+    file = summary.resolve()
+    plan = {name: value for name, value in run.plan.items() if name not in _PARTS}
+    settings = flat_settings({**plan, "problems": dict(run.problems), "chosen_cycle": run.chosen_cycle})
+    return [
+        TrackerRecord(run_id, file.parent.name, settings, dict(_metrics(run, step)), step, str(file), str(file.parent))
+        for step in range(len(run.cycles) + 1)
+    ]
+
+
+def _metrics(run: RaftRun, step: int) -> Iterator[tuple[str, float]]:
+    """Every metric that is known at a step."""
+    if step:
+        yield from _cycle_metrics(run.cycles[step - 1], "cycle")
+    elif BASELINE in run.tests:
+        yield from _sample_metrics(run.tests[BASELINE], BASELINE)
+    if step < len(run.cycles):
+        return
+    for name, drawn in run.tests.items():
+        if name != BASELINE:
+            yield from _sample_metrics(drawn, name)
+    if run.sham is not None:
+        yield from _cycle_metrics(run.sham, "sham/training")
+    for pair, differences in run.differences.items():
+        prefix = pair.replace(" - ", "_minus_")
+        for found in differences:
+            bounds = Estimate(found.value, found.low, found.high, 0, 0)
+            yield from rate_metrics(f"{prefix}/{found.measure}", bounds)
+            yield f"{prefix}/{found.measure}_p_value", found.p_value
+
+
+def _cycle_metrics(cycle: Cycle, prefix: str) -> Iterator[tuple[str, float]]:
+    trained = cycle.training
+    if cycle.drawn is not None:
+        yield f"{prefix}/generated", cycle.drawn.generated
+        yield from rate_metrics(f"{prefix}/pass_rate", cycle.drawn.pass_at_1)
+        yield from rate_metrics(f"{prefix}/compile_rate", cycle.drawn.compile_rate)
+    yield f"{prefix}/kept", cycle.kept
+    yield f"{prefix}/kept_problems", cycle.problems
+    yield f"{prefix}/steps", trained.steps
+    yield f"{prefix}/training_seconds", trained.seconds
+    yield f"{prefix}/loss_start", trained.loss_start
+    yield f"{prefix}/loss_end", trained.loss_end
+    yield f"{prefix}/grad_norm_median", trained.grad_norm_median
+    yield f"{prefix}/grad_norm_max", trained.grad_norm_max
+    if cycle.energy_wh is not None:
+        yield f"{prefix}/energy_wh", cycle.energy_wh
+    if cycle.dev is not None:
+        yield from _sample_metrics(cycle.dev, "dev")
+
+
+def _sample_metrics(drawn: SampleFigures, prefix: str) -> Iterator[tuple[str, float]]:
+    yield from rate_metrics(f"{prefix}/compile_rate", drawn.compile_rate)
+    for k, estimate in drawn.pass_at_k.items():
+        yield from rate_metrics(f"{prefix}/pass_at_{k}", estimate)
+    for tries, estimate in drawn.pass_after_tries.items():
+        yield from rate_metrics(f"{prefix}/pass_after_{tries}", estimate)
+    yield from rate_metrics(f"{prefix}/strict_pass_at_1", drawn.strict_pass_at_1)
+    if drawn.format_rate is not None:
+        yield from rate_metrics(f"{prefix}/format_rate", drawn.format_rate)

@@ -1,0 +1,38 @@
+"""Logs to Trackio, in the project ``TRACKIO_PROJECT`` or ``halo-forge``; locally unless ``TRACKIO_SPACE_ID`` is set."""
+
+from __future__ import annotations
+
+import os
+import warnings
+
+import trackio
+
+from halo_forge.report.tracking.base import PROJECT, TrackerRecord
+
+_FAILURES = ("fail", "could not", "unable")  # in the text of a warning
+
+
+def log(record: TrackerRecord) -> None:
+    """Log the record. Trackio identifies a run by its name, so the name contains the id.
+
+    Raises:
+        RuntimeError: something was not delivered. Trackio itself only warns about that.
+    """
+    with warnings.catch_warnings(record=True) as caught:
+        warnings.simplefilter("always")
+        trackio.init(
+            project=os.environ.get("TRACKIO_PROJECT", PROJECT),
+            name=f"{record.name}-{record.id}",
+            resume="allow",
+            config=dict(record.settings),
+            embed=False,
+            auto_log_gpu=False,
+            auto_log_cpu=False,
+        )
+        trackio.log(dict(record.metrics), step=record.step)
+        trackio.log_artifact(record.file, name=f"result-{record.id}", type="result")
+        trackio.finish()
+    for warning in caught:
+        message = str(warning.message)
+        if warning.category is UserWarning and any(word in message.lower() for word in _FAILURES):
+            raise RuntimeError(message)

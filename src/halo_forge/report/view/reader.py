@@ -1,0 +1,257 @@
+"""Follows the files of one run, whether it is running or finished. Each line is read once, and no answer is kept."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
+from pathlib import Path
+
+from halo_forge.errors import ResultFileError, StoreError, quote_path
+from halo_forge.problems.jsonl import StoredProblem, parse_stored
+from halo_forge.report.html.task_starts import READ_CHARS
+from halo_forge.report.view.search import SearchTerm, searched_texts
+from halo_forge.results.companion_files import ResultEvidence, StoredAnswer, mismatch, no_prompts, no_samples, scope_of
+from halo_forge.results.failure_facts import outline_of
+from halo_forge.results.find import load_results
+from halo_forge.results.schema import Result, RunState
+from halo_forge.results.unfinished import Restart, RunWatch, files_of_run, state_of
+from halo_forge.results.unjudged import UnjudgedEpisode, read_unjudged
+from halo_forge.store import JudgedSample, RunFiles
+from halo_forge.store.following import StoreFollower, Tail, line_at
+from halo_forge.store.lines import decode_judged, decode_line
+from halo_forge.types import Sample, SampleKey, Verdict
+from halo_forge.types.episode import EpisodeProgress
+
+Stamp = tuple[int, int, int] | None
+"""Changes when a file does; ``None`` for a missing one."""
+
+
+class _Try:
+    """The judged samples of one try, without their texts."""
+
+    def __init__(self, files: RunFiles, store: StoreFollower) -> None:
+        self.files = files
+        self.store = store
+        self.answers: dict[SampleKey, StoredAnswer] = {}
+
+
+class RunReader:
+    """Reads one run. Not thread-safe.
+
+    Its methods describe the run as of the last `update`, and raise `ResultFileError` or `OSError` if it can't be read.
+    """
+
+    def __init__(self, path: Path) -> None:
+        self.path = path
+        self._files = _files_of(path)
+        self._stamp: object = None  # of what makes it start over
+        self._state: RunState | None = None
+        self._watch: RunWatch | None = None
+        self._result: Result | None = None
+        self._tries: list[_Try] = []
+        self._problems: dict[str, StoredProblem] = {}
+        self._problem_offsets: dict[str, int] = {}
+        self._unjudged: dict[SampleKey, tuple[EpisodeProgress | None, UnjudgedEpisode | None]] = {}
+
+    def results_version(self) -> object:
+        """A value that changes with the run's state and with each verdict. It costs no reading."""
+        files = self._files
+        samples = [files.samples, *sorted(files.tries.glob("*.samples.jsonl"))]
+        return self._current_state(), [_stamp_of(path) for path in (self.path, files.pending, files.problems, *samples)]
+
+    def steps_version(self) -> object:
+        """A value that changes with each step of an episode. It costs no reading."""
+        return _stamp_of(self._files.steps), _stamp_of(self._files.generated)
+
+    def _current_state(self) -> RunState | None:
+        return None if files_of_run(self.path) is None else state_of(self._files)
+
+    def update(self, *, samples: bool = True) -> None:
+        """Read what is new. Without `samples`, those of a finished run are not read, because its result needs none."""
+        state = self._current_state()
+        stamp = (state, _stamp_of(self.path), _stamp_of(self._files.problems))
+        is_outdated = any(one.store.is_outdated() for one in self._tries)
+        if stamp != self._stamp or is_outdated:
+            self._stamp = None  # until it has worked
+            self._start(state)
+            self._stamp = stamp
+        if self._watch is not None:
+            self._follow(self._watch)
+        elif samples and not self._tries:
+            self._read_finished()
+        if self._tries:
+            self._follow_later_tries()
+
+    def _start(self, state: RunState | None) -> None:
+        self._state = state
+        self._tries = []
+        self._unjudged = {}
+        self._watch = None if state is None else RunWatch(self._files)
+        self._result = None
+
+    def _follow(self, watch: RunWatch) -> None:
+        if not self._tries:
+            self._read_problems()
+            self._tries = [_Try(self._files, watch.store)]
+        for one in watch.read_new():
+            if isinstance(one, Restart):
+                self._tries = [_Try(self._files, watch.store)]
+            else:
+                self._add(self._tries[0], one)
+        self._result = None
+
+    def _read_finished(self) -> None:
+        self._read_problems()
+        scope = scope_of(self.result(), self._problems)
+        first = _Try(self._files, StoreFollower(self._files, lambda key: scope is None or scope.has(key)))
+        for one in first.store.read_new():
+            self._add(first, one)
+        self._tries = [first]
+
+    def _follow_later_tries(self) -> None:
+        if len(self._tries) == 1 and self._files.tries.exists():
+            result = self.result()
+            later = (self._files.of_try(result.feedback, number) for number in range(2, result.most_tries + 1))
+            self._tries += [_Try(files, StoreFollower(files)) for files in later]
+        for later_try in self._tries[1:]:
+            for one in later_try.store.read_new():
+                self._add(later_try, one)
+
+    def _add(self, of_try: _Try, judged: JudgedSample) -> None:
+        sample, verdict = judged.sample, judged.verdict
+        outline = outline_of(sample, verdict, self._problems.get(sample.problem_id))
+        bare = Verdict(*sample.key, verdict.outcome, verdict.compiled, cpu_s=verdict.cpu_s)
+        of_try.answers[sample.key] = StoredAnswer(_without_texts(sample), bare, outline=outline)
+
+    def _read_problems(self) -> None:
+        self._problems = {}
+        self._problem_offsets = {}
+        for offset, raw in Tail(self._files.problems).new_lines():
+            try:
+                stored = _decode_problem(raw)
+            except ValueError:
+                continue
+            start = stored.prompt[:READ_CHARS]
+            self._problems[stored.id] = replace(
+                stored, prompt=start, tests=None, cases=(), original=None, reference=None
+            )
+            self._problem_offsets[stored.id] = offset
+
+    def result(self) -> Result:
+        """The result, or for an unfinished run the result so far."""
+        if self._result is None:
+            self._result = self._watch.result() if self._watch is not None else self._load()
+        return self._result
+
+    def _load(self) -> Result:
+        results, notes = load_results([self.path])
+        if not results:
+            raise ResultFileError("; ".join(notes) or f"{quote_path(str(self.path))} is no result")
+        return results[0]
+
+    def evidence(self) -> ResultEvidence:
+        """All samples and problems, without their texts except the start of each prompt."""
+        answers = tuple(self._with_later_tries(key) for key in self._tries[0].answers)
+        gaps: list[str] = []
+        if self._state is None:
+            gaps += mismatch(self.result(), answers) if self._files.samples.exists() else [no_samples(self._files)]
+        if answers and not self._problems:
+            gaps.append(no_prompts(self._files))
+        return ResultEvidence(answers, self._problems, tuple(gaps), self.unjudged())
+
+    def _tries_of(self, key: SampleKey) -> Iterator[_Try]:
+        """The tries of a sample. A stored try counts only if the one before it failed."""
+        for one in self._tries:
+            if key not in one.answers:
+                return
+            yield one
+            if one.answers[key].verdict.score != 0:
+                return
+
+    def _with_later_tries(self, key: SampleKey) -> StoredAnswer:
+        first, *later = (one.answers[key] for one in self._tries_of(key))
+        return replace(first, later=tuple(later)) if later else first
+
+    def unjudged(self) -> tuple[UnjudgedEpisode, ...]:
+        """The episodes without a verdict, without their texts. Only those that have changed are read again."""
+        store = self._tries[0].store
+        progress: dict[SampleKey, EpisodeProgress | None] = {**store.playing, **dict.fromkeys(store.waiting)}
+        before, self._unjudged = self._unjudged, {}
+        for key, now in progress.items():
+            if key in before and before[key][0] == now:
+                self._unjudged[key] = before[key]
+            else:
+                whole = self._read_unjudged(key)
+                self._unjudged[key] = now, whole and replace(whole, sample=_without_texts(whole.sample))
+        return tuple(episode for _, episode in self._unjudged.values() if episode is not None)
+
+    def _read_unjudged(self, key: SampleKey) -> UnjudgedEpisode | None:
+        if self._state is None:
+            return None
+        return read_unjudged(self._tries[0].store, key, self._state, self._problems.get(key[0]))
+
+    def texts(self, problem: str) -> ResultEvidence:
+        """One problem and its samples, with their whole texts."""
+        answers = []
+        for key in self._tries[0].answers:
+            if key[0] == problem and (tries := list(self._read_tries(key))):
+                answers.append(replace(tries[0], later=tuple(tries[1:])))
+        unjudged = (self._read_unjudged(one.sample.key) for one in self.unjudged() if one.sample.problem_id == problem)
+        offset = self._problem_offsets.get(problem)
+        stored = None if offset is None else line_at(self._files.problems, offset, _decode_problem)
+        problems = {} if stored is None or stored.id != problem else {problem: stored}
+        return ResultEvidence(tuple(answers), problems, unjudged=tuple(filter(None, unjudged)))
+
+    def _read_tries(self, key: SampleKey) -> Iterator[StoredAnswer]:
+        for one in self._tries_of(key):
+            if (judged := one.store.judged_sample(key)) is None:
+                return
+            yield StoredAnswer(judged.sample, judged.verdict, outline=one.answers[key].outline)
+
+    def problems_with(self, term: SearchTerm) -> Iterable[str]:
+        """The problems whose prompt contains a text."""
+        return term.lines_with(self._files.problems, self._problem_offsets, lambda raw: [_decode_problem(raw).prompt])
+
+    def samples_with(self, term: SearchTerm) -> Iterator[SampleKey]:
+        """The samples that contain a text, in any of their tries."""
+        for one in self._tries:
+            found = term.lines_with(one.files.samples, one.store.judged, _texts_of_line)
+            yield from (key for key in found if one in self._tries_of(key))
+        for outlined in self.unjudged():
+            whole = self._read_unjudged(outlined.sample.key)
+            if whole is not None and term.is_in(searched_texts(whole.sample)):
+                yield whole.sample.key
+
+    def problem_ids(self) -> set[str]:
+        """The ids of all problems that the run has, or has samples of."""
+        keys = [*self._tries[0].answers, *self._unjudged]
+        return {*self._problems, *(self.result().problems or {}), *(problem for problem, _ in keys)}
+
+
+def _files_of(path: Path) -> RunFiles:
+    try:
+        return RunFiles.of(path.with_name(path.name.removesuffix(".samples.jsonl")))
+    except (StoreError, ValueError):
+        raise ResultFileError(f"{quote_path(str(path))} is no result; name the run's .json file") from None
+
+
+def _stamp_of(path: Path) -> Stamp:
+    try:
+        found = os.stat(path)
+    except FileNotFoundError:
+        return None
+    return found.st_ino, found.st_size, found.st_mtime_ns
+
+
+def _without_texts(sample: Sample) -> Sample:
+    return Sample(*sample.key, text="", n_tokens=sample.n_tokens)
+
+
+def _decode_problem(raw: bytes) -> StoredProblem:
+    return parse_stored(decode_line(raw))
+
+
+def _texts_of_line(raw: bytes) -> Iterator[str | None]:
+    judged = decode_judged(raw)
+    return searched_texts(judged.sample, judged.verdict)

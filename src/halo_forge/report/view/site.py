@@ -1,0 +1,237 @@
+"""Makes the pages of `halo-forge view`, and the data that they ask for. It knows nothing of HTTP."""
+
+from __future__ import annotations
+
+import functools
+import hashlib
+import json
+import time
+from collections.abc import Callable, Iterator, Sequence
+from pathlib import Path
+from weakref import WeakValueDictionary
+
+from halo_forge.comparison import Comparison, Leaderboard, tabulate
+from halo_forge.errors import HaloForgeError, ResultFileError, quote_path
+from halo_forge.report.html import evidences_of, raft_to_html, runs_to_html, to_served_html
+from halo_forge.report.html.packing import problem_content, unjudged_rows
+from halo_forge.report.html.runs import Baseline, ListedRun, page_address
+from halo_forge.report.resource_text import model_names
+from halo_forge.report.view.ages import changed_at, started_at
+from halo_forge.report.view.catalogue import RAFT_SUMMARY, Catalogue
+from halo_forge.report.view.reader import RunReader
+from halo_forge.report.view.search import SearchTerm
+from halo_forge.results.companion_files import ResultEvidence, joined_id
+from halo_forge.results.raft_run import RaftRun, is_summary, read_run
+from halo_forge.results.schema import Result
+from halo_forge.types import JSONObject
+
+INTERVAL_S = 2.0  # between a page's questions about changes
+_PATIENCE = 100  # a page waits this many times as long as its last update took, which limits the cost of watching
+_LONGEST_PAUSE_S = 60.0
+_KEPT_SELECTIONS = 4  # their runs stay in memory
+
+
+class UnknownRun(HaloForgeError):
+    """A request names something that is no run of the catalogue."""
+
+
+class Site:
+    """The runs of a catalogue. Not thread-safe."""
+
+    def __init__(self, catalogue: Catalogue) -> None:
+        self.catalogue = catalogue
+        self._readers = WeakValueDictionary[Path, RunReader]()
+        self._unfinished: list[RunReader] = []  # kept, because the list of runs needs all their samples
+        self._list_s = 0.0  # the CPU time of the last list of runs
+        self._selection = functools.lru_cache(_KEPT_SELECTIONS)(self._new_selection)
+
+    def _reader(self, path: Path) -> RunReader:
+        reader = self._readers.get(path)
+        if reader is None:
+            self._readers[path] = reader = RunReader(path)
+        return reader
+
+    def _new_selection(self, paths: tuple[Path, ...]) -> Selection:
+        return Selection([self._reader(path) for path in paths], self.catalogue)
+
+    def _paths(self, names: Sequence[str]) -> tuple[Path, ...]:
+        paths = [self.catalogue.path(name) for name in dict.fromkeys(names)]
+        if not paths or None in paths:
+            raise UnknownRun("there is no such run")
+        return tuple(filter(None, paths))
+
+    def selection(self, names: Sequence[str]) -> Selection:
+        """The runs with these names. Raises `UnknownRun`."""
+        return self._selection(self._paths(names))
+
+    def oldest_first(self, names: Sequence[str]) -> list[str]:
+        """The names in the order in which their runs started. Raises `UnknownRun`."""
+        return sorted(names, key=lambda name: started_at(*self._paths([name])))
+
+    def page(self, names: Sequence[str]) -> bytes:
+        """The report of one run, or of several side by side."""
+        first, *others = self._paths(names)
+        if not others and (raft := _raft_run(first)) is not None:
+            return raft_to_html(raft)
+        return self.selection(names).page()
+
+    def check(self, name: str) -> None:
+        """Raise `UserError` if a run's result cannot be read."""
+        (path,) = self._paths([name])
+        if _raft_run(path) is None:
+            (reader,) = self.selection([name]).readers
+            reader.update(samples=False)
+            reader.result()
+
+    def list_of_runs(self) -> bytes:
+        """The page on which the user picks runs."""
+        started = time.thread_time()
+        unfinished: list[RunReader] = []
+        runs = [self._listed(name, unfinished) for name in self.catalogue.names()]
+        self._unfinished = unfinished
+        # The faster of two, because the first list also pays for reading the unfinished runs.
+        before, self._list_s = self._list_s, time.thread_time() - started
+        return runs_to_html(self.catalogue.folder.name, runs, _pause_after(min(before, self._list_s)))
+
+    def _listed(self, name: str, unfinished: list[RunReader]) -> ListedRun:
+        try:
+            (path,) = self._paths([name])
+            if (raft := _raft_run(path)) is not None:
+                return ListedRun(name, changed_at(path), raft)
+            reader = self._reader(path)
+            reader.update(samples=False)
+            if reader.result().unfinished is not None:
+                unfinished.append(reader)
+            return ListedRun(name, changed_at(path), reader.result())
+        except (HaloForgeError, OSError) as error:
+            return ListedRun(name, None, str(error))
+
+
+class Selection:
+    """The runs that one page shows. The first is the baseline."""
+
+    def __init__(self, readers: Sequence[RunReader], catalogue: Catalogue) -> None:
+        self.readers = readers
+        self._catalogue = catalogue
+        self._by_path = {str(reader.path): reader for reader in readers}
+        self._compared: Comparison | Leaderboard | None = None
+        self._page_s = 0.0  # the CPU time of the last page
+
+    def _update(self) -> None:
+        for reader in self.readers:
+            reader.update()
+
+    def _compare(self) -> Comparison | Leaderboard:
+        # The user has picked these runs. If they are not comparable, the page says why.
+        results = [reader.result() for reader in self.readers]
+        self._compared = tabulate(results, baseline=results[0].path, force=True)
+        return self._compared
+
+    def _results_version(self) -> str:
+        return _digest([reader.results_version() for reader in self.readers])
+
+    def page(self) -> bytes:
+        """The report, with the index of the samples but without their texts."""
+        version = self._results_version()  # first, so that whatever is stored meanwhile counts as a change
+        self._update()
+        started = time.thread_time()
+        compared = self._compare()
+        evidences = evidences_of(compared, lambda result: self._by_path[result.path].evidence())
+
+        def server() -> JSONObject:
+            # The faster of two, because one page also pays for importing scipy.
+            before, self._page_s = self._page_s, time.thread_time() - started
+            pause = _PATIENCE * min(before, self._page_s)
+            return {"results": version, "interval": INTERVAL_S, "pause": pause, "patience": _PATIENCE}
+
+        has_list = not self._catalogue.is_one_run
+        return to_served_html(compared, evidences, server, has_list=has_list, baseline=self._baseline(compared))
+
+    def _baseline(self, compared: Comparison | Leaderboard) -> Baseline | None:
+        paths = [reader.path for reader in self.readers]
+        others = {}
+        for model, column in zip(model_names(compared), self._columns(), strict=True):
+            if model != compared.baseline:
+                first = column[0][1].path
+                ordered = [first, *(path for path in paths if path != first)]
+                others[model] = page_address(*(path.relative_to(self._catalogue.folder).as_posix() for path in ordered))
+        if not others:
+            return None
+        own, *later = map(started_at, paths)
+        return Baseline(compared.baseline, own < min(later), others)
+
+    def changes(self, seen: str | None) -> JSONObject:
+        """The version of the runs, and the episodes without a verdict unless that version is the one `seen`."""
+        started = time.thread_time()
+        results = self._results_version()
+        version = _digest([results, *(reader.steps_version() for reader in self.readers)])
+        news: JSONObject = {"results": results, "version": version}
+        if version != seen:
+            self._update()
+            parts = self._evidences(lambda reader, _: ResultEvidence(unjudged=reader.unjudged()))
+            news["unjudged"] = unjudged_rows(parts)
+        return {**news, "pause": _pause_after(time.thread_time() - started)}
+
+    def problem(self, shown_id: str) -> JSONObject:
+        """The whole texts of one problem, and of each result's samples of it."""
+        self._update()
+
+        def texts(reader: RunReader, prefix: str) -> ResultEvidence:
+            return reader.texts(shown_id.removeprefix(prefix)) if shown_id.startswith(prefix) else ResultEvidence()
+
+        return problem_content(shown_id, self._evidences(texts))
+
+    def search(self, text: str) -> list[tuple[str, bool | list[list[int]]]]:
+        """The matching problems: ``True`` if the id or the prompt matches, or else the samples of each result."""
+        self._update()
+        term = SearchTerm(text)
+        columns = list(self._columns())
+        whole: set[str] = set()
+        samples: dict[str, list[list[int]]] = {}
+        for model, column in enumerate(columns):
+            for prefix, reader in column:
+                whole |= {prefix + name for name in reader.problem_ids() if term.is_in([prefix + name])}
+                whole |= {prefix + name for name in reader.problems_with(term)}
+                for name, index in reader.samples_with(term):
+                    samples.setdefault(prefix + name, [[] for _ in columns])[model].append(index)
+        return [(name, True if name in whole else samples[name]) for name in {*whole, *samples}]
+
+    def _columns(self) -> Iterator[list[tuple[str, RunReader]]]:
+        """For each model of the page its runs, each with the prefix that the page gives to the ids of its problems."""
+        compared = self._compared or self._compare()
+        if isinstance(compared, Comparison):
+            yield from ([("", self._by_path[row.result.path])] for row in compared.rows)
+            return
+        for model in compared.models:
+            results = compared.results(model).items()
+            yield [(joined_id(benchmark, ""), self._by_path[result.path]) for benchmark, result in results]
+
+    def _evidences(self, read: Callable[[RunReader, str], ResultEvidence]) -> list[ResultEvidence]:
+        """What `read` returns for each run and its prefix, joined by model."""
+        prefixes = {reader: prefix for column in self._columns() for prefix, reader in column}
+
+        def of_result(result: Result) -> ResultEvidence:
+            reader = self._by_path[result.path]
+            return read(reader, prefixes[reader])
+
+        return evidences_of(self._compared or self._compare(), of_result)
+
+
+def _digest(value: object) -> str:
+    return hashlib.sha256(repr(value).encode()).hexdigest()[:16]
+
+
+def _pause_after(cpu_s: float) -> float:
+    """How long a page waits after a question whose answer took this much CPU time."""
+    return min(_LONGEST_PAUSE_S, max(INTERVAL_S, _PATIENCE * cpu_s))
+
+
+def _raft_run(path: Path) -> RaftRun | None:
+    """The run of RAFT whose summary `path` is; ``None`` for a result."""
+    if path.name != RAFT_SUMMARY or not path.exists():
+        return None
+    try:
+        summary = json.loads(path.read_bytes())
+        return read_run(summary) if is_summary(summary) else None
+    except (KeyError, TypeError, ValueError, AttributeError, IndexError, RecursionError):
+        raise ResultFileError(f"{quote_path(str(path))} is damaged; run the command of its run again") from None

@@ -1,0 +1,207 @@
+"""Reads the samples and problems that are stored beside a result file.
+
+Missing files are not an error, because often only the result was copied from another machine. They are listed as gaps.
+
+The classes are plain frozen data, as in `halo_forge.types`.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+
+from halo_forge._util.files import Source, open_file, read_records
+from halo_forge._util.truncate import truncate
+from halo_forge.errors import HaloForgeError, ResultFileError, SampleFileError, quote_path
+from halo_forge.problems.jsonl import StoredProblem, parse_stored
+from halo_forge.results.failure_facts import EpisodeOutline, outline_of
+from halo_forge.results.schema import Result
+from halo_forge.results.tries import first_try
+from halo_forge.results.unfinished import RunWatch
+from halo_forge.results.unjudged import UnjudgedEpisode, read_unjudged
+from halo_forge.store import RunFiles, Scope, read_samples_file
+from halo_forge.store.tries import read_tries
+from halo_forge.types import Outcome, Sample, SampleKey, Verdict
+
+
+@dataclass(frozen=True, slots=True)
+class StoredAnswer:
+    """A stored sample with its verdict, its `later` tries in order, and the `outline` of its episode."""
+
+    sample: Sample
+    verdict: Verdict
+    later: tuple[StoredAnswer, ...] = ()
+    outline: EpisodeOutline | None = None
+
+
+Answer = StoredAnswer  # the released name
+
+
+@dataclass(frozen=True, slots=True)
+class ResultEvidence:
+    """The stored samples and problems from which one result was computed.
+
+    Attributes:
+        answers: in any order. The end of long texts may be cut off, see `halo_forge.problems.jsonl.CUT`.
+        problems: by id.
+        gaps: a sentence for each thing that is missing, with the reason.
+        unjudged: the episodes of an unfinished run that have no verdict yet.
+    """
+
+    answers: tuple[StoredAnswer, ...] = ()
+    problems: Mapping[str, StoredProblem] = field(default_factory=dict)
+    gaps: tuple[str, ...] = ()
+    unjudged: tuple[UnjudgedEpisode, ...] = ()
+
+    @property
+    def tasks(self) -> Mapping[str, StoredProblem]:
+        """The released name of `problems`."""
+        return self.problems
+
+
+Evidence = ResultEvidence  # the released name
+
+
+_SAMPLES = ".samples.jsonl"
+_LONGEST_TEXT = 64_000  # characters of an answer; nobody reads more
+
+
+def evidence_of(result: Result) -> ResultEvidence:
+    """The samples and problems that are stored beside `result`."""
+    result = first_try(result)
+    try:
+        files = RunFiles.of(Path(result.path.removesuffix(_SAMPLES)))
+    except HaloForgeError:
+        return ResultEvidence(gaps=(f"{quote_path(result.path)} is not the result of a run, so it has no samples.",))
+    gaps: list[str] = []
+    missing: list[str] = []
+    problems = stored_problems(files, missing)
+    answers = tuple(_answers(files, result, problems, gaps))
+    if answers and not gaps and result.unfinished is None:  # a running run has more samples by now
+        gaps += mismatch(result, answers)
+    unjudged = tuple(_unjudged(files, result, problems))
+    if not answers and not unjudged:
+        return ResultEvidence(gaps=tuple(gaps))
+    return ResultEvidence(answers, problems, (*gaps, *missing), unjudged)
+
+
+def stored_problems(files: RunFiles, gaps: list[str]) -> dict[str, StoredProblem]:
+    """The problems that a run has stored, by id. A sentence is added to `gaps` if some are missing."""
+    return {problem.id: problem for problem in _read_problems(files, gaps)}
+
+
+def scope_of(result: Result, stored_problems: Iterable[str]) -> Scope | None:
+    """The samples that belong to a result. Its run may have more, if an earlier command asked for more."""
+    samples = result.run.get("samples")
+    problems = {*stored_problems, *(result.problems or {})}
+    return Scope(problems, samples if type(samples) is int else None) if problems else None
+
+
+def stored_outlines(result: Result) -> Iterator[tuple[EpisodeOutline, Verdict]]:
+    """The outline and the verdict of each episode that is stored beside `result`. No transcript is kept in memory."""
+    with suppress(HaloForgeError):  # often only the result was copied
+        files = RunFiles.of(Path(result.path.removesuffix(_SAMPLES)))
+        problems = stored_problems(files, [])
+        scope = scope_of(result, ())
+        for judged in () if scope is None else scope.of(read_samples_file(files.samples)):
+            outline = outline_of(judged.sample, judged.verdict, problems.get(judged.sample.problem_id))
+            if outline is not None:
+                yield outline, judged.verdict
+
+
+def no_samples(files: RunFiles) -> str:
+    """The gap of a result without its file of samples."""
+    return f"No samples: there is no {quote_path(files.samples.name)} beside the result."
+
+
+def no_prompts(files: RunFiles) -> str:
+    """The gap of a result without its file of problems."""
+    return f"No prompts and no expected output: there is no {quote_path(files.problems.name)} beside the result."
+
+
+def joined_id(benchmark: str, problem: str) -> str:
+    """A problem's id prefixed with its benchmark, which keeps it unique when several benchmarks are combined."""
+    return f"{benchmark}: {problem}"
+
+
+def joined_evidence(
+    results: Mapping[str, Result], read: Callable[[Result], ResultEvidence] = evidence_of
+) -> ResultEvidence:
+    """The combined samples and problems of one model's results. `results` maps each benchmark to its result."""
+    parts = {benchmark: read(result) for benchmark, result in results.items()}
+
+    def joined(name: str, sample: Sample) -> Sample:
+        return replace(sample, problem_id=joined_id(name, sample.problem_id))
+
+    return ResultEvidence(
+        tuple(replace(one, sample=joined(name, one.sample)) for name, part in parts.items() for one in part.answers),
+        {joined_id(name, one.id): one for name, part in parts.items() for one in part.problems.values()},
+        tuple(f"{name}: {gap}" for name, part in parts.items() for gap in part.gaps),
+        tuple(replace(one, sample=joined(name, one.sample)) for name, part in parts.items() for one in part.unjudged),
+    )
+
+
+def mismatch(result: Result, answers: tuple[StoredAnswer, ...]) -> Iterator[str]:
+    """Yield a message if the samples do not match the result's counts, for example if only one file was copied."""
+    judged = Counter(a.sample.problem_id for a in answers if a.verdict.outcome is not Outcome.JUDGE_ERROR)
+    passed = Counter(a.sample.problem_id for a in answers if a.verdict.passed)
+    counts = {} if result.problems is None else result.problems
+    other = sum((judged[name], passed[name]) != (count.n, count.c) for name, count in counts.items())
+    if other:
+        yield f"The samples do not belong to this result: the counts of {other} of {len(counts)} problems differ."
+
+
+def _answers(
+    files: RunFiles, result: Result, problems: Mapping[str, StoredProblem], gaps: list[str]
+) -> Iterable[StoredAnswer]:
+    if not files.samples.exists():
+        if result.unfinished is None:
+            gaps.append(no_samples(files))
+        return ()
+    scope = scope_of(result, problems)
+    answers: dict[SampleKey, StoredAnswer] = {}
+    try:
+        first = read_samples_file(files.samples)
+        for number, judged in read_tries(
+            files, result.feedback, result.most_tries, first if scope is None else scope.of(first)
+        ):
+            sample = judged.sample
+            outline = outline_of(sample, judged.verdict, problems.get(sample.problem_id))
+            shortened = replace(sample, text=truncate(sample.text, _LONGEST_TEXT))
+            answer = StoredAnswer(shortened, judged.verdict, outline=outline)
+            if number > 1:
+                answer = replace(answers[sample.key], later=(*answers[sample.key].later, answer))
+            answers[sample.key] = answer
+    except SampleFileError as error:
+        gaps.append(f"Not all samples: {error}.")
+    if any(later.samples for later in result.later_tries.values()) and not files.tries.exists():
+        gaps.append(f"No later tries: there is no {quote_path(files.tries.name)} beside the result.")
+    return answers.values()
+
+
+def _unjudged(files: RunFiles, result: Result, problems: Mapping[str, StoredProblem]) -> Iterator[UnjudgedEpisode]:
+    progress = result.unfinished
+    if progress is None or not (progress.playing or progress.waiting) or not files.steps.exists():
+        return
+    watch = RunWatch(files)
+    watch.update()
+    for key in (*watch.store.playing, *watch.store.waiting):
+        if (episode := read_unjudged(watch.store, key, progress.state, problems.get(key[0]))) is not None:
+            yield episode
+
+
+def _read_problems(files: RunFiles, gaps: list[str]) -> Iterator[StoredProblem]:
+    path = files.problems
+    if not path.exists():
+        gaps.append(no_prompts(files))
+        return
+    source = Source(str(path), ResultFileError)
+    try:
+        with open_file(str(path), source) as stream:
+            for record in read_records(stream, source):
+                yield parse_stored(record.data)
+    except (ResultFileError, ValueError) as error:
+        gaps.append(f"Not all prompts: {error}.")

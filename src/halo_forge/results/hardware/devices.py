@@ -1,0 +1,203 @@
+"""Combines a run's sessions: which devices count, whether the whole run was measured, and columns for a chart.
+
+A GPU counts if a process of the run was observed on it. If none was observed on any GPU (because the model runs on the
+CPU, or the driver does not list processes), all GPUs of the machine count, and a note says so. CPU packages always
+count.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+
+from halo_forge.results.hardware.session import (
+    DeviceKind,
+    DeviceLog,
+    DeviceUsage,
+    EnergySource,
+    Session,
+    Slice,
+    max_known,
+    merge_pairs,
+)
+from halo_forge.store import PhaseSpans
+from halo_forge.types import JSONObject
+
+GIB = 2**30
+J_PER_WH = 3600.0
+
+
+def counted_devices(session: Session, kind: DeviceKind) -> list[int]:
+    """Indices into `Session.devices` of the devices whose measurements are attributed to the run.
+
+    These are the devices of this kind that the run was seen to use, or all of this kind if it was seen on none.
+    """
+    all_of_kind = [index for index, log in enumerate(session.devices) if log.info.kind is kind]
+    ours = [index for index in all_of_kind if session.devices[index].ours]
+    return ours or all_of_kind
+
+
+def energy_source(log: DeviceLog) -> EnergySource | None:
+    """The source of a device's energy figure."""
+    return log.info.counter if log.counted else log.info.power
+
+
+def energy_sources(sessions: Sequence[Session], kind: DeviceKind) -> str | None:
+    """The names of the energy sources of all counted devices of a kind, joined into one string."""
+    found = {energy_source(session.devices[index]) for session in sessions for index in counted_devices(session, kind)}
+    return "; ".join(sorted(source.value for source in found if source is not None)) or None
+
+
+def discrete_gpu_wh(sessions: Sequence[Session]) -> float:
+    """The energy, in Wh, of the counted GPUs that are not integrated into a CPU package."""
+    return sum(
+        period.devices[index].energy_j / J_PER_WH
+        for session in sessions
+        for index in counted_devices(session, DeviceKind.GPU)
+        if not session.devices[index].info.in_package
+        for period in session.slices
+    )
+
+
+def device_summaries(sessions: Sequence[Session]) -> tuple[JSONObject, ...]:
+    """A JSON summary of each device (energy, peak memory, other processes), combined over all sessions."""
+    found: dict[str, JSONObject] = {}
+    for session in sessions:
+        counted = {index for kind in DeviceKind for index in counted_devices(session, kind)}
+        for index, log in enumerate(session.devices):
+            source = energy_source(log)
+            new: JSONObject = {
+                "kind": log.info.kind.value,
+                "name": log.info.name,
+                "energy_source": None if source is None else source.value,
+                "counted": False,
+                "energy_wh": 0.0,
+                "known_s": 0.0,
+                "peak_memory_gb": None,
+                "others": [],
+            }
+            one = found.setdefault(log.info.id, new)
+            usages = [period.devices[index] for period in session.slices]
+            peaks = [_in_gb(usage.memory_bytes) for usage in usages]
+            one["counted"] = one["counted"] or index in counted
+            one["energy_wh"] += sum(usage.energy_j for usage in usages) / J_PER_WH
+            one["known_s"] += sum(usage.known_s for usage in usages)
+            one["peak_memory_gb"] = max_known(one["peak_memory_gb"], *peaks)
+            one["others"] = sorted({*one["others"], *log.others})
+    for one in found.values():
+        if not one["known_s"]:
+            one["energy_wh"] = None  # unknown, which is not 0
+    return tuple(found.values())
+
+
+def session_notes(sessions: Sequence[Session]) -> tuple[str, ...]:
+    """Notes on figures that cover more or less than the run itself, without repeats."""
+    return tuple(dict.fromkeys(line for session in sessions for line in _notes(session)))
+
+
+def _notes(session: Session) -> Iterator[str]:
+    gpus = counted_devices(session, DeviceKind.GPU)
+    logs = [session.devices[index] for index in gpus]
+    if logs and not any(log.ours for log in logs):
+        which = "the machine's GPU" if len(logs) == 1 else f"all {len(logs)} GPUs of the machine"
+        yield f"no process of this run was seen on a GPU: the GPU figures are those of {which}, whoever used it"
+    for log in logs:
+        if log.info.in_package:
+            yield f"{log.info.name} is integrated into a CPU: its power includes the CPU's; they are never added"
+        if log.others:
+            pids = ", ".join(map(str, log.others))
+            yield f"{log.info.name} was used by other processes too (pid {pids}); its figures include theirs"
+        elif log.strangers:
+            yield f"{log.info.name} was used by processes that cannot be told from this run's here (a container?)"
+    for log in session.devices:
+        if "read" in log.faults:
+            yield f"{log.info.name} could not be read all the time: {log.faults['read']}"
+    yield from session.faults
+    asleep_s = sum(period.end - period.start - period.seconds for period in session.slices)
+    if asleep_s > max(2.0, 0.01 * sum(period.seconds for period in session.slices)):
+        yield f"the machine slept, or its clock was set on, for {asleep_s:.0f} s; these are in no figure"
+
+
+ENOUGH = 0.99  # the share of the time that has to be measured for a figure to be reported
+
+
+def coverage_gap(sessions: Sequence[Session], spans: PhaseSpans) -> str | None:
+    """A message that says which part of the run was not measured; ``None`` if the whole run was."""
+    for number in sorted({*spans.generation, *spans.judging}):
+        measured = [session for session in sessions if session.number == number]
+        if not measured:
+            return f"session {number} of this run was not measured"
+        worked = [span for phase in (spans.generation, spans.judging) if (span := phase.get(number)) is not None]
+        first, last = min(start for start, _ in worked), max(end for _, end in worked)
+        missing_s = last - first
+        if slices := [period for session in measured for period in session.slices]:
+            start, end = min(period.start for period in slices), max(period.end for period in slices)
+            missing_s = max(0.0, start - first) + max(0.0, last - end)
+        if missing_s > (1 - ENOUGH) * (last - first):
+            why = "the run was killed, or measuring failed"
+            if all(session.complete for session in measured):
+                why = "a driver took long to answer, or the clock was set"
+            return f"{missing_s:.1f} of {last - first:.1f} s of session {number} were not measured; {why}"
+    return None
+
+
+MAX_POINTS = 120  # or one for each session, if there are more sessions
+_DIGITS = 3
+_Column = list[float | None]
+
+
+def chart_columns(sessions: Sequence[Session]) -> dict[str, _Column | None]:
+    """The time series for the hardware chart, by name. A series without any data is ``None``."""
+    kept: list[tuple[Session, Sequence[Slice]]] = [(session, session.slices) for session in sessions]
+    while sum(len(slices) for _, slices in kept) > MAX_POINTS and any(len(slices) > 1 for _, slices in kept):
+        kept = [(session, merge_pairs(slices)) for session, slices in kept]
+    columns: dict[str, _Column] = {name: [] for name in _VALUES}
+    for session, period in ((session, period) for session, slices in kept for period in slices):
+        for name, value in _VALUES.items():
+            found = value(session, period)
+            columns[name].append(None if found is None else round(found, _DIGITS))
+    return {name: None if all(v is None for v in column) else column for name, column in columns.items()}
+
+
+def _usages(session: Session, period: Slice, kind: DeviceKind) -> list[DeviceUsage]:
+    return [period.devices[index] for index in counted_devices(session, kind)]
+
+
+def _power_w(session: Session, period: Slice, kind: DeviceKind) -> float | None:
+    known = [usage.energy_j / usage.known_s for usage in _usages(session, period, kind) if usage.known_s]
+    return sum(known) if known else None
+
+
+def memory_gb(usages: Sequence[DeviceUsage]) -> float | None:
+    """Memory use of several devices together."""
+    known = [usage.memory_bytes for usage in usages if usage.memory_bytes is not None]
+    return sum(known) / GIB if known else None
+
+
+def hottest_c(usages: Sequence[DeviceUsage]) -> float | None:
+    """The highest temperature of several devices."""
+    return max_known(*(usage.temperature_c for usage in usages))
+
+
+def _gpu_busy_pct(session: Session, period: Slice) -> float | None:
+    usages = _usages(session, period, DeviceKind.GPU)
+    load_known_s = sum(usage.load_known_s for usage in usages)
+    return 100 * sum(usage.busy_s for usage in usages) / load_known_s if load_known_s else None
+
+
+def _in_gb(used_bytes: int | None) -> float | None:
+    return None if used_bytes is None else used_bytes / GIB
+
+
+_VALUES: dict[str, Callable[[Session, Slice], float | None]] = {
+    "session": lambda session, period: session.number,
+    "at": lambda session, period: period.start,
+    "seconds": lambda session, period: period.seconds,
+    "gpu_power_w": lambda session, period: _power_w(session, period, DeviceKind.GPU),
+    "gpu_memory_gb": lambda session, period: memory_gb(_usages(session, period, DeviceKind.GPU)),
+    "gpu_utilization_pct": _gpu_busy_pct,
+    "gpu_temperature_c": lambda session, period: hottest_c(_usages(session, period, DeviceKind.GPU)),
+    "cpu_power_w": lambda session, period: _power_w(session, period, DeviceKind.CPU),
+    "cpu_utilization_pct": lambda session, period: 100 * period.busy_s / period.total_s if period.total_s else None,
+    "memory_gb": lambda session, period: _in_gb(period.memory_bytes),
+    "system_memory_gb": lambda session, period: _in_gb(period.system_bytes),
+}

@@ -1,0 +1,242 @@
+"""Calculates a run's hardware figures from the stored sessions, with reasons for missing ones. Pure functions.
+
+A figure that does not cover the whole run is ``None``, and the reason says what is missing.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+
+from halo_forge.results.hardware.devices import (
+    ENOUGH,
+    GIB,
+    J_PER_WH,
+    chart_columns,
+    counted_devices,
+    coverage_gap,
+    device_summaries,
+    discrete_gpu_wh,
+    energy_sources,
+    hottest_c,
+    memory_gb,
+    session_notes,
+)
+from halo_forge.results.hardware.session import DeviceKind, DeviceUsage, Session, Slice, max_known
+from halo_forge.results.schema import Hardware, HardwareFigures
+from halo_forge.store import PhaseSpans
+
+_TOO_SHORT = "too short to be measured"
+
+
+@dataclass(frozen=True, slots=True)
+class Part:
+    """A session, or the part of it between two Unix times."""
+
+    session: Session
+    within: tuple[float, float] | None = None
+
+    def periods(self) -> Iterator[tuple[Slice, float]]:
+        """Yield each time slice that overlaps this part of a session, with the fraction of it that is inside."""
+        for period in self.session.slices:
+            weight = 1.0 if self.within is None else period.part_within(*self.within)
+            if weight > 0:
+                yield period, weight
+
+    @property
+    def seconds(self) -> float:
+        """The number of seconds for which the hardware was measured in this part of a session."""
+        return sum(period.seconds * weight for period, weight in self.periods())
+
+
+class Reasons(dict[str, str]):
+    """The reason why each missing hardware figure is ``None``, by the figure's key."""
+
+    def record(self, value: float | str, *keys: str) -> float | None:
+        """Return `value` if it is a number. If it is a string, store it as the reason for `keys`; return ``None``."""
+        if isinstance(value, str):
+            self.update(dict.fromkeys(keys, value))
+            return None
+        return value
+
+
+def compute_figures(parts: Sequence[Part], reasons: Reasons) -> HardwareFigures:
+    """Compute the hardware figures over the given parts of sessions. Reasons for missing ones go into `reasons`."""
+    parts = [part for part in parts if part.seconds]  # a session may have been killed before its first slice
+    seconds = sum(part.seconds for part in parts)
+    energy = {
+        kind: reasons.record(_energy_wh(parts, kind), f"{kind}_energy_wh", f"{kind}_power_avg_w") for kind in DeviceKind
+    }
+    power = {kind: None if wh is None or not seconds else wh * J_PER_WH / seconds for kind, wh in energy.items()}
+
+    return HardwareFigures(
+        seconds=seconds,
+        gpu_peak_memory_gb=reasons.record(_gpu_peak(parts, "memory_bytes", memory_gb), "gpu_peak_memory_gb"),
+        gpu_power_avg_w=power[DeviceKind.GPU],
+        gpu_energy_wh=energy[DeviceKind.GPU],
+        gpu_utilization_pct=reasons.record(_gpu_busy_pct(parts), "gpu_utilization_pct"),
+        gpu_temperature_max_c=reasons.record(_gpu_peak(parts, "temperature_c", hottest_c), "gpu_temperature_max_c"),
+        cpu_power_avg_w=power[DeviceKind.CPU],
+        cpu_energy_wh=energy[DeviceKind.CPU],
+        cpu_utilization_pct=reasons.record(_cpu_busy_pct(parts), "cpu_utilization_pct"),
+        peak_memory_gb=reasons.record(_peak_gb(parts, lambda period: period.memory_bytes), "peak_memory_gb"),
+        system_peak_memory_gb=reasons.record(
+            _peak_gb(parts, lambda period: period.system_bytes), "system_peak_memory_gb"
+        ),
+    )
+
+
+def _energy_wh(parts: Sequence[Part], kind: DeviceKind) -> float | str:
+    total_j = 0.0
+    for part in parts:
+        devices = counted_devices(part.session, kind)
+        if not devices:
+            return _with_session(parts, part, part.session.missing.get(kind, f"no {kind.value} that can be measured"))
+        for index in devices:
+            known_s = sum(period.devices[index].known_s * weight for period, weight in part.periods())
+            if not known_s or known_s < ENOUGH * part.seconds:
+                log = part.session.devices[index]
+                faults = [log.faults[name] for name in ("read", "energy_j", "power_w") if name in log.faults]
+                why = faults[0] if faults else "too long between two looks, or its counter was set back"
+                known = f"{known_s:.0f} of {part.seconds:.0f} s"
+                return _with_session(parts, part, f"{log.info.name}: energy is known for {known} ({why})")
+            total_j += sum(period.devices[index].energy_j * weight for period, weight in part.periods())
+    return total_j / J_PER_WH if parts else _TOO_SHORT
+
+
+def _gpu_peak(parts: Sequence[Part], name: str, value: Callable[[Sequence[DeviceUsage]], float | None]) -> float | str:
+    found: list[float] = []
+    for part in parts:
+        devices = counted_devices(part.session, DeviceKind.GPU)
+        seen = [value([period.devices[index] for index in devices]) for period, _ in part.periods()]
+        highest = max_known(*seen)
+        if highest is None:
+            return _with_session(parts, part, _why_unknown(part.session, devices, name))
+        found.append(highest)
+    return max(found, default=_TOO_SHORT)
+
+
+def _gpu_busy_pct(parts: Sequence[Part]) -> float | str:
+    busy_s = load_known_s = 0.0
+    for part in parts:
+        devices = counted_devices(part.session, DeviceKind.GPU)
+        usages = [(period.devices[index], weight) for period, weight in part.periods() for index in devices]
+        if not any(usage.load_known_s for usage, _ in usages):
+            return _with_session(parts, part, _why_unknown(part.session, devices, "busy_pct"))
+        busy_s += sum(usage.busy_s * weight for usage, weight in usages)
+        load_known_s += sum(usage.load_known_s * weight for usage, weight in usages)
+    return _pct(busy_s, load_known_s)
+
+
+def _why_unknown(session: Session, devices: Sequence[int], name: str) -> str:
+    if not devices:
+        return session.missing.get(DeviceKind.GPU, "no GPU that can be measured")
+    faults = (session.devices[index].faults for index in devices)
+    return next((fault for found in faults if (fault := found.get(name, found.get("read")))), _TOO_SHORT)
+
+
+def _cpu_busy_pct(parts: Sequence[Part]) -> float | str:
+    periods = [found for part in parts for found in part.periods()]
+    busy_s = sum(period.busy_s * weight for period, weight in periods)
+    return _pct(busy_s, sum(period.total_s * weight for period, weight in periods))
+
+
+def _pct(part: float, whole: float) -> float | str:
+    return min(100.0, 100 * part / whole) if whole else _TOO_SHORT  # rounding may push the sum slightly above the whole
+
+
+def _peak_gb(parts: Sequence[Part], value: Callable[[Slice], int | None]) -> float | str:
+    peak = max_known(*(value(period) for part in parts for period, _ in part.periods()))
+    return _TOO_SHORT if peak is None else peak / GIB
+
+
+def _with_session(parts: Sequence[Part], part: Part, why: str) -> str:
+    """Prefix `why`, the reason for a missing figure, with its session's number if there are several sessions."""
+    return why if len(parts) == 1 else f"session {part.session.number}: {why}"
+
+
+def summarize_hardware(
+    sessions: Sequence[Session], spans: PhaseSpans, *, tokens: int | None, solved: int, notes: Iterable[str] = ()
+) -> Hardware | None:
+    """All hardware figures; ``None`` if no session was measured.
+
+    Args:
+        spans: when the run's sessions generated and judged.
+        tokens: generated tokens of all samples; ``None`` if not counted. Ignored for samples from a file, which were
+            not generated here.
+        solved: number of solved problems.
+        notes: further notes for the reader.
+    """
+    if not sessions:
+        return None
+    reasons = Reasons()
+    gap = coverage_gap(sessions, spans)
+    parts = [Part(session) for session in sessions]
+    if gap is None:
+        total = compute_figures(parts, reasons)
+    else:
+        total = HardwareFigures(seconds=sum(part.seconds for part in parts))
+        reasons.update(dict.fromkeys((name for name in HardwareFigures.model_fields if name != "seconds"), gap))
+    phases = {
+        name: _phase(name, sessions, of_phase, gap, total, reasons)
+        for name, of_phase in (("generation", spans.generation), ("verification", spans.judging))
+    }
+    energy_wh = reasons.record(_all_energy_wh(sessions, total, reasons), "energy_wh")
+    wh_per_solved: float | str = "energy_wh is not known"
+    tokens_per_wh: float | str = wh_per_solved
+    if energy_wh is not None:
+        wh_per_solved = energy_wh / solved if solved else "no problem was solved"
+        tokens_per_wh = (tokens or 0) / energy_wh if energy_wh else "too little energy to be measured"
+    if tokens is None or not spans.generation:
+        tokens_per_wh = "no tokens were counted in this run"
+    return Hardware(
+        **dict(total),
+        phases=phases,
+        energy_wh=energy_wh,
+        wh_per_solved=reasons.record(wh_per_solved, "wh_per_solved"),
+        tokens_per_wh=reasons.record(tokens_per_wh, "tokens_per_wh"),
+        energy_source={
+            "gpu": None if total.gpu_energy_wh is None else energy_sources(sessions, DeviceKind.GPU),
+            "cpu": None if total.cpu_energy_wh is None else energy_sources(sessions, DeviceKind.CPU),
+        },
+        devices=device_summaries(sessions),
+        series=chart_columns(sessions),
+        notes=(*session_notes(sessions), *notes),
+        reasons=reasons,
+    )
+
+
+def _phase(
+    name: str,
+    sessions: Sequence[Session],
+    spans: Mapping[int, tuple[float, float]],
+    gap: str | None,
+    total: HardwareFigures,
+    reasons: Reasons,
+) -> HardwareFigures | None:
+    parts = [Part(session, spans[session.number]) for session in sessions if session.number in spans]
+    if gap is not None or not parts:
+        nothing = "its duration is not known" if spans else "this run had no such phase"
+        reasons[f"phases.{name}"] = nothing if gap is None else gap
+        return None
+    own = Reasons()
+    found = compute_figures(parts, own)
+    for key, why in own.items():
+        if getattr(total, key) is not None:  # otherwise the whole run's reason applies
+            reasons[f"phases.{name}.{key}"] = why
+    return found
+
+
+def _all_energy_wh(sessions: Sequence[Session], total: HardwareFigures, reasons: Mapping[str, str]) -> float | str:
+    """The total energy of GPUs and CPUs, or the reason why it is unknown.
+
+    CPUs are left out if the system does not report their energy. If a GPU's energy is unknown, so is the total.
+    """
+    has_gpu = any(counted_devices(session, DeviceKind.GPU) for session in sessions)
+    if total.gpu_energy_wh is None and has_gpu:
+        return reasons["gpu_energy_wh"]
+    if total.cpu_energy_wh is not None:
+        return total.cpu_energy_wh + (discrete_gpu_wh(sessions) if has_gpu else 0.0)
+    if total.gpu_energy_wh is not None:
+        return total.gpu_energy_wh
+    return "neither a GPU's energy nor the CPUs' could be measured"

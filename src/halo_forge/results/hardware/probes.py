@@ -1,0 +1,351 @@
+"""The devices that can be measured: GPUs of AMD (sysfs) and NVIDIA (NVML), and CPU packages (RAPL).
+
+The vendors' Python libraries are only imported when a run starts.
+
+AMD: memory is the sum of VRAM and GTT. GTT is system memory that the GPU uses. On machines with unified memory (Strix
+Halo) it is nearly all of it. amdsmi is only used for energy and power, if it is installed; everything else comes from
+the sysfs files of the amdgpu driver. Limit: only processes that use ROCm (kfd) are known.
+
+NVIDIA, limits: NVML reports figures for the whole GPU, even if it is partitioned (MIG). In a container it may list no
+processes, or processes that are not visible from inside.
+
+CPUs: many systems let only root read RAPL, and virtual machines seldom have it. It covers only memory that is
+inside the CPU package.
+"""
+
+from __future__ import annotations
+
+import importlib
+import importlib.util
+import re
+import subprocess
+import sys
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Any
+
+from halo_forge.results.hardware.session import (
+    Device,
+    DeviceInfo,
+    DeviceKind,
+    EnergySource,
+    NoDevices,
+    Reading,
+    ValueReader,
+    describe_error,
+)
+
+_MICRO, _MILLI = 1e-6, 1e-3
+_TIMEOUT_S = 10.0
+
+
+@dataclass(frozen=True, slots=True)
+class Smi:
+    """One GPU, accessed through amdsmi."""
+
+    amdsmi: Any
+    handle: Any
+
+    def energy_j(self) -> float:
+        """Joules since an arbitrary start. The accumulator counts in units of ``counter_resolution`` microjoules."""
+        count = self.amdsmi.amdsmi_get_energy_count(self.handle)
+        return float(count["energy_accumulator"]) * float(count["counter_resolution"]) * _MICRO
+
+    def power_w(self) -> float:
+        """Power in watts. The GPU's generation decides which of the fields is set; the others are ``N/A`` or 0."""
+        info = self.amdsmi.amdsmi_get_power_info(self.handle)
+        for key in ("current_socket_power", "average_socket_power", "socket_power"):
+            value = info.get(key)
+            if isinstance(value, int | float) and value > 0:
+                return float(value)
+        raise ValueError("amdsmi has no power of it")
+
+
+def find_smi(address: str) -> Smi | None:
+    """The GPU at a PCI address; ``None`` if amdsmi is missing or broken, or does not know the GPU."""
+    try:
+        if importlib.util.find_spec("amdsmi") is None:
+            return None
+        # Tried in a child process first, because a failed import prints to standard output.
+        command = [sys.executable, "-P", "-c", "import amdsmi"]
+        if subprocess.run(command, capture_output=True, check=False, timeout=_TIMEOUT_S).returncode != 0:
+            return None
+        return smi_at(importlib.import_module("amdsmi"), address)
+    except Exception:  # a mismatched ROCm version can raise any exception
+        return None
+
+
+def smi_at(amdsmi: Any, address: str) -> Smi | None:
+    """Find the GPU at a PCI address with the given amdsmi module; ``None`` if amdsmi does not know it."""
+    amdsmi.amdsmi_init()
+    for handle in amdsmi.amdsmi_get_processor_handles():
+        if amdsmi.amdsmi_get_gpu_device_bdf(handle).lower() == address.lower():
+            return Smi(amdsmi, handle)
+    return None
+
+
+_CARD = re.compile(r"card\d+")
+
+
+def amd_gpus(sys: Path = Path("/sys"), smi_of: Callable[[str], Smi | None] = find_smi) -> Sequence[Device]:
+    """The AMD GPUs of this machine.
+
+    Args:
+        sys: path of sysfs.
+        smi_of: returns the amdsmi handle of the GPU at a PCI address.
+
+    Raises:
+        NoDevices: there are none.
+    """
+    cards = [card for card in _found(sys / "class/drm", "*") if _CARD.fullmatch(card.name)]
+    ours = [card / "device" for card in cards if (card / "device/driver").resolve().name == "amdgpu"]
+    if not ours:
+        raise NoDevices("no GPU of the driver amdgpu in /sys/class/drm")
+    return [_gpu(device, sys, smi_of) for device in ours]
+
+
+def _gpu(device: Path, sys: Path, smi_of: Callable[[str], Smi | None]) -> Device:
+    address = device.resolve().name
+    power = _first(device, "hwmon/hwmon*/power1_average", "hwmon/hwmon*/power1_input")
+    name = _text_or(device / "product_name", f"AMD GPU {address}")
+    info = DeviceInfo(
+        DeviceKind.GPU,
+        f"amd-{address}",
+        name,
+        EnergySource.AMDSMI_COUNTER,
+        EnergySource.AMD_POWER,
+        in_package=_is_in_package(device),
+    )
+    temperature = _first(device, "hwmon/hwmon*/temp1_input")
+    return AmdGpu(info, device, power, temperature, _kfd_id(device, sys), sys, smi_of(address))
+
+
+@dataclass(frozen=True, slots=True)
+class AmdGpu:
+    """One GPU. In sysfs, power is in microwatts and temperature in thousandths of a degree.
+
+    Attributes:
+        device: its sysfs directory. `power` and `temperature` are files in it, if it has them.
+        kfd_id: its id in kfd, the ROCm part of the driver.
+        smi: the same GPU in amdsmi.
+    """
+
+    info: DeviceInfo
+    device: Path
+    power: Path | None
+    temperature: Path | None
+    kfd_id: str | None
+    sys: Path
+    smi: Smi | None
+
+    def read(self) -> Reading:
+        """Read the GPU's current energy, power, memory, load, temperature and processes."""
+        if not self.device.is_dir():
+            raise FileNotFoundError(f"{self.device} is gone")
+        attempt = ValueReader()
+        power_w = attempt("power_w", lambda: _number(self.power, "no power in hwmon") * _MICRO)
+        temperature_c = attempt("temperature_c", lambda: _number(self.temperature, "no temperature in hwmon") * _MILLI)
+        kinds = ("vram", "gtt")
+        memory_bytes = attempt(
+            "memory_bytes", lambda: sum(_number(self.device / f"mem_info_{kind}_used") for kind in kinds)
+        )
+        busy_pct = attempt("busy_pct", lambda: float(_number(self.device / "gpu_busy_percent")))
+        energy_j = None
+        if self.smi is None:
+            attempt.faults["energy_j"] = "amdgpu has no energy counter in sysfs, and amdsmi is not there"
+        else:
+            power_w = attempt("power_w", self.smi.power_w) if power_w is None else power_w
+            energy_j = attempt("energy_j", self.smi.energy_j)
+        return Reading(
+            energy_j=energy_j,
+            power_w=power_w,
+            memory_bytes=memory_bytes,
+            busy_pct=busy_pct,
+            temperature_c=temperature_c,
+            pids=self._pids(),
+            faults=attempt.faults,
+        )
+
+    def _pids(self) -> frozenset[int]:
+        if self.kfd_id is None:
+            return frozenset()
+        files = _found(self.sys / "class/kfd/kfd/proc", f"*/vram_{self.kfd_id}")
+        held = [file for file in files if self.info.in_package or _text_or(file, "0") != "0"]
+        return frozenset(int(file.parent.name) for file in held)  # unified memory is not counted in any process's VRAM
+
+
+def _is_in_package(device: Path) -> bool:
+    """Whether the GPU is integrated into a CPU (an APU). The driver then reports the power of the whole chip.
+
+    Only an APU reports a second voltage, for the part that CPU and GPU share. Also, the third byte of its metrics table
+    is the table's format. In the kernel's ``kgd_pp_interface.h`` 1 is for a card, and 2 and 3 are for APUs.
+    """
+    if _first(device, "hwmon/hwmon*/in1_input", "hwmon/hwmon*/in1_label") is not None:
+        return True
+    try:
+        return (device / "gpu_metrics").read_bytes()[2] in (2, 3)
+    except (OSError, IndexError):
+        return False
+
+
+def _kfd_id(device: Path, sys: Path) -> str | None:
+    """The GPU's id in ROCm's driver, found through its render node."""
+    for render in _found(device / "drm", "renderD*"):
+        line = f"drm_render_minor {render.name.removeprefix('renderD')}"
+        for node in _found(sys / "class/kfd/kfd/topology/nodes", "*"):
+            if line in _text_or(node / "properties", "").splitlines():
+                return _text_or(node / "gpu_id", "")
+    return None
+
+
+def _first(device: Path, *patterns: str) -> Path | None:
+    return next((path for pattern in patterns for path in _found(device, pattern)), None)
+
+
+def _found(directory: Path, pattern: str) -> list[Path]:
+    return sorted(directory.glob(pattern)) if directory.is_dir() else []
+
+
+def _number(path: Path | None, why_none: str = "") -> int:
+    if path is None:
+        raise FileNotFoundError(why_none)
+    return int(path.read_text())
+
+
+def _text_or(path: Path, default: str) -> str:
+    try:
+        return path.read_text().strip() or default
+    except (OSError, UnicodeDecodeError):
+        return default
+
+
+def nvidia_gpus() -> Sequence[Device]:
+    """The NVIDIA GPUs of this machine; see `gpus_of`."""
+    try:
+        nvml = importlib.import_module("pynvml")
+    except ImportError as error:
+        raise NoDevices("nvidia-ml-py is not installed") from error
+    return gpus_of(nvml)
+
+
+def gpus_of(nvml: Any) -> Sequence[Device]:
+    """The GPUs that an NVML binding reports.
+
+    Args:
+        nvml: a module with the NVML functions under their original names, such as ``pynvml``.
+
+    Raises:
+        NoDevices: there are none, or there is no driver.
+    """
+    try:
+        nvml.nvmlInit()
+        count = nvml.nvmlDeviceGetCount()
+    except Exception as error:  # the driver may raise anything
+        raise NoDevices(f"no NVIDIA driver answers ({describe_error(error)})") from error
+    if not count:
+        raise NoDevices("the NVIDIA driver knows no GPU")
+    return [_nvidia_gpu(nvml, index) for index in range(count)]
+
+
+def _nvidia_gpu(nvml: Any, index: int) -> Device:
+    sources = (EnergySource.NVML_COUNTER, EnergySource.NVML_POWER)
+    info = DeviceInfo(DeviceKind.GPU, f"nvidia-{index}", f"NVIDIA GPU {index}", *sources)
+    try:
+        handle = nvml.nvmlDeviceGetHandleByIndex(index)
+    except Exception as error:  # the GPU exists but is broken, which every reading will report
+        return _BrokenGpu(info, describe_error(error))
+    attempt = ValueReader()  # under WSL, some drivers give a name that is not UTF-8, and all readings work
+    name = attempt("name", lambda: str(nvml.nvmlDeviceGetName(handle)))
+    uuid = attempt("id", lambda: str(nvml.nvmlDeviceGetUUID(handle)))
+    return NvidiaGpu(nvml, handle, replace(info, id=uuid or info.id, name=name or info.name))
+
+
+@dataclass(frozen=True, slots=True)
+class NvidiaGpu:
+    """One GPU. NVML reports power in milliwatts, and energy in millijoules since the driver was loaded."""
+
+    nvml: Any
+    handle: Any
+    info: DeviceInfo
+
+    def read(self) -> Reading:
+        """Read the GPU's current energy, power, memory, load, temperature and processes."""
+        nvml, handle, attempt = self.nvml, self.handle, ValueReader()
+        return Reading(
+            energy_j=attempt("energy_j", lambda: float(nvml.nvmlDeviceGetTotalEnergyConsumption(handle)) * _MILLI),
+            power_w=attempt("power_w", lambda: float(nvml.nvmlDeviceGetPowerUsage(handle)) * _MILLI),
+            memory_bytes=attempt("memory_bytes", self._used_bytes),
+            busy_pct=attempt("busy_pct", lambda: float(nvml.nvmlDeviceGetUtilizationRates(handle).gpu)),
+            temperature_c=attempt("temperature_c", self._temperature_c),
+            pids=_pids(attempt, handle, nvml.nvmlDeviceGetComputeRunningProcesses),
+            drawing=_pids(attempt, handle, nvml.nvmlDeviceGetGraphicsRunningProcesses),
+            faults=attempt.faults,
+        )
+
+    def _used_bytes(self) -> int:
+        memory = self.nvml.nvmlDeviceGetMemoryInfo(self.handle)
+        if memory.used > memory.total:
+            raise ValueError(f"the driver reported {memory.used} bytes in use, of {memory.total}")
+        return int(memory.used)
+
+    def _temperature_c(self) -> float:
+        sensor = self.nvml.NVML_TEMPERATURE_GPU
+        try:
+            return float(self.nvml.nvmlDeviceGetTemperature(self.handle, sensor))
+        except Exception:  # CUDA 14 removes that call, and older drivers lack this one
+            return float(self.nvml.nvmlDeviceGetTemperatureV(self.handle, sensor))
+
+
+def _pids(attempt: ValueReader, handle: Any, processes: Callable[[Any], Sequence[Any]]) -> frozenset[int]:
+    return attempt("pids", lambda: frozenset(int(process.pid) for process in processes(handle))) or frozenset()
+
+
+@dataclass(frozen=True, slots=True)
+class _BrokenGpu:
+    """A GPU that the driver counts but cannot open."""
+
+    info: DeviceInfo
+    why: str
+
+    def read(self) -> Reading:
+        raise RuntimeError(self.why)
+
+
+def cpu_packages(powercap: Path = Path("/sys/class/powercap")) -> Sequence[Device]:
+    """The CPU packages whose energy can be read.
+
+    Raises:
+        NoDevices: there are none, or only root may read them.
+    """
+    # Only whole packages: ``intel-rapl:0:0`` is a part of one, and psys is more than one.
+    names = {
+        zone: _text_or(zone / "name", "") for zone in sorted(powercap.glob("intel-rapl:*")) if zone.name.count(":") == 1
+    }
+    zones = [zone for zone, name in names.items() if name.startswith("package")]
+    if not zones:
+        raise NoDevices("this system has no RAPL (/sys/class/powercap/intel-rapl:*)")
+    try:
+        packages = []
+        for zone in zones:
+            wraps_at_j = int((zone / "max_energy_range_uj").read_text()) * _MICRO
+            info = DeviceInfo(DeviceKind.CPU, zone.name, names[zone], EnergySource.RAPL, wraps_at_j=wraps_at_j)
+            packages.append(CpuPackage(info, zone))
+            packages[-1].read()  # raises if it may not be read
+        return packages
+    except PermissionError as error:
+        raise NoDevices(f"only root may read {error.filename}") from error
+    except (OSError, ValueError) as error:
+        raise NoDevices(f"RAPL cannot be read: {error}") from error
+
+
+@dataclass(frozen=True, slots=True)
+class CpuPackage:
+    """One CPU package. Its counter is in microjoules and wraps at ``max_energy_range_uj``."""
+
+    info: DeviceInfo
+    zone: Path
+
+    def read(self) -> Reading:
+        """Read the package's energy counter."""
+        return Reading(energy_j=int((self.zone / "energy_uj").read_text()) * _MICRO)

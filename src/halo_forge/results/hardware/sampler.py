@@ -1,0 +1,365 @@
+"""Measures all devices of this machine in one thread, behind one context manager.
+
+The thread reads the devices about once a second, or less often if a reading is expensive: it uses less than a hundredth
+of one CPU in any case. The differences between readings become slices. Measuring never harms the run. If a driver
+hangs, its thread is abandoned. A probe may call third-party code that raises anything. Its value is then unknown, the
+reason is recorded, and the next reading tries again.
+
+Limits: resident memory is summed over processes, so shared pages are counted once for each process. Programs that start
+and end between two readings are missed.
+"""
+
+from __future__ import annotations
+
+import logging
+import os
+import threading
+import time
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass, field, replace
+
+import psutil
+
+from halo_forge.results.hardware.probes import amd_gpus, cpu_packages, nvidia_gpus
+from halo_forge.results.hardware.session import (
+    MAX_SLICES,
+    MAX_W,
+    Device,
+    DeviceKind,
+    DeviceLog,
+    DeviceUsage,
+    NoDevices,
+    Reading,
+    Session,
+    Slice,
+    describe_error,
+    max_known,
+    merge_pairs,
+    merged,
+)
+from halo_forge.sandbox.proc import stat, tree
+
+
+@dataclass(frozen=True, slots=True)
+class HostReading:
+    """The state of this machine at one moment.
+
+    Attributes:
+        pids: this process and all its descendants, including the programs being judged.
+        memory_bytes: resident memory of these processes.
+        system_bytes: memory of the machine that is not available, whichever process uses it.
+        busy_s: CPU seconds used since the machine started, out of `total_s` available ones.
+    """
+
+    pids: frozenset[int]
+    memory_bytes: int
+    system_bytes: int
+    busy_s: float
+    total_s: float
+
+
+def read_host() -> HostReading:
+    """Read the machine's current memory use and CPU time, and the processes of this run."""
+    pids = tree(os.getpid())
+    resident_mb = sum(found.rss_mb for pid in pids if (found := stat(pid)) is not None)
+    memory, times = psutil.virtual_memory(), psutil.cpu_times()
+    total_s = sum(times) - times.guest - times.guest_nice  # guest time is already included in user time
+    return HostReading(
+        pids=frozenset(pids),
+        memory_bytes=round(resident_mb * 2**20),
+        system_bytes=memory.total - memory.available,
+        busy_s=total_s - times.idle - times.iowait,
+        total_s=total_s,
+    )
+
+
+_log = logging.getLogger(__name__)
+
+_INTERVAL_S = 1.0
+_MAX_S = 10.0  # longest time between two readings
+_MAX_LOAD = 0.005  # CPU seconds per second, for reading and for storing each
+_STORE_INTERVAL_S = 5.0  # initially; a killed session loses this much at its end
+_STORE_SHARE = 0.005  # or this share of the session's length, whichever is more
+_TIMEOUT_S = 10.0  # for drivers
+
+Keep = Callable[[Session], None]
+
+
+@contextmanager
+def measure(find_devices: Callable[[], Collector], number: int, keep: Keep) -> Iterator[None]:
+    """A context manager that measures the hardware in a background thread while its block runs.
+
+    Args:
+        find_devices: finds the devices; called in the thread.
+        number: session number.
+        keep: stores the measurements so far; called in the thread, from time to time and at the end. Its exceptions are
+            logged and otherwise ignored.
+    """
+    sampler = _Sampler(find_devices, number, keep)
+    thread = threading.Thread(target=sampler.run, name="hardware", daemon=True)
+    thread.start()
+    sampler.ready.wait(_TIMEOUT_S)
+    try:
+        yield
+    finally:
+        sampler.stop.set()
+        thread.join(_TIMEOUT_S)
+        sampler.abandoned.set()
+
+
+@dataclass(slots=True)
+class _Sampler:
+    find_devices: Callable[[], Collector]
+    number: int
+    keep: Keep
+    ready: threading.Event = field(default_factory=threading.Event)
+    stop: threading.Event = field(default_factory=threading.Event)
+    abandoned: threading.Event = field(default_factory=threading.Event)
+    interval_s: float = _INTERVAL_S
+    store_at: float = 0.0
+
+    def run(self) -> None:
+        """Read the devices until the session is over."""
+        try:
+            collector = self.find_devices()
+            collector.collect(time.time(), time.monotonic())
+            self.ready.set()
+            started = time.monotonic()
+            self._store(collector, started, complete=False)
+            while not self.stop.wait(self.interval_s):
+                cost = time.thread_time()
+                collector.collect(time.time(), time.monotonic())
+                self.interval_s = min(_MAX_S, max(_INTERVAL_S, (time.thread_time() - cost) / _MAX_LOAD))
+                if time.monotonic() >= self.store_at:
+                    self._store(collector, started, complete=False)
+            collector.collect(time.time(), time.monotonic())
+            self._store(collector, started, complete=True)
+        except Exception as error:  # measuring never stops the run
+            _log.warning("hardware measurement has stopped: %s", describe_error(error))
+            _log.debug("measuring failed", exc_info=True)
+        finally:
+            self.ready.set()
+
+    def _store(self, collector: Collector, started: float, *, complete: bool) -> None:
+        if self.abandoned.is_set():
+            return  # the run ended without waiting for this thread, and its files are closed
+        cost = time.thread_time()
+        try:
+            self.keep(collector.session(self.number, complete=complete))
+        except Exception as error:  # such as a full disk, which writing the result will report too
+            _log.info("the hardware measurements could not be stored: %s", describe_error(error))
+        now = time.monotonic()
+        pause_s = (time.thread_time() - cost) / _MAX_LOAD
+        self.store_at = now + max(_STORE_INTERVAL_S, _STORE_SHARE * (now - started), pause_s)
+
+
+_COUNTER_LAG_S = 1.0  # a counter may update this rarely, and then by everything that has accumulated
+_MAX_GAP_S = 30.0  # between two power readings; a longer gap cannot be interpolated
+
+
+def energy_between(before: Reading, after: Reading, seconds: float, wraps_at_j: float | None) -> float | None:
+    """Joules between two readings.
+
+    The energy counter is preferred. If there is none, it stands still, or it was reset (for example because the driver
+    was reloaded), the power is interpolated linearly between the readings.
+
+    Args:
+        seconds: time between them, on a clock that stops while the machine sleeps.
+
+    Returns:
+        ``None`` if the energy is unknown.
+    """
+    counted = None
+    if before.energy_j is not None and after.energy_j is not None:
+        counted = _counted(before.energy_j, after.energy_j, seconds, wraps_at_j)
+        if counted:
+            return counted
+    powers = [reading.power_w for reading in (before, after) if reading.power_w is not None]
+    if len(powers) == 2 and seconds <= _MAX_GAP_S and all(0 <= power_w <= MAX_W for power_w in powers):
+        return sum(powers) / 2 * seconds
+    return None if _stands_still(before, after, seconds) else counted
+
+
+def _stands_still(before: Reading, after: Reading, seconds: float) -> bool:
+    """Whether the energy counter is broken, as in some virtual machines. Every device that is on draws some power."""
+    return before.energy_j is not None and before.energy_j == after.energy_j and seconds >= _COUNTER_LAG_S
+
+
+def _counted(before_j: float, after_j: float, seconds: float, wraps_at_j: float | None) -> float | None:
+    most_j = MAX_W * (seconds + _COUNTER_LAG_S)
+    if wraps_at_j is None:
+        return after_j - before_j if 0 <= after_j - before_j <= most_j else None
+    if seconds > _MAX_GAP_S and most_j > wraps_at_j:
+        return None  # it may have wrapped more than once
+    counted = (after_j - before_j) % wraps_at_j
+    return counted if counted <= most_j else None
+
+
+PROBES: dict[DeviceKind, tuple[Callable[[], Sequence[Device]], ...]] = {
+    DeviceKind.GPU: (nvidia_gpus, amd_gpus),
+    DeviceKind.CPU: (cpu_packages,),
+}
+
+
+def find_devices() -> Collector:
+    """Find the devices of this machine. This may take seconds if a driver has to be woken."""
+    devices: list[Device] = []
+    missing: dict[DeviceKind, str] = {}
+    for kind, probes in PROBES.items():
+        found: list[Device] = []
+        reasons: list[str] = []
+        for probe in probes:
+            try:
+                found += probe()
+            except NoDevices as error:
+                reasons.append(str(error))
+            except Exception as error:  # a driver may raise anything
+                reasons.append(f"{probe.__name__}: {describe_error(error)}")
+        devices += found
+        if not found:
+            missing[kind] = "; ".join(reasons)
+    return Collector(devices, read_host, missing)
+
+
+_MAX_OTHERS = 8  # number of foreign process ids to remember
+
+
+@dataclass(frozen=True, slots=True)
+class _Snapshot:
+    at: float
+    clock_s: float
+    readings: tuple[Reading | None, ...]
+    host: HostReading | None
+
+
+@dataclass(slots=True)
+class Collector:
+    """Reads devices repeatedly and stores what happened between readings.
+
+    Attributes:
+        host: reads memory and CPU time.
+        missing: why there are no devices of a kind.
+    """
+
+    devices: Sequence[Device]
+    host: Callable[[], HostReading]
+    missing: dict[DeviceKind, str] = field(default_factory=dict)
+    _logs: list[DeviceLog] = field(default_factory=list)
+    _slices: list[Slice] = field(default_factory=list)
+    _last: _Snapshot | None = None
+    _per_slice: int = 1
+    _snapshots: int = 0
+    _faults: list[str] = field(default_factory=list)
+
+    def __post_init__(self) -> None:
+        self._logs = [DeviceLog(device.info) for device in self.devices]
+
+    def collect(self, at: float, clock_s: float) -> None:
+        """Read all devices.
+
+        Args:
+            at: Unix time in seconds.
+            clock_s: a monotonic clock that stops while the machine sleeps.
+        """
+        host = None
+        try:
+            host = self.host()
+        except Exception as error:
+            fault = f"memory of the machine: {describe_error(error)}"
+            if fault not in self._faults:
+                self._faults.append(fault)
+        readings = tuple(self._read(index, device) for index, device in enumerate(self.devices))
+        self._note_users(readings, host)
+        now = _Snapshot(at, clock_s, readings, host)
+        before, self._last = self._last, now
+        if before is not None and clock_s > before.clock_s:
+            # Merge into the last slice until it covers as many readings as the others, then start a new one.
+            self._note_counters(before, now)
+            period = self._between(before, now)
+            if self._snapshots % self._per_slice and self._slices:
+                self._slices[-1] = merged(self._slices[-1], period)
+            else:
+                self._slices.append(period)
+            self._snapshots += 1
+            if len(self._slices) == MAX_SLICES and self._snapshots % self._per_slice == 0:
+                self._slices = merge_pairs(self._slices)
+                self._per_slice *= 2
+
+    def session(self, number: int, *, complete: bool) -> Session:
+        """The measurements so far."""
+        return Session(
+            number, complete, tuple(self._logs), tuple(self._slices), dict(self.missing), tuple(self._faults)
+        )
+
+    def _read(self, index: int, device: Device) -> Reading | None:
+        log = self._logs[index]
+        try:
+            reading = device.read()
+        except Exception as error:
+            self._logs[index] = replace(log, faults={**log.faults, "read": describe_error(error)})
+            return None
+        self._logs[index] = replace(log, faults={**log.faults, **reading.faults})
+        return reading
+
+    def _note_counters(self, before: _Snapshot, now: _Snapshot) -> None:
+        for index, (x, y) in enumerate(zip(before.readings, now.readings, strict=True)):
+            log = self._logs[index]
+            if x is None or y is None or x.energy_j is None or y.energy_j is None:
+                continue
+            if x.energy_j != y.energy_j:
+                self._logs[index] = replace(log, counted=True)
+            elif _stands_still(x, y, now.clock_s - before.clock_s):
+                faults = {**log.faults, "energy_j": "its energy counter stands still"}
+                self._logs[index] = replace(log, faults=faults)
+
+    def _note_users(self, readings: Sequence[Reading | None], host: HostReading | None) -> None:
+        if host is None:
+            return
+        for index, reading in enumerate(readings):
+            if reading is None or not (reading.pids or reading.drawing):
+                continue
+            log, foreign = self._logs[index], reading.pids - host.pids
+            known = {pid for pid in foreign if os.path.exists(f"/proc/{pid}")}
+            self._logs[index] = replace(
+                log,
+                ours=log.ours or bool((reading.pids | reading.drawing) & host.pids),
+                others=tuple(sorted(known.union(log.others))[:_MAX_OTHERS]),
+                strangers=log.strangers or len(known) < len(foreign),
+            )
+
+    def _between(self, before: _Snapshot, now: _Snapshot) -> Slice:
+        seconds = now.clock_s - before.clock_s
+        a, b = before.host, now.host
+        busy_s = total_s = 0.0
+        if a is not None and b is not None and b.total_s > a.total_s:
+            total_s = b.total_s - a.total_s
+            # The kernel may decrease the time spent waiting for disks.
+            busy_s = min(max(0.0, b.busy_s - a.busy_s), total_s)
+        return Slice(
+            start=before.at,
+            end=now.at,
+            seconds=seconds,
+            devices=tuple(
+                _usage(x, y, seconds, log.info.wraps_at_j)
+                for x, y, log in zip(before.readings, now.readings, self._logs, strict=True)
+            ),
+            memory_bytes=max_known(*(host.memory_bytes for host in (a, b) if host is not None)),
+            system_bytes=max_known(*(host.system_bytes for host in (a, b) if host is not None)),
+            busy_s=busy_s,
+            total_s=total_s,
+        )
+
+
+def _usage(before: Reading | None, now: Reading | None, seconds: float, wraps_at_j: float | None) -> DeviceUsage:
+    seen = [reading for reading in (before, now) if reading is not None]
+    energy_j = energy_between(before, now, seconds, wraps_at_j) if before is not None and now is not None else None
+    busy = [reading.busy_pct for reading in seen if reading.busy_pct is not None]
+    return DeviceUsage(
+        energy_j=0.0 if energy_j is None else energy_j,
+        known_s=0.0 if energy_j is None else seconds,
+        memory_bytes=max_known(*(reading.memory_bytes for reading in seen)),
+        busy_s=sum(busy) / len(busy) / 100 * seconds if busy else 0.0,
+        load_known_s=seconds if busy else 0.0,
+        temperature_c=max_known(*(reading.temperature_c for reading in seen)),
+    )

@@ -1,0 +1,561 @@
+"""The pydantic models of a result file. They serialize it, validate it and generate its JSON schema.
+
+Rates are fractions from 0 to 1 and are never rounded. ``None`` means undefined or not measured. Definitions:
+docs/reference/results.md.
+
+A file may come from a different tool and have only totals; all other fields then have their defaults. Its counts are
+trusted, and only values that would break the arithmetic are refused. Results are computed in `halo_forge.results`, not
+here. To add a key, add a field here.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterable
+from dataclasses import replace
+from enum import StrEnum
+from pkgutil import resolve_name
+from typing import Annotated, Any, Literal, Self
+
+from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Field, computed_field, model_validator
+from pydantic_core import PydanticCustomError
+
+from halo_forge._util.privacy import without_home
+from halo_forge._util.text_fields import Label
+from halo_forge.types import Caveat, Estimate, Feedback, JSONObject, Prices
+from halo_forge.types.display import render
+from halo_forge.types.episode import Ending
+
+MAX_TRIES = 20
+NAMES_LIMIT = "prompt_names_step_limit"  # a key of a run's settings, present only if true
+_MAX = 10**15  # a larger number is a mistake and would break the arithmetic
+_MAX_PROBLEMS = 10_000_000
+_MAX_K_DIGITS = 9  # digits
+
+
+def _valid_ks(value: object) -> object:
+    """Drop the entries of a mapping of rates whose key is not a positive integer."""
+    if not isinstance(value, dict):
+        return value
+    return {k: rate for k, rate in value.items() if 0 < len(str(k)) <= _MAX_K_DIGITS and str(k).isdecimal() and int(k)}
+
+
+Count = Annotated[int, Field(strict=True, ge=0, le=_MAX)]
+Amount = Annotated[float, Field(strict=True, ge=0, le=_MAX, allow_inf_nan=False)]
+Rate = Annotated[float, Field(strict=True, ge=0, le=1, allow_inf_nan=False)]
+Difference = Annotated[float, Field(strict=True, ge=-1, le=1, allow_inf_nan=False)]
+Bounds = tuple[Rate, Rate]
+
+
+class _ResultModel(BaseModel):
+    model_config = ConfigDict(
+        frozen=True,
+        extra="ignore",
+        use_attribute_docstrings=True,
+        json_schema_extra={"additionalProperties": False},
+        defer_build=True,
+    )
+
+
+def _omitted_if_empty(default: object) -> Any:
+    """A field that is left out of the file when it is empty, as it is in runs with a single try."""
+    return Field(default=default, exclude_if=lambda value: not value)
+
+
+def _omitted_if_none() -> Any:
+    """A field that is left out of the file when it is not known, as it is in most runs without an agent."""
+    return Field(default=None, exclude_if=lambda value: value is None)
+
+
+class TryCount(_ResultModel):
+    """Counts for one later try of one problem."""
+
+    n: Count = 0
+    """samples that got this try and were judged"""
+    c: Count = 0
+    """samples that passed in this try"""
+
+    @model_validator(mode="after")
+    def _at_most_n(self) -> Self:
+        if self.c > self.n:
+            raise PydanticCustomError("counts", "counts more samples that passed than were judged")
+        return self
+
+
+class ProblemCount(_ResultModel):
+    """Counts for one problem, used to pair runs."""
+
+    n: Annotated[int, Field(strict=True, ge=1, le=_MAX)]
+    """judged samples"""
+    c: Count
+    """judged samples that passed"""
+    hash: str | None = None
+    """hash of everything that decides a verdict; null in files of tools that have none"""
+    compiled: Count | None = None
+    """samples that compiled"""
+    category: str | None = None
+    group: str | None = _omitted_if_none()
+    """problems of one group count as one observation in comparisons"""
+    tries: dict[int, TryCount] = _omitted_if_empty({})
+    """counts for later tries, by try number (2 and up)"""
+
+    @model_validator(mode="after")
+    def _at_most_n(self) -> Self:
+        if max(self.c, self.compiled or 0) > self.n:
+            raise PydanticCustomError("counts", "counts more samples that passed or compiled than were judged")
+        return self
+
+
+class CategoryCount(_ResultModel):
+    """Counts for the problems of one category."""
+
+    total: Count = 0
+    passed: Count = 0
+    """problems whose first sample passed"""
+    solved: Count = 0
+    """problems with at least one sample that passed"""
+
+
+class SampleCount(_ResultModel):
+    """Counts of judged samples."""
+
+    total: Count = 0
+    compiled: Count = 0
+    passed: Count = 0
+    repeats: Count = 0
+    """samples with the same program as an earlier sample of the problem, which take its verdict"""
+
+
+class TokenCount(_ResultModel):
+    """Tokens of all samples; null if the engine or the file did not count them."""
+
+    prompt: Count | None = None
+    """the prompt is counted once for each sample, and for an agent once for each step"""
+    cached: Count | None = _omitted_if_none()
+    """prompt tokens that came from a cache"""
+    cache_write: Count | None = _omitted_if_none()
+    """prompt tokens that a service wrote to its cache"""
+    completion: Count | None = None
+    truncated: Count = 0
+    """samples that ended at the token limit"""
+    per_second: Amount | None = None
+    """generated tokens per wall second of generation"""
+    thinking: Count | None = None
+    """completion tokens that belong to thinking"""
+    thinking_cut: Count = 0
+    """samples that ended, for any reason, before their thinking did and so have no answer"""
+    estimated: Count = _omitted_if_empty(0)
+    """samples whose tokens, and so their cost, are estimates, because their stream was closed"""
+
+
+class AfterCode(_ResultModel):
+    """What --stop-after-code would have done to the answers of a run without it."""
+
+    samples: Count = 0
+    """answers that go on after their first complete program"""
+    tokens: Count = 0
+    """an estimate of the tokens after those programs"""
+    other_programs: Count = 0
+    """samples whose judged program would have been another one"""
+    other_programs_passed: Count = 0
+    """those of them that passed as they are, and so might have failed"""
+
+
+class LaterTry(_ResultModel):
+    """Counts for one later try, over the samples that failed the previous try."""
+
+    samples: Count = 0
+    """samples with a verdict"""
+    passed: Count = 0
+    unscored: Count = 0
+    """samples that could not be judged"""
+    missing: Count = 0
+    """samples that have not got this try yet"""
+    outcomes: dict[str, Count] = {}
+    prompt_tokens: Count | None = None
+    """prompt tokens of the whole conversation up to this try"""
+    completion_tokens: Count | None = None
+    cost: Amount | None = None
+    """US dollars; null without prices"""
+
+
+class EndingCount(_ResultModel):
+    """Counts of the judged episodes that ended in one way."""
+
+    episodes: Count = 0
+    passed: Count = 0
+
+
+class SweBenchCount(_ResultModel):
+    """The rate that SWE-bench's leaderboard would state. All other rates leave out what could not be judged."""
+
+    asked: Count = 0
+    """instances of the run, with or without a prediction and a verdict"""
+    resolved: Count = 0
+    """instances whose first sample passed"""
+    official_rate: Rate | None = None
+    """resolved / asked"""
+    official_images: bool = False
+    """whether the tests ran in the official docker images"""
+
+
+class AgentCount(_ResultModel):
+    """Counts over the judged episodes of an agent."""
+
+    episodes: Count = 0
+    steps: Count = 0
+    """replies of the model"""
+    median_steps: Amount | None = None
+    max_steps: Count | None = None
+    """steps of the longest episode"""
+    commands: Count = 0
+    format_errors: Count = 0
+    """replies without a usable call"""
+    cut_replies: Count = 0
+    """replies that reached the token limit"""
+    withheld_replies: Count = 0
+    """format errors for which the server sent no reply; the tokens and the cost do not include them"""
+    continuable: Count = 0
+    """episodes that ended at the step limit, and have all that a higher limit needs to continue them"""
+    max_context: Count | None = None
+    """tokens of the longest conversation"""
+    endings: dict[str, EndingCount] = {}
+    """by why they ended; definitions: docs/reference/agents.md"""
+
+
+class MeanTokens(_ResultModel):
+    """Tokens of one problem up to its first pass, as a mean over problems; null if they were not counted."""
+
+    prompt: Amount | None = None
+    completion: Amount | None = None
+
+
+class FeedbackGain(_ResultModel):
+    """Compares n tries with feedback against n independent samples, paired by problem."""
+
+    pass_at_k: Rate
+    """pass@k of the independent samples, for k = n"""
+    difference: Difference
+    """the rate after n tries minus pass@n"""
+    interval: tuple[Difference, Difference] | None = None
+    """95% interval of the difference; null for a single problem"""
+    tokens_with_feedback: MeanTokens = MeanTokens()
+    tokens_asking_again: MeanTokens = MeanTokens()
+
+
+class Timing(_ResultModel):
+    """Wall seconds, summed over all sessions of a resumed run."""
+
+    generation_time: Amount | None = None
+    """null if the samples came from a file"""
+    verification_time: Amount | None = None
+    """the time in which at least one sample was being judged"""
+    verification_span: Amount | None = _omitted_if_none()
+    """from the start of the first judging to the last verdict, including the waits for the model"""
+    load_time: Amount | None = _omitted_if_none()
+    """starting the engine and loading the model, which is in no other figure; only if halo-forge loaded one"""
+
+
+class Cost(_ResultModel):
+    """Cost of the tokens; null if they were not counted."""
+
+    currency: Literal["USD"] = "USD"
+    price_in: Amount
+    """US dollars per million prompt tokens"""
+    price_out: Amount
+    """US dollars per million generated tokens"""
+    price_cached: Amount | None = _omitted_if_none()
+    """US dollars per million prompt tokens from a cache"""
+    price_cache_write: Amount | None = _omitted_if_none()
+    """US dollars per million prompt tokens that are written to a cache"""
+    prompt_tokens: Count | None = None
+    completion_tokens: Count | None = None
+    total: Amount | None = None
+    """cost of all samples, including those that could not be judged"""
+    per_solved: Amount | None = None
+    """total divided by solved problems; null if none was solved"""
+
+    @property
+    def prices(self) -> Prices:
+        """The prices from which the cost was calculated."""
+        return Prices(self.price_in, self.price_out, self.price_cached, self.price_cache_write)
+
+
+class HardwareFigures(_ResultModel):
+    """Hardware use of a run or of one phase; null if not measured. GB are GiB."""
+
+    model_config = ConfigDict(extra="allow")  # keep and show measurements of other tools
+
+    seconds: Amount = 0.0
+    """measured seconds"""
+    gpu_peak_memory_gb: Amount | None = None
+    """GPU memory in use, by any process"""
+    gpu_power_avg_w: Amount | None = None
+    """mean power of all GPUs together"""
+    gpu_energy_wh: Amount | None = None
+    gpu_utilization_pct: Amount | None = None
+    """mean, 0 to 100"""
+    gpu_temperature_max_c: float | None = None
+    cpu_power_avg_w: Amount | None = None
+    cpu_energy_wh: Amount | None = None
+    """energy of the CPU packages"""
+    cpu_utilization_pct: Amount | None = None
+    """mean over all CPUs of the machine, 0 to 100"""
+    peak_memory_gb: Amount | None = None
+    """resident memory of the run's processes, including the programs being judged"""
+    system_peak_memory_gb: Amount | None = None
+    """peak memory in use on the whole machine (total minus available)"""
+
+
+class Hardware(HardwareFigures):
+    """Hardware use over all sessions of the run. Definitions: docs/reference/hardware.md."""
+
+    phases: dict[str, HardwareFigures | None] = {}
+    """the same figures for generation and for judging, which overlap"""
+    energy_wh: Amount | None = None
+    """energy of GPUs and CPUs, as far as the machine can measure it"""
+    wh_per_solved: Amount | None = None
+    """energy divided by solved problems; null if none was solved"""
+    tokens_per_wh: Amount | None = None
+    """generated tokens per watt hour"""
+    energy_source: dict[str, str | None] = {}
+    """where the energy figures come from, by gpu and cpu"""
+    devices: tuple[JSONObject, ...] = ()
+    """measured devices"""
+    series: dict[str, list[float | None] | None] = {}
+    """columns of equal length for a chart; a column without any data is null"""
+    notes: tuple[str, ...] = ()
+    """notes for the reader"""
+    reasons: dict[str, str] = {}
+    """why a figure is null, by its key"""
+
+
+class Intervals(_ResultModel):
+    """95% intervals: what the model may reach on other problems of this kind."""
+
+    level: float = 0.95
+    groups: Count | None = _omitted_if_none()
+    """the number of independent observations; only if the problems of a group count as one here too"""
+    pass_rate: Bounds | None = None
+    compile_rate: Bounds | None = None
+    bad_edit_rate: Bounds | None = None
+    pass_at_k: dict[int, Bounds | None] = {}
+    metrics: dict[str, Bounds | None] = {}
+    pass_after_tries: dict[int, Bounds | None] = _omitted_if_empty({})
+
+
+class CommonFailure(_ResultModel):
+    """One reason for which nearly all samples failed, across problems and programs. Seldom the model's fault."""
+
+    samples: Count
+    """samples that failed for this reason"""
+    problems: Count
+    """problems with such samples"""
+    reason: str
+    """text of the reason, from one of the samples"""
+    advice: str
+    """what may help"""
+
+
+class RunState(StrEnum):
+    """Whether a process is working on an unfinished run."""
+
+    RUNNING = "running"
+    STOPPED = "stopped"
+
+
+class Unfinished(_ResultModel):
+    """How far a run is that has not written its result. The counts are of first tries."""
+
+    state: RunState
+    judged: Count = 0
+    """samples with a verdict, and those that could not be judged"""
+    wanted: Count | None = None
+    """requested samples; null for a run of a release that did not store the number"""
+    waiting: Count = 0
+    """samples that are generated and not yet judged"""
+    playing: Count = 0
+    """episodes that have a step and no ending"""
+
+    def __str__(self) -> str:
+        of_all = "" if self.wanted is None else f" of {self.wanted}"
+        return f"{self.state}, {self.judged}{of_all} judged"
+
+
+def _caveats_without_home(caveats: tuple[Caveat, ...]) -> tuple[Caveat, ...]:
+    return tuple(replace(one, what=without_home(one.what), advice=without_home(one.advice)) for one in caveats)
+
+
+class Result(_ResultModel):
+    """halo-forge's result file. Rates are fractions from 0 to 1; null means undefined or not measured."""
+
+    total: Annotated[int, Field(strict=True, ge=0, le=_MAX_PROBLEMS)] | None = None
+    """problems with at least one judged sample"""
+    passed: Count | None = None
+    """problems whose first judged sample passed"""
+    pass_rate: Rate | None = None
+    """passed / total"""
+    pass_at_k: Annotated[dict[int, Rate | None], BeforeValidator(_valid_ks)]
+    """k -> mean over problems of the unbiased estimate; null if a problem has fewer than k judged samples"""
+    pass_after_tries: Annotated[dict[int, Rate | None], BeforeValidator(_valid_ks)] = _omitted_if_empty({})
+    """n -> mean over problems of the share of samples that pass within n tries"""
+    later_tries: dict[int, LaterTry] = _omitted_if_empty({})
+    """counts for later tries, by try number (2 and up). Fields that do not mention tries describe the first try"""
+    feedback_gain: dict[int, FeedbackGain | None] = _omitted_if_empty({})
+    """by the number of tries, from 2; null if a problem has fewer judged samples than that"""
+    by_category: dict[str, CategoryCount] = {}
+    timing: Timing = Timing()
+    metrics: dict[str, Rate | None] = {}
+    """metrics requested with --metrics: pass^k, and G-Pass@k at a threshold"""
+    compile_rate: Rate | None = None
+    """samples that compile / judged samples"""
+    bad_edit_rate: Rate | None = None
+    """samples whose edit can't be applied / judged samples of projects; null without projects"""
+    solved: Count | None = None
+    """problems with at least one sample that passed"""
+    samples: SampleCount = SampleCount()
+    unscored: Count = 0
+    """samples that could not be judged; they are excluded from every rate"""
+    missing: Count = 0
+    """planned samples that were not generated or judged because the run ended early"""
+    unfinished: Unfinished | None = _omitted_if_none()
+    """only in the report of a running or stopped run, whose rates are not final; never in a run's own result file"""
+    worst_case_pass_at_1: Rate | None = _omitted_if_none()
+    """pass@1 if all unscored and missing samples failed; only if there are any"""
+    outcomes: dict[str, Count] = {}
+    """number of samples by outcome; definitions: docs/reference/verdicts.md"""
+    agent: AgentCount | None = _omitted_if_none()
+    """steps and endings, if the model worked as an agent"""
+    swe_bench: SweBenchCount | None = _omitted_if_none()
+    """the official rate, if the problems are instances of SWE-bench"""
+    tokens: TokenCount = TokenCount()
+    after_code: AfterCode | None = _omitted_if_none()
+    """only if --stop-after-code would have shortened an answer"""
+    cost: Cost | None = None
+    """null if no prices were given"""
+    hardware: Hardware | None = None
+    intervals: Intervals = Intervals()
+    common_failure: CommonFailure | None = None
+    missing_modules: dict[str, Count] = {}
+    """number of Python samples that failed because a module is not installed, by its name"""
+    answered_by: dict[str, Count] = {}
+    """number of samples by the model that a server's replies name"""
+    caveats: Annotated[tuple[Caveat, ...], AfterValidator(_caveats_without_home)] = ()
+    """reasons why the score may not reflect the model's skill; empty for a clean run"""
+    warnings: Annotated[tuple[str, ...], AfterValidator(without_home)] = ()
+    """each caveat as a sentence"""
+    judged_by: str | None = None
+    """tests, compile (no problem has tests), or mixed"""
+    judge_revisions: tuple[Count, ...] = ()
+    """the revisions of the judge that gave the verdicts of all tries; 0 stands for the releases that stored none"""
+    problems: dict[Label, ProblemCount] | None = None
+    run: Annotated[JSONObject, AfterValidator(without_home)] = {}
+    """settings and versions: docs/reference/results.md"""
+
+    path: Annotated[str, Field(exclude=True)] = ""
+    name: Annotated[str, Field(exclude=True)] = ""
+
+    @computed_field  # type: ignore[prop-decorator]
+    @property
+    def tokens_per_solved(self) -> float | None:
+        """Generated tokens divided by solved problems; null if none was solved."""
+        return self.tokens.completion / self.solved if self.solved and self.tokens.completion is not None else None
+
+    @property
+    def rates(self) -> dict[str, Estimate]:
+        """Every rate with its interval: ``pass_rate``, ``compile_rate``, ``pass@1``, ``pass_after_2``, metrics."""
+        bounds = self.intervals
+        found = {
+            "pass_rate": (self.pass_rate, bounds.pass_rate),
+            "compile_rate": (self.compile_rate, bounds.compile_rate),
+            **{f"pass@{k}": (rate, bounds.pass_at_k.get(k)) for k, rate in self.pass_at_k.items()},
+            **{f"pass_after_{n}": (rate, bounds.pass_after_tries.get(n)) for n, rate in self.pass_after_tries.items()},
+            **{name: (rate, bounds.metrics.get(name)) for name, rate in self.metrics.items()},
+        }
+        if self.bad_edit_rate is not None:
+            found["bad_edit_rate"] = (self.bad_edit_rate, bounds.bad_edit_rate)
+        return {name: self._estimate(*stated) for name, stated in found.items()}
+
+    def _estimate(self, rate: float | None, bounds: Bounds | None) -> Estimate:
+        low, high = (None, None) if bounds is None else bounds
+        return Estimate(rate, low, high, 0 if self.total is None else self.total, 0)
+
+    def groups_of(self, names: Iterable[str]) -> list[str] | None:
+        """The group of each of these problems, for the intervals of a rate; ``None`` if each counts by itself."""
+        if self.intervals.groups is None or self.problems is None:
+            return None
+        return [self.problems[name].group or name for name in names]
+
+    @property
+    def most_tries(self) -> int:
+        """The maximum number of tries per sample in this run."""
+        tries = self.setting("tries")
+        return tries if type(tries) is int and 1 <= tries <= MAX_TRIES else 1
+
+    @property
+    def feedback(self) -> Feedback:
+        """What the model was told before a later try."""
+        return Feedback.FULL if self.setting("feedback") == Feedback.FULL else Feedback.ERRORS
+
+    @property
+    def all_tries(self) -> dict[int, LaterTry]:
+        """Counts for every try by its number: the first try, followed by `later_tries`."""
+        tokens = {"prompt_tokens": self.tokens.prompt, "completion_tokens": self.tokens.completion}
+        first = LaterTry.model_validate({"samples": self.samples.total, "passed": self.samples.passed, **tokens})
+        return {1: first, **self.later_tries}
+
+    @property
+    def can_continue(self) -> bool:
+        """Whether episodes ended at the step limit, and the same run accepts a higher one."""
+        at_limit = None if self.agent is None else self.agent.endings.get(Ending.STEP_LIMIT)
+        if self.agent is None or at_limit is None:
+            return False
+        return self.agent.continuable == at_limit.episodes and not self.setting(NAMES_LIMIT)
+
+    @property
+    def all_missing(self) -> int:
+        """The number of missing samples, summed over the first and all later tries."""
+        return self.missing + sum(later.missing for later in self.later_tries.values())
+
+    @property
+    def all_unscored(self) -> int:
+        """The number of samples that could not be judged, summed over the first and all later tries."""
+        return self.unscored + sum(later.unscored for later in self.later_tries.values())
+
+    @property
+    def energy_wh(self) -> float | None:
+        """The energy of the run in watt hours. If the file has no such key, the sum of its GPU and CPU energy."""
+        if self.hardware is None or "energy_wh" in self.hardware.model_fields_set:
+            return None if self.hardware is None else self.hardware.energy_wh
+        known = [wh for wh in (self.hardware.gpu_energy_wh, self.hardware.cpu_energy_wh) if wh is not None]
+        return math.fsum(known) if known else None
+
+    @property
+    def model(self) -> str | None:
+        """The name of the measured model."""
+        name = self.setting("model", "name")
+        return name if isinstance(name, str) else None
+
+    def records(self, *, later_tries: bool = False) -> list[JSONObject]:
+        """One dict per sample, with its verdict, read from the run's files. The list can be passed to ``pandas``.
+
+        Args:
+            later_tries: return one dict per try instead, with the try number under the key ``try``.
+
+        Raises:
+            ResultFileError: those files are missing, or belong to a later run.
+        """
+        read = resolve_name("halo_forge.results.records:records_of")  # by name, because that module imports this one
+        records: list[JSONObject] = read(self, later_tries=later_tries)
+        return records
+
+    def _repr_html_(self) -> str:
+        """The table that a notebook shows."""
+        return render("halo_forge.report.notebook:result_table", self)
+
+    def setting(self, *path: str) -> Any:
+        """A setting of the run, for example ``setting("sandbox", "tier")``; ``None`` if the file does not have it."""
+        value: Any = self.run
+        for step in path:
+            value = value.get(step) if isinstance(value, dict) else None
+        return value

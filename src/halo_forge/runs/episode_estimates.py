@@ -1,0 +1,47 @@
+"""Estimates what an agent's episodes typically take. A plan's upper bound is often a thousand times as much.
+
+The figures for each step, and the steps of an instance of SWE-bench, fit the means of 500 published trajectories
+(docs/reference/watching.md). The steps of other problems are an assumption.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from halo_forge.runs.planning import Workload, estimated_tokens
+from halo_forge.tasks.registry import kind_of
+from halo_forge.types import Problem
+from halo_forge.types.plan import RunPlan, Typical
+from halo_forge.types.usage import Usage
+
+_REPLY_TOKENS = 275
+_ADDED_TOKENS = 760  # what a reply and the output of its commands add to the conversation
+_SYSTEM_TOKENS = 200
+
+
+def with_typical(plan: RunPlan, workload: Workload) -> RunPlan:
+    """The plan with `RunPlan.typical`, if it has episodes that are still to be played."""
+    remaining = plan.samples - plan.generated
+    if workload.agent is None or not remaining:
+        return plan
+    episodes = [_episode(problem, workload, plan) for problem in workload.problems]
+    repeats = remaining / len(episodes)
+    prompt_tokens = round(repeats * sum(prompt for prompt, _ in episodes))
+    completion_tokens = round(repeats * sum(completion for _, completion in episodes))
+    prices = workload.spec.prices
+    cost = None if prices is None else prices.cost(Usage(prompt_tokens, completion_tokens))
+    if cost is not None and plan.cost is not None:
+        cost = min(cost, plan.cost)  # a cost limit may end episodes earlier
+    return replace(plan, typical=Typical(prompt_tokens, completion_tokens, cost))
+
+
+def _episode(problem: Problem, workload: Workload, plan: RunPlan) -> tuple[int, int]:
+    """The prompt tokens and the generated tokens of one typical episode."""
+    kind = kind_of(problem)
+    steps = min(kind.typical_steps, plan.max_steps or kind.typical_steps)
+    first = _SYSTEM_TOKENS + estimated_tokens(kind.describe(problem))
+    prompts = [first + number * _ADDED_TOKENS for number in range(steps)]
+    if plan.engine.context is not None:
+        prompts = [tokens for tokens in prompts if tokens <= plan.engine.context]
+    reply = min(_REPLY_TOKENS, workload.sampling.of(problem).max_total_tokens)
+    return sum(prompts), len(prompts) * reply

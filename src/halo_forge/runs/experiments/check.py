@@ -1,0 +1,131 @@
+"""Checks several specs before any of them runs, and plans them. No model is loaded, and nothing is written."""
+
+from __future__ import annotations
+
+import contextlib
+import hashlib
+import json
+import math
+import os
+import threading
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from halo_forge.errors import Cancelled
+from halo_forge.runs.child import call_in_child
+from halo_forge.runs.dry_run import checked_plan
+from halo_forge.runs.experiments.suite_file import within
+from halo_forge.runs.fields import SCRIPTED
+from halo_forge.runs.from_model import FromModel
+from halo_forge.runs.inputs import ChosenProblems, choose_problems
+from halo_forge.runs.judging import Judging, open_judging
+from halo_forge.runs.outputs import Outputs, check_writable, refuse_inputs
+from halo_forge.runs.spec import JudgingSettings, RunSpec
+from halo_forge.store import RunFiles
+from halo_forge.types import JSONObject
+from halo_forge.types.events import Listener, ignore
+from halo_forge.types.plan import DryRun, RunPlan
+from halo_forge.version import JUDGE_REVISION, __version__
+
+_CHOOSING = ("prompts", "limit", "only", "shard", "since", "until", "shuffle", "protocol")
+_NEVER_MATTER = ("fresh", "rejudge", "retry_refused", "workers", "cluster", "concurrency", "hardware_metrics", "output")
+
+
+@dataclass(frozen=True, slots=True)
+class CheckRequest:
+    """The runs to check.
+
+    Attributes:
+        specs: by title, each with an output.
+        alpha: the level at which two of the models will be tested against each other.
+        dry_run: whether to open the engines and ask the servers too, and to build no environment.
+    """
+
+    specs: Mapping[str, RunSpec]
+    alpha: float
+    dry_run: bool
+
+
+@dataclass(frozen=True, slots=True)
+class Checked:
+    """The plan of all runs, and for each title a digest that changes whenever the run might give another result."""
+
+    plan: DryRun
+    digests: dict[str, str]
+
+
+def check_in_child(request: CheckRequest, listener: Listener, cancel: threading.Event) -> Checked:
+    """Run `check` in a child process, because it opens a sandbox."""
+    sent = dict(request.specs)
+    for title, spec in request.specs.items():
+        if callable(spec.model):  # the check calls no model function, and not every function can be pickled
+            sent[title] = spec.model_copy(update={"model": str})
+    checked: Checked = call_in_child(f"{__name__}:check", replace(request, specs=sent), listener, cancel)
+    return checked
+
+
+def check(request: CheckRequest, listener: Listener, cancel: threading.Event) -> Checked:
+    """Validate several runs without starting them.
+
+    Raises:
+        UserError: a run could not start. The message starts with its title.
+    """
+    specs = request.specs
+    benchmarks: dict[str, list[str]] = {}  # loading problems and trying the judges is slow, so each is done once
+    for title, spec in specs.items():
+        key = repr([getattr(spec, name) for name in (*_CHOOSING, *JudgingSettings.model_fields)])
+        benchmarks.setdefault(key, []).append(title)
+    digests, runs, precisions = {}, {}, []
+    for titles in benchmarks.values():
+        first = specs[titles[0]]
+        with contextlib.ExitStack() as stack:
+            with within(titles[0]):
+                chosen = choose_problems(first)
+                opening = open_judging(chosen.problems, first, ignore, cancel, first.harness, dry_run=request.dry_run)
+                judging = stack.enter_context(opening)
+            of_models = []
+            for title in titles:
+                if cancel.is_set():
+                    raise Cancelled("stopped")
+                spec = specs[title]
+                with within(title):
+                    source, sampling = _checked_source(spec, chosen, cancel)
+                    run = _plan(source, spec, chosen, judging, dry_run=request.dry_run)
+                runs[title] = replace(run, title=title)
+                digests[title] = _digest(spec, {**judging.identity(), "sampling": sampling})
+                of_models.append(source.workload(judging.problems).precision(chosen.problems.name, request.alpha))
+            precisions.append(max(of_models, key=lambda one: one.smallest_difference or math.inf))
+    return Checked(DryRun(tuple(runs[title] for title in specs), tuple(precisions)), digests)
+
+
+def _checked_source(spec: RunSpec, chosen: ChosenProblems, cancel: threading.Event) -> tuple[FromModel, JSONObject]:
+    """The source of a run's samples and its sampling settings, after the checks that need no open engine."""
+    output = Path(str(spec.output))
+    refuse_inputs(output, spec.inputs)
+    check_writable(output.parent, str(output))
+    RunFiles.of(output).refuse_other_kinds()
+    Outputs.checked(spec, output)
+    source = FromModel(spec, chosen, ignore, cancel)
+    return source, source.check(output)
+
+
+def _plan(source: FromModel, spec: RunSpec, chosen: ChosenProblems, judging: Judging, *, dry_run: bool) -> RunPlan:
+    with source.preview(can_open=False):
+        run = source.plan(judging.problems)
+    is_complete = run.judged == run.samples and run.completion_tokens == 0  # its server need not be up
+    return checked_plan(source, spec, chosen, judging) if dry_run and not is_complete else run
+
+
+def _digest(spec: RunSpec, identity: JSONObject) -> str:
+    settings = {name: value for name, value in spec.given().items() if name not in _NEVER_MATTER}
+    content = [__version__, JUDGE_REVISION, settings, identity, _file_states(spec.model)]
+    return hashlib.sha256(json.dumps(content, sort_keys=True, default=repr).encode()).hexdigest()
+
+
+def _file_states(model: object) -> list[tuple[str, int, int]]:
+    """The path, size and modification time of a model's files. Hashing them is slow, so only the run does it."""
+    if not isinstance(model, str) or not os.path.exists(name := model.removeprefix(SCRIPTED)):
+        return []
+    files = sorted(file for file in (Path(name), *Path(name).glob("**/*")) if file.is_file())
+    return [(str(file), file.stat().st_size, file.stat().st_mtime_ns) for file in files]

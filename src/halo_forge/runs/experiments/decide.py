@@ -1,0 +1,345 @@
+"""`decide`: sample two models in stages, until it is clear how they compare or more samples would not help.
+
+Each stage ends with an interim analysis, and is called a "look".
+
+A look is two ordinary runs, which grow by problems and then by samples. The rule is `halo_forge.comparison.interim`.
+Nothing but the runs is needed to resume: the looks are made again, and find their samples.
+"""
+
+from __future__ import annotations
+
+import glob
+import hashlib
+import os
+import threading
+from collections.abc import Sequence
+from dataclasses import asdict, replace
+from pathlib import Path
+from typing import Any
+
+from halo_forge.comparison import margin, side_by_side
+from halo_forge.comparison.checks import common_problems, obstacles
+from halo_forge.comparison.decision import Decision
+from halo_forge.comparison.interim import Evidence, Look, Question, can_settle, examine, fewest_problems, plan_looks
+from halo_forge.errors import EngineError, TooFewProblems, UserError, pluralise, quote_path
+from halo_forge.models.registry import find_model
+from halo_forge.report.comparison_text import format_points
+from halo_forge.report.decision_text import to_json
+from halo_forge.results import load_results
+from halo_forge.results.revisions import has_other_revision, judges_in_words, prompt_revision_of
+from halo_forge.results.schema import Result
+from halo_forge.results.tries import AfterTries
+from halo_forge.runs.dry_run import unopened_plan
+from halo_forge.runs.experiments.check import CheckRequest, check_in_child
+from halo_forge.runs.experiments.contenders import SampledModel, StoredResult
+from halo_forge.runs.experiments.decide_settings import DecideSettings
+from halo_forge.runs.fields import path_or_rows
+from halo_forge.runs.inputs import choose_problems, fetched, id_file
+from halo_forge.runs.outputs import checked_page, safe_name, write_file
+from halo_forge.runs.publish import write_comparison_page
+from halo_forge.runs.resume import stored_prompt_revision
+from halo_forge.runs.spec import DEFAULT_SAMPLES, RunSpec
+from halo_forge.store.lines import encode_document
+from halo_forge.types.events import Listener, Note, Planned, without_plans
+from halo_forge.types.plan import DryRun
+from halo_forge.version import PROMPT_REVISION
+
+DECISION_FILE = "decision.json"
+_LEAST_JUDGED = 0.9  # the share of a look's samples that has to have a verdict
+Contender = SampledModel | StoredResult
+
+
+def decide(
+    models: Sequence[Any], prompts: Any, settings: DecideSettings, listener: Listener, cancel: threading.Event
+) -> Decision:
+    """Decide between two models, the baseline first, and write their results and `DECISION_FILE` into a folder.
+
+    Args:
+        models: each what a `RunSpec` takes, or a result or its file.
+
+    Raises:
+        UserError: a run cannot start, or the two are not comparable.
+        TooFewProblems: no answers could settle the question. Nothing was sampled.
+        EngineError: too many samples are missing or have no verdict. The others are kept.
+        Cancelled: `cancel` was set.
+    """
+    question = Question.of(settings.require, settings.margin)
+    sides, ids, folder = _prepare(models, prompts, settings, listener, cancel, dry_run=False)
+    page = _checked_page(settings, folder)
+    planned = plan_looks(len(ids), _max_samples(sides, settings, listener))
+    _check_enough_problems(question, planned[-1], listener)
+    listener(Planned(_plan(sides, ids, planned, listener, cancel, dry_run=False)))
+    made: list[Evidence] = []
+    for number, look in enumerate(planned, 1):
+        size = f"{pluralise(look.problems, 'problem')}, {pluralise(look.samples, 'sample')} each"
+        results = []
+        for role, side in zip(("baseline", "candidate"), sides, strict=True):
+            listener(Note(f"look {number} of {len(planned)}, {size}: {side.name}"))
+            result = side.result(ids[: look.problems], look.samples)
+            results.append(_with_record(result, role, question, planned, number))
+            _check_complete(result, look)
+        names = _comparable_problems(results)
+        baseline, candidate = (_counts(result, names, settings.most_tries) for result in results)
+        made.append(examine(baseline, candidate, look, planned[-1], question))
+        if question.is_over(made[-1]):
+            break
+        listener(Note(f"not settled: {format_points(made[-1].low)} to {format_points(made[-1].high)} pts"))
+    more = None
+    if not question.is_settled(made[-1].low, made[-1].high):
+        gaps = [c / n - base_c / base_n for (base_n, base_c), (n, c) in zip(baseline, candidate, strict=True)]
+        needed = margin.problems_to_settle(gaps, question.is_settled, planned[-1].alpha)
+        more = None if needed is None else needed - len(gaps)
+    comparison = side_by_side(results, ks=(1,), force=True, rule=question.rule, tries=settings.most_tries)
+    decision = Decision(question, planned, tuple(made), comparison, more)
+    write_file(folder / DECISION_FILE, encode_document(to_json(decision)))
+    if page is not None:
+        write_comparison_page(page, comparison, listener)
+    return decision
+
+
+def plan_decision(
+    models: Sequence[Any], prompts: Any, settings: DecideSettings, listener: Listener, cancel: threading.Event
+) -> DryRun:
+    """The dry run of `decide`: the plan of its last look, which it reaches unless it stops early."""
+    question = Question.of(settings.require, settings.margin)
+    sides, ids, folder = _prepare(models, prompts, settings, listener, cancel, dry_run=True)
+    _checked_page(settings, folder)
+    planned = plan_looks(len(ids), _max_samples(sides, settings, listener))
+    _check_enough_problems(question, planned[-1], listener)
+    return _plan(sides, ids, planned, listener, cancel, dry_run=True)
+
+
+def _checked_page(settings: DecideSettings, folder: Path) -> Path | None:
+    return checked_page(None if settings.html is None else str(settings.html), [folder / DECISION_FILE], folder.name)
+
+
+def _plan(
+    sides: Sequence[Contender],
+    ids: Sequence[str],
+    looks: Sequence[Look],
+    listener: Listener,
+    cancel: threading.Event,
+    *,
+    dry_run: bool,
+) -> DryRun:
+    first, last = looks[0], looks[-1]
+    with id_file(ids) as only:
+        of_last_look = {"only": only, "samples": last.samples}
+        specs = {
+            side.name: RunSpec(**side.spec.given() | of_last_look) for side in sides if isinstance(side, SampledModel)
+        }
+        if not dry_run:
+            return unopened_plan(specs, last.alpha, cancel)
+        plan = check_in_child(CheckRequest(specs, last.alpha, dry_run), listener, cancel).plan
+    if len(looks) == 1:
+        return plan
+    size = f"{pluralise(first.problems, 'problem')} with 1 sample each"
+    return replace(plan, notes=(f"this is the last of {len(looks)} looks; it may stop after the first, at {size}",))
+
+
+def _prepare(
+    models: Sequence[Any],
+    prompts: Any,
+    settings: DecideSettings,
+    listener: Listener,
+    cancel: threading.Event,
+    *,
+    dry_run: bool,
+) -> tuple[list[Contender], list[str], Path]:
+    """Validate the inputs of ``benchmark decide`` before anything is sampled.
+
+    Returns the two contenders (baseline first), the problem ids in sampling order, and the output folder.
+    """
+    if len(models) != 2:
+        raise UserError(f"a decision is between two models, not {len(models)}; give --model twice, the baseline first")
+    shared = settings.of_a_run() | {"prompts": path_or_rows(prompts), "samples": 1}  # rows may come only once
+    given = [_stored_result(model) or RunSpec(**shared, model=model) for model in models]
+    spec = next((one for one in given if isinstance(one, RunSpec)), None)
+    if spec is None:
+        raise UserError("both models are results, so nothing is left to sample; compare them with benchmark compare")
+    problem_set = choose_problems(spec).problems
+    names = _names(given, settings.model_name, listener, cancel, dry_run=dry_run)
+    folder = _folder(settings.output, safe_name("decide", names[0], "vs", names[1], problem_set.name))
+    seed = 0 if settings.seed is None else settings.seed
+    problems = [problem for problem in problem_set.problems if problem.fault is None]
+    revision = _prompt_revision(given, [folder / f"{name}.json" for name in names], spec, listener)
+    sides: list[Contender] = []
+    for one, name in zip(given, names, strict=True):
+        output = folder / f"{name}.json"
+        if isinstance(one, Result):
+            _check_stored(one, spec.for_problems(problems), output)
+            if has_other_revision(one):  # said before any token is paid for; the decision says how to judge it again
+                judged = f"the verdicts of {name} come from {judges_in_words(one)}"
+                listener(Note(f"WARNING: {judged}, so a difference may come from the judge", alarming=True))
+            sides.append(stored := StoredResult(name, one, output, seed))
+            problems = stored.shared_problems(problems)
+        else:
+            named = {"model_name": name} if settings.model_name or callable(one.model) else {}
+            run = RunSpec(**one.given() | named | {"prompt_revision": revision}, output=output)
+            sides.append(
+                SampledModel(name, run, without_plans(listener), cancel, _earlier_runs(name, problem_set.name))
+            )
+    if not problems:
+        raise UserError(f"no problem of {problem_set.name} can be judged; see why with halo-forge data check")
+    if left := len(problem_set.problems) - len(problems):
+        listener(Note(f"note: {pluralise(left, 'problem')} left out, which cannot be judged or which the result lacks"))
+
+    def place(name: str) -> bytes:
+        return hashlib.sha256(f"{seed}\0{name}".encode("utf-8", "surrogatepass")).digest()
+
+    return sides, sorted((problem.id for problem in problems), key=place), folder
+
+
+def _prompt_revision(
+    given: Sequence[Result | RunSpec], outputs: Sequence[Path], spec: RunSpec, listener: Listener
+) -> int:
+    """The revision of the prompts for both models: the user's, the started decision's, or a stored baseline's."""
+    if spec.prompt_revision is not None:
+        return spec.prompt_revision
+    started = None if spec.fresh else stored_prompt_revision(outputs)
+    of_results = (prompt_revision_of(one.run) for one in given if isinstance(one, Result))
+    revision = min(started or next(of_results, None) or PROMPT_REVISION, PROMPT_REVISION)
+    if revision != PROMPT_REVISION:
+        listener(Note(f"note: the prompts are of revision {revision}, like those of the stored samples"))
+    return revision
+
+
+def _stored_result(model: Any) -> Result | None:
+    """The stored result, if `model` is a `Result` or the path of a result file; ``None`` if it is a model to sample."""
+    if isinstance(model, Result):
+        return model
+    path = os.path.expanduser(model) if isinstance(model, str | os.PathLike) else ""
+    is_result = path.endswith(".json") and not path.startswith(("scripted:", "http", "@"))
+    return load_results([path]).results[0] if is_result else None
+
+
+def _names(
+    given: Sequence[Result | RunSpec],
+    chosen: Sequence[str],
+    listener: Listener,
+    cancel: threading.Event,
+    *,
+    dry_run: bool,
+) -> list[str]:
+    """Distinct names for the two models that are safe as file names, based on the user's `chosen` names if given."""
+
+    def name_of(one: Result | RunSpec) -> str:
+        if isinstance(one, Result):
+            return one.name or "baseline"
+        if callable(one.model):  # nothing shows that it is the function of an earlier call
+            return f"{getattr(one.model, '__name__', 'function').strip('<>')}-{os.urandom(3).hex()}"
+        source = find_model(str(one.model), one.engine)
+        return (source if dry_run else fetched(source, listener, cancel)).name
+
+    found = [name_of(one) for one in given]  # also if they are chosen, because it finds a wrong --model
+    if found[0] == found[1] and _at_server(given[0]) != _at_server(given[1]):
+        # A run knows a server's model only by its name, so with -a and -b the samples of one server would be taken for
+        # those of the server that stands in its place the next time.
+        found = [name + _at_server(one) for name, one in zip(found, given, strict=True)]
+    first, second = (safe_name(name) for name in chosen or found)
+    is_clash = first == second or Path(DECISION_FILE).stem in (first, second)
+    return [f"{first}-a", f"{second}-b"] if is_clash else [first, second]
+
+
+def _at_server(one: Result | RunSpec) -> str:
+    """A name suffix ``-HOST:PORT/PATH`` that identifies a model's server; empty if the model is not on a server."""
+    if isinstance(one, Result) or callable(one.model):
+        return ""
+    address = find_model(str(one.model), one.engine).address
+    return "" if address is None else f"-{address.base.partition('://')[2].removesuffix('/v1')}"
+
+
+def _folder(output: str | Path | None, name: str) -> Path:
+    folder = Path("results", name) if output is None else Path(output)
+    if output == "-" or folder.suffix == ".json" or (folder.exists() and not folder.is_dir()):
+        raise UserError(f"--output {quote_path(str(output))}: a decision leaves two results; name a folder for them")
+    return folder
+
+
+def _earlier_runs(name: str, problems: str) -> list[Path]:
+    """Where ``benchmark run`` and other decisions put their results of this model by default."""
+    others = Path("results").glob(f"decide-*-{safe_name(problems)}/{glob.escape(name)}.json")
+    return [Path("results", f"{safe_name(name, problems)}.json"), *sorted(others)]
+
+
+def _check_stored(result: Result, other: RunSpec, output: Path) -> None:
+    path = quote_path(result.path)
+    if result.path and output.resolve() == Path(result.path).resolve():
+        raise UserError(f"--output {quote_path(str(output.parent))} would replace {path}; name another folder")
+    if other.most_tries > 1:
+        raise UserError(f"--tries needs two models, and {path} is a result; give its model, or use benchmark compare")
+    if "sampling" in result.run and other.is_agent != (result.agent is not None):
+        way, advice = ("single answers", "--no-agent") if other.is_agent else ("an agent", "--agent")
+        raise UserError(f"{path} was measured with {way}; give {advice}")
+    tokens = result.setting("sampling", "max_tokens")
+    if tokens not in (None, other.sampling_settings().max_tokens) and not callable(other.model):
+        raise UserError(f"{path} was measured with another token limit; give --max-tokens {tokens}")
+
+
+def _max_samples(sides: Sequence[Contender], settings: DecideSettings, listener: Listener) -> int:
+    most = DEFAULT_SAMPLES if settings.max_samples is None else settings.max_samples
+    for side in sides:
+        if isinstance(side, StoredResult) and side.samples_each < most:
+            most = side.samples_each
+            listener(Note(f"note: {side.name} has {pluralise(most, 'sample')} a problem, so the other gets no more"))
+    is_greedy = settings.sampling_settings().temperature == 0  # all samples would be the same
+    return 1 if is_greedy else most
+
+
+def _check_enough_problems(question: Question, last: Look, listener: Listener) -> None:
+    """Refuse too few problems to settle anything, and say so if they are too few to show that models are equal."""
+    have = pluralise(last.problems, "problem")
+    if not can_settle(question, last.problems, last.samples):
+        fewest = fewest_problems(question, last.samples)
+        needed = "give a smaller --margin" if fewest is None else f"give at least {fewest} problems, better a hundred"
+        raise TooFewProblems(f"no decision is possible with {have}, whatever the models answer; {needed}")
+    no_gaps = [0.0] * last.problems
+    if question.margin_points and not question.is_settled(*margin.margin_interval(no_gaps, last.alpha)):
+        total = margin.problems_to_settle(no_gaps, question.is_settled, last.alpha)
+        if total is not None:
+            listener(Note(f"note: {have} can settle only a large difference; two equal models need at least {total}"))
+
+
+def _with_record(result: Result, role: str, question: Question, planned: Sequence[Look], number: int) -> Result:
+    """Add the stopping rule and the interim analyses to a result, save it, and return the updated copy.
+
+    A later comparison needs them to correct its significance level for early stopping.
+    """
+    record = {
+        "role": role,
+        "require": None if question.rule is None else question.rule.require.value,
+        "margin_points": question.margin_points,
+        "planned": [asdict(look) for look in planned],
+        "made": number,
+        "alpha": planned[number - 1].alpha,
+    }
+    result = result.model_copy(update={"run": result.run | {"looks": record}})
+    write_file(Path(result.path), encode_document(result.model_dump(mode="json")))
+    return result
+
+
+def _check_complete(result: Result, look: Look) -> None:
+    """Raise `EngineError` if samples for an interim analysis are missing, or too many could not be judged.
+
+    Missing samples would bias the decision, because the longest answers finish last.
+    """
+    wanted = look.problems * look.samples
+    if result.all_missing or result.all_unscored > (1 - _LEAST_JUDGED) * wanted:
+        raise EngineError(
+            f"no decision: {result.all_missing + result.all_unscored} of {wanted} samples of {result.name} have no "
+            "verdict; run the same command to resume"
+        )
+
+
+def _comparable_problems(results: Sequence[Result]) -> list[str]:
+    """The problems that both results have. Raises `UserError` if anything else stands against comparing them."""
+    names = common_problems(results)
+    shared = [r.model_copy(update={"problems": {name: (r.problems or {})[name] for name in names}}) for r in results]
+    if against := obstacles(shared):
+        raise UserError(f"not comparable: {'; '.join(against)}; give the options of the result that exists")
+    return names
+
+
+def _counts(result: Result, names: Sequence[str], tries: int) -> list[tuple[int, int]]:
+    problems = (result if tries == 1 else AfterTries.of(result, tries)).problems or {}
+    return [(problems[name].n, problems[name].c) for name in names]

@@ -1,0 +1,229 @@
+"""Runs a suite: every model on every benchmark, each an ordinary run in a process of its own.
+
+A cell is one model on one benchmark. All cells are checked before the first one runs, as far as that needs no model to
+be loaded and no server to be asked. A cell that is complete and unchanged is not opened again, so its model need not be
+loaded, nor its server be up.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import hashlib
+import math
+import threading
+from collections import Counter
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from halo_forge.comparison import Leaderboard, leaderboard
+from halo_forge.errors import Cancelled, EngineError, HaloForgeError, ResultFileError, SuiteFailed, pluralise
+from halo_forge.models.function import ModelFunction
+from halo_forge.models.registry import SERVER
+from halo_forge.results import load_results
+from halo_forge.results.schema import Result
+from halo_forge.runs.child import execute_in_child
+from halo_forge.runs.experiments.check import Checked, CheckRequest, check_in_child
+from halo_forge.runs.experiments.suite_file import Suite, within
+from halo_forge.runs.fields import parse_metrics
+from halo_forge.runs.opening_notes import kept_revision_note
+from halo_forge.runs.outputs import checked_page, write_file
+from halo_forge.runs.precision import ALPHA
+from halo_forge.runs.publish import write_comparison_page
+from halo_forge.runs.resume import stored_prompt_revision
+from halo_forge.runs.spec import RunSpec
+from halo_forge.types.events import Event, Finished, Listener, Note, Planned, waiting, without_plans
+from halo_forge.types.plan import DryRun
+from halo_forge.version import PROMPT_REVISION
+
+_Cell = tuple[str, str]  # a model and a benchmark
+_COMPLETE = ".complete"  # in the suite's folder: a digest of each complete cell
+
+
+@dataclass(frozen=True, slots=True)
+class SuiteResult:
+    """What a suite has measured.
+
+    Attributes:
+        table: models by benchmarks. Its remarks name the `failures`.
+        results: by the names of model and benchmark. A server without a model's name goes by its address here.
+        failures: by the same keys, why a cell has no result, or has samples that could not be judged.
+    """
+
+    table: Leaderboard
+    results: Mapping[tuple[str, str], Result]
+    failures: Mapping[tuple[str, str], str]
+
+    def _repr_markdown_(self) -> str:
+        """The table, which a notebook shows."""
+        return self.table._repr_markdown_()
+
+
+def run_suite(
+    suite: Suite, listener: Listener, cancel: threading.Event, *, fresh: bool = False, rejudge: bool = False
+) -> SuiteResult:
+    """Run each model on each benchmark, skipping the pairs ("cells") that are complete. A failure stops no other run.
+
+    Raises:
+        UserError: a cell has a mistake; nothing was run.
+        SuiteFailed: no cell has a result.
+        Cancelled: `cancel` was set. Finished work is kept.
+    """
+    specs = _with_common_prompts(suite.specs(fresh=fresh, rejudge=rejudge), listener)
+    page = checked_page(suite.shared.get("html"), (), suite.folder.name)
+    titles = {cell: " on ".join(cell) for cell in specs}
+    checked = _check(suite, specs, listener, cancel, dry_run=False)
+    if checked.plan.completion_tokens != 0:
+        listener(Planned(checked.plan))
+    complete = _CompleteCells(suite.folder / _COMPLETE)
+    results, failures = {}, {}
+    for number, (cell, spec) in enumerate(specs.items(), 1):
+        title, digest = f"[{number}/{len(specs)}] {titles[cell]}", checked.digests[titles[cell]]
+        must_run = fresh or rejudge or spec.retry_refused or spec.track
+        if not must_run and (known := complete.result(spec, digest)) is not None:
+            listener(Note(f"{title}: complete{_unchecked_server(known)}"))
+            results[cell] = known
+            continue
+        listener(Note(title))
+        result, failure = _run_cell(spec, without_plans(listener), cancel)
+        if result is not None:
+            results[cell] = result
+        if failure is None:
+            complete.add(spec, digest)
+        else:
+            failures[cell] = failure
+            listener(Note(f"{titles[cell]} failed: {failure}", alarming=True))
+    if not results:
+        raise SuiteFailed("no run of the suite has a result; fix the causes above, and run the same command again")
+    names = _row_names(suite, results)
+    rows = {(names[model], benchmark): result for (model, benchmark), result in results.items()}
+    table = _table(rows, [specs[cell] for cell in results])
+    failed = (f"{titles[cell]} failed: {why}" for cell, why in failures.items())
+    table = replace(table, remarks=(*failed, *table.remarks))
+    if page is not None:
+        write_comparison_page(page, table, listener)
+    return SuiteResult(table, results, failures)
+
+
+def _with_common_prompts(specs: Mapping[_Cell, RunSpec], listener: Listener) -> dict[_Cell, RunSpec]:
+    """The cells of a suite that was started with earlier prompts: those that are still to start get them too."""
+    unset = {cell: spec for cell, spec in specs.items() if spec.prompt_revision is None and not spec.fresh}
+    stored = {cell: stored_prompt_revision([Path(str(spec.output))]) for cell, spec in unset.items()}
+    revision = min(filter(None, stored.values()), default=PROMPT_REVISION)
+    if revision == PROMPT_REVISION or all(stored.values()):
+        return dict(specs)
+    listener(kept_revision_note(revision))
+    new = {
+        cell: spec.model_copy(update={"prompt_revision": revision}) for cell, spec in unset.items() if not stored[cell]
+    }
+    return {**specs, **new}
+
+
+def _unchecked_server(result: Result) -> str:
+    """A remark on a complete cell. Its server is not asked, because people load one model after the other there."""
+    return "; if its server has other weights now, add --fresh" if result.setting("model", "engine") == SERVER else ""
+
+
+def plan_suite(
+    suite: Suite, listener: Listener, cancel: threading.Event, *, fresh: bool = False, rejudge: bool = False
+) -> DryRun:
+    """The dry run of `run_suite`. Raises `UserError` if a cell has a mistake."""
+    checked_page(suite.shared.get("html"), (), suite.folder.name)
+    return _check(suite, suite.specs(fresh=fresh, rejudge=rejudge), listener, cancel, dry_run=True).plan
+
+
+def _check(
+    suite: Suite,
+    specs: Mapping[tuple[str, str], RunSpec],
+    listener: Listener,
+    cancel: threading.Event,
+    *,
+    dry_run: bool,
+) -> Checked:
+    pairs = max(1, math.comb(len({model for model, _ in specs}), 2))
+    titled = {" on ".join(cell): spec for cell, spec in specs.items()}
+    with waiting(listener, f"checking {len(specs)} runs"), within(suite.origin):
+        return check_in_child(CheckRequest(titled, ALPHA / pairs, dry_run), listener, cancel)  # Holm's strictest level
+
+
+def _run_cell(spec: RunSpec, listener: Listener, cancel: threading.Event) -> tuple[Result | None, str | None]:
+    """Run one model on one benchmark. Returns the result (``None`` if samples are missing) and any failure message."""
+
+    def listen(event: Event) -> None:
+        if not isinstance(event, Finished):  # the table shows it
+            listener(event)
+
+    if cancel.is_set():
+        raise Cancelled("stopped")
+    if callable(spec.model):
+        spec = spec.model_copy(update={"model": _with_engine_errors(spec.model)})
+    try:
+        result = execute_in_child(spec, listen, cancel)
+    except Cancelled:
+        raise
+    except HaloForgeError as error:
+        return None, str(error)
+    if result.all_missing:
+        return None, f"{result.all_missing} samples are missing"
+    failure = f"{pluralise(result.all_unscored, 'sample')} could not be judged" if result.all_unscored else None
+    return (result if result.total else None), failure
+
+
+def _with_engine_errors(function: ModelFunction) -> ModelFunction:
+    """Wrap a model function so that its exceptions become `EngineError`, which fails only its own cell."""
+
+    def ask(messages: list[dict[str, str]]) -> str:
+        try:
+            return function(messages)
+        except Exception as error:
+            raise EngineError(f"the model's function raised {error!r}") from error
+
+    return ask
+
+
+def _row_names(suite: Suite, results: Mapping[tuple[str, str], Result]) -> dict[str, str]:
+    """For each model of the suite, the name of its row. Servers with the same model keep their addresses too."""
+    names = {model: model for model in suite.models}
+    names |= {model: one.model or model for (model, _), one in results.items() if suite.is_named_by_server(model)}
+    uses = Counter(names.values())
+    return {model: name if name == model or uses[name] == 1 else f"{name} ({model})" for model, name in names.items()}
+
+
+def _table(results: Mapping[tuple[str, str], Result], specs: list[RunSpec]) -> Leaderboard:
+    """Build a suite's leaderboard, with the k values and metrics requested for all its runs, or else with pass@1.
+
+    As in ``benchmark compare``, the first try decides the ranking, and the rate after all tries is a further table.
+    """
+    ks = [k for k in specs[0].k or () if all(result.pass_at_k.get(k) is not None for result in results.values())]
+    metrics = parse_metrics([name for name in specs[0].metrics if all(name in spec.metrics for spec in specs)])
+    # The cells were made to be comparable. If they are not, because a problem went unjudged, the table says so.
+    return leaderboard(results, ks=ks or (1,), metrics=metrics, force=True)
+
+
+class _CompleteCells:
+    """A file that records which runs of a suite are complete, and with which inputs, so that they can be skipped.
+
+    If the file is lost, each model is just loaded again.
+    """
+
+    def __init__(self, file: Path) -> None:
+        self._file = file
+        self._digests: set[str] = set()
+        with contextlib.suppress(OSError, ValueError):
+            self._digests = set(file.read_text().split())
+
+    def result(self, spec: RunSpec, inputs: str) -> Result | None:
+        """The stored result of `spec`, if it was recorded as complete with the digest `inputs`; otherwise ``None``."""
+        with contextlib.suppress(OSError, ResultFileError):
+            if self._digest(spec, inputs) in self._digests:
+                return load_results([str(spec.output)]).results[0]
+        return None
+
+    def add(self, spec: RunSpec, inputs: str) -> None:
+        """Record that the stored result of `spec` is complete for the digest `inputs`."""
+        self._digests.add(self._digest(spec, inputs))
+        write_file(self._file, "".join(f"{digest}\n" for digest in sorted(self._digests)).encode())
+
+    @staticmethod
+    def _digest(spec: RunSpec, inputs: str) -> str:
+        return hashlib.sha256(inputs.encode() + Path(str(spec.output)).read_bytes()).hexdigest()

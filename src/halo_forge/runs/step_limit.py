@@ -1,0 +1,59 @@
+"""Decides whether a stored run can continue at a higher ``--max-steps``. `halo_forge.store.reopening` moves its files.
+
+All episodes that ended at the limit continue, also those that passed. Choosing them by their verdicts would give
+failures a second chance, and so inflate the result.
+"""
+
+from __future__ import annotations
+
+from halo_forge.errors import StoreError, pluralise, quote_path
+from halo_forge.results.schema import NAMES_LIMIT
+from halo_forge.runs.identity import as_object
+from halo_forge.runs.spec import RunSpec
+from halo_forge.store import RunFiles
+from halo_forge.store.reopening import stored_samples
+from halo_forge.types import JSONObject, Sample
+from halo_forge.types.episode import Ending
+
+
+def step_limit(settings: JSONObject | None) -> int | None:
+    """The step limit in the settings of a run; ``None`` if there is none."""
+    agent = as_object(as_object(as_object(settings).get("sampling")).get("agent"))
+    limit = agent.get("max_steps")
+    return limit if type(limit) is int else None
+
+
+def raises_limit(stored: JSONObject | None, spec: RunSpec) -> bool:
+    """Whether `spec` asks for a higher step limit than the stored run has.
+
+    The default does not count, so that a forgotten ``--max-steps`` spends no tokens.
+    """
+    before = step_limit(stored)
+    return not spec.fresh and before is not None and spec.max_steps is not None and spec.max_steps > before
+
+
+def with_limit(stored: JSONObject, limit: int | None) -> JSONObject:
+    """The settings of a stored run with another step limit."""
+    sampling = stored["sampling"]
+    return {**stored, "sampling": {**sampling, "agent": {**sampling["agent"], "max_steps": limit}}}
+
+
+def ended_at_limit(sample: Sample) -> bool:
+    """Whether a sample is an episode that a higher limit continues."""
+    return sample.episode is not None and sample.episode.ending is Ending.STEP_LIMIT
+
+
+def check_continuable(files: RunFiles, stored: JSONObject, requested: JSONObject) -> None:
+    """Raise `StoreError` unless continuing gives what a run with the higher limit from the start would give."""
+    advice = f"keep --max-steps {step_limit(stored)}, or start a new run with another --output"
+    start = f"{quote_path(str(files.result))} cannot continue at --max-steps {step_limit(requested)}"
+    if "program" in stored["sampling"]["agent"]:
+        raise StoreError(f"{start}: an agent program can't continue an episode; {advice}")
+    if stored.get(NAMES_LIMIT) or requested.get(NAMES_LIMIT):
+        raise StoreError(f"{start}: its prompts name the step limit, so the model has planned for that one; {advice}")
+    at_limit = stored_samples(files, ended_at_limit)
+    if lacking := {one.sample.key for one in at_limit if one.sample.episode and not one.sample.episode.can_continue}:
+        raise StoreError(
+            f"{start}: an earlier version stored {pluralise(len(lacking), 'episode')} without the thinking and the "
+            f"signatures that the server needs back; {advice}"
+        )

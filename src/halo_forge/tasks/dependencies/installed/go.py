@@ -1,0 +1,68 @@
+"""Go's module cache."""
+
+from __future__ import annotations
+
+import os
+import re
+import shlex
+import subprocess
+from collections.abc import Iterator, Sequence, Set
+from contextlib import suppress
+from pathlib import Path
+
+from halo_forge.tasks.dependencies.installed.base import (
+    Ecosystem,
+    Packages,
+    Prebuild,
+    declared_names,
+    matching,
+    named,
+    texts,
+)
+from halo_forge.types.project import Tree
+
+_GO_MODULE = re.compile(rb'^module\s+"?([^\s"]+)', re.M)
+_GO_IMPORTS = re.compile(rb"^import\s*(?:\([^)]*\)|.*)", re.M)
+_GO_PACKAGE = re.compile(rb'"(\w[\w./~-]*)"')
+_GO_MANIFESTS = ("go.mod", "go.sum", "go.work", "go.work.sum")
+_TIMEOUT_S = 60
+
+
+def _own_names(tree: Tree) -> list[str]:
+    return declared_names(tree, "go.mod", lambda content: _GO_MODULE.findall(content)[0].decode())
+
+
+def _locate_go(repository: Path, tree: Tree) -> Iterator[Path]:
+    with suppress(OSError, subprocess.SubprocessError):
+        # Outside the repository, whose go.mod could make go download another toolchain.
+        done = subprocess.run(["go", "env", "GOMODCACHE"], cwd="/", capture_output=True, timeout=_TIMEOUT_S, check=True)
+        if cache := os.fsdecode(done.stdout).strip():
+            yield Path(os.path.realpath(cache))
+
+
+def _go_packages(repository: Path, directories: Sequence[Path], own_names: Set[str]) -> Packages:
+    patterns = ["cache/vcs"]  # clones, with their history and perhaps a password in their address
+    copies = []
+    for name in own_names:
+        module = re.sub(r"[/.]v\d+$", "", name)
+        if not re.fullmatch(r"\w[\w.~/-]*", module) or ".." in module:
+            continue
+        stored = re.sub("[A-Z]", lambda capital: f"!{capital[0].lower()}", module)
+        for major in ("", "/v[0-9]*", ".v[0-9]*"):
+            # The go.mod files beside the archives stay, because a dependency may require a version of the project.
+            patterns += [f"{stored}{major}@*", f"cache/download/{stored}{major}/@v/*.zip"]
+        copies.append(Path("/usr/share/gocode/src", module))
+    linking = shlex.join(["link_go", *map(str, directories)])
+    return Packages(directories, [*copies, *matching(directories, patterns)], [linking])
+
+
+def _prebuild_go(tree: Tree) -> Prebuild:
+    own = tuple(f"{name}/" for name in _own_names(tree))
+    sources = (content for path, content in tree.files.items() if path.endswith(".go"))
+    imports = b"\n".join(found for content in sources for found in _GO_IMPORTS.findall(content))
+    imported = {name.decode() for name in _GO_PACKAGE.findall(imports)} - {"C"}
+    foreign = sorted(name for name in imported if not f"{name}/".startswith(own))
+    return Prebuild(shlex.join(["prebuild_go", *foreign]), texts(tree, named(tree, *_GO_MANIFESTS)))
+
+
+ECOSYSTEM = Ecosystem("go.mod", _own_names, _locate_go, _go_packages, _prebuild_go)

@@ -1,0 +1,84 @@
+"""Maven's local repository. The user's settings stay hidden, because they may have passwords."""
+
+from __future__ import annotations
+
+import os
+import re
+import shlex
+from collections.abc import Iterator, Sequence, Set
+from contextlib import suppress
+from pathlib import Path
+from xml.etree import ElementTree
+from xml.sax.saxutils import escape
+
+from halo_forge.tasks.dependencies.installed.base import (
+    Ecosystem,
+    Packages,
+    declared_names,
+    matching,
+    prefixes,
+    version_numbers,
+)
+from halo_forge.types.project import Tree
+
+_OF_DEBIAN = Path("/etc/maven")
+_COORDINATES = re.compile(r"([\w-]+(?:\.[\w-]+)*):(\w[\w.-]*):(.*)")
+
+
+def _own_names(tree: Tree) -> list[str]:
+    return declared_names(tree, "pom.xml", _coordinates)
+
+
+def _coordinates(pom: bytes) -> str:
+    project = ElementTree.fromstring(pom)
+    keys = ("groupId", "artifactId", "version")
+    values = (project.findtext(f"{{*}}{key}") or project.findtext(f"{{*}}parent/{{*}}{key}") or "" for key in keys)
+    return ":".join(value.strip() for value in values)
+
+
+def _settings_files() -> list[Path]:
+    return [Path.home() / ".m2/settings.xml", *(prefix / "conf/settings.xml" for prefix in prefixes("mvn"))]
+
+
+def _settings() -> Iterator[ElementTree.Element]:
+    for file in _settings_files():
+        with suppress(OSError, ElementTree.ParseError):
+            yield ElementTree.parse(file).getroot()
+
+
+def _locate(repository: Path, tree: Tree) -> list[Path]:
+    chosen = filter(None, (settings.findtext("{*}localRepository") for settings in _settings()))
+    directory = next(chosen, "${user.home}/.m2/repository").strip().replace("${user.home}", str(Path.home()))
+    return [Path(os.path.realpath(directory))]
+
+
+def _packages(repository: Path, directories: Sequence[Path], own_names: Set[str]) -> Packages:
+    of_installation = [_OF_DEBIAN] if _OF_DEBIAN.is_dir() else []
+    credentials = [*_settings_files(), *matching(of_installation, ["settings*"])]
+    copies = [jar for name in own_names for jar in _copies(name, directories)]
+    linking = shlex.join(["link_maven", _offline_settings(directories)])
+    return Packages([*directories, *of_installation], [*copies, *credentials], [linking]).with_programs("mvn")
+
+
+def _copies(name: str, repositories: Sequence[Path]) -> Iterator[Path]:
+    """The jars of a project from its own version on. Maven's plug-ins may need an older one, which lacks the change."""
+    if (found := _COORDINATES.fullmatch(name)) is not None:
+        group, artifact, version = found.groups()
+        for jar in matching(repositories, [f"{group.replace('.', '/')}/{artifact}/*/*.?ar"]):
+            if version_numbers(jar.parent.name) >= version_numbers(version):
+                yield jar
+
+
+def _offline_settings(repositories: Sequence[Path]) -> str:
+    """Settings with the names of the user's mirrors, by which Maven finds the lists of versions that it has cached."""
+    mirrors = (
+        f"<mirror><id>{escape(mirror.findtext('{*}id', ''))}</id><url>https://mirror.invalid</url>"
+        f"<mirrorOf>{escape(mirror.findtext('{*}mirrorOf', ''))}</mirrorOf></mirror>"
+        for settings in _settings()
+        for mirror in settings.iterfind("{*}mirrors/{*}mirror")
+    )
+    local = "".join(f"<localRepository>{escape(str(directory))}</localRepository>" for directory in repositories)
+    return f"<settings>{local}<offline>true</offline><mirrors>{''.join(mirrors)}</mirrors></settings>"
+
+
+ECOSYSTEM = Ecosystem("pom.xml", _own_names, _locate, _packages)

@@ -1,0 +1,141 @@
+"""Builds the sandbox commands for the jobs of `halo_forge.verifiers.inside.repository`, and reads their reports."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from pathlib import Path, PurePosixPath
+from typing import Any
+
+from halo_forge.errors import JudgeError, ToolchainError, last_line
+from halo_forge.sandbox.base import PAYLOAD_FD, RESULT_FD, Command, ResourceLimits
+from halo_forge.sandbox.environment import MEBIBYTE
+from halo_forge.tasks.function.originals import Originals
+from halo_forge.tasks.project.command import archive, tree_archive
+from halo_forge.types import Execution, JSONObject
+from halo_forge.types.project import Project, Tree
+from halo_forge.verifiers.base import JudgeContext
+from halo_forge.verifiers.python.interpreter import Interpreter
+from halo_forge.verifiers.python.shipped import ARCHIVE, START
+
+_TMP_MB = 1024  # in addition to the size of the project's files
+_TEST_FILE = re.compile(r"(?:^|/)(?:tests?/|(?:test_[^/]*|[^/]*_test|tests|conftest)\.py$)")
+
+
+def is_test(path: str) -> bool:
+    """Whether a file belongs to the tests, judged by its path."""
+    return _TEST_FILE.search(path) is not None
+
+
+class Checkout:
+    """A project's files together with the Python environment that runs them. It builds the commands for jobs."""
+
+    def __init__(
+        self, context: JudgeContext, python: Interpreter, tree: Tree, roots: Sequence[str], folders: Iterable[Path]
+    ) -> None:
+        """Prepare to run jobs on the project `tree` with the environment `python`.
+
+        `roots` are the tree's import directories. `folders` contain the original source, and are hidden from the jobs.
+
+        Raises:
+            ToolchainError: the environment has no pytest.
+        """
+        require_pytest(python)
+        self.context, self.tree, self.roots = context, tree, tuple(roots)
+        self.python = python
+        self.originals = Originals(python, tree, roots, folders)
+
+    def limits(self, cpu_s: float, memory_mb: int | None = None) -> ResourceLimits:
+        """The limits of a job. The default memory is the compile limit or the run limit, whichever is higher."""
+        compiling = self.context.compile_limits()
+        return replace(
+            compiling,
+            cpu_s=cpu_s,
+            memory_mb=max(compiling.memory_mb, self.context.limits.memory_mb) if memory_mb is None else memory_mb,
+            tmp_mb=_TMP_MB + sum(map(len, self.tree.files.values())) // MEBIBYTE,
+            address_space=False,
+        )
+
+    def command(self, job: str, limits: ResourceLimits, project: Project | None = None, **payload: object) -> Command:
+        """The command for a job on the whole tree, or on the `project` of a problem."""
+        files = tree_archive(self.tree) if project is None else archive(project, {})
+        mounts = self.originals.mounts(() if project is None else project.editable)
+        return Command(
+            argv=(str(self.python.executable), "-s", "-c", START, "repository", job, PAYLOAD_FD, RESULT_FD),
+            limits=limits,
+            files={ARCHIVE: self.python.archive},
+            payload=json.dumps({**payload, "roots": self.roots}).encode() + b"\n" + files,
+            wants_result=True,
+            read_only=mounts.read_only,
+            hidden=mounts.hidden,
+            env={**self.python.env, "PYTHONDONTWRITEBYTECODE": "1"},
+        )
+
+
+def require_pytest(python: Interpreter) -> None:
+    """Raise `ToolchainError` if a project's environment has no pytest."""
+    if "pytest" not in (python.packages or ()):
+        raise ToolchainError(f"pytest is not installed for the project; run: {_installer(python)} pytest")
+
+
+def _installer(python: Interpreter) -> str:
+    """The command that installs packages into an environment. An environment that uv has created has no pip."""
+    with suppress(OSError):
+        config = (python.executable.parents[1] / "pyvenv.cfg").read_text(errors="replace")
+        if re.search(r"^uv *=", config, re.MULTILINE):
+            return f"uv pip install --python {python.executable}"
+    return f"{python.executable} -m pip install"
+
+
+def without_tests(project: Project) -> Project:
+    """The project without its test files, for the answer's process. Modules that only have doctests are kept."""
+    package = PurePosixPath(project.editable[0]).parent
+    named = {test.partition("::")[0] for test in project.expected_tests}
+    doctested = {
+        path
+        for path, _, name in (test.partition("::") for test in project.expected_tests)
+        if path.endswith(".py") and PurePosixPath(path).stem.replace("__init__", package.name) in name.split(".")
+    }
+    files = {
+        path: text for path, text in project.tree.files.items() if not is_test(path) and path not in named - doctested
+    }
+    return replace(project, tree=Tree(files, project.tree.executable))
+
+
+def with_visible_files(project: Project) -> Project:
+    """The project as an agent sees it: every file but the tests."""
+    return replace(without_tests(project), hidden=())
+
+
+@dataclass(frozen=True, slots=True)
+class Report:
+    """The JSON lines that a job wrote. Any key may be missing: in one process, an answer can write there too."""
+
+    lines: list[JSONObject]
+
+    @classmethod
+    def of(cls, execution: Execution, text: bytes | None = None) -> Report:
+        """The report of an execution, from its result or from `text`.
+
+        Raises:
+            JudgeError: the job was never started.
+        """
+        lines = []
+        for line in (execution.result if text is None else text).splitlines():
+            with suppress(ValueError, RecursionError):  # the job was killed while it wrote
+                lines.append(json.loads(line))
+        if not lines:
+            why = last_line(execution.stderr) or f"it reached the limit of {execution.killed_by}"
+            raise JudgeError(f"the project could not be started in the sandbox: {why}")
+        return cls([line for line in lines if isinstance(line, dict)])
+
+    def having(self, key: str) -> list[JSONObject]:
+        """The lines with this key."""
+        return [line for line in self.lines if key in line]
+
+    def value(self, key: str) -> Any:
+        """The first value of this key; ``None`` if there is none."""
+        return next((line[key] for line in self.having(key)), None)

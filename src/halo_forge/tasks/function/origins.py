@@ -1,0 +1,151 @@
+"""Remembers in the user's cache which environment and folders a problem set was created from on this machine.
+
+This is not stored in the problem set: a set may be untrusted, and must not choose a Python that is run outside the
+sandbox.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import asdict, dataclass, field, replace
+from pathlib import Path
+
+from halo_forge._util.cache import cache_path
+from halo_forge.errors import ToolchainError, quote, quote_path
+from halo_forge.store.files import atomic_write, store_errors
+from halo_forge.types import Problem
+from halo_forge.types.project import Tree
+
+
+@dataclass(frozen=True, slots=True)
+class Origin:
+    """The absolute paths of a problem set's Python environment and of the directories with the original source."""
+
+    python: str
+    folders: list[str]
+
+
+@dataclass(frozen=True, slots=True)
+class CommitOrigin:
+    """Where the tasks that were made from a repository's commits find their dependencies on this machine.
+
+    Attributes:
+        python: the Python environment; ``None`` if the tests need none.
+        folders: the directories that have the answers: the repository first, and then the sets.
+        installed: for each package manager, the directories with its installed packages.
+        own_names: for each package manager, the names of the repository's own packages.
+        setups: by `setup_key`, a command that compiles dependencies into ``$PREBUILT``, and the files that it reads.
+        setup, setup_files: the same two as version 1.0 has stored them, for all tasks.
+    """
+
+    python: str | None
+    folders: list[str]
+    installed: dict[str, list[str]]
+    own_names: dict[str, list[str]]
+    setup: str
+    setup_files: dict[str, str]
+    setups: dict[str, tuple[str, dict[str, str]]] = field(default_factory=dict)
+
+    def setup_for(self, ecosystems: Iterable[str]) -> tuple[str, dict[str, str]]:
+        """The command and the files that compile the dependencies of a task with these package managers."""
+        return self.setups.get(setup_key(ecosystems), (self.setup, self.setup_files))
+
+
+def setup_key(ecosystems: Iterable[str]) -> str:
+    return " ".join(sorted(ecosystems))
+
+
+def remember(tree: Tree, python: Path, folders: Iterable[Path]) -> None:
+    """Store the origin of a project's tree in the cache. Folders that were stored for it before are kept.
+
+    Raises:
+        OSError, StoreError: the cache can't be written.
+    """
+    earlier = origin_of(tree)
+    origin = Origin(str(python), sorted({*map(str, folders), *(earlier.folders if earlier else ())}))
+    _store(tree.digest, origin)
+
+
+def remember_commits(key: str, origin: CommitOrigin) -> None:
+    """Like `remember`, for the tasks whose `Commit.origin` is `key`."""
+    earlier = commit_origin(key)
+    folders = dict.fromkeys([*origin.folders, *(earlier.folders if earlier else ())])
+    _store(("commits", key), replace(origin, folders=list(folders)))
+
+
+def remember_variables(key: str, variables: Mapping[str, str]) -> None:
+    """Store the values of ``--env`` for the tasks of a repository, in a file that only this user can read."""
+    file, content = _file(("variables", key)), json.dumps(dict(variables))
+    with store_errors(file), open(file, "w", opener=lambda path, flags: os.open(path, flags, 0o600)) as stream:
+        stream.write(content)
+
+
+def commit_variables(key: str) -> dict[str, str]:
+    """What `remember_variables` has stored. A set can name only these, and no other variable of the user."""
+    try:
+        return dict(json.loads(_file(("variables", key)).read_bytes()))
+    except (OSError, ValueError, TypeError):
+        return {}
+
+
+def origin_of(tree: Tree) -> Origin | None:
+    """The origin that `remember` stored for a project's tree; ``None`` if there is none."""
+    try:
+        return Origin(**json.loads(_file(tree.digest).read_bytes()))
+    except (OSError, ValueError, TypeError):
+        return None
+
+
+def commit_origin(key: str) -> CommitOrigin | None:
+    """The origin that `remember_commits` stored; ``None`` if there is none."""
+    try:
+        return CommitOrigin(**json.loads(_file(("commits", key)).read_bytes()))
+    except (OSError, ValueError, TypeError):
+        return None
+
+
+def environment_of(problems: Iterable[Problem]) -> str | None:
+    """The environment with which the problems from a repository were created; ``None`` if there are no such problems.
+
+    Raises:
+        ToolchainError: the environment is unknown or no longer exists, or the problems have different ones.
+    """
+    found = set()
+    advice = "add --python ENV, an environment with pytest and the project's dependencies"
+    for name, origin in _origins_with_python(problems):
+        if origin is None or origin.python is None:
+            raise ToolchainError(
+                f"problem {quote(name)} is from a repository, and was not made on this machine; {advice}"
+            )
+        if not Path(origin.python).exists():
+            raise ToolchainError(f"problem {quote(name)} was made with {quote_path(origin.python)}, now gone; {advice}")
+        found.add(origin.python)
+    if len(found) > 1:
+        raise ToolchainError(f"the problems were made with different environments; {advice}")
+    return found.pop() if found else None
+
+
+def _origins_with_python(problems: Iterable[Problem]) -> Iterator[tuple[str, Origin | CommitOrigin | None]]:
+    """The id of one problem of each repository whose tests need a Python environment, with that repository's origin."""
+    trees: dict[str, tuple[str, Tree]] = {}
+    commits: dict[str, str] = {}
+    for problem in problems:
+        if (project := problem.project) is None:
+            continue
+        if problem.blank is not None:
+            trees[project.tree.digest] = (problem.id, project.tree)
+        elif project.commit is not None and project.commit.roots:
+            commits[project.commit.origin] = problem.id
+    yield from ((name, origin_of(tree)) for name, tree in trees.values())
+    yield from ((name, commit_origin(key)) for key, name in commits.items())
+
+
+def _store(key: object, origin: Origin | CommitOrigin) -> None:
+    _file(key).parent.mkdir(parents=True, exist_ok=True)
+    atomic_write(_file(key), [json.dumps(asdict(origin)).encode()])
+
+
+def _file(key: object) -> Path:
+    return cache_path("repositories", key).with_suffix(".json")

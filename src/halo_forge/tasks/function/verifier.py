@@ -1,0 +1,226 @@
+"""Judges an answer that writes one function of a Python project. It passes if all tests of the problem pass.
+
+The tests and the answer run in two sandboxes, unless the problem sets `Problem.in_process`. A failure counts against
+the model only if the original function passes on this machine.
+"""
+
+from __future__ import annotations
+
+import re
+import threading
+from collections import defaultdict
+from dataclasses import dataclass, replace
+from functools import partial
+from pathlib import Path
+
+from halo_forge.answers.edits import edited_files
+from halo_forge.answers.extract import MAX_CHARACTERS, Refusal, extract_program, strip_reasoning
+from halo_forge.errors import JudgeError, ToolchainError, pluralise
+from halo_forge.sandbox.base import ResourceLimits
+from halo_forge.tasks.function.jobs import Checkout, Report, with_visible_files, without_tests
+from halo_forge.tasks.function.origins import environment_of, origin_of
+from halo_forge.tasks.project.applying import apply_patch
+from halo_forge.types import Execution, JSONObject, Outcome, Problem, Sample, SampleForm, Verdict
+from halo_forge.types.project import MaskedFunction, Project
+from halo_forge.verifiers.base import JudgeContext, VerdictBuilder, failure, shorten
+from halo_forge.verifiers.python.interpreter import find_interpreter
+from halo_forge.verifiers.python.suites import MAY_NEED_ONE_PROCESS, NEEDS_ONE_PROCESS, shares_process
+from halo_forge.verifiers.safe_errors import own_exception
+from halo_forge.verifiers.special_judge.interaction import interact
+
+DEFAULT_CPU_S = 60.0
+_MAX_NAMED_TESTS = 10
+_EDIT = re.compile(r"^(?:[ \t]*+(?:<{5,9}|-{5,9}) ?SEARCH|```(?:u?diff|patch)\b|@@ |\*{3} Begin Patch)", re.M)
+# Signs of shared state that `shares_process` does not look for.
+_MORE_SHARED_STATE = re.compile(r"\b(?:freez\w+|time_machine|tmp_?path|tmpdir|tempfile)\b")
+
+
+class RepositoryVerifier:
+    """Judges problems that ask for one function of a project (`MaskedFunction`). Safe to use from several threads."""
+
+    def __init__(self, context: JudgeContext) -> None:
+        self._context = context
+        self._locks = defaultdict[object, threading.Lock](threading.Lock)
+        self._checkouts: dict[object, Checkout] = {}
+        self._originals: dict[str, Verdict] = {}
+
+    def verify(self, problem: Problem, sample: Sample) -> Verdict:
+        """Put the answer's function into the project, run the problem's tests, and return the verdict."""
+        builder, is_patch = VerdictBuilder(sample), sample.form is SampleForm.PATCH
+        code = self._patched_file(problem, sample) if is_patch else answer_code(problem, sample)
+        if isinstance(code, Refusal):
+            return builder.build(code.outcome, compiled=False, detail=code.detail, errors=code.detail)
+        checkout = self.checkout(problem)
+        trial = run_tests(checkout, problem, code)
+        verdict = trial.verdict(builder)
+        if verdict.passed or not verdict.compiled:
+            return verdict
+        self.check_original(problem)
+        # An answer that passes only in one process gets no verdict, because it could have forged that result.
+        if verdict.outcome in MAY_NEED_ONE_PROCESS and (reason := trial.why_one_process_may_help()):
+            again = replace(problem, in_process=True, stop_at_first_failure=True)
+            if run_tests(checkout, again, code).verdict(builder).passed:
+                advice = 'to judge it there, set "in_process": true (docs/reference/from-repo.md)'
+                raise JudgeError(f"{NEEDS_ONE_PROCESS}, which {reason}; {advice}")
+        return verdict
+
+    def _patched_file(self, problem: Problem, sample: Sample) -> str | Refusal:
+        project = with_visible_files(parts_of(problem)[0])
+        patched = apply_patch(self._context, project, sample.text)
+        return patched if isinstance(patched, Refusal) else patched.files[project.editable[0]]
+
+    def checkout(self, problem: Problem) -> Checkout:
+        """The project of a problem with its Python environment. Raises `JudgeError` if that can't be used."""
+        project, blank = parts_of(problem)
+        key = (project.tree.digest, blank.roots)
+        with self._locks[key]:
+            if key not in self._checkouts:
+                origin = origin_of(project.tree)
+                folders = [] if origin is None else map(Path, origin.folders)
+                try:
+                    python = self._context.python or find_interpreter(str(environment_of([problem])))
+                    self._checkouts[key] = Checkout(self._context, python, project.tree, blank.roots, folders)
+                except ToolchainError as error:
+                    raise JudgeError(str(error)) from error
+        return self._checkouts[key]
+
+    def check_original(self, problem: Problem) -> None:
+        """Raise `JudgeError` if the original function does not pass its tests here."""
+        checkout = self.checkout(problem)
+        with self._locks[problem.hash]:
+            if problem.hash not in self._originals:
+                trial = run_tests(checkout, problem, parts_of(problem)[1].original)
+                self._originals[problem.hash] = trial.verdict(VerdictBuilder(Sample(problem.id, 0, "")))
+        if not (verdict := self._originals[problem.hash]).passed:
+            raise JudgeError(shorten(f"the original function fails its tests here; check --python\n{verdict.detail}"))
+
+
+def answer_code(problem: Problem, sample: Sample) -> str | Refusal:
+    """The code that contains the answer's function.
+
+    If the answer is an edit, it is applied to the previous answer or, if that fails, to the original file.
+    """
+    project, blank = parts_of(problem)
+    if sample.form is SampleForm.PROGRAM or not _EDIT.search(strip_reasoning(sample.text[:MAX_CHARACTERS]) or ""):
+        return extract_program(replace(problem, entry_point=blank.name.rpartition(".")[2]), sample)
+    files = edited_files(problem, sample)
+    if isinstance(files, Refusal) and problem.history:
+        files = edited_files(replace(problem, history=()), sample)
+    return files if isinstance(files, Refusal) else files[project.editable[0]]
+
+
+def run_tests(checkout: Checkout, problem: Problem, code: str) -> Trial:
+    """Run the tests of a problem on the function in `code`."""
+    project, blank = parts_of(problem)
+    own = problem.limits
+    limits = checkout.limits(DEFAULT_CPU_S if own.cpu_s is None else own.cpu_s, own.memory_mb)
+    location = {"path": project.editable[0], "name": blank.name, "line": blank.line}
+    tests = {"tests": project.expected_tests, "stop_at_first_failure": problem.stop_at_first_failure}
+    if problem.in_process:
+        both = checkout.context.run(checkout.command("both", limits, project, code=code, **location, **tests))
+        return Trial(problem, code, limits, both, both, Report.of(both), Report.of(both))
+    answering = without_tests(project)
+    shared = [path for path in answering.paths() if path.endswith(".py")]
+    # The tests get more time, so that a hanging answer hits its limit first.
+    tester_limits = replace(limits, cpu_s=2 * limits.cpu_s)
+    dialogue = interact(
+        checkout.context,
+        checkout.command("answer", limits, answering, code=code, shared=shared, **location),
+        checkout.command("tests", tester_limits, project, shared=shared, **location, **tests),
+    )
+    answer, tester = dialogue.program, dialogue.interactor
+    return Trial(problem, code, limits, answer, tester, Report.of(answer), Report.of(tester))
+
+
+@dataclass(frozen=True, slots=True)
+class Trial:
+    """One run of a problem's tests on an answer: the execution and the report of the answer and of the tests.
+
+    If the tests ran in the answer's process, `answer` and `tester` are the same execution.
+    """
+
+    problem: Problem
+    code: str
+    limits: ResourceLimits
+    answer: Execution
+    tester: Execution
+    of_answer: Report
+    of_tests: Report
+
+    @property
+    def cpu_s(self) -> float:
+        """The CPU time of the answer and the tests together."""
+        return self.answer.cpu_s + (0.0 if self.tester is self.answer else self.tester.cpu_s)
+
+    def failures(self) -> dict[str, JSONObject]:
+        """The report line of each test that did not pass, by test name. The line is empty if the test was not run."""
+        lines = {str(line["test"]): line for line in self.of_tests.having("test")}
+        expected = parts_of(self.problem)[0].expected_tests
+        return {test: line for test in expected if (line := lines.get(test, {})).get("failure", "") is not None}
+
+    def why_one_process_may_help(self) -> str | None:
+        """Why the tests may fail only because they run in a separate process; ``None`` if nothing suggests that.
+
+        The text completes a sentence that starts with "the tests", such as "use tmp_path".
+        """
+        if self.problem.in_process or self.of_tests.value("equals_everything"):
+            return None
+        source = str(self.of_tests.value("source"))
+        more = _MORE_SHARED_STATE.search(source)
+        return shares_process(source, self.code) or (more and f"use {more[0]}") or self.of_tests.value("missed")
+
+    def verdict(self, builder: VerdictBuilder) -> Verdict:
+        """The verdict on this run. It does not check that the original function passes the tests.
+
+        Raises:
+            JudgeError: the answer could not be put into its file.
+        """
+        if not self.of_answer.value("parsed"):
+            return self._not_parsed(builder)
+        failures, total = self.failures(), len(parts_of(self.problem)[0].expected_tests)
+        build = partial(builder.build, compiled=True, cpu_s=self.cpu_s, passed=total - len(failures), total=total)
+        for execution in (self.answer, self.tester):
+            if execution.killed_by is not None and (limit := failure(execution, self.limits)):
+                return build(limit[0], detail=f"the tests {limit[1]}", errors=f"The tests {limit[1]}.", passed=0)
+        if self.of_tests.value("gone") or not self.of_tests.having("status"):
+            outcome, how = failure(self.answer, self.limits) or (Outcome.RUNTIME_ERROR, "exit status 0")
+            errors = "The process ended before the tests did."
+            what = self.of_tests.value("gone") or "ended its process"
+            return build(outcome, detail=f"the answer {what}: {how}", errors=errors, passed=0)
+        if not failures:
+            return build(Outcome.ACCEPTED)
+        heading = f"{len(failures)} of {pluralise(total, 'test')} did not pass"
+        name, first = next(((name, line) for name, line in failures.items() if line), ("", {}))
+        if not first:  # the function is called while the tests are imported
+            detail = str(self.of_tests.value("detail") or self.tester.stderr.decode(errors="replace"))
+            errors = f"The tests can't be imported.\n{self._exception(detail)}"
+            return build(Outcome.RUNTIME_ERROR, detail=f"{heading}, and none was run\n{detail}", errors=errors)
+        raised = str(first.get("raised") or "")
+        outcome = Outcome.RUNTIME_ERROR if raised else Outcome.WRONG_ANSWER
+        # Leave out the parameters in test names, because they reveal inputs and expected values.
+        names = dict.fromkeys(test.partition("[")[0] for test, line in failures.items() if line)
+        return build(
+            Outcome.MEMORY_LIMIT if raised.startswith("MemoryError") else outcome,
+            detail=f"{heading}\n{name}: {raised or first.get('failure')}",
+            errors="\n".join([f"{heading}:", *list(names)[:_MAX_NAMED_TESTS], self._exception(raised)]),
+        )
+
+    def _not_parsed(self, builder: VerdictBuilder) -> Verdict:
+        outcome, detail = self.of_answer.value("refused"), str(self.of_answer.value("detail"))
+        if outcome is None and self.answer.killed_by is not None:
+            outcome, detail = Outcome.COMPILE_ERROR, "the source is too much for the parser"
+        if outcome not in (Outcome.NO_CODE, Outcome.COMPILE_ERROR):
+            raise JudgeError(
+                shorten(f"the answer could not be put into its file: {self.answer.stderr.decode(errors='replace')}")
+            )
+        return builder.build(Outcome(outcome), compiled=False, detail=detail, errors=detail)
+
+    def _exception(self, text: str) -> str:
+        return own_exception(text, f"{self.problem.prompt}\n{self.code}")
+
+
+def parts_of(problem: Problem) -> tuple[Project, MaskedFunction]:
+    """The project of a problem from a repository, and its function."""
+    assert problem.project is not None
+    assert problem.blank is not None
+    return problem.project, problem.blank

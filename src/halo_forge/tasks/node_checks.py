@@ -1,0 +1,35 @@
+"""Checks on a node of a cluster what no version shows: that the packages of tasks from commits are installed."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterable
+
+from halo_forge.errors import JudgeError, ToolchainError, quote
+from halo_forge.tasks.function.origins import commit_origin
+from halo_forge.tasks.registry import Tasks
+from halo_forge.types import Problem
+
+
+def check_installed_packages(tasks: Tasks, problems: Iterable[Problem]) -> None:
+    """Raise `ToolchainError` if tasks from commits fail here, and their packages are not known to be installed.
+
+    The user installs those packages, so no version shows that they are missing. A project may need none, though.
+    """
+    by_origin: dict[tuple[str, str], list[Problem]] = {}
+    for problem in problems:
+        if problem.fault is None and problem.project is not None and (commit := problem.project.commit) is not None:
+            for ecosystem in commit.ecosystems:
+                by_origin.setdefault((commit.origin, ecosystem), []).append(problem)
+    for (key, ecosystem), own in by_origin.items():
+        origin = commit_origin(key)
+        if origin is not None and all(map(os.path.isdir, origin.installed.get(ecosystem, ()))):
+            continue
+        for problem in (own[0], own[-1]):
+            try:
+                tasks.of(problem).check(problem)
+            except JudgeError as error:
+                raise ToolchainError(
+                    f"it has no installed {ecosystem} packages for {quote(problem.id)}, whose reference fails there; "
+                    "install the repository's dependencies on that machine, and repeat data from-repo there"
+                ) from error

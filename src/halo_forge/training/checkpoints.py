@@ -1,0 +1,91 @@
+"""Decides which checkpoint an interrupted training resumes from. TRL writes and loads the checkpoints themselves.
+
+A checkpoint counts only if it was written completely, and for the same model, examples and settings.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import shutil
+from dataclasses import asdict, dataclass
+from pathlib import Path
+
+from halo_forge._util.cache import file_sha256
+from halo_forge.store import files
+from halo_forge.store.lines import encode_document, read_lines
+from halo_forge.training import done_marker
+from halo_forge.training.job import Job, TrainingStep, TrainSettings
+from halo_forge.types import JSONObject
+
+FOLDER = "trainer"
+_RECORD = "halo-forge.json"
+_PER_TRAINING = 20
+_FEWEST_STEPS, _MOST_STEPS = 5, 50  # between two checkpoints
+
+
+@dataclass(frozen=True, slots=True)
+class Checkpoint:
+    """A training's state after some steps.
+
+    Attributes:
+        tokens, seconds: the training tokens and the time of these steps; `tokens` is ``None`` if not counted.
+    """
+
+    directory: Path
+    steps: tuple[TrainingStep, ...]
+    tokens: int | None
+    seconds: float
+
+
+def interval(steps: int) -> int:
+    """The steps between two checkpoints. A time would not do: all GPUs' processes have to save at the same step."""
+    return min(_MOST_STEPS, max(_FEWEST_STEPS, steps // _PER_TRAINING))
+
+
+class Checkpoints:
+    """The checkpoints of one job."""
+
+    def __init__(self, job: Job) -> None:
+        self.folder = job.place / FOLDER
+        self._identity: JSONObject = {
+            "base": os.path.abspath(job.base),
+            "examples": file_sha256(job.examples),
+            "settings": job.settings.as_json() | {"micro_batch": None},  # may be lowered if memory runs out
+            "processes": job.processes,
+        }
+        self._examples = sum(1 for _ in read_lines(job.examples))
+
+    def latest(self) -> Checkpoint | None:
+        """The complete checkpoint with the most steps; ``None`` if there is none."""
+        found = []
+        for directory in filter(done_marker.is_complete, self.folder.glob("checkpoint-*")):
+            record = json.loads((directory / _RECORD).read_bytes())
+            if self._planned(record["job"]) == self._planned(self._identity):
+                steps = tuple(TrainingStep(**step) for step in record["steps"])
+                found.append(Checkpoint(directory, steps, record["tokens"], record["seconds"]))
+        return max(found, key=lambda checkpoint: len(checkpoint.steps), default=None)
+
+    def _planned(self, job: JSONObject) -> JSONObject:
+        """A job's identity with its number of steps in place of their minimum, which often has no effect."""
+        steps = TrainSettings.from_json(job["settings"]).total_steps(self._examples)
+        return job | {"settings": job["settings"] | {"steps": steps}}
+
+    def commit(self, checkpoint: Checkpoint) -> None:
+        """Mark a checkpoint that TRL has written as complete, and only then delete the others."""
+        directory = checkpoint.directory
+        record = {
+            "job": self._identity,
+            "steps": [asdict(step) for step in checkpoint.steps],
+            "tokens": checkpoint.tokens,
+            "seconds": checkpoint.seconds,
+        }
+        files.atomic_write(directory / _RECORD, [encode_document(record)])
+        done_marker.mark_complete(directory, [name for name in os.listdir(directory) if name != done_marker.NAME])
+        self.remove_all_but(checkpoint)
+
+    def remove_all_but(self, kept: Checkpoint | None) -> None:
+        """Delete all other checkpoints, including those of other jobs."""
+        for directory in self.folder.glob("checkpoint-*"):
+            if kept is None or directory != kept.directory:
+                shutil.rmtree(directory)

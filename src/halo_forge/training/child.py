@@ -1,0 +1,49 @@
+"""Runs a training as a child process, so that all its memory is released before the next samples are generated."""
+
+from __future__ import annotations
+
+import subprocess
+import threading
+from collections.abc import Callable, Sequence
+from contextlib import closing
+
+from halo_forge._util.child import Child, python_module
+from halo_forge._util.hangs import HangWatch
+from halo_forge.errors import Cancelled, ChildHung
+from halo_forge.models.base import limit_openmp_spinning
+
+_POLL_S = 0.2
+
+
+def listen(arguments: Sequence[str], cancel: threading.Event, on_line: Callable[[str], None], log: int) -> int:
+    """Run ``python -m`` with `arguments`, and return its exit status.
+
+    Each line of standard output is passed to `on_line`, and standard error is written to the file descriptor `log`,
+    which has to be readable.
+
+    Raises:
+        Cancelled: `cancel` was set. The child is killed at once; its last checkpoint stays.
+        ChildHung: the child did nothing for a long time, and was killed.
+    """
+    limit_openmp_spinning()
+    child = Child(python_module(*arguments), stdout=subprocess.PIPE, stderr=log, text=True)
+    assert child.process.stdout is not None
+    with child.process.stdout as lines, child, closing(HangWatch(child, log)) as watch:
+        stopper = threading.Thread(target=_kill_when_cancelled, args=(child, cancel), daemon=True)
+        stopper.start()
+        for line in lines:
+            on_line(line)
+        status = child.process.wait()
+        stopper.join()
+    if cancel.is_set():
+        raise Cancelled("stopped")
+    if watch.reason is not None:
+        raise ChildHung(watch.reason)
+    return status
+
+
+def _kill_when_cancelled(child: Child, cancel: threading.Event) -> None:
+    while child.process.poll() is None:
+        if cancel.wait(_POLL_S):
+            child.kill()
+            return

@@ -1,0 +1,294 @@
+"""Turns a conversation, with or without tool calls, into training examples, with the model's own chat template.
+
+Each answer is learned behind the prompt that the model would get for it. As long as a prompt starts with the previous
+prompt and its answer, both answers share one sequence. A template that rewrites earlier turns, for example to remove
+their thinking, gets a new sequence there.
+
+Limits: a tokenizer without a template (Mistral's own) takes only text, and gets a sequence for each answer.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
+from enum import Enum
+from functools import cached_property
+from itertools import chain, pairwise
+
+from halo_forge.errors import ModelError, pluralise
+from halo_forge.models.prompt_tokenizer import PromptTokenizer
+from halo_forge.training.examples import Example, with_end, with_thinking
+from halo_forge.types import JSONObject, thinking
+
+THOUGHT = "reasoning_content"
+_QUESTION = {"role": "user", "content": "?"}
+_LEFT_CONTEXT = 64  # characters before a text that may affect its first token
+
+
+class Unlearnable(ModelError):
+    """The chat template would leave out a part of a conversation without which the rest teaches something wrong."""
+
+
+class Remark(Enum):
+    """What the user should know about how answers are learned. ``{}`` stands for their number."""
+
+    THINKING = "the thinking of {} is not learned, because the model's chat template does not show it"
+    TEXT = "the text beside the tool calls of {} is not learned, because the model's chat template does not show it"
+    SPLIT = "the chat template rewrites earlier turns, so a new sequence starts at {}; training takes longer"
+    INFERRED = "the conversation before {} may be incomplete, because an earlier version did not store its requests"
+
+
+def remark_lines(remarks: Counter[Remark]) -> list[str]:
+    """A note for each kind of remark."""
+    return [f"note: {kind.value.format(pluralise(remarks[kind], 'answer'))}" for kind in Remark if remarks[kind]]
+
+
+@dataclass(frozen=True, slots=True)
+class Conversation:
+    """Messages and tools in the form that chat templates take.
+
+    Attributes:
+        answers: the positions of the messages to learn.
+        name: for error messages.
+    """
+
+    messages: list[JSONObject]
+    tools: Sequence[JSONObject]
+    answers: Sequence[int]
+    name: str
+
+
+@dataclass(frozen=True, slots=True)
+class Encoded:
+    """The examples of one or several conversations."""
+
+    examples: list[Example] = field(default_factory=list)
+    remarks: Counter[Remark] = field(default_factory=Counter)
+
+    @property
+    def longest(self) -> int:
+        """The number of tokens of the longest example."""
+        return max((len(example.prompt) + len(example.answer) for example in self.examples), default=0)
+
+    def add(self, other: Encoded) -> None:
+        """Append the examples of `other`, and add up the remarks."""
+        self.examples.extend(other.examples)
+        self.remarks.update(other.remarks)
+
+
+def encode_conversation(tokenizer: PromptTokenizer, conversation: Conversation) -> Encoded:
+    """The examples of a conversation. Only its answers are in the loss.
+
+    Raises:
+        Unlearnable: the template leaves out the tools, a call or a call's result.
+        TemplateRefused: the template raises an error.
+    """
+    encoder = _Encoder(tokenizer, conversation)
+    return Encoded(encoder.examples(), encoder.remarks)
+
+
+def plain_example(tokenizer: PromptTokenizer, prompt: list[int], answer: str) -> Example:
+    """The example in which the text `answer` and the end token follow `prompt`."""
+    ids = tokenizer.encode_continuation(_continue_thinking(tokenizer.think_prefix(prompt), answer))
+    while ids and ids[-1] in tokenizer.eos_token_ids:
+        ids.pop()  # the data may already contain the end token
+    return Example(tuple(prompt), with_end(tokenizer, ids))
+
+
+def shows_tools(tokenizer: PromptTokenizer, tools: Sequence[JSONObject], messages: list[JSONObject]) -> bool:
+    """Whether the chat template puts `tools` into the prompt of `messages`."""
+    if not tokenizer.has_template:
+        return False
+    about = "a prompt with tools"
+    return tokenizer.render_messages(messages, tools, about) != tokenizer.render_messages(messages, (), about)
+
+
+class _Encoder:
+    """Encodes one conversation."""
+
+    def __init__(self, tokenizer: PromptTokenizer, conversation: Conversation) -> None:
+        self.remarks = Counter[Remark]()
+        self._tokenizer = tokenizer
+        self._conversation = conversation
+        self._messages = conversation.messages
+
+    def examples(self) -> list[Example]:
+        answers = self._conversation.answers
+        if not answers:
+            return []
+        if self._conversation.tools:
+            self._check_tools()
+        has_thoughts = any(THOUGHT in message for message in self._messages)
+        if has_thoughts and not (self._tokenizer.has_template and self._tokenizer.thinking_marks):
+            self.remarks[Remark.THINKING] += sum(THOUGHT in self._messages[position] for position in answers)
+            self._messages = list(map(_without_thought, self._messages))
+            has_thoughts = False
+        is_one_text = len(answers) == 1 and not has_thoughts and not self._conversation.tools
+        if is_one_text or not self._tokenizer.has_template:
+            return [self._plain_example(position) for position in answers]
+        sequences = list(self._sequences())
+        self.remarks[Remark.SPLIT] += len(sequences) - 1
+        return [self._tokenized(parts) for parts in sequences]
+
+    def _plain_example(self, position: int) -> Example:
+        prompt = self._tokenizer.encode_messages(self._messages[:position], self._conversation.name)
+        return plain_example(self._tokenizer, prompt, self._messages[position]["content"])
+
+    def _check_tools(self) -> None:
+        """Templates ignore what they do not know. So mark each call and result, and look for the marks."""
+        advice = "train a model whose template handles tools, or record episodes with --agent-format text"
+        if not shows_tools(self._tokenizer, self._conversation.tools, self._messages[: self._conversation.answers[0]]):
+            raise Unlearnable(f"the model's chat template ignores tools; {advice}")
+        marked, meanings = _with_marks(self._messages[: self._conversation.answers[-1] + 1])
+        text = self._render(marked, is_answered=True)
+        for mark, meaning in meanings.items():
+            if mark not in text:
+                raise Unlearnable(f"the model's chat template leaves out {meaning}; leave the conversation out")
+
+    def _sequences(self) -> Iterator[list[str]]:
+        """The texts of each sequence: a prompt, an answer, the messages up to the next answer, that answer, …"""
+        answers = self._conversation.answers
+        prompts = (self._render(self._messages[:position]) for position in answers)
+        parts: list[str] = []
+        for position, (prompt, next_prompt) in zip(answers, pairwise(chain(prompts, [""])), strict=True):
+            if not prompt.startswith("".join(parts)):
+                yield parts
+                parts = []
+            answer, end = self._answer(position, prompt)
+            parts.append(prompt.removeprefix("".join(parts)))
+            parts.append(self._as_remembered(answer, prompt, next_prompt) or answer + end)
+        yield parts
+
+    def _answer(self, position: int, prompt: str) -> tuple[str, str]:
+        """What the model has to write after `prompt`, and its end token."""
+        message = self._messages[position]
+        text, thought = message["content"].strip(), message.get(THOUGHT, "").strip()
+        answer = self._as_rendered(self._messages[:position], prompt, message)
+        if answer is None:  # some templates rewrite earlier turns as soon as this one is there
+            answer = self._as_rendered([_QUESTION], self._render([_QUESTION]), message)
+        if "tool_calls" not in message:
+            if answer is None or text not in answer or thought not in answer:
+                answer = self._as_written(prompt, message)
+            return self._split_end(answer, message)
+        if answer is None:
+            what = f"the model's chat template writes 'messages[{position}]' so that it cannot follow its prompt"
+            raise Unlearnable(f"{what}; record episodes with --agent-format text")
+        answer, end = self._split_end(answer, message)
+        self.remarks[Remark.TEXT] += text not in answer
+        self.remarks[Remark.THINKING] += thought not in answer
+        return answer, end
+
+    def _as_rendered(self, before: list[JSONObject], prompt: str, message: JSONObject) -> str | None:
+        """What the template adds to `prompt` for `message`; ``None`` if it also changes the prompt."""
+        whole = self._render([*before, message], is_answered=True)
+        if whole.startswith(prompt):
+            return whole.removeprefix(prompt)
+        tag = thinking.opened_by(prompt)
+        head = prompt.removesuffix(tag)
+        return _continue_thinking(tag, whole.removeprefix(head)) if whole.startswith(head) else None
+
+    def _as_written(self, prompt: str, message: JSONObject) -> str:
+        """A message without calls, for a template that would lose a part of it."""
+        tag, marks = thinking.opened_by(prompt), self._tokenizer.thinking_marks
+        if marks is not None and THOUGHT in message:
+            return with_thinking(marks, tag, message[THOUGHT], message["content"])
+        return _continue_thinking(tag, message["content"])
+
+    def _split_end(self, answer: str, message: JSONObject) -> tuple[str, str]:
+        """`answer` before its end token, and that token with the white space that the template puts after it."""
+        end_token = self._tokenizer.eos_token_id
+        if end_token is None:
+            return answer, ""
+        quoted = len(self._end.findall(json.dumps(message, ensure_ascii=False)))
+        ends = list(self._end.finditer(answer))
+        if ends and (len(ends) > quoted or ends[-1].end() == len(answer)):
+            return answer[: ends[-1].start()], ends[-1]["first"]
+        return answer, self._tokenizer.token_text(end_token)
+
+    def _as_remembered(self, answer: str, prompt: str, next_prompt: str) -> str | None:
+        """`answer` with its end token as `next_prompt` has it, so that both fit into one sequence; else ``None``.
+
+        Qwen3 gives only its last answer an empty thinking block, and GLM ends one with the next message's first token.
+        """
+        for text in (answer, _without_empty_thinking(answer)):
+            if next_prompt.startswith(prompt + text) and (end := self._end.match(next_prompt, len(prompt + text))):
+                return text + end["first"]
+        return None
+
+    @cached_property
+    def _end(self) -> re.Pattern[str]:
+        """Matches end tokens in a row. Some templates put the end of the text behind the end of the turn."""
+        tokens = "|".join(re.escape(self._tokenizer.token_text(token)) for token in self._tokenizer.eos_token_ids)
+        return re.compile(rf"(?P<first>(?:{tokens})\s*)(?:(?:{tokens})\s*)*")
+
+    def _render(self, messages: list[JSONObject], *, is_answered: bool = False) -> str:
+        conversation = self._conversation
+        return self._tokenizer.render_messages(messages, conversation.tools, conversation.name, is_answered=is_answered)
+
+    def _tokenized(self, parts: list[str]) -> Example:
+        """The example of one of `_sequences`."""
+        answer: list[int] = []
+        masked = []
+        for number, text in enumerate(parts[1:], start=1):
+            start = len(answer)
+            answer += self._tokens_after(parts[number - 1][-_LEFT_CONTEXT:], text)
+            if number % 2 == 0:
+                masked.append((start, len(answer)))
+        return Example(tuple(self._tokenizer.encode_answer(parts[0])), tuple(answer), masked=tuple(masked))
+
+    def _tokens_after(self, before: str, text: str) -> list[int]:
+        """The tokens of `text` where it follows `before`."""
+        encode = self._tokenizer.encode_answer
+        head, both = encode(before), encode(before + text)
+        return both[len(head) :] if both[: len(head)] == head else self._tokenizer.encode_continuation(text)
+
+
+def _without_thought(message: JSONObject) -> JSONObject:
+    return {key: value for key, value in message.items() if key != THOUGHT}
+
+
+def _without_empty_thinking(answer: str) -> str:
+    marks = thinking.marks_of(answer)
+    if marks is None:
+        return answer
+    opening, _, rest = answer.partition(marks.end)
+    return rest.lstrip("\n") if opening.strip() == marks.start else answer
+
+
+def _with_marks(messages: list[JSONObject]) -> tuple[list[JSONObject], dict[str, str]]:
+    """The messages with a unique mark in each call and in each call's result, and what each mark stands for."""
+    meanings: dict[str, str] = {}
+
+    def mark(meaning: str) -> str:
+        new = f"halo{len(meanings)}forge"
+        meanings[new] = meaning
+        return new
+
+    def marked_call(call: JSONObject, where: str) -> JSONObject:
+        return call | {"function": call["function"] | {"arguments": {"mark": mark(where)}}}
+
+    marked = [dict(message) for message in messages]
+    for position, message in enumerate(marked):
+        where = f"messages[{position}]"
+        if message["role"] == "tool":
+            message["content"] += mark(f"the result in '{where}'")
+        if "tool_calls" in message:
+            calls = enumerate(message["tool_calls"])
+            message["tool_calls"] = [marked_call(call, f"'{where}.tool_calls[{number}]'") for number, call in calls]
+    return marked, meanings
+
+
+def _continue_thinking(tag: str, answer: str) -> str:
+    """Rewrite `answer` so that it can follow `tag`, the thinking tag that the chat template has already opened.
+
+    An answer with thinking loses its own opening tag. An answer without thinking gets an empty thinking block.
+    """
+    marks = thinking.marks_of(tag)
+    if marks is None:
+        return answer
+    if thinking.marks_of(answer) == marks:
+        return answer.lstrip().removeprefix(marks.start).removeprefix(tag.removeprefix(marks.start))
+    return answer if marks.end in answer else marks.closing + answer

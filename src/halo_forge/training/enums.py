@@ -1,0 +1,43 @@
+"""The enumerations of RAFT, in a module of their own because the command line imports them before anything else."""
+
+from __future__ import annotations
+
+from enum import StrEnum
+
+from halo_forge import _compat
+
+
+class Keep(StrEnum):
+    """The reward that a sample needs to be kept."""
+
+    ACCEPTED = "accepted"  # the sample is correct
+    BEST = "best"  # the best reward of its problem, and at least that of compiling without warnings
+
+
+class Control(StrEnum):
+    """The control experiment that a trained model is compared with, in addition to the original model."""
+
+    SHAM = "sham"  # the same training on randomly kept samples
+
+
+class Layers(StrEnum):
+    """The kinds of a language model's layers that can get an adapter."""
+
+    ATTENTION = "attention"  # also linear attention and state-space layers
+    MLP = "mlp"  # the feed-forward layers that every token passes, shared experts included
+    EXPERTS = "experts"  # routed experts
+    ROUTERS = "routers"
+
+
+# A router that learns from a few hundred answers sends all other text to different experts too.
+DEFAULT_LAYERS = (Layers.ATTENTION, Layers.MLP, Layers.EXPERTS)
+
+
+class KeepMerged(StrEnum):
+    """The trained models of a run that keep their merged weights. The others keep only their adapters."""
+
+    ALL = "all"
+    CHOSEN = "chosen"
+
+
+__getattr__ = _compat.moved_names(__name__)

@@ -1,0 +1,98 @@
+"""What a model learns from an agent's episode. ``data export`` writes the same messages for other trainers."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from halo_forge.models.messages import Message
+from halo_forge.models.prompt_tokenizer import PromptTokenizer
+from halo_forge.models.wire.chat import thinking_in
+from halo_forge.solvers.conversation import conversation, message_without_echo, tools_of
+from halo_forge.solvers.stored_requests import SentRequest, is_reply_of, rebuilt_requests, reply_of
+from halo_forge.training.conversations import THOUGHT, Conversation, Encoded, Remark, encode_conversation
+from halo_forge.types import FinishReason, JSONObject, Sample
+from halo_forge.types.episode import Ending, Episode, Step
+
+
+def episode_conversations(episode: Episode, name: str = "") -> list[Conversation]:
+    """The conversations to learn from an episode. Any reply that is only context comes before their `answers`.
+
+    Our own loop has one. An agent program starts another whenever it changes what the model has had before.
+    """
+    if episode.has_requests:
+        return _stored_conversations(episode, name)
+    task, rest = episode_messages(episode)
+    answers = [position for position, message in enumerate(rest, len(task)) if message["role"] == "assistant"]
+    return [Conversation([*task, *rest], tools_of(episode), answers, name)] if answers else []
+
+
+def episode_messages(episode: Episode) -> tuple[list[JSONObject], list[JSONObject]]:
+    """The task of an episode without stored requests, and the rest. Replies without a usable call are left out."""
+    steps = tuple(step for step in episode.steps if step.format_error is None and step.aside is None)
+    system, task, *rest = (one.as_dict(encode_arguments=False) for one in conversation(replace(episode, steps=steps)))
+    for step, reply in zip(steps, (message for message in rest if message["role"] == "assistant"), strict=True):
+        if step.reasoning:
+            reply[THOUGHT] = step.reasoning
+    return [system, task], rest
+
+
+def _stored_conversations(episode: Episode, name: str) -> list[Conversation]:
+    chains: list[list[tuple[Step, SentRequest]]] = []  # in each, a request continues the step before it
+    for step, sent in zip(episode.steps, rebuilt_requests(episode.steps), strict=True):
+        if _is_learned(step, sent):
+            chain = next((one for one in reversed(chains) if _continues(sent, *one[-1])), None)
+            if chain is None:
+                chains.append(chain := [])
+            chain.append((step, sent))
+    return [_conversation_of(chain, name) for chain in chains]
+
+
+def _is_learned(step: Step, sent: SentRequest) -> bool:
+    """Whether a step is a whole reply of the main conversation, which the program has not started for the model."""
+    is_whole = step.format_error is None and not step.is_cut and bool(step.calls or step.text.strip())
+    return step.aside is None and is_whole and sent.messages[-1].role != "assistant"
+
+
+def _continues(sent: SentRequest, step: Step, before: SentRequest) -> bool:
+    """Whether a request is the one `before`, then the reply of its `step` with its thinking, and no other reply."""
+    length = len(before.messages)
+    if len(sent.messages) <= length or (sent.tools, sent.messages[:length]) != (before.tools, before.messages):
+        return False
+    reply, *rest = sent.messages[length:]
+    is_own = reply.role == "assistant" and is_reply_of(step, reply) and bool(reply.echo or not step.reasoning)
+    return is_own and all(message.role != "assistant" for message in rest)
+
+
+def _conversation_of(chain: list[tuple[Step, SentRequest]], name: str) -> Conversation:
+    last, sent = chain[-1]
+    thoughts = {len(request.messages): step.reasoning or "" for step, request in chain}
+    messages = enumerate((*sent.messages, reply_of(last)))
+    shown = [_for_template(message, thoughts.get(at, thinking_in(message.echo))) for at, message in messages]
+    return Conversation(shown, [tool.as_dict() for tool in sent.tools], list(thoughts), name)
+
+
+def _for_template(message: Message, thought: str) -> JSONObject:
+    return message_without_echo(message).as_dict(encode_arguments=False) | ({THOUGHT: thought} if thought else {})
+
+
+def encode_episode(tokenizer: PromptTokenizer, episode: Episode, name: str) -> Encoded:
+    """The examples of an episode, whichever model played it. Raises what `encode_conversation` raises."""
+    encoded = Encoded()
+    for one in episode_conversations(episode, name):
+        encoded.add(encode_conversation(tokenizer, one))
+        if episode.lacks_requests:
+            encoded.remarks[Remark.INFERRED] += len(one.answers)
+    return encoded
+
+
+def ended_by_itself(sample: Sample) -> bool:
+    """Whether the model ended its answer or its episode, and not a limit."""
+    is_finished = sample.episode is None or sample.episode.ending is Ending.FINISHED
+    return is_finished and sample.finish_reason is FinishReason.STOP
+
+
+def episode_length(episode: Episode) -> tuple[int, int]:
+    """A sort key: the number of steps, and then the characters of the replies and of their results."""
+    replies = sum(len(step.text) + len(step.reasoning or "") for step in episode.steps)
+    calls = sum(len(call.shown) + len(call.output or "") for step in episode.steps for call in step.calls)
+    return len(episode.steps), replies + calls

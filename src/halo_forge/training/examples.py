@@ -1,0 +1,159 @@
+"""Training examples: the tokens of a prompt, and the tokens of the answer to learn.
+
+The model's original tokens are used if the engine recorded them. Tokenizing the text again can give different tokens,
+and the model would then learn something that it never generated. Only the answer and its end token count in the loss.
+
+A teacher's tokens mean nothing to the student, so its text is tokenized, with its thinking in the student's marks.
+
+Limits: answers without recorded tokens (engines ``llamacpp`` and ``openai``) are tokenized with the model's tokenizer.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import asdict, dataclass, replace
+from pathlib import Path
+
+from halo_forge.answers.extract.completions import as_written, up_to_its_end
+from halo_forge.models.base import SamplingSettings, gc_paused
+from halo_forge.models.directories import resolve
+from halo_forge.models.hub import fetch
+from halo_forge.models.prompt_tokenizer import PromptTokenizer
+from halo_forge.models.token_healing import held_back
+from halo_forge.solvers.prompts import prompt_for
+from halo_forge.store import files
+from halo_forge.store.lines import decode_line, encode_line, read_lines
+from halo_forge.types import JSONObject, Problem, Sample, SampleForm, thinking
+
+IGNORED = -100  # the label that cross entropy ignores
+
+
+@dataclass(frozen=True, slots=True)
+class Example:
+    """One sequence to train on: an answer, or several answers of a conversation.
+
+    Attributes:
+        prompt: tokens that the model reads but does not learn.
+        answer: tokens to learn, including the end token.
+        problem_id, cycle, index: the sample that the answer is from; ``None`` for data from a file.
+        masked: the ranges of `answer` that are not learned, because they are messages between two answers.
+    """
+
+    prompt: tuple[int, ...]
+    answer: tuple[int, ...]
+    problem_id: str | None = None
+    cycle: int | None = None
+    index: int | None = None
+    masked: tuple[tuple[int, int], ...] = ()
+
+    @property
+    def input_ids(self) -> list[int]:
+        """All tokens, in order."""
+        return [*self.prompt, *self.answer]
+
+    @property
+    def labels(self) -> list[int]:
+        """One label for each of `input_ids`: the token itself if it is learned, and otherwise `IGNORED`."""
+        labels = list(self.answer)
+        for start, end in self.masked:
+            labels[start:end] = [IGNORED] * (end - start)
+        return [IGNORED] * len(self.prompt) + labels
+
+    @property
+    def learned_tokens(self) -> int:
+        """The number of tokens in the loss."""
+        return len(self.answer) - sum(end - start for start, end in self.masked)
+
+
+def to_example(tokenizer: PromptTokenizer, problem: Problem, sample: Sample, cycle: int) -> Example:
+    """A sample as a training example. Its recorded tokens are used if they end with one of the model's end tokens."""
+    prompt = prompt_for(problem, tokenizer.settings)
+    ids, text = sample.token_ids, _judged_text(tokenizer, problem, sample)
+    if not ids or ids[-1] not in tokenizer.eos_token_ids or text != sample.text:
+        ids = with_end(tokenizer, tokenizer.encode_continuation(held_back(prompt, tokenizer.sent(prompt)) + text))
+    return Example(tuple(tokenizer.encode(prompt)), ids, sample.problem_id, cycle, sample.index)
+
+
+def _judged_text(tokenizer: PromptTokenizer, problem: Problem, sample: Sample) -> str:
+    """A sample's text without what a base model wrote after its function, which was not judged."""
+    if tokenizer.settings.has_first_prompts or as_written(problem, sample).form is not SampleForm.COMPLETION:
+        return sample.text
+    return up_to_its_end(problem, sample.text)
+
+
+def from_teacher(tokenizer: PromptTokenizer, problem: Problem, sample: Sample, cycle: int) -> Example:
+    """Another model's sample as a training example. Its thinking is kept only if the student thinks too."""
+    asked = prompt_for(problem, tokenizer.settings)
+    prompt = tokenizer.encode(asked)
+    thought, text = split_thinking(replace(sample, text=_judged_text(tokenizer, problem, sample)))
+    if (marks := tokenizer.thinking_marks) is not None:
+        text = with_thinking(marks, tokenizer.think_prefix(prompt), thought, text)
+    answer = with_end(tokenizer, tokenizer.encode_continuation(held_back(asked, tokenizer.sent(asked)) + text))
+    return Example(tuple(prompt), answer, sample.problem_id, cycle, sample.index)
+
+
+def with_thinking(marks: thinking.Marks, tag: str, thought: str, answer: str) -> str:
+    """An answer with its thinking. `tag` is the opening tag that the chat template has written already, if any."""
+    opening = "" if tag else marks.start + ("\n" if marks is thinking.THINK else "")
+    return opening + thought + marks.closing + answer
+
+
+def split_thinking(sample: Sample) -> tuple[str, str]:
+    """A sample's thinking without its marks (empty if it has none), and its answer."""
+    text = sample.text
+    marks = thinking.marks_of(text) or thinking.THINK  # a server's template may have written the opening tag
+    thought, end, answer = text.partition(marks.end)
+    if sample.form is SampleForm.COMPLETION or not (thinking.thinks(text) or _closes_thinking(thought, end)):
+        return (sample.reasoning or "").strip(), text
+    return thought.split(marks.start, 1)[-1].removesuffix(marks.between).strip(), answer.lstrip("\n")
+
+
+def _closes_thinking(before: str, end: str) -> bool:
+    """Whether a closing tag without an opening one ends thinking. Inside a line, it may be a part of the program."""
+    return bool(end) and (not before or before.endswith("\n"))
+
+
+def with_end(tokenizer: PromptTokenizer, answer: list[int]) -> tuple[int, ...]:
+    """The tokens of an answer, followed by the model's end token if it has one."""
+    return tuple(answer) if tokenizer.eos_token_id is None else (*answer, tokenizer.eos_token_id)
+
+
+def write_examples(path: Path, examples: Iterable[Example]) -> None:
+    """Write the examples atomically, one JSON object per line."""
+    files.atomic_write(path, map(_encode_example, examples))
+
+
+def _encode_example(example: Example) -> bytes:
+    line = asdict(example)
+    if not example.masked:
+        del line["masked"]  # the checkpoints of earlier releases are valid only for the same bytes
+    return encode_line(line)
+
+
+def read_examples(path: Path) -> list[Example]:
+    """Read a file of `write_examples`. A line that is not an example is a `ValueError`."""
+    try:
+        return [_decode_example(decode_line(raw)) for raw in read_lines(path)]
+    except (KeyError, TypeError) as error:
+        raise ValueError(f"not an example: {error}") from error
+
+
+def _decode_example(line: JSONObject) -> Example:
+    tokens = {key: tuple(map(int, line[key])) for key in ("prompt", "answer")}
+    masked = tuple((start, end) for start, end in line.get("masked", ()))
+    return Example(**line | tokens | {"masked": masked})
+
+
+def context_length(base: Path) -> int:
+    """The context length, in tokens, of the model in a directory."""
+    from halo_forge.models.transformers.load import context_of, read_config
+
+    return context_of(read_config(resolve(base, fetch)))
+
+
+def load_tokenizer(base: Path, settings: SamplingSettings) -> PromptTokenizer:
+    """The prompt encoder for the model in a directory."""
+    with gc_paused():
+        from halo_forge.models.transformers.load import read_prompt_tokenizer
+
+    return read_prompt_tokenizer(resolve(base, fetch), settings, base)

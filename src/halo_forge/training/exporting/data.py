@@ -1,0 +1,138 @@
+"""``data export`` from start to end: it checks the inputs, selects, and writes one file for a trainer.
+
+`samples` selects samples, `rows` has each format's columns, and `writing` the file formats.
+"""
+
+from __future__ import annotations
+
+import threading
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+from pathlib import Path
+
+from halo_forge.errors import Cancelled, UserError, pluralise, quote_path
+from halo_forge.problems import ProblemSet, load_problems
+from halo_forge.problems.gaps import refuse_gaps
+from halo_forge.problems.ground_truth import NotExpressible, ground_truth_of
+from halo_forge.runs.inputs import read_ids
+from halo_forge.training.exporting import rows
+from halo_forge.training.exporting.rows import Row
+from halo_forge.training.exporting.samples import SampleIndex
+from halo_forge.training.exporting.sources import Source, count_test_problems, load_sources
+from halo_forge.training.exporting.spec import DataExport, ExportSpec
+from halo_forge.training.exporting.writing import check_output, staging_folder, write_rows
+from halo_forge.training.forgeable import without_forgeable
+from halo_forge.types import Problem, TestStyle
+from halo_forge.types.events import Listener, Note
+
+_FORGEABLE = "of a problem whose pass can be forged"
+
+
+def export_data(spec: ExportSpec, listener: Listener, cancel: threading.Event) -> DataExport:
+    """Write the file of `spec`. It appears complete, or not at all.
+
+    Raises:
+        UserError: a mistake in the spec or its files.
+        Cancelled: `cancel` was set.
+    """
+    output = Path(spec.output)
+    check_output(output, overwrite=spec.overwrite, inputs=[*spec.sources, spec.only])
+    kept, dropped, problems = Counter[str](), Counter[str](), set[str]()
+
+    def counted(made: Iterable[Row]) -> Iterator[bytes]:
+        for row in made:
+            if cancel.is_set():
+                raise Cancelled("stopped")
+            if (line := row.line()) is None:
+                dropped["not valid Unicode"] += len(row.kinds)
+                continue
+            kept.update(row.kinds)
+            problems.add(row.problem_hash)
+            yield line
+
+    with staging_folder(output) as folder:
+        if spec.is_of_a_set:
+            made = _rows_of_a_set(spec, dropped, listener)
+        else:
+            made = _rows_of_results(spec, folder, dropped, listener, cancel)
+        count = write_rows(counted(made), folder, output, listener)
+    return DataExport(output if count else None, spec.format, count, len(problems), dict(kept), dict(+dropped))
+
+
+def _rows_of_results(
+    spec: ExportSpec, folder: Path, dropped: Counter[str], listener: Listener, cancel: threading.Event
+) -> Iterator[Row]:
+    sources = load_sources(spec, listener)
+    for source in sources:
+        _guard_test_problems(source.problem_set, source.path, spec, listener)
+    problems = list({problem.hash: problem for one in sources for problem in one.problem_set.problems}.values())
+    allowed = {problem.hash for problem in _without_forgeable(problems, spec, listener)}
+    if untested := sum(problem.test_style is TestStyle.COMPILE for problem in problems):
+        listener(
+            Note(f"warning: {untested} of {len(problems)} problems have no tests, so any answer that compiles passes")
+        )
+    with SampleIndex(folder / "samples.sqlite", spec.seed) as index:
+        for source in sources:
+            index.add(source, cancel)
+        _note_unknown_ends(index.unknown_ends, listener)
+        _warn_of_inferred(index.inferred if spec.format == "sft" else 0, listener)
+        has_context = index.has_context or _has_repairs(sources)
+        to_rows = rows.of_samples(spec.format, has_context=has_context, has_tools=index.has_tools)
+        for problem in problems:
+            if problem.hash not in allowed:
+                dropped[_FORGEABLE] += index.count(problem)
+                continue
+            yield from to_rows(index.select(problem, spec.format, spec.per_problem, dropped), dropped)
+
+
+def _has_repairs(sources: Sequence[Source]) -> bool:
+    return any(later.passed for source in sources for later in source.result.later_tries.values())
+
+
+def _note_unknown_ends(count: int, listener: Listener) -> None:
+    if count:
+        what = "the results do not say whether the answer was cut off; they count as complete"
+        listener(Note(f"note: for {pluralise(count, 'sample')}, {what}"))
+
+
+def _warn_of_inferred(count: int, listener: Listener) -> None:
+    if count:
+        what = f"an earlier version stored {pluralise(count, 'episode')} of an agent program without the requests"
+        why = "the conversation may be incomplete, and differ from what the model saw; run it again with --fresh"
+        listener(Note(f"warning: {what}, so {why}"))
+
+
+def _rows_of_a_set(spec: ExportSpec, dropped: Counter[str], listener: Listener) -> Iterator[Row]:
+    name, only = str(spec.sources[0]), read_ids(spec.only)
+    problem_set = load_problems(name, spec.limit, since=spec.since, until=spec.until, shuffle=spec.shuffle, only=only)
+    refuse_gaps(problem_set.problems, "data export")
+    _guard_test_problems(problem_set, None, spec, listener)
+    # The rewards refuse every problem that is marked `in_process`, not only those of a repository.
+    problems = [problem for problem in problem_set.problems if spec.allow_in_process or not problem.in_process]
+    if refused := len(problem_set.problems) - len(problems):
+        dropped["its tests run in the answer's process (--allow-in-process)"] = refused
+    for problem in _without_forgeable(problems, spec, listener):
+        try:
+            truth = ground_truth_of(problem, problem_set.limits)
+        except NotExpressible as why:
+            dropped[str(why)] += 1
+            continue
+        yield rows.grpo(problem, truth) if spec.format == "grpo" else rows.verl(problem, truth, problem_set.name)
+
+
+def _without_forgeable(problems: Sequence[Problem], spec: ExportSpec, listener: Listener) -> Sequence[Problem]:
+    if spec.allow_in_process or not problems:
+        return problems
+    return without_forgeable(problems, listener, "export", "exported")
+
+
+def _guard_test_problems(problem_set: ProblemSet, result: Path | None, spec: ExportSpec, listener: Listener) -> None:
+    """Refuse problems that exist to test models, or warn of them if the user allowed them."""
+    count = count_test_problems(problem_set, result)
+    if not count:
+        return
+    what = f"{problem_set.name if result is None else quote_path(str(result))} has {pluralise(count, 'test problem')}"
+    why = "a model that is trained on them can no longer be measured with them"
+    if not spec.allow_test_problems:
+        raise UserError(f"{what}, and {why}; export a training set, or add --allow-test-problems")
+    listener(Note(f"WARNING: {what}; {why}", alarming=True))

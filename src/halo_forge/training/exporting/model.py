@@ -1,0 +1,201 @@
+"""``models export`` from start to end: the GGUF file, the comparison of its prompts, its Modelfile, and its check.
+
+The output folder has a record of what the file was made from, so the same command resumes at the check.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import threading
+from collections.abc import Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from halo_forge._util.cache import file_sha256
+from halo_forge.comparison.decision import Decision
+from halo_forge.comparison.interim import Question
+from halo_forge.errors import ModelError, StoreError, UserError
+from halo_forge.models import hub
+from halo_forge.models.base import SamplingSettings, gc_paused
+from halo_forge.models.directories import Checkpoint, resolve
+from halo_forge.models.gguf import read_header, sha256_of
+from halo_forge.models.gguf_export.compare import PromptComparison, compare_prompts
+from halo_forge.models.gguf_export.convert import needs_quantizer, write_gguf
+from halo_forge.models.gguf_export.modelfile import go_template, modelfile
+from halo_forge.models.gguf_export.tools import LlamaCppTools
+from halo_forge.models.gpu_advice import require_training_packages
+from halo_forge.models.prompt_tokenizer import PromptTokenizer
+from halo_forge.models.registry import ModelSource, find_model
+from halo_forge.runs.experiments.decide import decide
+from halo_forge.runs.experiments.decide_settings import DecideSettings
+from halo_forge.runs.inputs import choose_problems
+from halo_forge.runs.outputs import check_writable, safe_name, write_file
+from halo_forge.runs.spec import RunSpec
+from halo_forge.store.files import store_errors
+from halo_forge.store.identity import differences, summarized
+from halo_forge.store.lines import encode_document
+from halo_forge.training import done_marker
+from halo_forge.training.exporting.spec import ModelExportSpec
+from halo_forge.types import JSONObject
+from halo_forge.types.events import Listener, Note, waiting
+
+DEFAULT_QUANTIZATION = "Q4_K_M"
+_START_OVER = "choose another --output, or keep it aside with --fresh"
+_RECORD, _MODELFILE, _CHECK = "export.json", "Modelfile", "check"
+
+
+@dataclass(frozen=True, slots=True)
+class Check:
+    """The problem set and the settings with which an exported file is compared with its model."""
+
+    prompts: str
+    settings: DecideSettings
+
+    @classmethod
+    def of(cls, prompts: str, options: Mapping[str, Any]) -> Check:
+        """Validate the options and the problems now, because the conversion before the check takes minutes."""
+        if "margin" not in options:
+            raise UserError("--check needs the percentage points that the file may lose; add for example --margin 5")
+        settings = DecideSettings(**options, require="no-worse")
+        Question.of(settings.require, settings.margin)
+        choose_problems(RunSpec(**settings.of_a_run(), prompts=prompts, model="-"))
+        return cls(prompts, settings)
+
+
+@dataclass(frozen=True, slots=True)
+class ModelExport:
+    """What ``models export`` wrote and found.
+
+    Attributes:
+        name: a name for the model in Ollama.
+        modelfile: ``None`` if the file differs from the model, so that nobody should run it.
+        decision: the outcome of the check; ``None`` if none was asked for, or if the prompts differ already.
+    """
+
+    name: str
+    gguf: Path
+    comparison: PromptComparison
+    modelfile: Path | None = None
+    decision: Decision | None = None
+
+
+def export_model(
+    spec: ModelExportSpec, check: Check | None, listener: Listener, cancel: threading.Event
+) -> ModelExport:
+    """Write or reuse the GGUF file, and compare it with its model. The folder stays locked until this process ends.
+
+    Raises:
+        UserError: a mistake in the spec or its files, or a missing program.
+        EngineError: too many samples of the check are missing.
+        Cancelled: `cancel` was set.
+    """
+    source = _find_source(spec)
+    quantization = (spec.quantization or DEFAULT_QUANTIZATION).upper()
+    imatrix = None if spec.imatrix is None else Path(spec.imatrix)
+    tools = LlamaCppTools(None if spec.llama_cpp is None else Path(spec.llama_cpp), cancel)
+    name = safe_name(source.name, quantization) if spec.gguf is None else safe_name(Path(spec.gguf).stem)
+    folder = Path("models", name) if spec.output is None else Path(spec.output)
+    gguf = folder / f"{name}.gguf" if spec.gguf is None else Path(spec.gguf)
+    converts = spec.gguf is None and (spec.fresh or not gguf.exists())
+    if converts and needs_quantizer(quantization, imatrix):
+        tools.check_type(quantization)
+    with waiting(listener, f"reading {source.name}"):
+        weights = resolve(source.path or hub.fetch(str(source.hub_id)), hub.fetch)
+        model = _read_tokenizer(weights, SamplingSettings() if check is None else check.settings.sampling_settings())
+        identity = _identity(spec, weights, quantization)
+    _claim(folder, identity, [weights.base, *weights.adapters, spec.gguf, spec.imatrix], fresh=spec.fresh)
+    if converts:
+        write_gguf(weights, gguf, quantization, imatrix, tools, lambda stage: listener(Note(stage)))
+    with waiting(listener, "comparing the chat template and the end tokens"):
+        comparison = compare_prompts(gguf, model)
+    if comparison.differences:
+        return ModelExport(name, gguf, comparison)
+    _write_modelfile(folder / _MODELFILE, gguf, model, comparison, listener)
+    decision = None
+    if check is not None:
+        listener(Note("the prompts are the same; the check starts"))
+        own = {"output": folder / _CHECK, "model_name": (source.name, name)}
+        settings = DecideSettings(**check.settings.given() | own)
+        decision = decide([spec.model, gguf], check.prompts, settings, listener, cancel)
+    return ModelExport(name, gguf, comparison, folder / _MODELFILE, decision)
+
+
+def _find_source(spec: ModelExportSpec) -> ModelSource:
+    """The model to export, after the checks of the spec's files that need no library."""
+    source = find_model(str(spec.model))
+    if source.hub_id is None and (source.path is None or not source.path.is_dir()):
+        raise ModelError(f"{source.name} is {source.why}; give a model's directory, an adapter, or a hub id")
+    if spec.gguf is not None:
+        if not str(spec.gguf).endswith(".gguf"):
+            raise UserError(f"--gguf {spec.gguf}: give a file with the extension .gguf")
+        read_header(Path(spec.gguf))
+    if spec.imatrix is not None and not os.path.isfile(spec.imatrix):
+        raise UserError(f"--imatrix {spec.imatrix} is not a file; make one with llama-imatrix")
+    if spec.llama_cpp is not None and not os.path.isdir(spec.llama_cpp):
+        raise UserError(f"--llama-cpp {spec.llama_cpp} is not a directory; give a clone or a release of llama.cpp")
+    if str(spec.output).endswith(".gguf"):
+        raise UserError(f"--output {spec.output}: the export is a GGUF file and a Modelfile; name a folder for them")
+    require_training_packages(("torch", "transformers", "peft"), "exporting a model needs")
+    return source
+
+
+def _read_tokenizer(weights: Checkpoint, sampling: SamplingSettings) -> PromptTokenizer:
+    with gc_paused():
+        from halo_forge.models.transformers.load import read_prompt_tokenizer
+
+    return read_prompt_tokenizer(weights, sampling, weights.top)
+
+
+def _identity(spec: ModelExportSpec, weights: Checkpoint, quantization: str) -> JSONObject:
+    """What determines the folder's GGUF file."""
+    model = {"model_sha256": weights.sha256(), "config_sha256": weights.config_sha256()}
+    if spec.gguf is not None:
+        return model | {"gguf_sha256": sha256_of(Path(spec.gguf))}
+    imatrix = {} if spec.imatrix is None else {"imatrix_sha256": file_sha256(Path(spec.imatrix))}
+    return model | {"quantization": quantization, **imatrix}
+
+
+def _claim(folder: Path, identity: JSONObject, inputs: list[str | Path | None], *, fresh: bool) -> None:
+    """Lock the folder for this export. It has to be new, empty, or that of the same export."""
+    check_writable(folder, f"--output {folder}")
+    record = folder / _RECORD
+    if not record.exists() and folder.exists() and set(os.listdir(folder)) - {"run.lock"}:
+        raise StoreError(f"{folder} holds something else; choose another --output")
+    with store_errors(folder):
+        done_marker.lock_directory(folder)
+        if fresh and record.exists():
+            if any(Path(one).resolve().is_relative_to(folder.resolve()) for one in inputs if one is not None):
+                raise StoreError(f"--fresh would move {folder}, which holds an input; choose another --output")
+            done_marker.back_up(folder)
+            done_marker.lock_directory(folder)
+    if not record.exists():
+        write_file(record, encode_document(identity))
+    elif found := differences(_read_record(record), identity):
+        raise StoreError(f"{folder} holds another export ({summarized(found)}); {_START_OVER}")
+
+
+def _read_record(record: Path) -> JSONObject:
+    try:
+        return dict(json.loads(record.read_bytes()))
+    except (OSError, ValueError, TypeError):
+        raise StoreError(f"{record} is damaged; {_START_OVER}") from None
+
+
+def _write_modelfile(
+    path: Path, gguf: Path, model: PromptTokenizer, comparison: PromptComparison, listener: Listener
+) -> None:
+    template = go_template(model, comparison.added_text)
+    if template is None:
+        what = "the chat template cannot be written as a Go template, so the Modelfile has no TEMPLATE"
+        listener(Note(f"warning: {what}; Ollama may prompt the model differently unless you add one"))
+    content = modelfile(
+        os.path.join(".", os.path.relpath(gguf.resolve(), path.parent.resolve())), model, template
+    ).encode()
+    if not path.exists():
+        write_file(path, content)
+    elif path.read_bytes() != content:
+        listener(
+            Note(f"note: {path} was edited, or has other settings, and stays as it is; delete it to get a new one")
+        )

@@ -1,0 +1,144 @@
+"""The columns of each format of ``data export``, as TRL and verl document them (docs/reference/export.md).
+
+Every row is a conversation, so that the trainer applies the chat template of the model that it trains. Thinking is in
+a message's ``reasoning_content``, which only the templates of thinking models read.
+"""
+
+from __future__ import annotations
+
+import json
+from collections import Counter
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, replace
+from functools import partial
+
+from halo_forge.answers.code_blocks import code_block
+from halo_forge.answers.extract.completions import as_written, up_to_its_end
+from halo_forge.models.base import SamplingSettings
+from halo_forge.solvers.prompts import chat_messages
+from halo_forge.training.episodes import episode_conversations
+from halo_forge.training.examples import split_thinking
+from halo_forge.training.exporting.samples import SelectedSample
+from halo_forge.types import JSONObject, Problem, SampleForm
+
+
+@dataclass(frozen=True, slots=True)
+class Row:
+    """One row of the file.
+
+    Attributes:
+        kinds: the kind of each sample or problem in it, for the summary.
+    """
+
+    columns: JSONObject
+    problem_hash: str
+    kinds: tuple[str, ...]
+
+    def line(self) -> bytes | None:
+        """The row as a line of JSON; ``None`` if it has a lone surrogate, which no trainer's loader can read."""
+        try:
+            return json.dumps(self.columns, ensure_ascii=False).encode() + b"\n"
+        except UnicodeEncodeError:
+            return None
+
+
+ToRows = Callable[[Sequence[SelectedSample], Counter[str]], Iterator[Row]]
+"""Makes the rows of one problem's selected answers, and counts the answers that it leaves out."""
+
+
+def of_samples(form: str, *, has_context: bool, has_tools: bool) -> ToRows:
+    """The function for a format of samples.
+
+    All rows of a file have the same columns, so it has to be known whether any of them has tools, or
+    replies that are only context.
+    """
+    sft = partial(_sft, has_context=has_context, has_tools=has_tools)
+    formats: dict[str, ToRows] = {"sft": sft, "pairs": _pairs, "kto": _kto}
+    return formats[form]
+
+
+def _sft(
+    answers: Sequence[SelectedSample], _dropped: Counter[str], *, has_context: bool, has_tools: bool
+) -> Iterator[Row]:
+    for answer in answers:
+        for number, (prompt, completion, tools) in enumerate(_conversations(answer)):
+            columns: JSONObject = {"messages": [*prompt, *completion]}
+            if has_context:
+                # A failed try, or an agent program's example, must not be learned. Other trainers read `weight`; TRL
+                # reads the two further columns.
+                context = [one | {"weight": 0} if one["role"] == "assistant" else one for one in prompt]
+                columns = {"messages": [*context, *completion], "prompt": prompt, "completion": completion}
+            if has_tools:
+                columns["tools"] = tools
+            row = _row(columns, answer)
+            yield replace(row, kinds=()) if number else row  # an episode counts once
+
+
+def _conversations(answer: SelectedSample) -> Iterator[tuple[list[JSONObject], list[JSONObject], list[JSONObject]]]:
+    """For each row of a sample: the messages before the first reply to learn, the other messages, and the tools."""
+    if answer.sample.episode is None:
+        yield _prompt(answer), _completion(answer), []
+        return
+    for one in episode_conversations(answer.sample.episode):
+        yield one.messages[: one.answers[0]], one.messages[one.answers[0] :], list(one.tools)
+
+
+def _pairs(answers: Sequence[SelectedSample], dropped: Counter[str]) -> Iterator[Row]:
+    accepted, failed = ([answer for answer in answers if answer.passed is wanted] for wanted in (True, False))
+    dropped["no partner with the opposite verdict"] += abs(len(accepted) - len(failed))
+    for chosen, rejected in zip(accepted, failed, strict=False):
+        columns = {"prompt": _prompt(chosen), "chosen": _completion(chosen), "rejected": _completion(rejected)}
+        yield _row(columns, chosen, rejected)
+
+
+def _kto(answers: Sequence[SelectedSample], _dropped: Counter[str]) -> Iterator[Row]:
+    for answer in answers:
+        yield _row({"prompt": _prompt(answer), "completion": _completion(answer), "label": answer.passed}, answer)
+
+
+def _row(columns: JSONObject, *answers: SelectedSample) -> Row:
+    problem = answers[0].problem
+    return Row(columns | {"problem_id": problem.id}, problem.hash, tuple(map(_kind, answers)))
+
+
+def _kind(answer: SelectedSample) -> str:
+    if not answer.passed:
+        return "failed"
+    if answer.sample.episode is not None:
+        return "accepted episodes"
+    return "accepted after feedback" if answer.problem.history else "accepted"
+
+
+def _prompt(answer: SelectedSample) -> list[JSONObject]:
+    return chat_messages(answer.problem, answer.prompting)
+
+
+def _completion(answer: SelectedSample) -> list[JSONObject]:
+    """The model's messages. A program without prose gets a code block, as a chat model would write it."""
+    problem = answer.problem
+    sample = as_written(problem, answer.sample)
+    thought, text = split_thinking(sample)
+    if sample.form is SampleForm.COMPLETION:
+        text = code_block(problem.program_of(up_to_its_end(problem, text)), problem.language.value)
+    elif sample.form is SampleForm.PROGRAM:
+        text = code_block(text, problem.language.value)
+    return [{"role": "assistant", "content": text, **({"reasoning_content": thought} if thought else {})}]
+
+
+def grpo(problem: Problem, ground_truth: str) -> Row:
+    """A problem for TRL's GRPOTrainer with `halo_forge.rewards.code_reward`."""
+    prompt = chat_messages(problem, SamplingSettings())
+    return Row({"prompt": prompt, "ground_truth": ground_truth, "problem_id": problem.id}, problem.hash, ("problems",))
+
+
+def verl(problem: Problem, ground_truth: str, set_name: str) -> Row:
+    """A problem for verl with `halo_forge.rewards.compute_score`."""
+    columns = {
+        "data_source": set_name,
+        "prompt": chat_messages(problem, SamplingSettings()),
+        "ability": "code",
+        "reward_model": {"style": "rule", "ground_truth": ground_truth},
+        # verl groups a problem's answers by `index` where it has no id of its own. The number fits an int64.
+        "extra_info": {"id": problem.id, "index": int(problem.hash[:15], 16)},
+    }
+    return Row(columns, problem.hash, ("problems",))

@@ -1,0 +1,203 @@
+"""Selects the samples of results for an export, by RAFT's rules (`halo_forge.training.select`).
+
+A run stores its samples in the order in which they were judged. They are sorted by problem in a temporary SQLite file,
+so memory holds only the kept samples of one problem, and a digest of each of its programs.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import pickle
+import sqlite3
+import threading
+from collections import Counter
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Self
+
+from halo_forge.errors import Cancelled, ResultFileError, StoreError, quote_path
+from halo_forge.models.base import SamplingSettings
+from halo_forge.results.raft_run import Dropped
+from halo_forge.results.revisions import prompt_revision_of
+from halo_forge.store import RunFiles, Scope, read_samples_file
+from halo_forge.store.tries import read_tries
+from halo_forge.training.episodes import episode_conversations
+from halo_forge.training.examples import split_thinking
+from halo_forge.training.exporting.sources import Source
+from halo_forge.training.select import DuplicateFilter, TrainingCandidate, normalised_program, random_key
+from halo_forge.types import FinishReason, Problem, Sample, SampleForm, Turn
+from halo_forge.types.episode import AgentFormat, Ending, Episode
+from halo_forge.version import PROMPT_REVISION
+
+_SCHEMA = """
+PRAGMA journal_mode = OFF;
+PRAGMA synchronous = OFF;
+CREATE TABLE samples (problem TEXT, result INTEGER, sample TEXT, try INTEGER, rank BLOB, data BLOB);
+CREATE INDEX in_order ON samples (problem, try, rank);
+CREATE INDEX by_sample ON samples (problem, result, sample, try);
+"""
+_COUNT = "SELECT count(*) FROM samples WHERE problem = ?"
+_IN_ORDER = "SELECT result, sample, try, data FROM samples WHERE problem = ? ORDER BY try, rank"
+_EARLIER = "SELECT data FROM samples WHERE problem = ? AND result = ? AND sample = ? AND try < ? ORDER BY try"
+_DIGEST_BYTES = 16
+
+
+@dataclass(frozen=True, slots=True)
+class SelectedSample:
+    """A selected sample.
+
+    Attributes:
+        problem: as the model saw it, with the sample's earlier tries.
+        prompting: the run's settings that its prompts depend on.
+    """
+
+    problem: Problem
+    sample: Sample
+    passed: bool
+    prompting: SamplingSettings
+
+
+class SampleIndex:
+    """The samples of some results, on disk and sorted by problem.
+
+    Attributes:
+        unknown_ends: the number of samples without a finish reason, as in a file that was only scored.
+        has_tools: whether an episode among them has tool calls.
+        has_context: whether an accepted episode among them has replies that are not to be learned.
+        inferred: the number of accepted episodes that lack their requests.
+    """
+
+    def __init__(self, path: Path, seed: int) -> None:
+        self.unknown_ends = 0
+        self.has_tools = False
+        self.has_context = False
+        self.inferred = 0
+        self._path = path
+        self._seed = seed
+        self._prompting: list[SamplingSettings] = []  # by result
+        self._database = sqlite3.connect(path)
+
+    def __enter__(self) -> Self:
+        self._database.executescript(_SCHEMA)
+        return self
+
+    def __exit__(self, _kind: object, error: BaseException | None, _traceback: object) -> None:
+        self._database.close()
+        if isinstance(error, sqlite3.OperationalError):
+            raise StoreError(f"cannot write {self._path}: {error}; make room, or choose another --output") from error
+
+    def add(self, source: Source, cancel: threading.Event) -> None:
+        """Add all tries of the samples that a result counts.
+
+        Raises:
+            ResultFileError: the samples beside the result are not the ones that it counts.
+        """
+        system_prompt = source.result.setting("sampling", "system_prompt")
+        revision = prompt_revision_of(source.result.run) or PROMPT_REVISION
+        self._prompting.append(SamplingSettings(system_prompt=system_prompt, prompt_revision=revision))
+        rows = self._rows(source, len(self._prompting) - 1, cancel)
+        self._database.executemany("INSERT INTO samples VALUES (?, ?, ?, ?, ?, ?)", rows)
+
+    def _rows(self, source: Source, number: int, cancel: threading.Event) -> Iterator[tuple[object, ...]]:
+        """A row of the table for each try in `source`, which is the result with this `number`."""
+        result = source.result
+        files = RunFiles.of(source.path)
+        hashes = {problem.id: problem.hash for problem in source.problem_set.problems}
+        scope = Scope(hashes, result.setting("samples"))
+        first_tries = (judged for judged in read_samples_file(files.samples) if scope.has(judged.sample.key))
+        scores = Counter[tuple[str, float | None]]()  # of first tries, by problem id and score
+        for attempt, judged in read_tries(files, result.feedback, result.most_tries, first_tries):
+            if cancel.is_set():
+                raise Cancelled("stopped")
+            sample = replace(judged.sample, token_ids=None)
+            if attempt == 1:
+                scores[sample.problem_id, judged.verdict.score] += 1
+            if sample.finish_reason is FinishReason.UNKNOWN:
+                self.unknown_ends += 1
+            if sample.episode is not None and sample.episode.format is AgentFormat.TOOLS:
+                self.has_tools = True
+            if sample.episode is not None and judged.verdict.passed:
+                self.inferred += sample.episode.lacks_requests
+                self.has_context = self.has_context or _has_context(sample.episode)
+            candidate = TrainingCandidate(sample, judged.verdict, cycle=number + 1, of_base=False)
+            rank = random_key(candidate, self._seed)
+            data = pickle.dumps(candidate)
+            yield hashes[sample.problem_id], number, str(sample.index), attempt, rank, data
+
+        # The samples belong to this result only if they add up to its counts.
+        counts = result.problems or {}
+        for name in hashes:
+            passed = counts[name].c
+            failed = counts[name].n - passed
+            if scores[name, 1] != passed or scores[name, 0] != failed:
+                raise ResultFileError(f"a later run has replaced the files of {quote_path(result.path)}; run it again")
+
+    def count(self, problem: Problem) -> int:
+        """The number of a problem's samples, later tries included."""
+        (count,) = self._database.execute(_COUNT, [problem.hash]).fetchone()
+        return int(count)
+
+    def select(self, problem: Problem, form: str, cap: int, dropped: Counter[str]) -> list[SelectedSample]:
+        """At most `cap` accepted answers to a problem, and as many failed ones if the format `form` has them.
+
+        First tries have priority. Each other sample is counted in `dropped`.
+        """
+        duplicates = DuplicateFilter(cap)
+        kept = []
+        for result, index, attempt, data in self._database.execute(_IN_ORDER, [problem.hash]):
+            candidate: TrainingCandidate = pickle.loads(data)
+            sample = candidate.sample
+            passed = candidate.verdict.passed
+            reason = _unusable(candidate, attempt, form)
+            if reason is None:
+                asked = problem.in_try(self._history(problem, result, index, attempt, sample))
+                reason = duplicates.drops(problem.id, _digest(asked, sample), group=passed)
+            if reason is None:
+                kept.append(SelectedSample(asked, sample, passed, self._prompting[result]))
+            else:
+                dropped[str(reason)] += 1
+        return kept
+
+    def _history(self, problem: Problem, result: int, index: str, attempt: int, last: Sample) -> tuple[Turn, ...]:
+        """The tries before `last`, each with the feedback that it got. That feedback is stored with the next try."""
+        if attempt == 1:
+            return ()
+        found = self._database.execute(_EARLIER, [problem.hash, result, index, attempt])
+        earlier: list[Sample] = [pickle.loads(data).sample for (data,) in found]
+        pairs = zip(earlier, [*earlier[1:], last], strict=True)
+        return tuple(Turn(before.text, after.feedback or "", before.finish_reason) for before, after in pairs)
+
+
+def _has_context(episode: Episode) -> bool:
+    earlier = (message for one in episode_conversations(episode) for message in one.messages[: one.answers[0]])
+    return any(message["role"] == "assistant" for message in earlier)
+
+
+def _unusable(candidate: TrainingCandidate, attempt: int, form: str) -> str | None:
+    """Why a format cannot use a sample, whatever the other samples are; ``None`` if it can."""
+    sample = candidate.sample
+    verdict = candidate.verdict
+    if verdict.score is None:
+        return Dropped.NOT_JUDGED
+    if form == "sft" and not verdict.passed:
+        return "failed"
+    if sample.episode is not None:
+        if form != "sft":  # DPO and KTO would put the output of its commands into the loss
+            return "an episode, which only the format sft takes"
+        is_whole = sample.episode.ending is Ending.FINISHED and episode_conversations(sample.episode)
+        return None if is_whole else Dropped.CUT_OFF
+    if sample.form is SampleForm.PATCH:
+        return "a patch without the conversation that led to it"
+    if sample.finish_reason not in (FinishReason.STOP, FinishReason.UNKNOWN):
+        return Dropped.CUT_OFF
+    if form == "pairs" and attempt > 1:
+        return "a later try, whose prompt no other answer has"
+    answer = split_thinking(sample)[1]
+    return None if answer.strip() else "empty"
+
+
+def _digest(problem: Problem, sample: Sample) -> bytes:
+    """Identifies a sample's program. Two episodes are the same if they end with the same patch."""
+    program = sample.text if sample.form is SampleForm.PATCH else normalised_program(problem, sample)
+    return hashlib.sha256(repr(program).encode()).digest()[:_DIGEST_BYTES]

@@ -1,0 +1,164 @@
+"""Finds the problems of the results that are exported, and recognises problems that are meant for testing.
+
+The problems that a run stores beside its result are shortened, so the set itself is loaded. Its hashes prove that it is
+the set that the result was measured on.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+from collections import deque
+from collections.abc import Iterator
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+
+from halo_forge._util.files import stem
+from halo_forge.errors import ProblemFileError, ResultFileError, UserError, quote, quote_path
+from halo_forge.problems import ProblemSet, composed, humaneval, load_problems, long_context, swe_bench
+from halo_forge.problems.benchmarks import BENCHMARKS, DATA_SETS
+from halo_forge.problems.exercism import polyglot
+from halo_forge.problems.gaps import refuse_gaps
+from halo_forge.problems.registry import names, set_name
+from halo_forge.results import load_results
+from halo_forge.results.schema import Result
+from halo_forge.runs.inputs import read_ids
+from halo_forge.runs.outputs import safe_name
+from halo_forge.store import RunFiles
+from halo_forge.training.exporting.spec import ExportSpec
+from halo_forge.training.exporting.writing import refuse_input
+from halo_forge.training.plan import RunPaths
+from halo_forge.training.raft.execute import TRAINING_SETS
+from halo_forge.types.events import Listener, Note
+
+_ADVICE = "give the --prompts that it was measured on"
+_MOST_ENTRIES = 50_000
+_TEST_SPLIT = re.compile(r".*-test")  # of a data set of the hub, such as apps:test
+_BENCHMARK_ID = re.compile(r"(HumanEval|Mbpp|BigCodeBench)[/_]\d+.*", re.IGNORECASE)  # also in a local copy
+
+
+@dataclass(frozen=True, slots=True)
+class Source:
+    """A result, and those of its problems that are exported."""
+
+    result: Result
+    problem_set: ProblemSet
+
+    @property
+    def path(self) -> Path:
+        """The result's file."""
+        return Path(self.result.path)
+
+
+def load_sources(spec: ExportSpec, listener: Listener) -> list[Source]:
+    """The results of `spec`, each with its problems.
+
+    Raises:
+        UserError: a result has no samples, or its problems cannot be found.
+    """
+    for source in map(str, spec.sources):
+        if not os.path.exists(source) and source.partition(":")[0] in (*names(), *BENCHMARKS, *DATA_SETS):
+            raise UserError(f"{source} is a problem set; give a result of it, or add --format grpo or verl")
+    loaded = load_results([str(source) for source in spec.sources])
+    for note in loaded.notes:
+        listener(Note(f"note: {note}"))
+    only = None if spec.only is None else set(read_ids(spec.only) or ())
+    sources = []
+    for result in loaded.results:
+        _check_exportable(result)
+        ids = [name for name in result.problems or () if only is None or name in only]
+        if ids:
+            sources.append(Source(result, _problems_of(result, ids, spec)))
+    if not sources:
+        what = "no judged sample" if only is None else f"no problem of --only {spec.only}"
+        raise UserError(f"the results have {what}, so there is nothing to export")
+    return sources
+
+
+def _check_exportable(result: Result) -> None:
+    path = quote_path(result.path)
+    if result.problems is None or result.path.endswith(".jsonl") or not RunFiles.of(Path(result.path)).samples.exists():
+        raise ResultFileError(f"{path} is not a result with its samples beside it; give the .json file of a whole run")
+    if result.setting("sampling", "fim_template") is not None:
+        raise UserError(f"data export is not for fill-in-the-middle, which {path} has measured; leave it out")
+    if result.setting("protocol") is not None:
+        raise UserError(f"{path} was made with --protocol, and a model would learn that harness's prompt; leave it out")
+
+
+def _problems_of(result: Result, ids: list[str], spec: ExportSpec) -> ProblemSet:
+    """The set of ``--prompts``, or else the first set of the result's name that has the result's problems."""
+    name = str(result.setting("problems", "name"))
+    failure: UserError | None = None
+    for typed in _candidates(result, name) if spec.prompts is None else [str(spec.prompts)]:
+        try:
+            problem_set = _load_matching(result, typed, ids)
+        except UserError as error:
+            failure = failure or error
+        else:
+            refuse_input(Path(spec.output), typed)
+            refuse_gaps(problem_set.problems, "data export")
+            return problem_set
+    raise failure or UserError(f"{quote_path(result.path)} does not say where its problems ({name}) are; {_ADVICE}")
+
+
+def _load_matching(result: Result, typed: str, ids: list[str]) -> ProblemSet:
+    path = quote_path(result.path)
+    try:
+        problem_set = load_problems(typed, only=ids)
+    except ProblemFileError as error:
+        raise ProblemFileError(f"the problems of {path}: {error}") from error
+    counts = result.problems or {}
+    for problem in problem_set.problems:
+        if problem.id not in counts or counts[problem.id].hash != problem.hash:
+            raise UserError(f"{path} and {typed} have different problems under the id {quote(problem.id)}; {_ADVICE}")
+    return problem_set
+
+
+def _candidates(result: Result, name: str) -> Iterator[str]:
+    """What ``--prompts`` may have been for a set of this name. A result stores no path, because people publish it."""
+    if (sized := re.fullmatch(rf"({composed.NAME}|{long_context.NAME})-(\d+)", name)) is not None:
+        yield f"{sized[1]}:{sized[2]}"
+    known = (*DATA_SETS, *BENCHMARKS, polyglot.NAME, *swe_bench.SETS, *names())
+    yield from (typed for typed in known if _name_of_known_set(typed) == name)
+    folder = Path(result.path).absolute().parent
+    for top in dict.fromkeys([Path.cwd(), folder, folder.parent]):
+        for path in _entries_below(top):
+            if name in (set_name(path.name), set_name(stem(path.name))) and path != Path(result.path).absolute():
+                yield os.path.join(".", os.path.relpath(path))  # so that no file is taken for a name on the hub
+
+
+def _entries_below(top: Path) -> Iterator[Path]:
+    """The files and folders below `top`, nearest first, without hidden ones. In a large tree, only the first ones."""
+    folders = deque([top])
+    remaining = _MOST_ENTRIES
+    while folders and remaining > 0:
+        with suppress(OSError):
+            entries = sorted(path for path in folders.popleft().iterdir() if not path.name.startswith("."))
+            remaining -= len(entries)
+            yield from entries
+            folders.extend(path for path in entries if os.path.isdir(path))
+
+
+def _name_of_known_set(typed: str) -> str:
+    return safe_name(typed.replace("+", "-plus"))
+
+
+def count_test_problems(problem_set: ProblemSet, result: Path | None) -> int:
+    """How many problems belong to a benchmark, or were held out by the training that `result` is a part of."""
+    name = problem_set.name
+    benchmarks = map(_name_of_known_set, (humaneval.NAME, *TRAINING_SETS, *BENCHMARKS, *swe_bench.SETS))
+    is_benchmark = name in benchmarks or name.startswith(polyglot.NAME)
+    if is_benchmark or (problem_set.revision is not None and _TEST_SPLIT.fullmatch(name)):
+        return len(problem_set.problems)
+    held_out = set() if result is None else _held_out(result)
+    return sum(problem.id in held_out or bool(_BENCHMARK_ID.fullmatch(problem.id)) for problem in problem_set.problems)
+
+
+def _held_out(result: Path) -> set[str]:
+    """The test problems of the ``benchmark full`` run in whose directory `result` is."""
+    try:
+        return set(json.loads(RunPaths(result.parent).plan.read_bytes())["test"])
+    except (OSError, ValueError, LookupError, TypeError):
+        return set()

@@ -1,0 +1,35 @@
+"""Keeps problems whose passes can be forged out of training data, or warns of them."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from halo_forge.errors import UserError
+from halo_forge.types import Problem
+from halo_forge.types.events import Listener, Note
+
+
+def without_forgeable(problems: Sequence[Problem], listener: Listener, use: str, used: str) -> tuple[Problem, ...]:
+    """Remove the problems from a repository whose tests run in the answer's process, and can be fooled.
+
+    Other problems whose tests share the answer's process stay, with a warning.
+
+    Args:
+        use, used: the verb for messages, such as ``train on`` and ``trained on``.
+    """
+    kept = tuple(problem for problem in problems if not _is_marked(problem))
+    why = "their tests run in the answer's process, where a model can learn to forge a pass"
+    advice = "--allow-in-process takes them"
+    if not kept:
+        raise UserError(f"no problem is left to {use}: {why}; {advice}")
+    if marked := len(problems) - len(kept):
+        listener(Note(f"note: {marked} of {len(problems)} problems are not {used}: {why}; {advice}"))
+    if shared := sum(problem.shares_process for problem in kept):
+        silenced = "--allow-in-process hides this warning"
+        listener(Note(f"warning: {shared} of {len(kept)} problems are {used} although {why}; {silenced}"))
+    return kept
+
+
+def _is_marked(problem: Problem) -> bool:
+    """Whether a problem is marked ``in_process`` although its kind of task can keep tests and answer apart."""
+    return problem.in_process and problem.work is not None and not problem.work.shares_process

@@ -1,0 +1,67 @@
+"""``--export``: writes a trained model as a GGUF file. The format itself is in `halo_forge.models.gguf_export`."""
+
+from __future__ import annotations
+
+import threading
+from dataclasses import dataclass
+from pathlib import Path
+
+from halo_forge.errors import UserError
+from halo_forge.models.directories import resolve
+from halo_forge.models.gguf_export.tools import LlamaCppTools
+from halo_forge.models.hub import fetch
+from halo_forge.models.preview import local_path
+from halo_forge.models.registry import ModelSource
+from halo_forge.training.plan import CyclePaths
+from halo_forge.training.spec import LoraSettings, weight_type
+from halo_forge.types.events import Listener, Note, waiting
+
+
+@dataclass(frozen=True, slots=True)
+class Exporter:
+    """Writes the models of one run as GGUF files.
+
+    Attributes:
+        weights: the type of the weights, such as f16.
+        source: the model before training. If it is a GGUF file, its tokenizer is reused.
+    """
+
+    weights: str
+    source: ModelSource
+    tools: LlamaCppTools
+
+    @classmethod
+    def of(cls, settings: LoraSettings, source: ModelSource, cancel: threading.Event) -> Exporter | None:
+        """The exporter that ``--export`` asks for; ``None`` without that option."""
+        weights = weight_type(settings.export)
+        if weights is None:
+            return None
+        folder = None if settings.llama_cpp is None else Path(settings.llama_cpp)
+        if folder is not None and not folder.is_dir():
+            raise UserError(f"--llama-cpp {folder} is not a directory; give a clone of llama.cpp")
+        return cls(weights, source, LlamaCppTools(folder, cancel))
+
+    def check(self, base: Path) -> None:
+        """Raise `ModelError` if models of this kind need a converter that is not there."""
+        from halo_forge.models.gguf_export.convert import check_writer
+
+        check_writer(resolve(base, fetch), self.tools)
+
+    def write(self, model: Path, file: Path) -> None:
+        """Write the directory `model` as a GGUF file."""
+        from halo_forge.models.gguf_export.convert import write_gguf
+
+        original = gguf_file(self.source)
+        write_gguf(resolve(model, fetch), file, self.weights, None, self.tools, lambda stage: None, original)
+
+    def export(self, paths: CyclePaths, listener: Listener) -> None:
+        """Write the file of a finished training, and say where it is."""
+        with waiting(listener, f"writing {paths.gguf}"):
+            self.write(paths.final_model, paths.gguf)
+        listener(Note(f"for llama.cpp: {paths.gguf} ({self.weights})"))
+
+
+def gguf_file(source: ModelSource) -> Path | None:
+    """The GGUF file that a model is; ``None`` for a directory."""
+    path = local_path(source)
+    return path if path is not None and path.is_file() else None

@@ -1,0 +1,336 @@
+"""The settings, job file and figures of one training, and the checks that stop a training that cannot help.
+
+The training itself is in `halo_forge.training.trainer`.
+
+A training that changes nothing looks like a training that did not help. So these cases are refused: too few steps,
+unless the user asked for them, a learning rate of 0, unchanged weights, and a gradient that is not finite or explodes.
+Published runs made no progress for such reasons.
+"""
+
+from __future__ import annotations
+
+import json
+import math
+from collections.abc import MutableMapping, Sequence
+from dataclasses import asdict, dataclass, field, replace
+from pathlib import Path
+from statistics import mean, median
+
+from halo_forge.errors import TrainingError, pluralise
+from halo_forge.store import files
+from halo_forge.store.lines import encode_document
+from halo_forge.training.enums import DEFAULT_LAYERS, Layers
+from halo_forge.types import JSONObject
+
+DEFAULT_STEPS = 30
+MIN_STEPS = 20  # fewer adapter steps have never been observed to change a model
+EXPLODED = 50.0  # times the median of the gradient norms so far
+MERGED_GAP = 0.05  # nats; with float32 the gap is a thousandth of this
+RISEN = 1.5  # times the initial loss: such a rise is not noise between batches
+_CONVERGED_LOSS = 0.01  # nats; below this loss the gradient may be 0
+_ORDINARY_NORM = 10.0  # no explosion, however small the median is; examples that a model knows make it tiny
+_MIN_NORMS_FOR_MEDIAN = 5  # number of norms before their median is meaningful
+_MOST_EPOCHS = 10  # limit for extra passes over the same examples that the user did not ask for
+
+
+@dataclass(frozen=True, slots=True)
+class TrainSettings:
+    """Training settings.
+
+    Attributes:
+        learning_rate: the peak value; ``None`` means `default_learning_rate`.
+        epochs: passes over the examples. More are made if `steps` would not be reached.
+        steps: minimum number of optimiser steps; 0 if the user has chosen the `epochs`.
+        batch: examples per step.
+        micro_batch: examples in memory at once.
+        warmup: share of the steps before the peak learning rate, which then falls linearly to 0.
+        clip: maximum gradient norm.
+        rank, alpha: of the LoRA adapter.
+        bf16: multiply in bfloat16; the adapter itself stays in float32.
+        layers: the kinds of layers that get an adapter.
+    """
+
+    learning_rate: float | None = None
+    epochs: float = 3.0
+    steps: int = DEFAULT_STEPS
+    batch: int = 8
+    micro_batch: int = 4
+    warmup: float = 0.05
+    clip: float = 1.0
+    rank: int = 16
+    alpha: int = 32
+    seed: int = 0
+    bf16: bool | None = None
+    layers: tuple[Layers, ...] = DEFAULT_LAYERS
+
+    def as_json(self) -> JSONObject:
+        """The settings for a record. The default layers are left out, so that records of earlier releases match."""
+        record = asdict(self) | {"layers": [kind.value for kind in self.layers]}
+        if self.layers == DEFAULT_LAYERS:
+            del record["layers"]
+        return record
+
+    @classmethod
+    def from_json(cls, record: JSONObject) -> TrainSettings:
+        """The settings that `as_json` has written."""
+        return cls(**record | {"layers": tuple(map(Layers, record.get("layers", DEFAULT_LAYERS)))})
+
+    @property
+    def at_once(self) -> int:
+        """Examples per forward pass: the largest number up to `micro_batch` that divides the batch evenly."""
+        return next(n for n in range(min(self.micro_batch, self.batch), 0, -1) if self.batch % n == 0)
+
+    def pass_steps(self, examples: int) -> int:
+        """Optimiser steps in one pass over this many examples."""
+        return math.ceil(examples / self.batch)
+
+    def planned_steps(self, examples: int, processes: int = 1) -> int:
+        """Optimiser steps for this many examples. Raises `TrainingError` if there would be too few."""
+        if examples == 0:
+            raise TrainingError("there is no example to learn from")
+        steps = self.total_steps(examples)
+        if (remedy := self.remedy(examples, processes)) is not None:
+            passes = math.ceil(steps / self.pass_steps(examples))
+            raise TrainingError(
+                f"{pluralise(examples, 'answer')} {'is' if examples == 1 else 'are'} {steps} steps in {passes} passes, "
+                f"and fewer than {MIN_STEPS} do not change a model; give {remedy}, or use more answers"
+            )
+        return steps
+
+    def remedy(self, examples: int, processes: int = 1) -> str | None:
+        """The option with which this many examples are enough for a training; ``None`` if they are already."""
+        if not self.steps or self.total_steps(examples) >= MIN_STEPS:
+            return None
+        batch = examples // 2 // processes * processes  # two steps in a pass, and an equal share for each GPU
+        return f"--batch-size {batch}" if batch else f"--epochs {MIN_STEPS}"
+
+    def length_note(self, examples: int) -> str | None:
+        """What the user should know if the training is longer than `epochs`, or is too short to help."""
+        steps, steps_per_pass = self.total_steps(examples), self.pass_steps(examples)
+        if steps < MIN_STEPS:
+            enough = math.ceil(MIN_STEPS / steps_per_pass)
+            return (
+                f"WARNING: --epochs {self.epochs:g} is {pluralise(steps, 'step')}, and fewer than {MIN_STEPS} hardly "
+                f"change a model; --epochs {enough} would be enough"
+            )
+        if steps >= self.epochs * steps_per_pass + 1:
+            return f"note: there are few answers, so they get {steps / steps_per_pass:.3g} epochs; --epochs sets that"
+        return None
+
+    def total_steps(self, examples: int) -> int:
+        """Optimiser steps for this many examples, however few they are."""
+        steps_per_pass = self.pass_steps(examples)
+        asked = math.ceil(round(self.epochs * steps_per_pass, 9))  # 1.1 times 10 is not quite 11
+        return max(asked, min(self.steps, _MOST_EPOCHS * steps_per_pass))
+
+
+def default_learning_rate(hidden: int) -> float:
+    """The default for LoRA, by model width: half of tinker-cookbook's ``5e-4 * (2000 / hidden) ** 0.77``."""
+    return 2.5e-4 * math.pow(2000 / hidden, 0.77)
+
+
+@dataclass(frozen=True, slots=True)
+class TrainingStep:
+    """One optimiser step.
+
+    Attributes:
+        loss: mean over the answer tokens, in nats.
+        grad_norm: gradient norm before clipping.
+        entropy: entropy of the next token, in nats.
+        accuracy: share of the answer tokens that were the model's first choice.
+    """
+
+    number: int
+    loss: float
+    grad_norm: float
+    learning_rate: float
+    entropy: float | None = None
+    accuracy: float | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class TrainFigures:
+    """Figures of a finished training.
+
+    Attributes:
+        pass_steps: steps in one pass over the examples.
+        sum_lr: sum of the learning rates of all steps.
+        weight_change: Frobenius norm of everything that the adapter adds to the weights.
+        relative_change: `weight_change` divided by the norm of the weights that the adapter changes.
+        kl_to_base: divergence from the base, as a mean over the first tokens of some training answers, in nats.
+        same_greedy: for how many of `prompts_checked` the merged weights choose the same token as base and adapter at
+            every checked position.
+        logit_gap: largest difference between their log-probabilities in float32; ``None`` if the model did not fit
+            into memory in that type. Each layer is checked anyway.
+        rounding_gap: the same difference after the merged weights were rounded to the base's original data type.
+        tokens: number of training tokens in all passes, including prompts; ``None`` if not counted.
+        layers: for each kind of layer that learned, the number of its weight tensors with an adapter.
+        frozen: the kinds of layers that the model has and that got no adapter, ``vision`` among them.
+        end_token: the token that was learned in place of an end token that LoRA cannot learn, if any.
+        checkpointing: whether activations were computed again to save memory; ``None`` if not recorded.
+    """
+
+    examples: int
+    steps: tuple[TrainingStep, ...]
+    pass_steps: int
+    sum_lr: float
+    weight_change: float
+    relative_change: float
+    kl_to_base: float
+    same_greedy: int
+    prompts_checked: int
+    logit_gap: float | None
+    rounding_gap: float
+    tokens: int | None
+    seconds: float
+    device: str
+    dtype: str
+    versions: dict[str, str]
+    layers: dict[str, int] = field(default_factory=dict)
+    frozen: list[str] = field(default_factory=list)
+    end_token: str | None = None
+    checkpointing: bool | None = None
+
+
+class Diverged(TrainingError):
+    """The loss or the gradient shows that the steps are too large. `what` is the observation."""
+
+    def __init__(self, what: str) -> None:
+        super().__init__(f"{what}; lower --learning-rate")
+        self.what = what
+
+
+def loss_start_and_end(losses: Sequence[float], pass_steps: int) -> tuple[float, float]:
+    """The loss at the start and at the end: the means over the first and last whole pass, or over each half.
+
+    A few steps would not be enough. Answers of similar length are batched together, the longest first, so the loss of
+    single steps says more about length than about learning.
+    """
+    each = pass_steps if len(losses) >= 2 * pass_steps else max(1, len(losses) // 2)
+    end = len(losses) // each * each
+    return mean(losses[:each]), mean(losses[end - each : end])
+
+
+def check_losses(steps: Sequence[TrainingStep], pass_steps: int) -> None:
+    """Raise `TrainingError` if a whole training made no step, or if its loss rose."""
+    if not steps:
+        raise TrainingError("the training made no step; raise --epochs")
+    first, last = loss_start_and_end([step.loss for step in steps], pass_steps)
+    # The few batches of a short training differ by more than that, unless they hold the same examples.
+    is_comparable = len(steps) >= min(MIN_STEPS, 2 * pass_steps)
+    if is_comparable and last > RISEN * first:
+        raise Diverged(f"the loss rose from {first:.3g} to {last:.3g}")
+
+
+def check_step(norms: Sequence[float], loss: float) -> None:
+    """Check the latest of all gradient norms so far, and the loss of the same step.
+
+    Raises:
+        TrainingError: the norm is not finite, is large and far above the median, or is 0 at a high loss.
+    """
+    last = norms[-1]
+    if not math.isfinite(last):
+        raise Diverged(f"the gradient norm of step {len(norms)} is {last}")
+    if last == 0 and loss > _CONVERGED_LOSS:  # some CPUs return 0 if the weights are too large to calculate with
+        raise Diverged(
+            f"the gradient norm of step {len(norms)} is 0 at a loss of {loss:.3g}: the model learns nothing any more"
+        )
+    if len(norms) <= _MIN_NORMS_FOR_MEDIAN:
+        return
+    usual = median(norms[:-1])
+    if usual > 0 and last > max(EXPLODED * usual, _ORDINARY_NORM):
+        raise Diverged(f"the gradient norm of step {len(norms)} is {last:.3g}, {last / usual:.0f} times the median")
+
+
+def check_figures(figures: TrainFigures) -> None:
+    """Raise `TrainingError` if the weights did not change, or if the saved weights are not the trained ones."""
+    check_losses(figures.steps, figures.pass_steps)
+    if figures.sum_lr <= 0:
+        raise TrainingError("the learning rate was 0 at every step; raise --learning-rate")
+    if not figures.weight_change > 0:
+        raise TrainingError("the training left every weight as it was; raise --learning-rate")
+    if figures.logit_gap is not None and not figures.logit_gap < MERGED_GAP:
+        raise TrainingError(
+            f"the merged weights are not base and adapter: log-probabilities differ by {figures.logit_gap:.2g}"
+        )
+
+
+def memory_advice(job: Job, stage: str) -> str:
+    """What to do if memory ran out in this stage of a job."""
+    at_once = job.settings_of_one_process.at_once
+    if stage == TRAINING_STAGE and at_once > 1:
+        return f"give --micro-batch {at_once // 2}"
+    return "free some memory, or train a smaller model"
+
+
+def prepare_environment(environment: MutableMapping[str, str]) -> None:
+    """Set the variables of a training process, before it imports torch."""
+    show_one_gpu(environment)
+    # NVIDIA's containers make every float32 product a TF32 one, whose rounding would fail the check of the merge.
+    for name in ("TORCH_ALLOW_TF32_CUBLAS_OVERRIDE", "NVIDIA_TF32_OVERRIDE"):
+        environment.pop(name, None)
+    environment["HF_HUB_DISABLE_TELEMETRY"] = "1"  # TRL would report the model's architecture and the GPU
+
+
+def show_one_gpu(environment: MutableMapping[str, str]) -> None:
+    """Hide all GPUs but the first visible one, unless a launcher started this process. TRL refuses several GPUs."""
+    if "LOCAL_RANK" in environment:
+        return
+    environment.setdefault("CUDA_VISIBLE_DEVICES", environment.get("HIP_VISIBLE_DEVICES", "0"))
+    for name in ("CUDA_VISIBLE_DEVICES", "HIP_VISIBLE_DEVICES"):  # ROCm reads both, and prefers the second
+        if name in environment:
+            environment[name] = environment[name].partition(",")[0]
+
+
+TRAINING_STAGE = "training"  # the one in which the batch decides how much memory is needed
+ADAPTER = "adapter"
+FINAL_MODEL = "final_model"
+FIGURES = "training.json"
+
+
+@dataclass(frozen=True, slots=True)
+class Job:
+    """One training job.
+
+    Attributes:
+        base: directory of the weights that training starts from.
+        examples: file written by `halo_forge.training.examples.write_examples`.
+        place: the directory for `ADAPTER`, `FINAL_MODEL`, `FIGURES` and the checkpoints.
+        processes: the number of training processes, one for each GPU.
+        trial: make a single step, only to see whether everything works.
+    """
+
+    base: Path
+    examples: Path
+    place: Path
+    settings: TrainSettings
+    processes: int = 1
+    trial: bool = False
+
+    @property
+    def settings_of_one_process(self) -> TrainSettings:
+        """The settings with one process's share of the batch."""
+        return replace(self.settings, batch=max(1, self.settings.batch // self.processes))
+
+    def write(self, path: Path) -> None:
+        """Write the job to a file for the training process."""
+        named = {"base": str(self.base), "examples": str(self.examples), "place": str(self.place)}
+        files.atomic_write(path, [encode_document(asdict(self) | named | {"settings": self.settings.as_json()})])
+
+    @classmethod
+    def read(cls, path: Path) -> Job:
+        """Read a job that `write` wrote."""
+        data = json.loads(path.read_bytes())
+        base, examples, directory = (Path(data[name]) for name in ("base", "examples", "place"))
+        settings = TrainSettings.from_json(data["settings"])
+        return cls(base, examples, directory, settings, data["processes"], data["trial"])
+
+    def write_figures(self, figures: TrainFigures) -> None:
+        """Write the figures of the training."""
+        files.atomic_write(self.place / FIGURES, [encode_document(asdict(figures))])
+
+
+def read_figures(path: Path) -> TrainFigures:
+    """Read figures that `Job.write_figures` wrote."""
+    data = json.loads(path.read_bytes())
+    return TrainFigures(**{**data, "steps": tuple(TrainingStep(**step) for step in data["steps"])})

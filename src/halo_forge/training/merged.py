@@ -1,0 +1,31 @@
+"""``--keep-merged chosen``: replaces a cycle's merged weights by its adapter, which is far smaller.
+
+``final_model`` then holds a copy of the adapter, so that every name of the cycle still works as a model.
+"""
+
+from __future__ import annotations
+
+import os
+import shutil
+
+from halo_forge.models.directories import MODEL_FILE
+from halo_forge.training import done_marker
+from halo_forge.training.job import FINAL_MODEL
+from halo_forge.training.plan import CyclePaths
+
+
+def has_merged_weights(paths: CyclePaths) -> bool:
+    """Whether a cycle's model is more than an adapter."""
+    return os.path.isfile(paths.final_model / MODEL_FILE)
+
+
+def drop_merged_weights(paths: CyclePaths) -> None:
+    """Keep only the adapter of a complete cycle. After a kill, calling this again finishes it."""
+    if has_merged_weights(paths) or not paths.final_model.exists():
+        done_marker.leave_out(paths.root, FINAL_MODEL)
+        shutil.rmtree(paths.work, ignore_errors=True)
+        copy = shutil.copytree(paths.adapter, paths.work / "adapter")
+        if paths.final_model.exists():
+            paths.final_model.rename(paths.work / "merged")
+        copy.rename(paths.final_model)
+    shutil.rmtree(paths.work, ignore_errors=True)

@@ -1,0 +1,314 @@
+"""Runs the phases of RAFT as processes: sampling and judging as ordinary runs, and training.
+
+Training data is therefore generated and judged in exactly the same way as reported results.
+"""
+
+from __future__ import annotations
+
+import json
+import shutil
+import signal
+import threading
+from collections.abc import Callable, Sequence
+from contextlib import AbstractContextManager, nullcontext
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any, Protocol
+
+from halo_forge.errors import ChildHung, ModelError, PhaseFailed, RunKilled, TrainingError
+from halo_forge.models.directories import Checkpoint, resolve
+from halo_forge.models.gguf import sha256_of
+from halo_forge.models.gpu_advice import require_training_packages
+from halo_forge.models.hub import fetch
+from halo_forge.models.packages import not_installed
+from halo_forge.models.prompt_style import record_style
+from halo_forge.models.prompt_tokenizer import PromptTokenizer
+from halo_forge.models.registry import find_model
+from halo_forge.results.hardware.sampler import find_devices, measure
+from halo_forge.results.hardware.session import encode_session
+from halo_forge.results.stages import stage_id
+from halo_forge.runs.child import execute_in_child
+from halo_forge.runs.identity import FORMAT
+from halo_forge.runs.spec import RunSettings, RunSpec
+from halo_forge.store import RunFiles, files
+from halo_forge.store.identity import read_identity
+from halo_forge.store.lines import encode_document
+from halo_forge.training import child
+from halo_forge.training.job import ADAPTER, FIGURES, FINAL_MODEL, Job, TrainingStep, TrainSettings, memory_advice
+from halo_forge.training.plan import CyclePaths, Plan, Sampling
+from halo_forge.training.teacher import Teacher
+from halo_forge.types import JSONObject, PromptStyle
+from halo_forge.types.events import Listener
+
+PACKAGES = ("torch", "transformers", "peft", "trl", "datasets", "accelerate")
+
+
+def missing_packages() -> list[str]:
+    """The packages that training needs and that are not installed."""
+    return not_installed(PACKAGES)
+
+
+def check_installed() -> None:
+    """Raise `ModelError` if a package that training needs is missing."""
+    require_training_packages(PACKAGES, "training needs")
+
+
+class TrainingObserver(Protocol):
+    """Shows the progress of a run."""
+
+    def phase(self, title: str) -> None:
+        """A phase starts."""
+
+    def stage(self, title: str) -> None:
+        """A long stage of a training starts, and lasts until the next one or `ended`."""
+
+    def ended(self) -> None:
+        """The process of a training has ended."""
+
+    def note(self, text: str) -> None:
+        """A training has something to tell."""
+
+    def step(self, step: TrainingStep, steps: int) -> None:
+        """One of `steps` optimiser steps is done."""
+
+    def kept(self, selection: JSONObject) -> None:
+        """A cycle has selected its training samples; `selection` is the recorded JSON."""
+
+
+def measure_training(path: Path, *, enabled: bool) -> AbstractContextManager[None]:
+    """Measure hardware use until the context ends, and write the measurements to `path`, replacing earlier ones."""
+    path.unlink(missing_ok=True)
+    if not enabled:
+        return nullcontext()
+    return measure(
+        find_devices, 0, lambda session: files.atomic_write(path, [encode_document(encode_session(session))])
+    )
+
+
+@dataclass(frozen=True, slots=True)
+class Trainer:
+    """Trains in a separate process.
+
+    Attributes:
+        processes: number of training processes, one for each GPU (accelerate starts several; that is untested).
+        measuring: a context manager for the training, called with the file for the hardware measurements.
+        load_tokenizer: loads the encoder of the examples. Its style of prompts is stored with the trained model.
+        unpacked_from: the GGUF file of the untrained model, if it is one.
+    """
+
+    processes: int
+    cancel: threading.Event
+    progress: TrainingObserver
+    measuring: Callable[[Path], AbstractContextManager[None]]
+    load_tokenizer: Callable[[], PromptTokenizer] | None = None
+    unpacked_from: Path | None = None
+
+    def train(
+        self, base: Path, paths: CyclePaths, settings: TrainSettings, *, trial: bool = False, after: Path | None = None
+    ) -> None:
+        """Train on the examples of `paths`, and write the adapter, the merged weights and the figures there.
+
+        Args:
+            trial: make a single step, only to see whether everything works.
+            after: the model of the previous stage of training, if that is not `base`.
+
+        Raises:
+            TrainingError: the training was refused or failed.
+            Cancelled: the run was stopped. The next call resumes from the last checkpoint.
+        """
+        work = paths.work
+        for name in (ADAPTER, FINAL_MODEL):  # an interrupted training may have written a part of them
+            shutil.rmtree(work / name, ignore_errors=True)
+        work.mkdir(parents=True, exist_ok=True)
+        job = Job(base, paths.examples, work, settings, self.processes, trial)
+        with paths.log.open("w+b") as log, self.measuring(paths.energy):
+            self._run(job, log.fileno(), paths.log)
+        if not trial and self.load_tokenizer is not None:
+            stages = [*self._stages_of(after or base), stage_id(Checkpoint(work / ADAPTER).sha256())]
+            for name in (ADAPTER, FINAL_MODEL):
+                record_style(work / name, self.load_tokenizer().style, stages)
+        for weights in work.glob("*/*.safetensors"):  # the library lets only the owner read them, whatever the umask is
+            shutil.copymode(paths.log, weights)
+        for name in (ADAPTER, FINAL_MODEL, FIGURES):
+            shutil.rmtree(paths.root / name, ignore_errors=True)
+            (work / name).replace(paths.root / name)
+        shutil.rmtree(work)
+
+    def _stages_of(self, model: Path) -> Sequence[str]:
+        """The stages of a model. One that halo-forge has not trained is known by the hash that its results have."""
+        weights = resolve(model, fetch)
+        if recorded := weights.stages():
+            return recorded
+        packed = [] if self.unpacked_from is None else [sha256_of(self.unpacked_from)]
+        return [stage_id(digest) for digest in (*packed, weights.sha256())]
+
+    def _run(self, job: Job, log: int, log_path: Path) -> None:
+        file = job.place / "job.json"
+        job.write(file)
+        command = ["halo_forge.training.trainer", str(file)]
+        if self.processes > 1:
+            command = ["accelerate.commands.launch", "--num_processes", str(self.processes), "--module", *command]
+        failed: list[str] = []
+        stages = ["starting the trainer"]
+
+        def on_line(line: str) -> None:
+            try:
+                message = json.loads(line)
+            except ValueError:
+                return  # output of a library, not one of our messages
+            if "step" in message:
+                number, steps, loss, norm, rate = message["step"]
+                self.progress.step(TrainingStep(number, loss, norm, rate), steps)
+            elif "stage" in message:
+                stages.append(message["stage"])
+                self.progress.stage(message["stage"])
+            elif "note" in message:
+                self.progress.note(message["note"])
+            elif "failed" in message:
+                failed.append(message["failed"])
+            elif "out_of_memory" in message:
+                failed.append(f"the GPU's memory ran out while {stages[-1]}; {memory_advice(job, stages[-1])}")
+
+        self.progress.stage(stages[0])
+        try:
+            status = child.listen(command, self.cancel, on_line, log)
+        except ChildHung as hung:
+            raise TrainingError(f"while {stages[-1]}, the process that trains {hung}") from hung
+        finally:
+            self.progress.ended()
+        if failed or status:
+            raise TrainingError(failed[0] if failed else _exit_message(job, status, stages[-1], log_path))
+
+
+def _exit_message(job: Job, status: int, stage: str, log: Path) -> str:
+    if status != -signal.SIGKILL:
+        return f"the process that trains ended ({status}) while {stage}; see {log}"
+    advice = memory_advice(job, stage)
+    return f"the process that trains was killed while {stage}, as the system does when memory runs out; {advice}"
+
+
+_KS = (1, 5, 8, 10)
+
+
+def _ks(how: Sampling) -> list[int]:
+    return [k for k in {*_KS, how.samples} if k <= how.samples]
+
+
+def _explicit(settings: RunSettings) -> dict[str, Any]:
+    """The settings for one phase. The plan has decided whether there is an agent, so the phase's problems must not."""
+    return settings.given() | {"agent": settings.is_agent}
+
+
+@dataclass(frozen=True, slots=True)
+class Runner:
+    """Runs the sampling phases of a plan, and holds the objects that all phases share.
+
+    Attributes:
+        rejudges_earlier: whether the texts that an earlier version stored are judged again.
+        as_gguf: for an agent that calls tools, writes a model's directory as a file for llama.cpp while it is sampled.
+    """
+
+    plan: Plan
+    cancel: threading.Event
+    progress: TrainingObserver
+    trainer: Trainer
+    listener: Listener
+    rejudges_earlier: bool = False
+    as_gguf: Callable[[Path], AbstractContextManager[Path]] | None = None
+
+    @property
+    def calls_tools(self) -> bool:
+        """Whether the student is sampled as an agent that calls tools."""
+        return self.as_gguf is not None
+
+    def sample(
+        self,
+        model: Path,
+        prompts: str,
+        ids: Path,
+        how: Sampling,
+        seed: int,
+        output: Path,
+        *,
+        partly: bool = False,
+        one_try: bool = False,
+    ) -> None:
+        """Have `model` answer the problems listed in `ids`, and judge the answers. Does nothing if that is complete.
+
+        Args:
+            partly: accept samples that could not be judged, because they are not trained on.
+            one_try: leave out the plan's later tries.
+
+        Raises:
+            PhaseFailed: samples are missing or not judged; `listener` was told why.
+            Cancelled: the run was stopped.
+        """
+        stored_identity = read_identity(RunFiles.of(output))
+        rejudge = self.rejudges_earlier and stored_identity is not None and stored_identity.get("format") != FORMAT
+        if rejudge:
+            output.unlink(missing_ok=True)  # otherwise the phase would look complete if it is interrupted
+        if is_complete(output, partly=partly):
+            return
+        with nullcontext(model) if self.as_gguf is None else self.as_gguf(model) as runnable:
+            spec = RunSpec(
+                **_explicit(self.plan.settings) | ({"tries": None} if one_try else {}),
+                model=runnable,
+                model_name=self._name(model, stored_identity),
+                prompts=prompts,
+                only=ids,
+                samples=how.samples,
+                k=_ks(how),
+                temperature=how.temperature,
+                seed=seed,
+                output=output,
+                rejudge=rejudge,
+            )
+            self._execute(spec, output, partly=partly)
+
+    def sample_teacher(self, teacher: Teacher, style: PromptStyle, ids: Path, output: Path) -> None:
+        """Have the teacher answer the training problems in the student's prompt `style`. See `sample`."""
+        if is_complete(output, partly=True):
+            return
+        plan = self.plan
+        spec = RunSpec(
+            **_explicit(teacher.settings) | {"prompt_style": style, "prompt_revision": plan.settings.prompt_revision},
+            model=teacher.model,
+            prompts=plan.trained_on,
+            only=ids,
+            samples=plan.drawn.samples,
+            k=_ks(plan.drawn),
+            seed=plan.seed_of(1),
+            output=output,
+        )
+        try:
+            self._execute(spec, output, partly=True)
+        except ModelError as error:
+            raise ModelError(f"--teacher, asked with the student's {style} prompts: {error}") from error
+
+    def _execute(self, spec: RunSpec, output: Path, *, partly: bool) -> None:
+        try:
+            result = execute_in_child(spec, self.listener, self.cancel)
+        except RunKilled as killed:
+            raise PhaseFailed(f"{output} is not complete: {killed}") from killed
+        if result.all_missing or (result.all_unscored and not partly):
+            raise PhaseFailed(f"{output} is not complete")
+
+    def _name(self, model: Path, stored_identity: JSONObject | None) -> str | None:
+        """The name to record for the base model, whose directory name may be a hash; ``None`` for any other model.
+
+        A run that was started before keeps its name.
+        """
+        if model != self.plan.base:
+            return None
+        return find_model(self.plan.model).name if stored_identity is None else str(stored_identity["model"]["name"])
+
+
+def is_complete(result: Path, *, partly: bool = False) -> bool:
+    """Whether the result file exists, and every sample is generated and judged, or only generated if `partly`."""
+    try:
+        data = json.loads(result.read_bytes())
+        tries = [data, *data.get("later_tries", {}).values()]
+        missing, unscored = (sum(one[key] for one in tries) for key in ("missing", "unscored"))
+    except (OSError, ValueError, KeyError):
+        return False
+    return bool(missing == 0 and (partly or unscored == 0))

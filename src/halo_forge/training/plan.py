@@ -1,0 +1,359 @@
+"""Defines what a RAFT run does and where it stores its files. All settings that affect its outcome are in `Plan`.
+
+Limits: a directory of weights is identified by its path alone, so it must not be changed during a run.
+"""
+
+from __future__ import annotations
+
+import json
+import time
+from dataclasses import asdict, dataclass, field
+from pathlib import Path
+
+from halo_forge.errors import StoreError
+from halo_forge.runs.identity import FORMAT
+from halo_forge.runs.spec import RunSettings
+from halo_forge.store import RunFiles, files
+from halo_forge.store.identity import differences, read_identity
+from halo_forge.store.lines import decode_line, encode_document, encode_line, read_lines
+from halo_forge.training.done_marker import back_up, is_complete, lock_directory
+from halo_forge.training.enums import Control
+from halo_forge.training.job import ADAPTER, FIGURES, FINAL_MODEL, TrainSettings
+from halo_forge.training.select import Rules
+from halo_forge.training.teacher import Teacher
+from halo_forge.types import JSONObject
+from halo_forge.version import FIRST_PROMPT_REVISION
+
+PLAN = "plan.json"
+_PARTS = ("train", "dev", "test")
+_CHANGEABLE = ("training", "rules", "processes", "control", "cycles")
+_IRRELEVANT = ("workers", "cluster", "sandbox", "hardware_metrics")  # of `Plan.settings`
+_FLAGS = {
+    "--hardware-metrics": ("hardware_metrics", True),
+    "--no-hardware-metrics": ("hardware_metrics", False),
+    "--unsafe": ("unsafe", True),
+}
+_SEEDS_APART = 1_000_003  # keeps the seeds of cycles apart, so that each cycle draws new samples for a prompt
+
+
+@dataclass(frozen=True, slots=True)
+class Sampling:
+    """Sampling settings for one kind of phase."""
+
+    samples: int
+    temperature: float
+
+
+@dataclass(frozen=True, slots=True)
+class Plan:
+    """All settings that affect the outcome.
+
+    Attributes:
+        model: as the user typed it.
+        base: directory of the weights that training starts from.
+        prompts, train_prompts: problem sets. If `train_prompts` is ``None``, `prompts` is split and used for both.
+        limit: number of problems taken from `prompts`; the ids below already respect it.
+        train, dev, test: ids of the problems; `test` is empty if nothing is tested.
+        hashes: hashes of the problems of each part, to make sure that they are unchanged when the run is resumed.
+        concepts: concepts of the problems of `test`, see `halo_forge.training.split.concept`.
+        drawn: sampling settings for the problems to train on.
+        tested: sampling settings for the dev and test problems.
+        settings: the run settings that all sampling phases share.
+        go_on: whether each cycle trains the model of the previous cycle and not the base.
+        control: a control model to train and test too; ``None`` for none.
+        processes: number of training processes, one for each GPU.
+        teacher: the model that writes the first cycle's samples; ``None`` if the base model does.
+    """
+
+    model: str
+    base: Path
+    prompts: str
+    train_prompts: str | None
+    limit: int | None
+    train: tuple[str, ...]
+    dev: tuple[str, ...]
+    test: tuple[str, ...]
+    concepts: tuple[str, ...]
+    hashes: tuple[str, ...]
+    cycles: int
+    drawn: Sampling
+    tested: Sampling
+    settings: RunSettings = field(default_factory=RunSettings)
+    rules: Rules = field(default_factory=Rules)
+    training: TrainSettings = field(default_factory=TrainSettings)
+    go_on: bool = False
+    control: Control | None = None
+    processes: int = 1
+    seed: int = 0
+    teacher: Teacher | None = None
+
+    def identity(self) -> JSONObject:
+        """The plan as JSON."""
+        plan = {**_without(asdict(self), ("teacher",)), "base": str(self.base), "settings": self.settings.given()}
+        plan["training"] = self.training.as_json()
+        if self.teacher is not None:
+            plan["teacher"] = self.teacher.identity()
+        data: JSONObject = json.loads(json.dumps(plan))
+        return data
+
+    def seed_of(self, cycle: int) -> int:
+        """The sampling seed of a RAFT cycle. Cycle 0 gives the seed for evaluating a model."""
+        return self.seed + _SEEDS_APART * cycle
+
+    @property
+    def trained_on(self) -> str:
+        """The problem set that is trained on."""
+        return self.prompts if self.train_prompts is None else self.train_prompts
+
+
+@dataclass(frozen=True, slots=True)
+class CyclePaths:
+    """The paths of one cycle's files.
+
+    Attributes:
+        samples: result file of the cycle's samples.
+        dev: result file of its model on the dev problems, by which a cycle is chosen.
+        examples: the training examples.
+        selection: which samples were kept, and why the others were not.
+        record: all figures of the cycle.
+        work: the files of a training that has not ended, such as its checkpoint.
+    """
+
+    root: Path
+
+    samples = property(lambda self: self.root / "samples.json")
+    dev = property(lambda self: self.root / "dev.json")
+    examples = property(lambda self: self.root / "examples.jsonl")
+    selection = property(lambda self: self.root / "selection.json")
+    record = property(lambda self: self.root / "cycle.json")
+    adapter = property(lambda self: self.root / ADAPTER)
+    final_model = property(lambda self: self.root / FINAL_MODEL)
+    figures = property(lambda self: self.root / FIGURES)
+    gguf = property(lambda self: self.root / "model.gguf")
+    work = property(lambda self: self.root / "tmp.training")
+    log = property(lambda self: self.root / "training.log")
+    energy = property(lambda self: self.root / "training.hardware.json")
+
+
+@dataclass(frozen=True, slots=True)
+class RunPaths:
+    """The paths of a run's files."""
+
+    root: Path
+
+    plan = property(lambda self: self.root / PLAN)
+    baseline = property(lambda self: self.root / "baseline.json")
+    final = property(lambda self: self.root / "final.json")
+    summary = property(lambda self: self.root / "summary.json")
+    sham_result = property(lambda self: self.root / "sham.json")
+    sessions = property(lambda self: self.root / "sessions.jsonl")
+    corrected = property(lambda self: self.root / "problems-corrected")  # see `_with_corrected_problems`
+    gguf_folder = property(lambda self: self.root / "tmp.gguf")
+    sham = property(lambda self: CyclePaths(self.root / Control.SHAM))
+
+    def cycle(self, number: int) -> CyclePaths:
+        """The paths of cycle 1, 2, …"""
+        return CyclePaths(self.root / f"cycle_{number}")
+
+    def ids(self, part: str) -> Path:
+        """The file with the problem ids of ``train``, ``dev`` or ``test``."""
+        return self.root / f"{part}.ids"
+
+    def claim(self, plan: Plan, *, fresh: bool = False) -> int:
+        """Start the run in this directory, or resume it. The directory stays locked until this process ends.
+
+        Args:
+            fresh: rename an existing run (``DIR.old-1``, …) and start again.
+
+        Returns:
+            how often the run was started or resumed before.
+
+        Raises:
+            StoreError: the directory holds a different run or other files, another process uses it, or it is not
+                writable.
+        """
+        with files.store_errors(self.root):
+            if not self.plan.exists():
+                self._refuse_other_files()
+            elif fresh:
+                lock_directory(self.root)
+                back_up(self.root)
+            lock_directory(self.root)
+        now = plan.identity()
+        sessions = self._end_killed_session()
+        if self.plan.exists():
+            self._refuse_other_settings(now)
+        else:
+            for part, ids in (("train", plan.train), ("dev", plan.dev), ("test", plan.test)):
+                files.atomic_write(self.ids(part), (f"{name}\n".encode() for name in ids))
+            files.atomic_write(self.plan, [encode_document(now)])
+        self._write_sessions([*sessions, {"started_at": time.time()}])
+        return len(sessions)
+
+    def check(self, plan: Plan, *, knows_base: bool, fresh: bool) -> None:
+        """Raise the error that `claim` would raise for another run's files. Nothing is written."""
+        with files.store_errors(self.root):
+            if not self.plan.exists():
+                self._refuse_other_files()
+            elif not fresh and "common" not in (stored := self._stored_plan()):  # `claim` converts an earlier format
+                wanted = plan.identity() | ({} if knows_base else {"base": stored["base"]})
+                if self._may_be_read_differently(stored, wanted):
+                    stored["hashes"] = wanted["hashes"]
+                self._has_changed(stored, wanted)
+
+    def has_run_without_agent(self) -> bool:
+        """Whether the directory has a run whose samples are single answers."""
+        with files.store_errors(self.root):
+            return self.plan.exists() and not self._stored_plan().get("settings", {}).get("agent")
+
+    def has_run_with_other_limit(self, max_tokens: int) -> bool:
+        """Whether the directory has a run with another token limit."""
+        with files.store_errors(self.root):
+            settings = self._stored_plan().get("settings", {}) if self.plan.exists() else None
+        return settings is not None and bool(settings.get("max_tokens") != max_tokens)
+
+    def prompt_revision(self) -> int | None:
+        """The revision of the prompts with which the directory's run was started; ``None`` if it has no run."""
+        with files.store_errors(self.root):
+            settings = self._stored_plan().get("settings", {}) if self.plan.exists() else None
+        return None if settings is None else int(settings.get("prompt_revision", FIRST_PROMPT_REVISION))
+
+    def _refuse_other_files(self) -> None:
+        """Refuse a directory that has run files but no plan, because those files would be mistaken for this run's."""
+        own = (self.baseline, self.final, self.sham_result, self.summary, self.sessions, self.sham.root)
+        found = [path for path in (*own, *self.root.glob("cycle_*")) if path.exists()]
+        if found:
+            raise StoreError(f"{self.root} holds something else ({found[0].name}); choose another --output")
+
+    def _stored_plan(self) -> JSONObject:
+        try:
+            stored: JSONObject = json.loads(self.plan.read_bytes())
+        except ValueError:
+            raise StoreError(f"{self.plan} is damaged; choose another --output") from None
+        return stored
+
+    def _refuse_other_settings(self, wanted: JSONObject) -> None:
+        stored = self._stored_plan()
+        if "common" in stored:
+            stored = self._with_corrected_problems(_in_current_format(stored), wanted)
+        elif self._may_be_read_differently(stored, wanted):
+            stored = self._with_corrected_problems(stored, wanted)
+            files.atomic_write(self.plan, [encode_document(stored)])  # the phases will soon have the current format
+        if self._has_changed(stored, wanted):
+            self._forget_untrained_selections(stored["cycles"])
+            files.atomic_write(self.plan, [encode_document(wanted)])
+
+    def _may_be_read_differently(self, stored: JSONObject, wanted: JSONObject) -> bool:
+        """Whether the same problems have other hashes now, in a run that an earlier version started."""
+        if stored["hashes"] == wanted["hashes"] or any(stored[part] != wanted[part] for part in _PARTS):
+            return False
+        first_phases = (read_identity(RunFiles.of(path)) for path in (self.baseline, self.cycle(1).samples))
+        return any(identity is not None and identity.get("format") != FORMAT for identity in first_phases)
+
+    def _has_changed(self, stored: JSONObject, wanted: JSONObject) -> bool:
+        """Whether settings have changed. Raises `StoreError` if the run cannot continue with them."""
+        found = differences(_relevant_settings(stored), _relevant_settings(wanted))
+        if found and not self._may_change_settings(stored, wanted):
+            raise StoreError(
+                f"{self.root} holds a run with other settings ({'; '.join(found[:6])}); choose another --output, or "
+                "keep it aside with --fresh"
+            )
+        return bool(found)
+
+    def _may_change_settings(self, stored: JSONObject, wanted: JSONObject) -> bool:
+        """Whether the run may continue with changed settings.
+
+        Selection, training and the number of cycles may change for cycles that are not done; each cycle records its own
+        settings. A user who is advised to lower the learning rate therefore keeps all finished work. Samples that were
+        selected but not trained on are selected again. After a model was chosen and tested, only the control may be
+        added or removed. The teacher may change until the first cycle has a sample, so that a wrong address can be
+        corrected.
+        """
+        changeable = ("control",) if self.final.exists() else _CHANGEABLE
+        first_samples = RunFiles.of(self.cycle(1).samples).samples
+        if not first_samples.exists() or not first_samples.stat().st_size:
+            changeable = (*changeable, "teacher")
+        done = sum(is_complete(self.cycle(number).root) for number in range(1, stored["cycles"] + 1))
+        return wanted["cycles"] >= done and not differences(
+            _without(_relevant_settings(stored), changeable), _without(_relevant_settings(wanted), changeable)
+        )
+
+    def _forget_untrained_selections(self, cycles: int) -> None:
+        for paths in (*map(self.cycle, range(1, cycles + 1)), self.sham):
+            if not is_complete(paths.root):
+                paths.selection.unlink(missing_ok=True)
+
+    def _with_corrected_problems(self, stored: JSONObject, wanted: JSONObject) -> JSONObject:
+        """An earlier version's plan, with the current ids and hashes if the same problems are now read differently.
+
+        The file `corrected` then makes each phase judge its texts again, and check that its prompts are the same.
+        """
+        same_split = all(len(stored[part]) == len(wanted[part]) for part in _PARTS)
+        if stored["hashes"] == wanted["hashes"] or not same_split or stored["concepts"] != wanted["concepts"]:
+            return stored
+        ignored = (*_CHANGEABLE, *_PARTS, "hashes")
+        if differences(_without(_relevant_settings(stored), ignored), _without(_relevant_settings(wanted), ignored)):
+            return stored
+        if not self.corrected.exists():
+            self._forget_untrained_selections(stored["cycles"])
+            files.atomic_write(self.corrected, [])
+        return stored | {name: wanted[name] for name in (*_PARTS, "hashes")}
+
+    def _end_killed_session(self) -> list[JSONObject]:
+        """Return the run's sessions (one per start or resume), after recording an end time for one that was killed.
+
+        The end time is that of the last write to the run's directory, so call this before any write.
+        """
+        known = self._read_sessions()
+        if known and "ended_at" not in known[-1]:
+            known[-1]["ended_at"] = max(path.stat().st_mtime for path in self.root.rglob("*"))
+            self._write_sessions(known)
+        return known
+
+    def close_session(self) -> None:
+        """Record the end of this process's session."""
+        known = self._read_sessions()
+        known[-1]["ended_at"] = time.time()
+        self._write_sessions(known)
+
+    def seconds(self) -> float:
+        """Seconds that the run has taken so far, over all sessions."""
+        now = time.time()
+        spans = [session.get("ended_at", now) - session["started_at"] for session in self._read_sessions()]
+        return float(sum(spans))
+
+    def _read_sessions(self) -> list[JSONObject]:
+        return [decode_line(raw) for raw in read_lines(self.sessions)] if self.sessions.exists() else []
+
+    def _write_sessions(self, sessions: list[JSONObject]) -> None:
+        files.atomic_write(self.sessions, map(encode_line, sessions))
+
+
+def _in_current_format(stored: JSONObject) -> JSONObject:
+    """Convert an earlier version's plan, which stored the settings of its phases as command-line arguments."""
+    settings: JSONObject = {"engine_option": []}
+    arguments = iter(stored["common"])
+    for argument in arguments:
+        if argument in _FLAGS:
+            settings.update([_FLAGS[argument]])
+        elif argument == "--engine-option":
+            settings["engine_option"].append(next(arguments, ""))
+        else:
+            settings[argument.removeprefix("--").replace("-", "_")] = next(arguments, "")
+    return {**_without(stored, ("common",)), "settings": json.loads(json.dumps(RunSettings(**settings).given()))}
+
+
+def _without(identity: JSONObject, names: tuple[str, ...]) -> JSONObject:
+    return {name: value for name, value in identity.items() if name not in names}
+
+
+def _relevant_settings(identity: JSONObject) -> JSONObject:
+    """The settings that affect the outcome.
+
+    The micro-batch size does not, so it may be lowered if memory runs out. Neither do the machines and workers that
+    judge, hardware measurement, or how the model and the limit were typed if they mean the same. The minimum
+    of steps is no option, and earlier releases applied it to the user's ``--epochs`` too.
+    """
+    training = _without(identity["training"], ("micro_batch", "steps"))
+    settings = {"prompt_revision": FIRST_PROMPT_REVISION} | _without(identity["settings"], _IRRELEVANT)
+    return {**_without(identity, ("model", "limit", "settings")), "training": training, **settings}

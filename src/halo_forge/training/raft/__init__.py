@@ -1,0 +1,4 @@
+"""RAFT: keep the samples that a verifier accepted, train on them, repeat (Dong et al. 2023, arXiv:2304.06767).
+
+`execute` checks the inputs and starts `loop`, which has the cycles. Nothing here prints.
+"""

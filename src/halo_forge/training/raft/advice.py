@@ -1,0 +1,35 @@
+"""Says what to do if a cycle has kept no sample. An option is advised only after the selection was tried with it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from dataclasses import replace
+
+from halo_forge.results.raft_run import Dropped
+from halo_forge.training.enums import Keep
+from halo_forge.training.plan import Plan
+from halo_forge.training.select import Rules, TrainingSelection
+
+
+def why_nothing_was_kept(plan: Plan, selected_with: Callable[[Rules], TrainingSelection]) -> str:
+    """The message for a selection that is empty under the plan's rules."""
+    dropped = selected_with(plan.rules).dropped
+    reasons = ", ".join(f"{count} {reason}" for reason, count in dropped.items())
+    start = f"no sample was kept ({reasons}), so there is nothing to learn from"
+    for options, rules in _other_rules(plan.rules):
+        if kept := len(selected_with(rules).kept):
+            remedy = plan.training.remedy(kept, plan.processes)
+            return f"{start}; repeat the command with {options}{'' if remedy is None else f' {remedy}'}"
+    if Dropped.CUT_OFF in dropped:
+        limit = "--max-steps or --max-tokens" if plan.settings.is_agent else "--max-tokens"
+        return f"{start}; start over (--fresh) with a higher {limit}"
+    if Dropped.NOT_GOOD_ENOUGH in dropped:
+        teacher = "a --teacher" if plan.teacher is None else "another --teacher"
+        return f"{start}; start over (--fresh) with easier problems, {teacher}, or more --train-samples"
+    return start
+
+
+def _other_rules(rules: Rules) -> Iterator[tuple[str, Rules]]:
+    """Rules that keep more, with their options. Those that keep only correct samples come first."""
+    yield "--solved-above 1", replace(rules, solved_above=1.0)
+    yield "--keep best", replace(rules, keep=Keep.BEST)

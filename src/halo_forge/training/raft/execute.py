@@ -1,0 +1,321 @@
+"""`execute` runs RAFT from start to end: it checks the inputs, splits the problems, and runs `loop`.
+
+It opens a sandbox and locks the run's directory until this process ends. `halo_forge.api` calls it in a child process.
+"""
+
+from __future__ import annotations
+
+import threading
+from dataclasses import dataclass, replace
+from functools import cache, partial
+from pathlib import Path
+
+from halo_forge.errors import PhaseFailed, UserError, pluralise
+from halo_forge.models.registry import ModelSource, find_model
+from halo_forge.problems import ProblemSet, load_problems
+from halo_forge.problems.base import problems_hash
+from halo_forge.problems.gaps import refuse_gaps
+from halo_forge.report.raft_text import FEW
+from halo_forge.report.tracking.record import raft_records
+from halo_forge.results import load_results
+from halo_forge.results.raft_run import read_run
+from halo_forge.runs.inputs import fetched, read_ids, trainable
+from halo_forge.runs.judging import open_judging
+from halo_forge.runs.opening_notes import kept_revision_note
+from halo_forge.runs.outputs import checked_page, safe_name
+from halo_forge.runs.publish import track
+from halo_forge.store import RunFiles
+from halo_forge.training.enums import Control, Keep, KeepMerged
+from halo_forge.training.examples import load_tokenizer
+from halo_forge.training.forgeable import without_forgeable
+from halo_forge.training.gguf_export import Exporter, gguf_file
+from halo_forge.training.phases import Runner, Trainer, check_installed, measure_training, missing_packages
+from halo_forge.training.plan import Plan, RunPaths, Sampling
+from halo_forge.training.progress import TrainingProgress
+from halo_forge.training.raft.agent import (
+    as_gguf,
+    check_engines,
+    check_tool_calling,
+    student_sampling,
+    with_default_agent,
+)
+from halo_forge.training.raft.leaks import refuse_shown_answers
+from halo_forge.training.raft.loop import Cycles, run
+from halo_forge.training.raft.page import files_of_run, write_raft_page
+from halo_forge.training.raft.preview import check_student, checked_preview, preview, training_notes
+from halo_forge.training.result import TrainingResult
+from halo_forge.training.select import Rules
+from halo_forge.training.spec import FullSpec, RaftSpec
+from halo_forge.training.split import Split, concept, refuse_overlap, refuse_trained_on, split
+from halo_forge.training.trial import check_enough_steps, disk_needs, remove_killed_trials, try_training
+from halo_forge.types import JSONObject
+from halo_forge.types.events import Listener, Note, Planned, waiting, without_plans
+from halo_forge.types.plan import DryRun
+from halo_forge.version import PROMPT_REVISION
+
+TRAINING_SETS = {"demo": "demo-train"}
+"""Maps each set that is only for testing to the set that is trained on instead."""
+
+_DEMO_MAX_TOKENS = 1024  # some of its references are longer than the usual limit
+_RAFT_OUTPUT = "models/raft"
+
+
+@dataclass(frozen=True, slots=True)
+class _Problems:
+    """The problems of a run.
+
+    Attributes:
+        sets: the sets that were loaded.
+        train_prompts: the name of the set to train on, if that is not a part of ``--prompts``.
+    """
+
+    sets: tuple[ProblemSet, ...]
+    parts: Split
+    train_prompts: str | None = None
+
+
+def execute(spec: RaftSpec | FullSpec, listener: Listener, cancel: threading.Event) -> TrainingResult:
+    """Run `spec`, or resume it. The quickest checks come first, and nothing is written until all have passed.
+
+    Raises:
+        UserError: the run cannot start.
+        PhaseFailed: some samples could not be generated or judged.
+        TrainingError: a training was refused or failed.
+        Cancelled: `cancel` was set. Finished work is kept.
+    """
+    problems = _checked_problems(spec, listener, cancel, dry_run=False)
+    source = fetched(find_model(str(spec.model)), listener, cancel)  # first, because it may get another name
+    paths = RunPaths(_output(spec, source.name))
+    page = checked_page(None if spec.html is None else str(spec.html), files_of_run(paths))
+    spec = _with_room_for_demo(_with_checked_agent(spec, problems.parts, paths), paths)
+    spec = _with_prompt_revision(spec, paths, listener)
+    base = trainable(source, listener, cancel)
+    plan = _plan(spec, base, problems)
+    check_engines(plan)
+    refuse_trained_on(base, plan)
+    exporter = Exporter.of(spec, source, cancel)
+
+    summary = _run_cycles(spec, plan, source, exporter, paths, problems.parts, listener, cancel)
+
+    chosen = paths.cycle(summary["chosen_cycle"])
+    if exporter is not None:
+        exporter.export(chosen, listener)
+    if page is not None:
+        write_raft_page(page, summary, paths.summary)
+        listener(Note(f"report   {page}"))
+    records = partial(raft_records, read_run(summary), summary=paths.summary)
+    track(spec.track, RunFiles.of(paths.summary), records, listener, cancel)
+    tests = [str(path) for path in (paths.baseline, paths.final) if path.exists()]
+    results = load_results(tests).results if tests else []
+    return TrainingResult(chosen.final_model, paths.summary, summary, *results)
+
+
+def dry_run(spec: RaftSpec | FullSpec, listener: Listener, cancel: threading.Event) -> DryRun:
+    """The plan of `spec`, after the checks of `execute` that need no loaded model. Raises `UserError` as that does."""
+    problems = _checked_problems(spec, listener, cancel, dry_run=True)
+    source = find_model(str(spec.model))
+    paths = RunPaths(_output(spec, source.name))
+    checked_page(None if spec.html is None else str(spec.html), files_of_run(paths))
+    spec = _with_room_for_demo(_with_checked_agent(spec, problems.parts, paths), paths)
+    spec = _with_prompt_revision(spec, paths, listener)
+    plan, keep = _plan(spec, Path(), problems), KeepMerged(spec.keep_merged)
+    return checked_preview(
+        plan, source, paths, problems.parts, keep, Exporter.of(spec, source, cancel), fresh=spec.fresh
+    )
+
+
+def _checked_problems(
+    spec: RaftSpec | FullSpec, listener: Listener, cancel: threading.Event, *, dry_run: bool
+) -> _Problems:
+    """The run's problems, after checking their judges, the packages for training, and the teacher's options."""
+    problems = _choose_problems(spec, listener)
+    only_checks = dry_run or bool(missing_packages())  # a set-up may take minutes, and would then be in vain
+    for problem_set in problems.sets:  # a stored run with a wrong judging setting could not be resumed
+        with open_judging(problem_set, spec, listener, cancel, dry_run=only_checks):
+            pass
+    check_installed()
+    if (teacher := spec.chosen_teacher()) is not None:
+        teacher.check()
+    return problems
+
+
+def _with_checked_agent(spec: RaftSpec | FullSpec, parts: Split, paths: RunPaths) -> RaftSpec | FullSpec:
+    """The spec with an agent if its problems need one, after checking that an agent can be trained on them."""
+    spec = with_default_agent(spec, parts, paths)
+    if spec.is_agent:
+        refuse_shown_answers(parts)
+    return spec
+
+
+def _with_room_for_demo(spec: RaftSpec | FullSpec, paths: RunPaths) -> RaftSpec | FullSpec:
+    """The spec with a token limit that suits the set ``demo``. The user's limit stays, and so does a stored run's."""
+    if str(spec.prompts) != "demo" or spec.is_agent or "max_tokens" in spec.model_fields_set:
+        return spec
+    if not spec.fresh and paths.has_run_with_other_limit(_DEMO_MAX_TOKENS):
+        return spec
+    return spec.model_copy(update={"max_tokens": _DEMO_MAX_TOKENS})
+
+
+def _with_prompt_revision(spec: RaftSpec | FullSpec, paths: RunPaths, listener: Listener) -> RaftSpec | FullSpec:
+    """The spec with the revision of the prompts for all phases: the user's, a stored run's, or the newest."""
+    if spec.prompt_revision is not None:
+        return spec
+    revision = (None if spec.fresh else paths.prompt_revision()) or PROMPT_REVISION
+    if revision != PROMPT_REVISION:
+        listener(kept_revision_note(revision))
+    return spec.model_copy(update={"prompt_revision": revision})
+
+
+def _run_cycles(
+    spec: RaftSpec | FullSpec,
+    plan: Plan,
+    source: ModelSource,
+    exporter: Exporter | None,
+    paths: RunPaths,
+    parts: Split,
+    listener: Listener,
+    cancel: threading.Event,
+) -> JSONObject:
+    """Check that the model can be trained, claim the directory, and run the loop. Returns the summary."""
+    sampling = student_sampling(plan)
+    tokenizer = cache(partial(load_tokenizer, plan.base, sampling))
+    if sampling.tries or sampling.think_budget or sampling.template_arguments or sampling.needs_chat:
+        tokenizer()  # refuses a model that does not chat, or whose template ignores the switch for thinking
+    if sampling.offers_tools:
+        check_tool_calling(plan.base, tokenizer())
+    progress = TrainingProgress(listener)
+    measuring = partial(measure_training, enabled=spec.hardware_metrics)
+    trainer = Trainer(plan.processes, cancel, progress, measuring, tokenizer, gguf_file(source))
+    notes = _try_out(spec, plan, trainer, exporter, paths, parts, listener)
+    resumed = paths.claim(plan, fresh=spec.fresh)
+    remove_killed_trials(paths.root)
+    counts = f"{len(plan.train)} problems to train on, {len(plan.dev)} to choose the cycle, {len(plan.test)} to test"
+    listener(Note(counts))
+    listener(Planned(preview(plan, paths, parts)))
+    for note in notes:
+        listener(Note(f"plan: {note}"))
+    runner = Runner(plan, cancel, progress, trainer, without_plans(listener), rejudges_earlier=paths.corrected.exists())
+    if sampling.offers_tools:
+        runner = replace(runner, as_gguf=partial(as_gguf, source, paths.gguf_folder))
+    cycles = Cycles(
+        plan, paths, runner, {problem.id: problem for problem in parts.train}, tokenizer, KeepMerged(spec.keep_merged)
+    )
+    try:
+        return run(cycles, resumed)
+    except PhaseFailed as failed:
+        raise PhaseFailed(f"{failed}; run the same command to resume") from failed
+    finally:
+        paths.close_session()
+
+
+def _try_out(
+    spec: RaftSpec | FullSpec,
+    plan: Plan,
+    trainer: Trainer,
+    exporter: Exporter | None,
+    paths: RunPaths,
+    parts: Split,
+    listener: Listener,
+) -> tuple[str, ...]:
+    """Check everything that could fail after the sampling. Returns the notes for the plan."""
+    disk = disk_needs(plan, paths, KeepMerged(spec.keep_merged), fresh=spec.fresh)
+    has_trained = not spec.fresh and paths.cycle(1).figures.exists()
+    with waiting(listener, "checking the model"):
+        disk.check(paths.root)
+        if exporter is not None:
+            exporter.check(plan.base)
+        if not has_trained:
+            check_enough_steps(plan)
+            check_student(plan, parts)
+        notes = training_notes(plan, parts, disk)
+    if not has_trained:
+        listener(Note("trying a step of training"))
+        try_training(trainer, plan.base, plan.training, exporter, paths.root, disk)
+    return notes
+
+
+def _choose_problems(spec: RaftSpec | FullSpec, listener: Listener) -> _Problems:
+    """Load the problems, and split them into those to train on, to choose the cycle, and to test."""
+    train_prompts = _train_prompts(spec)
+    chosen = load_problems(
+        str(spec.prompts),
+        spec.limit,
+        since=spec.since,
+        until=spec.until,
+        shuffle=spec.shuffle,
+        only=read_ids(spec.only),
+    )
+    if isinstance(spec, RaftSpec):
+        problems = _Problems((chosen,), split(chosen.problems, spec.seed, dev=spec.dev_share, test=0.0))
+    elif train_prompts is None:
+        problems = _Problems((chosen,), split(chosen.problems, spec.seed, dev=spec.dev_share, test=spec.test_share))
+    else:
+        trained_on = load_problems(train_prompts, only=read_ids(spec.train_only, "--train-only"))
+        parts = split(trained_on.problems, spec.seed, dev=spec.dev_share, test=0.0)
+        problems = _Problems((chosen, trained_on), replace(parts, test=chosen.problems), train_prompts)
+    parts = problems.parts
+    refuse_gaps((*parts.train, *parts.dev, *parts.test), "training")
+    refuse_overlap((*parts.train, *parts.dev), parts.test, is_one_set=train_prompts is None)
+    refuse_overlap(parts.train, parts.dev, is_one_set=True)
+    if isinstance(spec, FullSpec) and len(parts.test) < FEW:
+        size = f"the test set has {pluralise(len(parts.test), 'problem')}"
+        listener(Note(f"note: {size}; a gain is hard to tell from luck with fewer than {FEW}"))
+    if spec.allow_in_process:
+        return problems
+    train = without_forgeable(parts.train, listener, "train on", "trained on")
+    return replace(problems, parts=replace(parts, train=train))
+
+
+def _train_prompts(spec: RaftSpec | FullSpec) -> str | None:
+    """The separate set to train on, if there is one."""
+    if isinstance(spec, RaftSpec):
+        _refuse_test_set("--prompts", str(spec.prompts))
+        return None
+    if spec.train_prompts is not None:
+        _refuse_test_set("--train-prompts", str(spec.train_prompts))
+        return str(spec.train_prompts)
+    default = TRAINING_SETS.get(str(spec.prompts))
+    if default is None and spec.train_only is not None:
+        raise UserError("--train-only chooses among --train-prompts; add that option, or give --only")
+    return default
+
+
+def _refuse_test_set(option: str, name: str) -> None:
+    if name in TRAINING_SETS:
+        raise UserError(f"{option} {name}: these problems only test; train on {TRAINING_SETS[name]}")
+
+
+def _output(spec: RaftSpec | FullSpec, model_name: str) -> Path:
+    if spec.output is not None:
+        return Path(spec.output)
+    if isinstance(spec, RaftSpec):
+        return Path(_RAFT_OUTPUT)
+    return Path("results", f"full-{safe_name(model_name, str(spec.prompts))}")
+
+
+def _plan(spec: RaftSpec | FullSpec, base: Path, problems: _Problems) -> Plan:
+    parts = problems.parts
+    control = spec.control if isinstance(spec, FullSpec) else None
+    return Plan(
+        model=str(spec.model),
+        base=base,
+        prompts=str(spec.prompts),
+        train_prompts=problems.train_prompts,
+        limit=spec.limit,
+        train=tuple(problem.id for problem in parts.train),
+        dev=tuple(problem.id for problem in parts.dev),
+        test=tuple(problem.id for problem in parts.test),
+        concepts=tuple(concept(problem) for problem in parts.test),
+        hashes=tuple(problems_hash(part) for part in (parts.train, parts.dev, parts.test)),
+        cycles=spec.cycles,
+        drawn=Sampling(spec.train_samples, spec.train_temperature),
+        tested=Sampling(spec.test_samples, spec.temperature),
+        settings=spec.phase_settings(),
+        rules=Rules(Keep(spec.keep), spec.per_problem, spec.solved_above, spec.seed),
+        training=spec.train_settings(spec.seed),
+        go_on=spec.continue_training,
+        control=None if control is None else Control(control),
+        processes=spec.train_gpus,
+        seed=spec.seed,
+        teacher=spec.chosen_teacher(),
+    )

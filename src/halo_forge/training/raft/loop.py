@@ -1,0 +1,298 @@
+"""Runs RAFT from end to end: baseline, cycles, choice of a cycle, sham, final test and summary.
+
+Each part is done once. Parts that are complete on disk are reused, so that a killed run resumes where it stopped.
+
+The test problems are sampled before and after training, and once more for the sham. They influence no decision. The
+cycle is chosen with the dev problems; without dev problems it is the last one.
+"""
+
+from __future__ import annotations
+
+import json
+import time
+from collections.abc import Callable, Collection
+from dataclasses import asdict, dataclass, replace
+from functools import cache, partial
+from pathlib import Path
+
+from halo_forge._util.privacy import without_home
+from halo_forge.errors import TemplateRefused, TrainingError
+from halo_forge.models.prompt_tokenizer import PromptTokenizer
+from halo_forge.results.raft_run import Dropped
+from halo_forge.store import files
+from halo_forge.store.lines import encode_document
+from halo_forge.store.tries import with_histories
+from halo_forge.training import done_marker
+from halo_forge.training.conversations import Encoded, Unlearnable, remark_lines
+from halo_forge.training.enums import KeepMerged
+from halo_forge.training.episodes import encode_episode
+from halo_forge.training.examples import context_length, from_teacher, to_example, write_examples
+from halo_forge.training.job import ADAPTER, FINAL_MODEL, TrainSettings, read_figures
+from halo_forge.training.merged import drop_merged_weights
+from halo_forge.training.phases import Runner
+from halo_forge.training.plan import CyclePaths, Plan, RunPaths
+from halo_forge.training.raft.advice import why_nothing_was_kept
+from halo_forge.training.select import (
+    Rules,
+    TrainingCandidate,
+    TrainingSelection,
+    Unfit,
+    normalised_program,
+    select,
+    select_randomly,
+)
+from halo_forge.training.summary import (
+    all_tries,
+    drawn_figures,
+    energy_wh,
+    measured_training,
+    record_groups,
+    summary,
+    training_figures,
+)
+from halo_forge.training.teacher import Teacher
+from halo_forge.types import JSONObject, Problem
+from halo_forge.version import __version__
+
+
+@dataclass(frozen=True, slots=True)
+class Cycles:
+    """Runs the cycles of one plan.
+
+    Attributes:
+        problems: all problems that may be trained on, by id.
+        load_tokenizer: loads the prompt encoder of the trained model, which takes a while.
+        merged: which models keep their merged weights.
+    """
+
+    plan: Plan
+    paths: RunPaths
+    runner: Runner
+    problems: dict[str, Problem]
+    load_tokenizer: Callable[[], PromptTokenizer]
+    merged: KeepMerged = KeepMerged.ALL
+
+    def run(self, number: int) -> None:
+        """Run the unfinished steps of cycle `number`. The earlier cycles have to be complete."""
+        cycle_paths = self.paths.cycle(number)
+        if done_marker.is_complete(cycle_paths.root):
+            done_marker.verify(cycle_paths.root)
+            if self.runner.rejudges_earlier:
+                self._draw(number)  # later cycles train on these samples too
+            return
+        cycle_paths.root.mkdir(parents=True, exist_ok=True)
+        if not self._is_taught(number):  # `run` has asked the teacher already
+            self.runner.progress.phase(f"cycle {number} of {self.plan.cycles}: drawing samples")
+            self._draw(number)
+        self.runner.progress.phase(f"cycle {number} of {self.plan.cycles}: training")
+        if not cycle_paths.selection.exists():
+            self._keep(cycle_paths, self._select(number, self.plan.rules))
+        if not json.loads(cycle_paths.selection.read_bytes())["kept"]:
+            raise TrainingError(why_nothing_was_kept(self.plan, partial(self._select, number)))
+        self._train(cycle_paths, number, self.trained_from(number), self.plan.training)
+
+    def _select(self, number: int, rules: Rules) -> TrainingSelection:
+        def program(candidate: TrainingCandidate) -> str | None:
+            return normalised_program(self._problem(candidate), candidate.sample)
+
+        return select(self.candidates(number), program, rules, self._unfit())
+
+    def keep_merged(self, needed: Collection[int], up_to: int) -> None:
+        """With ``--keep-merged chosen``, leave merged weights only to the `needed` ones of the first cycles."""
+        for number in range(1, up_to + 1):
+            if self.merged is KeepMerged.CHOSEN and number not in needed:
+                drop_merged_weights(self.paths.cycle(number))
+
+    def _draw(self, number: int) -> None:
+        plan, output = self.plan, self.paths.cycle(number).samples
+        model, ids = self.parent(number), self.paths.ids("train")
+        self.runner.sample(model, plan.trained_on, ids, plan.drawn, plan.seed_of(number), output, partly=True)
+
+    def ask_teacher(self, teacher: Teacher) -> None:
+        """Have the teacher write the samples of the first cycle."""
+        first = self.paths.cycle(1)
+        if done_marker.is_complete(first.root):
+            return
+        first.root.mkdir(parents=True, exist_ok=True)
+        self.runner.progress.phase(f"cycle 1 of {self.plan.cycles}: drawing samples from the teacher")
+        self.runner.sample_teacher(teacher, self.load_tokenizer().style, self.paths.ids("train"), first.samples)
+
+    def run_sham(self, chosen: int) -> None:
+        """Train the sham model: like cycle `chosen`, but on random samples of cycle 1, whatever their verdicts.
+
+        These are the base model's samples, or the teacher's. The number of samples and the settings are those of the
+        chosen cycle. Limits: if cycle 1 has fewer complete answers, all of them are used.
+        """
+        cycle_paths = self.paths.sham
+        if done_marker.is_complete(cycle_paths.root):
+            return
+        cycle_paths.root.mkdir(parents=True, exist_ok=True)
+        self.runner.progress.phase("sham: training on samples that were kept at random")
+        record = json.loads(self.paths.cycle(chosen).record.read_bytes())
+        if not cycle_paths.selection.exists():
+            count = record["selection"]["kept"]
+            self._keep(cycle_paths, select_randomly(self.candidates(1), count, self.plan.rules.seed, self._unfit()))
+        settings = record["settings"]["training"]
+        settings["micro_batch"] = self.plan.training.micro_batch
+        self._train(cycle_paths, 0, self.plan.base, TrainSettings.from_json(settings))
+
+    def parent(self, number: int) -> Path:
+        """The model that generates the samples of a cycle, unless a teacher does."""
+        return self.plan.base if number == 1 else self.paths.cycle(number - 1).final_model
+
+    def trained_from(self, number: int) -> Path:
+        """The model from which a cycle's training starts."""
+        return self.parent(number) if self.plan.go_on else self.plan.base
+
+    def candidates(self, number: int) -> list[TrainingCandidate]:
+        """The samples that cycle `number` may keep: those of all cycles up to this one."""
+        trained = self.trained_from(number)
+        cycles = range(1, number + 1)
+        of_base = {cycle: self.parent(cycle) == trained and not self._is_taught(cycle) for cycle in cycles}
+        return [
+            TrainingCandidate(judged.sample, judged.verdict, cycle, of_base[cycle], history)
+            for cycle in cycles
+            for history, judged in with_histories(
+                all_tries(self.paths.cycle(cycle).samples, self.plan.settings.most_tries)
+            )
+        ]
+
+    def _problem(self, candidate: TrainingCandidate) -> Problem:
+        """The problem as the model saw it for this sample. For a later try, it includes the conversation so far."""
+        return self.problems[candidate.sample.problem_id].in_try(candidate.history)
+
+    def _is_taught(self, cycle: int) -> bool:
+        return cycle == 1 and self.plan.teacher is not None
+
+    def _encode(self, candidate: TrainingCandidate) -> Encoded:
+        sample, tokenizer = candidate.sample, self.load_tokenizer()
+        if sample.episode is None:
+            convert = from_teacher if self._is_taught(candidate.cycle) else to_example
+            return Encoded([convert(tokenizer, self._problem(candidate), sample, candidate.cycle)])
+        encoded = encode_episode(tokenizer, sample.episode, f"problem '{sample.problem_id}'")
+        origin = partial(replace, problem_id=sample.problem_id, cycle=candidate.cycle, index=sample.index)
+        return Encoded([origin(example) for example in encoded.examples], encoded.remarks)
+
+    def _unfit(self) -> Unfit:
+        """The test whether the student can learn a sample."""
+        context = cache(partial(context_length, self.plan.base))
+
+        def reason(candidate: TrainingCandidate) -> Dropped | None:
+            if candidate.sample.episode is None and not self._is_taught(candidate.cycle):
+                return None  # the student has written these very tokens
+            try:
+                encoded = self._encode(candidate)
+            except (Unlearnable, TemplateRefused):
+                return Dropped.UNLEARNABLE
+            if not encoded.examples:  # all its replies were format errors
+                return Dropped.CUT_OFF
+            return Dropped.TOO_LONG if encoded.longest > context() else None
+
+        return reason
+
+    def _keep(self, cycle_paths: CyclePaths, selection: TrainingSelection) -> None:
+        encoded = Encoded()
+        for candidate in selection.kept:
+            encoded.add(self._encode(candidate))
+        write_examples(cycle_paths.examples, encoded.examples)
+        record: JSONObject = {
+            "kept": len(selection.kept),
+            **({"repaired": repaired} if (repaired := sum(bool(c.history) for c in selection.kept)) else {}),
+            "problems": len(selection.per_problem),
+            "dropped": {why.value: count for why, count in selection.dropped.items()},
+            "per_problem": selection.per_problem,
+            "samples": [[c.sample.problem_id, c.cycle, c.sample.index] for c in selection.kept],
+            "shown": [c.sample.text for c in selection.kept[:2]],
+            **({"notes": notes} if (notes := remark_lines(encoded.remarks)) else {}),
+        }
+        files.atomic_write(cycle_paths.selection, [encode_document(record)])
+
+    def _train(self, cycle_paths: CyclePaths, number: int, base: Path, settings: TrainSettings) -> None:
+        self.runner.progress.kept(json.loads(cycle_paths.selection.read_bytes()))
+        started = time.time()
+        self.runner.trainer.train(base, cycle_paths, settings, after=self.parent(number) if number else None)
+        drawn = drawn_figures(cycle_paths.samples) if cycle_paths.samples.exists() else None
+        trained = measured_training(cycle_paths.energy)
+        parts = [trained] if drawn is None else [drawn["hardware"], trained]
+        record: JSONObject = {
+            "cycle": number,
+            "parent": str(base),
+            "seed": self.plan.seed_of(number),
+            "settings": {"training": settings.as_json(), "rules": asdict(self.plan.rules)},
+            "halo_forge": __version__,
+            "drawn": drawn,
+            "selection": json.loads(cycle_paths.selection.read_bytes()),
+            "training": training_figures(read_figures(cycle_paths.figures)),
+            "training_wall_s": time.time() - started,
+            "training_hardware": trained,
+            "energy_wh": energy_wh(*parts),
+        }
+        files.atomic_write(cycle_paths.record, [encode_document(record)])
+        done_marker.mark_complete(
+            cycle_paths.root,
+            [ADAPTER, FINAL_MODEL, cycle_paths.record.name, cycle_paths.examples.name, cycle_paths.selection.name],
+        )
+
+
+def run(cycles: Cycles, resumed: int) -> JSONObject:
+    """Run the unfinished phases, then write and return the summary. The run was started `resumed` times before.
+
+    Raises:
+        PhaseFailed: sampling failed and has reported why.
+        TrainingError: a training was refused or failed.
+        Cancelled: the run was stopped.
+    """
+    plan, paths, progress = cycles.plan, cycles.paths, cycles.runner.progress
+    # A teacher comes first, so that one that does not answer is noticed at once. But a student that can make no tool
+    # call has to be noticed before the teacher is paid.
+    if plan.teacher is not None and not cycles.runner.calls_tools:
+        cycles.ask_teacher(plan.teacher)
+    if plan.test:
+        progress.phase("baseline: the test problems")
+        _test(cycles, plan.base, "test", paths.baseline)
+    if plan.teacher is not None and cycles.runner.calls_tools:
+        cycles.ask_teacher(plan.teacher)
+    for number in range(1, plan.cycles + 1):
+        cycles.run(number)
+        if plan.dev:
+            progress.phase(f"cycle {number} of {plan.cycles}: the dev problems")
+            _test(cycles, paths.cycle(number).final_model, "dev", paths.cycle(number).dev)
+        cycles.keep_merged({choose(cycles, number), number}, number)  # the newest one writes the next samples
+    chosen = choose(cycles)
+    cycles.keep_merged({chosen}, plan.cycles)
+    if plan.test:
+        progress.phase(f"final: the test problems, with the model of cycle {chosen}")
+        _test(cycles, paths.cycle(chosen).final_model, "test", paths.final)
+        if plan.control is not None:
+            cycles.run_sham(chosen)
+            progress.phase("sham: the test problems")
+            _test(cycles, paths.sham.final_model, "test", paths.sham_result)
+            if cycles.merged is KeepMerged.CHOSEN:
+                drop_merged_weights(paths.sham)
+    run_summary = without_home(summary(plan, paths, chosen, resumed))
+    files.atomic_write(paths.summary, [encode_document(run_summary)])
+    return run_summary
+
+
+def choose(cycles: Cycles, up_to: int | None = None) -> int:
+    """The cycle with the best pass@1 on the dev problems (the later one in a tie), or the last if there are none."""
+    paths, last = cycles.paths, up_to or cycles.plan.cycles
+    if not cycles.plan.dev:
+        return last
+
+    def rank(number: int) -> tuple[float, float, int]:
+        """Sort key: pass@1, then the compile rate, which is more informative if hardly anything passes."""
+        data = json.loads(paths.cycle(number).dev.read_bytes())
+        return float(data["pass_at_k"]["1"]), float(data["compile_rate"]), number
+
+    return max(range(1, last + 1), key=rank)
+
+
+def _test(cycles: Cycles, model: Path, part: str, output: Path) -> None:
+    plan = cycles.plan
+    prompts = plan.prompts if part == "test" else plan.trained_on
+    cycles.runner.sample(
+        model, prompts, cycles.paths.ids(part), plan.tested, plan.seed_of(0), output, one_try=part == "dev"
+    )
+    if part == "test":
+        record_groups(output, dict(zip(plan.test, plan.concepts, strict=True)))

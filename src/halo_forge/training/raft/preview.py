@@ -1,0 +1,194 @@
+"""The plan of a RAFT run for its user: the runs of all its sampling phases, and how precise the test will be.
+
+Limits: training time is not estimated.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+from halo_forge._util.text import format_bytes
+from halo_forge.errors import ModelError, pluralise
+from halo_forge.models import gguf
+from halo_forge.models.hub import fetch
+from halo_forge.models.preview import engine_plan, local_path, missing_download
+from halo_forge.models.registry import ENGINES, EngineRequest, ModelSource, find_model, open_engine
+from halo_forge.runs.dry_run import with_downloads
+from halo_forge.runs.inputs import refuse_untrainable
+from halo_forge.runs.outputs import check_writable
+from halo_forge.runs.planning import BYTES_PER_TOKEN, Workload
+from halo_forge.runs.precision import half_width, smallest_difference
+from halo_forge.runs.spec import RunSettings, RunSpec
+from halo_forge.solvers.prompts import longest_prompt
+from halo_forge.store import RunFiles
+from halo_forge.store.resume import StoredProgress, peek
+from halo_forge.training.done_marker import is_complete
+from halo_forge.training.enums import KeepMerged
+from halo_forge.training.examples import load_tokenizer
+from halo_forge.training.gguf_export import Exporter
+from halo_forge.training.plan import Plan, RunPaths
+from halo_forge.training.raft.agent import check_engines, check_tool_calling, solver_of, student_sampling
+from halo_forge.training.resources import DiskNeeds, training_memory
+from halo_forge.training.split import Split, refuse_trained_on
+from halo_forge.training.trial import check_enough_steps, disk_needs
+from halo_forge.types import Problem
+from halo_forge.types.plan import Download, DryRun, EnginePlan, Precision, RunPlan
+
+_UNOPENED = EnginePlan("auto")
+
+
+def preview(
+    plan: Plan,
+    paths: RunPaths,
+    parts: Split,
+    *,
+    student: EnginePlan = _UNOPENED,
+    teacher: EnginePlan = _UNOPENED,
+    fresh: bool = False,
+) -> DryRun:
+    """The plan of all phases that sample. With `fresh`, their stored samples do not count."""
+    agent = solver_of(plan).agent
+
+    def phase(title: str, output: Path, problems: Sequence[Problem], engine: EnginePlan, /, **settings: Any) -> RunPlan:
+        spec = RunSpec(**settings, model=plan.model, prompts=plan.prompts)
+        workload = Workload(spec, spec.sampling_settings(), [one for one in problems if one.fault is None], agent)
+        return workload.plan(title, output, engine, StoredProgress() if fresh else peek(RunFiles.of(output)))
+
+    def phases() -> Iterator[RunPlan]:
+        shared = plan.settings.given()
+        drawn = shared | {"samples": plan.drawn.samples}
+        tested = shared | {"samples": plan.tested.samples}
+        yield phase("baseline", paths.baseline, parts.test, student, **tested)
+        for number in range(1, plan.cycles + 1):
+            cycle = paths.cycle(number)
+            if number == 1 and plan.teacher is not None:
+                taught = plan.teacher.settings.given() | {"samples": plan.drawn.samples}
+                yield phase("cycle 1: the teacher's samples", cycle.samples, parts.train, teacher, **taught)
+            else:
+                yield phase(f"cycle {number}: samples", cycle.samples, parts.train, student, **drawn)
+            yield phase(f"cycle {number}: dev", cycle.dev, parts.dev, student, **tested | {"tries": None})
+        yield phase("final", paths.final, parts.test, student, **tested)
+        if plan.control is not None:
+            yield phase("sham", paths.sham_result, parts.test, student, **tested)
+
+    return DryRun(tuple(run for run in phases() if run.problems), _precision(plan))
+
+
+def _precision(plan: Plan) -> tuple[Precision, ...]:
+    """That of the test. Its gain is tested by concept, so problems of one concept count as samples of one problem."""
+    if not plan.test:
+        return ()
+    problems, concepts = len(plan.test), len(set(plan.concepts))
+    samples = (1 if plan.tested.temperature == 0 else plan.tested.samples) * (problems // concepts)
+    return (Precision(plan.prompts, problems, half_width(problems), smallest_difference(concepts, samples)),)
+
+
+def _opened(
+    source: ModelSource, settings: RunSettings, problems: Sequence[Problem]
+) -> tuple[EnginePlan, list[Download]]:
+    """The engine for `source`, opened without its weights if that is possible, and what has to be downloaded."""
+    if (download := missing_download(source)) is not None:
+        return EnginePlan(source.engine), [download]
+    if source.engine not in ENGINES:
+        return EnginePlan(source.engine), []
+    source = replace(source, path=local_path(source))
+    sampling = settings.sampling_settings()
+    request = EngineRequest(
+        source,
+        sampling,
+        longest_prompt(problems, sampling),
+        None,
+        settings.concurrency,
+        settings.engine_option,
+        dry_run=True,
+    )
+    with contextlib.closing(open_engine(request)) as engine:
+        return engine_plan(engine), []
+
+
+def _student(
+    source: ModelSource, plan: Plan, problems: Sequence[Problem]
+) -> tuple[Path | None, EnginePlan, list[Download]]:
+    """The directory of the weights (``None`` until they are downloaded or unpacked), and what `_opened` returns."""
+    settings = plan.settings
+    refuse_untrainable(source)
+    check_engines(plan)
+    if (download := missing_download(source)) is not None:
+        return None, EnginePlan(settings.engine), [download]
+    path = local_path(source)
+    if path is not None and path.is_file():
+        return None, EnginePlan(settings.engine, context=gguf.read_header(path).context_length), []
+    base = path or fetch(str(source.hub_id))
+    sampling = student_sampling(plan)
+    if sampling.offers_tools:  # the file for llama.cpp is not written yet
+        check_tool_calling(base, load_tokenizer(base, sampling))
+        return base, EnginePlan(settings.engine), []
+    return base, *_opened(find_model(str(base), settings.engine), settings, problems)
+
+
+def checked_preview(
+    plan: Plan,
+    source: ModelSource,
+    paths: RunPaths,
+    parts: Split,
+    keep: KeepMerged,
+    exporter: Exporter | None,
+    *,
+    fresh: bool,
+) -> DryRun:
+    """The `preview` with engines and downloads, after the checks that need no loaded model.
+
+    `plan.base` is not used, because the weights may not be there yet.
+    """
+    problems = (*parts.train, *parts.dev, *parts.test)
+    base, student, downloads = _student(source, plan, problems)
+    teacher = _UNOPENED
+    if plan.teacher is not None and (fresh or not is_complete(paths.cycle(1).root)):
+        settings = plan.teacher.settings
+        try:
+            teacher, more = _opened(find_model(plan.teacher.model, settings.engine), settings, parts.train)
+        except ModelError as error:
+            raise ModelError(f"--teacher: {error}") from None
+        downloads += more
+    check_writable(paths.root, str(paths.root))
+    check_enough_steps(plan)
+    notes: tuple[str, ...] = (f"memory and disk space are not known until {source.name} is here as safetensors",)
+    if base is not None:
+        plan = replace(plan, base=base)
+        refuse_trained_on(base, plan)
+        if exporter is not None:
+            exporter.check(base)
+        disk = disk_needs(plan, paths, keep, fresh=fresh)
+        disk.check(paths.root)
+        notes = training_notes(plan, parts, disk)
+    paths.check(plan, knows_base=base is not None, fresh=fresh)
+    found = preview(plan, paths, parts, student=student, teacher=teacher, fresh=fresh)
+    first, *others = found.runs
+    return replace(found, runs=(with_downloads(first, downloads), *others), notes=notes)
+
+
+def check_student(plan: Plan, parts: Split) -> None:
+    """Raise `ModelError` if no engine can sample the model that is trained. No weights are loaded."""
+    if not student_sampling(plan).offers_tools:
+        _opened(find_model(str(plan.base), plan.settings.engine), plan.settings, parts.train)
+
+
+def training_notes(plan: Plan, parts: Split, disk: DiskNeeds) -> tuple[str, ...]:
+    """The memory and the disk space that the unfinished trainings need."""
+    if not disk.trainings:
+        return ()
+    sampling = student_sampling(plan)
+    length = longest_prompt(parts.train, sampling) // BYTES_PER_TOKEN + sampling.max_tokens
+    at_once = plan.training.at_once
+    bfloat16, float32 = (format_bytes(int(size)) for size in training_memory(plan.base, at_once * length))
+    models, size = pluralise(disk.trainings, "trained model"), format_bytes(disk.total(disk.keep))
+    lean = " with --keep-merged chosen" if disk.keep is KeepMerged.CHOSEN else ""
+    return (
+        f"training needs about {bfloat16} of memory in bfloat16, or {float32} in float32, for "
+        f"{pluralise(at_once, 'example')} of {length:,} tokens at once",
+        f"the disk also gets {models}, which take{'s' if disk.trainings == 1 else ''} about {size}{lean}",
+    )

@@ -1,0 +1,86 @@
+"""Estimates the memory of a training, and checks the disk space of a whole run. No weights are loaded."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from pathlib import Path
+
+from halo_forge._util.cache import free_bytes
+from halo_forge._util.text import format_bytes
+from halo_forge.errors import UserError, pluralise
+from halo_forge.models.directories import resolve, weight_bytes
+from halo_forge.models.hub import fetch
+from halo_forge.training.enums import KeepMerged
+
+OPTIMISER_COPIES = 3  # of an adapter: its gradient, and AdamW's two moments
+_LOGIT_BYTES = 12  # a logit, its softmax and its gradient, in float32
+_LOGITS_AT_ONCE = 32_768  # TRL computes the loss for so much of the vocabulary at a time
+_LIBRARY_BYTES = 2.5e9  # torch and its workspaces, in the training process and in its parent
+_WEIGHT_SHARE = 1.15  # the adapter with its optimiser, and the layer that is being merged
+_LAYER_VECTORS = 40  # of the model's width, for each token: the activations of the layer that is being computed
+_MOST_MERGED = 3  # with `KeepMerged.CHOSEN`: the best cycle so far, the one before the newest, and the newest
+
+
+def loss_bytes(tokens: int, vocabulary: int) -> int:
+    """The memory for computing the loss of so many tokens."""
+    return tokens * min(vocabulary, _LOGITS_AT_ONCE) * _LOGIT_BYTES
+
+
+def training_memory(base: Path, tokens: int) -> tuple[float, float]:
+    """Roughly the bytes that a training needs in bfloat16 and in float32, with gradient checkpointing.
+
+    Args:
+        tokens: of all examples in one forward pass.
+    """
+    from halo_forge.models.transformers.load import float32_bytes, read_config
+
+    weights = resolve(base, fetch)
+    config = read_config(weights)
+    parameters, text = float32_bytes(weights, config) / 4, config.get_text_config()
+    numbers = _WEIGHT_SHARE * parameters + tokens * text.hidden_size * (text.num_hidden_layers + _LAYER_VECTORS)
+    rest = _LIBRARY_BYTES + loss_bytes(tokens, text.vocab_size)
+    return 2 * numbers + rest, 4 * numbers + rest
+
+
+@dataclass(frozen=True, slots=True)
+class DiskNeeds:
+    """What the unfinished trainings of a run will write. Sizes are in bytes.
+
+    Attributes:
+        model, adapter, exported: the size of one model's merged weights, of one adapter, and of the GGUF file.
+        keep: ``None`` for a command without ``--keep-merged``.
+        merged_already: the number of merged models that the run has now.
+    """
+
+    trainings: int
+    model: int
+    adapter: int = 0
+    exported: int = 0
+    keep: KeepMerged | None = None
+    merged_already: int = 0
+
+    def total(self, keep: KeepMerged | None) -> int:
+        """The most bytes at any time, with this choice."""
+        merged = self.trainings
+        if keep is KeepMerged.CHOSEN:
+            merged = min(merged, max(1, _MOST_MERGED - self.merged_already))
+        checkpoints = 2 * OPTIMISER_COPIES  # a new one is written before the old one is deleted
+        return merged * self.model + (self.trainings + checkpoints) * self.adapter + self.exported
+
+    def check(self, root: Path) -> None:
+        """Raise `UserError` if the disk of `root` is too small."""
+        free, needed = free_bytes(root), self.total(self.keep)
+        if free >= needed or not self.trainings:
+            return
+        advice = "make room, or choose another --output"
+        if self.keep is KeepMerged.ALL and free >= self.total(KeepMerged.CHOSEN):
+            advice = f"add --keep-merged chosen, {advice}"
+        models = pluralise(self.trainings, "trained model")
+        raise UserError(
+            f"{root} has room for {format_bytes(free)}, and {models} will need {format_bytes(needed)}; {advice}"
+        )
+
+
+def model_bytes(base: Path) -> int:
+    """The size of a model's weights. After a training it is the same, unless they were quantised."""
+    return weight_bytes(resolve(base, fetch).base)

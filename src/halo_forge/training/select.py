@@ -1,0 +1,289 @@
+"""Selects the samples that a model is trained on: rewards, normalised programs, and the rules of selection.
+
+Each dropped sample is counted under one reason.
+
+Sources: best of K for each prompt, and fresh samples in every cycle (RAFT, arXiv:2304.06767); a cap for each problem,
+and training from the base again (ReST-EM, arXiv:2312.06585); *distinct* correct solutions are what helps (RFT,
+arXiv:2308.01825); problems that are always solved teach nothing (Minimal RL, arXiv:2504.11343).
+"""
+
+from __future__ import annotations
+
+import ast
+import hashlib
+import re
+import warnings
+from collections import Counter
+from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
+from dataclasses import dataclass
+
+from halo_forge.answers.extract import as_answered, extract_code
+from halo_forge.answers.extract.completions import as_written, up_to_its_end
+from halo_forge.errors import JudgeError
+from halo_forge.results.raft_run import Dropped
+from halo_forge.training.enums import Keep
+from halo_forge.training.episodes import ended_by_itself, episode_length
+from halo_forge.types import FinishReason, Language, Outcome, Problem, Sample, SampleForm, Turn, Verdict
+
+NOTHING = 0.0  # does not compile
+WARNED = 0.3  # compiles with warnings
+CLEAN = 0.5  # compiles without warnings
+RAN = 0.7  # runs to the end
+RIGHT = 1.0
+
+
+def reward(verdict: Verdict) -> float:
+    """The reward of a verdict, one of five values.
+
+    Warnings are only known if the compiler reports them (``--compile-flags`` without ``-w``). Otherwise a program that
+    compiles counts as clean. The number of passed tests does not matter.
+
+    Raises:
+        JudgeError: the sample was not judged, so there is nothing to reward or to punish.
+    """
+    match verdict.outcome:
+        case Outcome.JUDGE_ERROR:
+            raise JudgeError(f"sample {verdict.index} of {verdict.problem_id} was not judged")
+        case Outcome.ACCEPTED:
+            return RIGHT
+        case Outcome.WRONG_ANSWER:
+            return RAN
+        case Outcome.COMPILE_ERROR | Outcome.NO_CODE | Outcome.BAD_EDIT:
+            return NOTHING
+        case _:
+            return WARNED if verdict.warned else CLEAN
+
+
+_C_COMMENT = re.compile(r"//[^\n]*|/\*.*?\*/", re.DOTALL)
+_WITH_DOCSTRING = (ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef, ast.Module)
+_HASH_COMMENT = re.compile(r"(?m)^\s*#(?!include|define|if|endif|else|pragma)[^\n]*")
+
+
+def normalised_program(problem: Problem, sample: Sample) -> str | None:
+    """The normalised program of an answer; ``None`` if it contains no code."""
+    if sample.form is SampleForm.PATCH:
+        return sample.text.strip() or None
+    if problem.is_tree:
+        from halo_forge.tasks.registry import kind_of  # needs Linux, unlike reports of a run
+
+        return kind_of(problem).normalised(problem, sample, lambda code: _normalised(code, problem.language))
+    sample = as_written(problem, sample)
+    problem = as_answered(problem, sample)
+    if sample.form is SampleForm.COMPLETION:
+        code: str | None = problem.program_of(up_to_its_end(problem, sample.text))
+    else:
+        code = extract_code(sample.text, problem.language.value, problem.entry_point)
+    return None if code is None else _normalised(code, problem.language)
+
+
+def _normalised(code: str, language: Language) -> str:
+    return _python(code) if language is Language.PYTHON else _without_comments(code, language)
+
+
+def _python(code: str) -> str:
+    try:
+        with warnings.catch_warnings():
+            warnings.simplefilter("ignore")  # about invalid escape sequences
+            tree = ast.parse(code)
+        for node in ast.walk(tree):
+            if isinstance(node, _WITH_DOCSTRING) and ast.get_docstring(node, clean=False) is not None:
+                node.body = node.body[1:] or [ast.Pass()]
+        return ast.dump(tree)
+    except (SyntaxError, ValueError, RecursionError, MemoryError):  # the tree can be too deep for ast.dump()
+        return _without_comments(code, Language.PYTHON)
+
+
+def _without_comments(code: str, language: Language) -> str:
+    comment = _HASH_COMMENT if language.info.comment == "#" else _C_COMMENT
+    return " ".join(comment.sub(" ", code).split())
+
+
+@dataclass(frozen=True, slots=True)
+class Rules:
+    """The rules of selection.
+
+    Attributes:
+        keep: the reward that a sample needs.
+        per_problem: maximum number of samples for one problem.
+        solved_above: drop problems of which more than this share of the base model's samples passed; 1 drops none.
+        seed: decides which of several equal samples are kept.
+    """
+
+    keep: Keep = Keep.ACCEPTED
+    per_problem: int = 4
+    solved_above: float = 0.9
+    seed: int = 0
+
+
+@dataclass(frozen=True, slots=True)
+class TrainingCandidate:
+    """A sample that may be kept.
+
+    Attributes:
+        cycle: the cycle in which it was generated.
+        of_base: whether it was generated by the model from which training starts.
+        history: its earlier tries, if it is a later one.
+    """
+
+    sample: Sample
+    verdict: Verdict
+    cycle: int
+    of_base: bool
+    history: tuple[Turn, ...] = ()
+
+
+Candidate = TrainingCandidate  # the released name
+
+
+Program = Callable[[TrainingCandidate], str | None]
+"""Returns a candidate's program, normalised so that formatting does not matter; ``None`` if it has no code."""
+
+Unfit = Callable[[TrainingCandidate], Dropped | None]
+"""Why the model that is trained cannot learn a candidate, for example because it is too long; ``None`` if it can."""
+
+
+def _never(_candidate: TrainingCandidate) -> None:
+    return None
+
+
+@dataclass(frozen=True, slots=True)
+class TrainingSelection:
+    """The kept samples, in training order, and the number of dropped samples by reason."""
+
+    kept: tuple[TrainingCandidate, ...]
+    dropped: Mapping[Dropped, int]
+
+    @property
+    def per_problem(self) -> dict[str, int]:
+        """The number of kept samples for each problem."""
+        return dict(sorted(Counter(candidate.sample.problem_id for candidate in self.kept).items()))
+
+
+Selection = TrainingSelection  # the released name
+
+
+class DuplicateFilter:
+    """Lets each program of a problem pass once, and at most `cap` programs for each problem."""
+
+    def __init__(self, cap: int) -> None:
+        self._cap = cap
+        self._programs: set[tuple[str, Hashable]] = set()
+        self._counts: Counter[tuple[str, Hashable]] = Counter()
+
+    def drops(self, problem_id: str, program: Hashable, group: Hashable = None) -> Dropped | None:
+        """Why the next sample is dropped; ``None`` if it passes. Each `group` of a problem has a cap of its own."""
+        if (problem_id, program) in self._programs:
+            return Dropped.REPEATED
+        self._programs.add((problem_id, program))
+        self._counts[problem_id, group] += 1
+        return Dropped.OVER_CAP if self._counts[problem_id, group] > self._cap else None
+
+
+def select(
+    candidates: Iterable[TrainingCandidate], program: Program, rules: Rules, unfit: Unfit = _never
+) -> TrainingSelection:
+    """Select the samples to train on from those of all cycles so far, whose order does not matter.
+
+    A later try is kept only if it is correct. First and later tries share a problem's cap; first tries have priority.
+    Among episodes, short ones have priority, and those that a limit ended count only if no good one has finished.
+    """
+    candidates = list(candidates)
+    judged = [c for c in candidates if c.verdict.outcome is not Outcome.JUDGE_ERROR]
+    usable = [c for c in judged if _stopped(c) and not _is_failed_repair(c)]
+    required = _required_rewards(usable, rules.keep)
+    finished = _with_finished_sample(c for c in usable if reward(c.verdict) >= required[c.sample.problem_id])
+    solved = _solved(judged, rules.solved_above)
+    kept: list[TrainingCandidate] = []
+    dropped: Counter[Dropped] = Counter()
+    duplicates = DuplicateFilter(rules.per_problem)
+    for candidate in sorted(candidates, key=lambda c: (len(c.history), _length(c), random_key(c, rules.seed))):
+        name = candidate.sample.problem_id
+        if candidate.verdict.outcome is Outcome.JUDGE_ERROR:
+            dropped[Dropped.NOT_JUDGED] += 1
+        elif reward(candidate.verdict) < required.get(name, RIGHT) or _is_failed_repair(candidate):
+            dropped[Dropped.NOT_GOOD_ENOUGH] += 1
+        elif _is_cut_off(candidate, finished):
+            dropped[Dropped.CUT_OFF] += 1
+        elif (reason := unfit(candidate)) is not None:
+            dropped[reason] += 1
+        elif name in solved:
+            dropped[Dropped.SOLVED] += 1
+        elif (reason := duplicates.drops(name, program(candidate))) is not None:
+            dropped[reason] += 1
+        else:
+            kept.append(candidate)
+    kept.sort(key=lambda c: random_key(c, rules.seed))
+    return TrainingSelection(tuple(kept), {reason: dropped[reason] for reason in Dropped if dropped[reason]})
+
+
+def select_randomly(
+    candidates: Iterable[TrainingCandidate], count: int, seed: int, unfit: Unfit = _never
+) -> TrainingSelection:
+    """Select `count` random samples, whatever their verdicts, to train the control model (the sham).
+
+    If training on these also brings a gain, that gain does not come from the verifier. Samples that were cut off or
+    do not fit are dropped as in `select`, because no verifier is needed to notice them.
+    """
+    candidates = list(candidates)
+    finished = _with_finished_sample(candidates)
+    usable: list[TrainingCandidate] = []
+    dropped: Counter[Dropped] = Counter()
+    for candidate in sorted(candidates, key=lambda c: random_key(c, seed)):
+        reason = Dropped.CUT_OFF if _is_cut_off(candidate, finished) else unfit(candidate)
+        if reason is None:
+            usable.append(candidate)
+        else:
+            dropped[reason] += 1
+    return TrainingSelection(tuple(usable[:count]), {**dropped, Dropped.OVER_CAP: max(0, len(usable) - count)})
+
+
+def _stopped(candidate: TrainingCandidate) -> bool:
+    """Whether a sample has a regular end. For an episode, the step limit is one too."""
+    return candidate.sample.finish_reason is FinishReason.STOP
+
+
+def _with_finished_sample(candidates: Iterable[TrainingCandidate]) -> set[str]:
+    """The problems for which one of `candidates` ended by itself."""
+    return {c.sample.problem_id for c in candidates if ended_by_itself(c.sample)}
+
+
+def _is_cut_off(candidate: TrainingCandidate, finished: set[str]) -> bool:
+    """Whether a limit ended a sample. An episode's steps can still be learned, unless its problem has a better one."""
+    sample = candidate.sample
+    return not _stopped(candidate) or (sample.problem_id in finished and not ended_by_itself(sample))
+
+
+def _length(candidate: TrainingCandidate) -> tuple[int, ...]:
+    """A sort key for episodes. It is the same for all single answers."""
+    episode = candidate.sample.episode
+    return () if episode is None else episode_length(episode)
+
+
+def _is_failed_repair(candidate: TrainingCandidate) -> bool:
+    return bool(candidate.history) and not candidate.verdict.passed
+
+
+def _required_rewards(candidates: Sequence[TrainingCandidate], keep: Keep) -> dict[str, float]:
+    """The reward that a sample needs, by problem."""
+    required: dict[str, float] = {}
+    for candidate in candidates:
+        name = candidate.sample.problem_id
+        earned = RIGHT if keep is Keep.ACCEPTED else reward(candidate.verdict)
+        required[name] = max(required.get(name, CLEAN), earned)
+    return required
+
+
+def _solved(candidates: Sequence[TrainingCandidate], share: float) -> set[str]:
+    """Problems that the model to be trained solves in more than `share` of its samples, at the first try."""
+    tried, passed = Counter[str](), Counter[str]()
+    for candidate in candidates:
+        if candidate.of_base and not candidate.history:
+            tried[candidate.sample.problem_id] += 1
+            passed[candidate.sample.problem_id] += candidate.verdict.passed
+    return {name for name, count in tried.items() if passed[name] > share * count}
+
+
+def random_key(candidate: TrainingCandidate, seed: int) -> bytes:
+    """A random sort key that depends only on the sample and the seed, not on the order in a file."""
+    sample, later = candidate.sample, "+" * len(candidate.history)
+    return hashlib.sha256(f"{seed}\0{sample.problem_id}\0{candidate.cycle}\0{sample.index}{later}".encode()).digest()

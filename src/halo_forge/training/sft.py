@@ -1,0 +1,196 @@
+"""`execute` performs a whole supervised training: it reads the answers, trains on them, and records the figures.
+
+It locks the output directory until this process ends. `halo_forge.api` calls it in a child process.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import shutil
+import threading
+import time
+from functools import partial
+from pathlib import Path
+
+from halo_forge._util.cache import file_sha256
+from halo_forge.errors import StoreError
+from halo_forge.models.base import SamplingSettings
+from halo_forge.models.directories import ADAPTER_FILE, MODEL_FILE, resolve
+from halo_forge.models.hub import fetch
+from halo_forge.models.prompt_style import trained_style
+from halo_forge.models.prompt_tokenizer import PromptTokenizer
+from halo_forge.models.registry import ModelSource, find_model
+from halo_forge.runs.inputs import trainable
+from halo_forge.store import files
+from halo_forge.store.identity import differences
+from halo_forge.store.lines import encode_document
+from halo_forge.training import done_marker
+from halo_forge.training.conversations import remark_lines
+from halo_forge.training.examples import context_length, load_tokenizer, write_examples
+from halo_forge.training.gguf_export import Exporter, gguf_file
+from halo_forge.training.job import ADAPTER, FINAL_MODEL, read_figures
+from halo_forge.training.phases import Trainer, check_installed, measure_training
+from halo_forge.training.plan import CyclePaths
+from halo_forge.training.progress import TrainingProgress
+from halo_forge.training.resources import DiskNeeds, model_bytes
+from halo_forge.training.result import TrainingResult
+from halo_forge.training.sft_data import read_data
+from halo_forge.training.spec import SftSpec
+from halo_forge.training.summary import measured_training, training_figures
+from halo_forge.training.trial import remove_killed_trials, try_training
+from halo_forge.types import JSONObject, PromptStyle
+from halo_forge.types.events import Listener, Note
+from halo_forge.version import FIRST_PROMPT_REVISION, __version__
+
+_OTHER_FILES = ("plan.json", "cycle.json", MODEL_FILE, ADAPTER_FILE)  # of a RAFT run, a cycle of one, a model
+
+
+class SftPaths(CyclePaths):
+    """The files of a training. They are named as in a RAFT cycle, except for the record written at the end."""
+
+    record = property(lambda self: self.root / "sft.json")
+
+
+def execute(spec: SftSpec, listener: Listener, cancel: threading.Event) -> TrainingResult:
+    """Train the model, unless the output directory has the finished training already.
+
+    Raises:
+        UserError: a mistake in the spec or its files.
+        TrainingError: the training was refused or failed.
+        Cancelled: `cancel` was set.
+    """
+    check_installed()
+    source = find_model(str(spec.model))
+    paths = SftPaths(Path(spec.output))
+    _check_data(str(spec.data), paths)
+    base = trainable(source, listener, cancel)
+    _check_output_directory(paths.root, base)
+    requested = _identity(spec, base)
+    exporter = Exporter.of(spec, source, cancel)
+    if exporter is not None:
+        exporter.check(base)
+    if done_marker.is_complete(paths.root) and not spec.fresh:
+        _refuse_other_settings(paths, requested)
+        listener(Note(f"{paths.root} is complete already; --fresh trains again"))
+    else:
+        figures = _train(spec, source, base, exporter, listener, cancel)
+        files.atomic_write(paths.record, [encode_document({"asked": requested, **figures})])
+        done_marker.mark_complete(paths.root, [ADAPTER, FINAL_MODEL, paths.record.name, paths.examples.name])
+    if exporter is not None:
+        exporter.export(paths, listener)
+    return TrainingResult(paths.final_model, paths.record, json.loads(paths.record.read_bytes()))
+
+
+def _identity(spec: SftSpec, base: Path) -> JSONObject:
+    """The settings that determine the outcome of the training."""
+    data, sha256 = Path(spec.data), None
+    if os.path.isfile(data):  # if not, the code that loads it reports any error
+        with files.store_errors(data):
+            sha256 = file_sha256(data)
+    return {
+        "model": str(spec.model),
+        "base": str(base),
+        "data": str(spec.data),
+        "data_sha256": sha256,
+        "prompt_style": PromptStyle(spec.prompt_style).value,
+        "settings": spec.train_settings(spec.seed).as_json(),
+    }
+
+
+def _train(
+    spec: SftSpec,
+    source: ModelSource,
+    base: Path,
+    exporter: Exporter | None,
+    listener: Listener,
+    cancel: threading.Event,
+) -> JSONObject:
+    """Read the data and train on it. Returns the figures for the record."""
+    paths = SftPaths(Path(spec.output))
+    tokenizer = _tokenizer(base, PromptStyle(spec.prompt_style))
+    data = read_data(str(spec.data), tokenizer, context_length(base), cancel)
+    examples = data.examples
+    settings = spec.train_settings(spec.seed)
+    settings.planned_steps(len(examples), spec.train_gpus)  # raises if there are too few, before anything is written
+
+    measuring = partial(measure_training, enabled=spec.hardware_metrics)
+    trainer = Trainer(
+        spec.train_gpus, cancel, TrainingProgress(listener), measuring, lambda: tokenizer, gguf_file(source)
+    )
+    disk = DiskNeeds(1, model_bytes(base))
+    disk.check(paths.root)
+    listener(Note("trying a step of training"))
+    try_training(trainer, base, settings, exporter, paths.root, disk)
+
+    _lock_folder(paths.root)
+    remove_killed_trials(paths.root)
+    if spec.fresh:
+        shutil.rmtree(paths.work, ignore_errors=True)
+    write_examples(paths.examples, examples)
+    answers = sum(1 + len(example.masked) for example in examples)
+    sequences = "" if answers == len(examples) else f" in {len(examples)} sequences"
+    tokens = sum(example.learned_tokens for example in examples)
+    listener(Note(f"{answers} answers to learn{sequences}, {tokens} tokens in the loss"))
+    for line in remark_lines(data.remarks):
+        listener(Note(line))
+    started = time.time()
+    trainer.train(base, paths, settings)
+    return {
+        "halo_forge": __version__,
+        "training": training_figures(read_figures(paths.figures)),
+        "training_wall_s": time.time() - started,
+        "training_hardware": measured_training(paths.energy),
+    }
+
+
+def _tokenizer(base: Path, style: PromptStyle) -> PromptTokenizer:
+    """The encoder of the examples. A base model with a chat template learns to chat, as people mean it to in SFT."""
+    if style is PromptStyle.AUTO:
+        style = trained_style(resolve(base, fetch)) or style
+    return load_tokenizer(base, SamplingSettings(prompt_style=style, prompt_revision=FIRST_PROMPT_REVISION))
+
+
+def _check_output_directory(root: Path, base: Path) -> None:
+    """Refuse a directory that holds something else, or the model that is to be trained."""
+    for name in _OTHER_FILES:
+        if (root / name).exists():
+            raise StoreError(f"{root} holds something else ({name}); choose another --output")
+    weights = resolve(base, fetch)
+    for directory in (weights.base, *weights.adapters):
+        if directory.resolve().is_relative_to(root.resolve()):
+            raise StoreError(f"{root} holds the model that is to be trained; choose another --output")
+
+
+def _check_data(data: str, paths: SftPaths) -> None:
+    """Refuse to overwrite the training data."""
+    if os.path.realpath(data) == os.path.realpath(paths.examples):
+        raise StoreError(f"--output {paths.root} would replace {data}; choose another --output")
+
+
+def _refuse_other_settings(paths: SftPaths, requested: JSONObject) -> None:
+    """Refuse a finished model that was trained with settings other than `requested`."""
+    keep = "choose another --output, or keep it aside with --fresh"
+    try:
+        stored: JSONObject = dict(json.loads(paths.record.read_bytes())["asked"])
+        found = differences(_relevant(stored), _relevant(requested))
+    except (OSError, ValueError, LookupError, TypeError, AttributeError):
+        raise StoreError(f"{paths.record} is damaged; {keep}") from None
+    if found:
+        raise StoreError(
+            f"{paths.root} holds a model that was trained with other settings ({'; '.join(found[:6])}); {keep}"
+        )
+
+
+def _relevant(identity: JSONObject) -> JSONObject:
+    """Without the minimum of steps. That is no option, and earlier releases applied it to ``--epochs`` too."""
+    return identity | {"settings": identity["settings"] | {"steps": None}}
+
+
+def _lock_folder(root: Path) -> None:
+    """Lock the directory until this process ends. A finished model in it is moved aside."""
+    with files.store_errors(root):
+        done_marker.lock_directory(root)
+        if done_marker.is_complete(root):
+            done_marker.back_up(root)
+            done_marker.lock_directory(root)

@@ -1,0 +1,263 @@
+"""`RaftSpec`, `FullSpec` and `SftSpec`: the validated settings of the training commands.
+
+As in `halo_forge.runs.spec`, a field has the name of its option, and nothing is opened here.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from enum import StrEnum
+from typing import Annotated, Any, Literal, Self
+
+from pydantic import AfterValidator, BeforeValidator, model_validator
+
+from halo_forge.errors import UserError, quote
+from halo_forge.runs.fields import PathName, Settings, allowed, option, parsed_by
+from halo_forge.runs.spec import RunSettings, StyleName
+from halo_forge.training.enums import DEFAULT_LAYERS, Control, Keep, KeepMerged, Layers
+from halo_forge.training.job import DEFAULT_STEPS, TrainSettings
+from halo_forge.training.teacher import Teacher, parse_teacher_options
+from halo_forge.types import Feedback, PromptStyle
+
+NOT_FOR_RAFT = (
+    "price_cached",
+    "price_cache_write",
+    "shard",
+    "model_name",
+    "concurrency",
+    "request_field",
+    "greedy",
+    "sampling",
+    "protocol",
+    "few_shot",
+    "n_few_shot",
+    "stop_after_code",
+    "fim_template",
+    "k",
+    "metrics",
+    "price_in",
+    "price_out",
+    "results_jsonl",
+    "rejudge",
+    "retry_refused",
+)
+"""The settings of a run that RAFT does not take. `halo_forge.cli.commands.training` has the reason for each."""
+
+# Settings that RAFT applies itself, or that differ from phase to phase.
+_NOT_OF_PHASES = (
+    "samples",
+    "temperature",
+    "seed",
+    "limit",
+    "only",
+    "since",
+    "until",
+    "shuffle",
+    "output",
+    "html",
+    "track",
+    "fresh",
+    "feedback",
+)
+WEIGHT_TYPES = ("f32", "f16", "bf16", "q8_0")
+_SEEDS = 2**32  # the training libraries accept only seeds below this
+
+
+def _must(is_allowed: Callable[[Any], bool], advice: str) -> AfterValidator:
+    return allowed(is_allowed, advice, fault=None)
+
+
+def _one_of(kind: type[StrEnum], setting: str) -> BeforeValidator:
+    def parse(name: Any) -> StrEnum:
+        if name not in tuple(kind):
+            raise UserError(f"{option(setting)} {name}: give {' or '.join(kind)}")
+        return kind(name)
+
+    return parsed_by(parse)
+
+
+def _layers(given: object) -> tuple[Layers, ...]:
+    """The kinds of layers in a list, or in a text with commas, in a fixed order."""
+    text = ",".join(map(str, given)) if isinstance(given, list | tuple) else str(given)
+    names = {name.strip() for name in text.split(",")}
+    if "vision" in names:
+        raise UserError("--layers vision: the examples have no images, so these layers cannot learn; leave it out")
+    for unknown in sorted(names - set(Layers)):
+        raise UserError(f"--layers: {quote(unknown)} is unknown; give some of {', '.join(Layers)}, with commas")
+    return tuple(kind for kind in Layers if kind in names)
+
+
+def _only_errors(kind: object) -> object:
+    if kind != Feedback.ERRORS:
+        raise UserError(
+            f"--feedback {kind}: training takes only errors, because a model that sees the hidden tests learns to copy "
+            "them; leave it out"
+        )
+    return kind
+
+
+_Count = Annotated[int, _must(lambda count: count >= 1, "give 1 or more")]
+_Share = Annotated[float, _must(lambda share: 0 <= share < 1, "give 0 or more, below 1")]
+_Temperature = Annotated[float, _must(lambda value: 0 <= value <= 10, "give 0 to 10")]
+
+
+def weight_type(export: str | None) -> str | None:
+    """The type of the weights that ``--export`` names: f16 for ``gguf``, or for example f32 for ``gguf:f32``."""
+    if export is None:
+        return None
+    kind, colon, weights = export.partition(":")
+    if kind != "gguf" or (colon and weights not in WEIGHT_TYPES):
+        raise UserError(f"--export {export}: give gguf, or gguf:TYPE with a TYPE of {', '.join(WEIGHT_TYPES)}")
+    return weights if colon else "f16"
+
+
+class LoraSettings(Settings):
+    """How an adapter is trained."""
+
+    learning_rate: Annotated[float | None, _must(lambda rate: 0 < rate <= 1, "give a number above 0, such as 5e-4")] = (
+        None
+    )
+    epochs: Annotated[float, _must(lambda epochs: 0 < epochs <= 100, "give a number above 0, up to 100")] = 3.0
+    batch_size: _Count = 8
+    micro_batch: _Count = 4
+    rank: _Count = 16
+    layers: Annotated[tuple[Layers, ...] | Sequence[str] | str, parsed_by(_layers)] = DEFAULT_LAYERS
+    train_gpus: _Count = 1
+    export: str | None = None
+    llama_cpp: PathName | None = None
+
+    @model_validator(mode="after")
+    def _can_be_trained(self) -> Self:
+        if self.batch_size % self.train_gpus:
+            raise UserError(
+                f"--batch-size {self.batch_size} cannot be shared by {self.train_gpus} GPUs; give a multiple of that"
+            )
+        if weight_type(self.export) is None and self.llama_cpp is not None:
+            raise UserError("--llama-cpp is only needed to write a GGUF file; add --export gguf, or leave it out")
+        return self
+
+    def train_settings(self, seed: int) -> TrainSettings:
+        """The settings for the training process."""
+        return TrainSettings(
+            learning_rate=self.learning_rate,
+            epochs=self.epochs,
+            steps=0 if "epochs" in self.model_fields_set else DEFAULT_STEPS,
+            batch=self.batch_size,
+            micro_batch=self.micro_batch,
+            rank=self.rank,
+            alpha=2 * self.rank,
+            seed=seed,
+            layers=_layers(self.layers),
+        )
+
+
+class SftSettings(LoraSettings):
+    """The settings of ``sft train``."""
+
+    output: PathName = "models/sft"
+    prompt_style: StyleName = PromptStyle.AUTO
+    seed: Annotated[int, _must(lambda seed: 0 <= seed < _SEEDS, f"give 0 or more, below {_SEEDS}")] = 0
+    hardware_metrics: bool = True
+    fresh: bool = False
+
+
+class SftSpec(SftSettings):
+    """A training on the answers in a file or a data set."""
+
+    model: PathName
+    data: PathName
+
+
+class RaftSettings(LoraSettings, RunSettings):
+    """The settings of ``raft train``. ``samples`` and ``temperature`` are those of the dev and test problems."""
+
+    cycles: _Count = 2
+    samples: _Count = 8
+    train_samples: _Count = 8
+    temperature: _Temperature = 0.7
+    train_temperature: _Temperature = 0.8
+    top_p: float = 0.95  # stored plans have this value and the next, also if the user did not give them
+    max_tokens: int = 512
+    seed: int = 0
+    feedback: Annotated[Literal["errors"] | None, parsed_by(_only_errors)] = None
+    dev_share: _Share = 0.1
+    keep: Annotated[Keep | Literal["accepted", "best"], _one_of(Keep, "keep")] = Keep.ACCEPTED
+    per_problem: _Count = 4
+    solved_above: Annotated[float, _must(lambda share: 0 < share <= 1, "give a share above 0, up to 1")] = 0.9
+    continue_training: bool = False
+    keep_merged: Annotated[KeepMerged | Literal["all", "chosen"], _one_of(KeepMerged, "keep_merged")] = KeepMerged.ALL
+    allow_in_process: bool = False
+    teacher: PathName | None = None
+    teacher_option: Annotated[Mapping[str, Any], parsed_by(parse_teacher_options)] = {}
+
+    @model_validator(mode="after")
+    def _fits_training(self) -> Self:
+        for name in sorted(self.given().keys() & NOT_FOR_RAFT):
+            raise UserError(f"{option(name)} is for a single run, not for training; leave it out")
+        self.phase_settings()
+        if self.teacher is None and self.teacher_option:
+            raise UserError("--teacher-option is a setting of the teacher; add --teacher MODEL")
+        self.chosen_teacher()
+        return self
+
+    @model_validator(mode="after")
+    def _feedback_needs_tries(self) -> Self:
+        """Disable the inherited check that ``--feedback`` needs ``--tries``; ``errors`` is the only feedback here."""
+        return self
+
+    def phase_settings(self) -> RunSettings:
+        """The settings that all runs of the training have in common."""
+        names = RunSettings.model_fields.keys() - set(_NOT_OF_PHASES)
+        if self.is_agent and "max_tokens" not in self.model_fields_set:
+            names.remove("max_tokens")  # an agent has its own default
+        shared = {name: value for name, value in self if name in names}
+        return RunSettings(**shared | {"agent": self.is_agent or None})  # the same plan, whichever option said so
+
+    @property
+    def test_samples(self) -> int:
+        """How many samples each dev and test problem gets."""
+        return 1 if self.is_agent and "samples" not in self.model_fields_set else self.samples
+
+    def as_agent(self) -> Self:
+        """The same settings with ``--agent``."""
+        return type(self)(**{name: getattr(self, name) for name in self.model_fields_set} | {"agent": True})
+
+    def chosen_teacher(self) -> Teacher | None:
+        """The teacher with its settings; ``None`` if the model learns from its own samples."""
+        if self.teacher is None:
+            return None
+        student = self.phase_settings().model_copy(update={"temperature": self.train_temperature})
+        return Teacher.of(str(self.teacher), student, self.teacher_option)
+
+
+class FullSettings(RaftSettings):
+    """The settings of ``benchmark full``."""
+
+    train_prompts: PathName | None = None
+    train_only: PathName | None = None
+    test_share: _Share = 0.3
+    control: Annotated[Control | Literal["sham"] | None, _one_of(Control, "control")] = None
+
+    @model_validator(mode="after")
+    def _leaves_something_to_train_on(self) -> Self:
+        if self.dev_share + self.test_share >= 1:
+            raise UserError("--dev-share and --test-share together leave nothing to train on; lower one of them")
+        if self.control is not None and self.train_prompts is None and self.test_share == 0:
+            raise UserError(
+                "--control is trained to be tested, and --test-share 0 tests nothing; leave one of them out"
+            )
+        return self
+
+
+class RaftSpec(RaftSettings):
+    """Cycles of RAFT, without a test."""
+
+    model: PathName
+    prompts: PathName
+
+
+class FullSpec(FullSettings):
+    """A baseline, cycles of RAFT, and a final test."""
+
+    model: PathName
+    prompts: PathName = "demo"

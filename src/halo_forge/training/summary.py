@@ -1,0 +1,310 @@
+"""Summarises RAFT in numbers: a row for each cycle, the tests before and after, and whether the difference is real.
+
+This only reads existing files and runs nothing.
+"""
+
+from __future__ import annotations
+
+import json
+from collections import Counter
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import asdict
+from functools import partial
+from itertools import groupby
+from operator import itemgetter
+from pathlib import Path
+from statistics import median
+
+from halo_forge.comparison.build import paired
+from halo_forge.comparison.checks import setting_differences
+from halo_forge.comparison.types import Direction
+from halo_forge.metrics import mean_pass_at_k, mean_rate
+from halo_forge.results import load_results
+from halo_forge.results.caveats import caveats_of
+from halo_forge.results.hardware.figures import summarize_hardware
+from halo_forge.results.hardware.session import decode_session
+from halo_forge.results.raft_run import BETTER, UNDECIDED, UNLIKE, WORSE
+from halo_forge.results.schema import HardwareFigures, ProblemCount, Result
+from halo_forge.results.tries import counts_after
+from halo_forge.store import JudgedSample, PhaseSpans, RunFiles, phase_spans, read_samples_file
+from halo_forge.store.files import atomic_write
+from halo_forge.store.lines import encode_document
+from halo_forge.store.tries import read_tries
+from halo_forge.training.episodes import ended_by_itself
+from halo_forge.training.job import TrainFigures, loss_start_and_end
+from halo_forge.training.plan import CyclePaths, Plan, RunPaths
+from halo_forge.training.teacher import teacher_cost
+from halo_forge.types import Estimate, Feedback, JSONObject, Outcome
+from halo_forge.version import __version__
+
+
+def all_tries(result: Path, tries: int) -> Iterator[tuple[int, JudgedSample]]:
+    """The judged tries of a phase, each with its number. Training always uses `Feedback.ERRORS`."""
+    files = RunFiles.of(result)
+    return read_tries(files, Feedback.ERRORS, tries, read_samples_file(files.samples))
+
+
+def strict_counts(result: Path) -> dict[str, tuple[int, int]]:
+    """For each problem, the number of judged samples, and of those that passed and ended on their own.
+
+    A correct sample that continues until it is cut off has not learned to stop. Stopping is a matter of form, so it is
+    counted separately from correctness.
+    """
+    return _counts(result, lambda judged: judged.verdict.passed and ended_by_itself(judged.sample))
+
+
+def format_counts(result: Path) -> dict[str, tuple[int, int]]:
+    """For each problem, the number of judged episodes, and of those that kept the format, whether they passed or not.
+
+    Such an episode has finished without a format error, and has left something to judge.
+    """
+
+    def keeps_format(judged: JudgedSample) -> bool:
+        steps = () if judged.sample.episode is None else judged.sample.episode.steps
+        has_errors = any(step.format_error is not None for step in steps)
+        return ended_by_itself(judged.sample) and not has_errors and judged.verdict.outcome is not Outcome.NO_CODE
+
+    return _counts(result, keeps_format)
+
+
+def _counts(result: Path, is_counted: Callable[[JudgedSample], bool]) -> dict[str, tuple[int, int]]:
+    counts: dict[str, tuple[int, int]] = {}
+    for judged in read_samples_file(RunFiles.of(result).samples):
+        if judged.verdict.outcome is Outcome.JUDGE_ERROR:
+            continue
+        n, c = counts.get(judged.sample.problem_id, (0, 0))
+        counts[judged.sample.problem_id] = (n + 1, c + is_counted(judged))
+    return counts
+
+
+def problem_counts(result: Path) -> dict[str, ProblemCount]:
+    """The counts for each problem from the result file."""
+    data = json.loads(result.read_bytes())["problems"]
+    return {name: ProblemCount.model_validate(count) for name, count in data.items()}
+
+
+def drawn_figures(result: Path) -> JSONObject:
+    """Statistics of the samples of one RAFT cycle or evaluation, such as pass@k and tokens, from its result file."""
+    data = json.loads(result.read_bytes())
+    hardware = data["hardware"]
+    if hardware is not None:
+        hardware.pop("series", None)  # the time series stay in the result file
+    finish, texts = Counter[str](), set[tuple[str, str]]()
+    for judged in read_samples_file(RunFiles.of(result).samples):
+        finish[judged.sample.finish_reason.value] += 1
+        texts.add((judged.sample.problem_id, judged.sample.text))
+    total = finish.total()
+    counts = problem_counts(result)
+    figures = {
+        "problems": len(counts),
+        "generated": total,
+        "unique": len(texts) / total if total else None,
+        "tokens": data["tokens"]["completion"],
+        "finish_reasons": dict(sorted(finish.items())),
+        "outcomes": data["outcomes"],
+        "compile_rate": estimate_as_json(mean_rate([(c.n, c.compiled or 0) for c in counts.values()])),
+        "pass_at_k": {
+            k: estimate_as_json(mean_pass_at_k([(c.n, c.c) for c in counts.values()], int(k)))
+            for k in data["pass_at_k"]
+        },
+        "strict_pass_at_1": estimate_as_json(mean_pass_at_k(list(strict_counts(result).values()), 1)),
+        "never_solved": sum(c.c == 0 for c in counts.values()),
+        "always_solved": sum(c.c == c.n for c in counts.values()),
+        "seconds": data["timing"]["generation_time"],
+        "hardware": hardware,
+        "model": data["run"]["model"],
+        "caveats": [asdict(caveat) for caveat in caveats_of(Result.model_validate(data))],
+    }
+    if data.get("agent") is not None:
+        figures["format_rate"] = estimate_as_json(mean_rate(list(format_counts(result).values())))
+    return figures | _figures_of_tries(result, Result.model_validate(data)) if "later_tries" in data else figures
+
+
+def _figures_of_tries(path: Path, result: Result) -> JSONObject:
+    """The pass rate after all tries, and token and time totals that include them.
+
+    Their hardware use is not measured.
+    """
+    tries = result.most_tries
+    rounds = groupby(all_tries(path, tries), itemgetter(0))
+    seconds = [phase_spans(judged.times for _, judged in one).generation_s for _, one in rounds]
+    tokens = [one.completion_tokens for one in result.all_tries.values()]
+    return {
+        "pass_after_tries": {str(tries): estimate_as_json(result.rates[f"pass_after_{tries}"])},
+        "tokens": None if None in tokens else sum(filter(None, tokens)),
+        "seconds": None if None in seconds else sum(filter(None, seconds)),
+        "hardware": None,
+    }
+
+
+def training_figures(figures: TrainFigures) -> JSONObject:
+    """Figures for one training. The individual steps are in the file `halo_forge.training.job.FIGURES` beside it."""
+    norms = [step.grad_norm for step in figures.steps]
+    losses = [step.loss for step in figures.steps]
+    start, end = loss_start_and_end(losses, figures.pass_steps)
+    last = figures.steps[-1]
+    return {
+        "examples": figures.examples,
+        "steps": len(figures.steps),
+        "epochs": len(figures.steps) / figures.pass_steps,
+        "layers": figures.layers,
+        "frozen_layers": figures.frozen,
+        "end_token": figures.end_token,
+        "gradient_checkpointing": figures.checkpointing,
+        "learning_rate": max(step.learning_rate for step in figures.steps),
+        "sum_learning_rate": figures.sum_lr,
+        "loss_start": start,
+        "loss_end": end,
+        "grad_norm_median": median(norms),
+        "grad_norm_max": max(norms),
+        "grad_norms": norms,
+        "losses": losses,
+        "entropy_end": last.entropy,
+        "token_accuracy_end": last.accuracy,
+        "weight_change": figures.weight_change,
+        "relative_weight_change": figures.relative_change,
+        "kl_to_base": figures.kl_to_base,
+        "same_greedy": f"{figures.same_greedy} of {figures.prompts_checked}",
+        "log_prob_gap_after_merging": figures.logit_gap,
+        "log_prob_gap_after_rounding": figures.rounding_gap,
+        "tokens": figures.tokens,
+        "seconds": figures.seconds,
+        "device": figures.device,
+        "dtype": figures.dtype,
+        "versions": figures.versions,
+    }
+
+
+def measured_training(path: Path) -> JSONObject | None:
+    """Hardware measurements of a training; ``None`` if there are none."""
+    try:
+        session = decode_session(json.loads(path.read_bytes()))
+    except (OSError, ValueError):
+        return None
+    found = summarize_hardware([session], PhaseSpans({}, {}), tokens=None, solved=0)
+    if found is None:
+        return None
+    return found.model_dump(include={*HardwareFigures.model_fields, "energy_wh", "energy_source"})
+
+
+def energy_wh(*parts: JSONObject | None) -> float | None:
+    """Total energy of several parts; ``None`` if any of them is unknown."""
+    known = [None if part is None else part.get("energy_wh") for part in parts]
+    return None if None in known else sum(float(wh) for wh in known if wh is not None)
+
+
+def estimate_as_json(estimate: Estimate) -> JSONObject:
+    """A rate with its 95% interval."""
+    return {"value": estimate.value, "low": estimate.low, "high": estimate.high}
+
+
+Counts = dict[str, tuple[int, int]]
+Concepts = dict[str, str]
+"""Problem id -> concept."""
+
+
+def summary(plan: Plan, paths: RunPaths, chosen: int, resumed: int) -> JSONObject:
+    """The summary of a run, as JSON."""
+    return {
+        "model": plan.model,
+        **({} if plan.teacher is None else {"teacher": _teacher(paths.cycle(1))}),
+        "chosen_cycle": chosen,
+        "final_model": str(paths.cycle(chosen).final_model),
+        "resumed": resumed,
+        "problems": {part: len(getattr(plan, part)) for part in ("train", "dev", "test")},
+        "cycles": [_cycle_record(paths.cycle(number)) for number in range(1, plan.cycles + 1)],
+        "sham": _cycle_record(paths.sham) if paths.sham_result.exists() else None,
+        "test": _tests(paths) if plan.test else None,
+        "seconds": paths.seconds(),
+        "plan": plan.identity(),
+        "halo_forge": __version__,
+    }
+
+
+def _teacher(first: CyclePaths) -> JSONObject:
+    """The teacher's name, and the tokens, money, time and energy of its samples."""
+    drawn = json.loads(first.record.read_bytes())["drawn"]
+    cost = teacher_cost(Result.model_validate_json(first.samples.read_bytes()))
+    return cost | {"seconds": drawn["seconds"], "energy_wh": energy_wh(drawn["hardware"])}
+
+
+def _cycle_record(cycle_paths: CyclePaths) -> JSONObject:
+    """The contents of a cycle's `cycle.json`, with the figures of its model on the dev problems."""
+    record: JSONObject = json.loads(cycle_paths.record.read_bytes())
+    record["dev"] = drawn_figures(cycle_paths.dev) if cycle_paths.dev.exists() else None
+    return record
+
+
+def _tests(paths: RunPaths) -> JSONObject:
+    """The figures of the baseline, final and control (sham) models on the test problems, and their differences."""
+    results = {"baseline": paths.baseline, "final": paths.final}
+    if paths.sham_result.exists():
+        results["sham"] = paths.sham_result
+    pairs = [("final", "baseline")] + ([("final", "sham"), ("sham", "baseline")] if "sham" in results else [])
+    apart = {f"{a} - {b}": _condition_differences(results[a], results[b]) for a, b in pairs}
+    differences = {f"{a} - {b}": _differences(results[a], results[b]) for a, b in pairs}
+    for pair in filter(apart.get, differences):
+        differences[pair] = {measure: {**found, "verdict": UNLIKE} for measure, found in differences[pair].items()}
+    return {
+        **{name: drawn_figures(path) for name, path in results.items()},
+        "differences": differences,
+        "apart": {pair: why for pair, why in apart.items() if why},
+    }
+
+
+def _condition_differences(a: Path, b: Path) -> list[str]:
+    """How the tests of two models differed in their conditions, for example after an update between them."""
+    found = load_results([str(a), str(b)]).results
+    return setting_differences([result.model_copy(update={"path": Path(result.path).name}) for result in found])
+
+
+def record_groups(result: Path, concepts: Concepts) -> None:
+    """Record in a test's result which problems share a concept, so that every comparison counts them as one."""
+    data = json.loads(result.read_bytes())
+    members: dict[str, list[str]] = {}
+    for name in data["problems"]:
+        members.setdefault(concepts[name], []).append(name)
+    groups = {name: min(names) for names in members.values() if len(names) > 1 for name in names}
+    if any(data["problems"][name].get("group") != group for name, group in groups.items()):
+        for name, group in groups.items():
+            data["problems"][name]["group"] = group
+        atomic_write(result, [encode_document(data)])
+
+
+def _differences(a: Path, b: Path) -> JSONObject:
+    """Paired differences of two results on the same problems, as ``benchmark compare`` calculates them."""
+    results = load_results([str(a), str(b)]).results
+    ours, theirs = problem_counts(a), problem_counts(b)
+    most = min(count.n for count in (*ours.values(), *theirs.values()))
+    passed = [{name: (c.n, c.c) for name, c in counts.items()} for counts in (ours, theirs)]
+    compiled = [{name: (c.n, c.compiled or 0) for name, c in counts.items()} for counts in (ours, theirs)]
+    tries = results[0].most_tries
+    after = [found for counts in (ours, theirs) if tries > 1 and (found := counts_after(counts, tries))]
+    of = partial(_difference, results)
+    return {
+        "pass_at_1": of(passed),
+        f"pass_at_{most}": of(passed, most),
+        **({f"pass_after_{tries}_tries": of(after)} if len(after) == 2 else {}),
+        "strict_pass_at_1": of([strict_counts(a), strict_counts(b)]),
+        "compile_rate": of(compiled),
+        **({} if results[0].agent is None else {"format_rate": of([format_counts(a), format_counts(b)])}),
+    }
+
+
+def _difference(results: Sequence[Result], counts: Sequence[Counts], k: int = 1) -> JSONObject:
+    """The difference of two results if their problems had these counts."""
+    a, b = map(_with_counts, results, counts)
+    pair = paired(a, b, k)
+    verdict = UNDECIDED
+    if pair.distinguishable:
+        verdict = BETTER if pair.direction is Direction.BETTER else WORSE
+    figures = {"value": pair.difference, "low": pair.low, "high": pair.high, "p_value": pair.p_value}
+    return figures | {"clusters": pair.groups, "verdict": verdict}
+
+
+def _with_counts(result: Result, counts: Counts) -> Result:
+    problems = {
+        name: ProblemCount(n=counts[name][0], c=counts[name][1], group=problem.group)
+        for name, problem in (result.problems or {}).items()
+    }
+    return result.model_copy(update={"problems": problems})

@@ -1,0 +1,98 @@
+"""``--teacher``: the settings of the model that writes the first cycle's samples, and what these samples cost.
+
+The teacher's samples are an ordinary run. `halo_forge.training.examples` rewrites them for the student.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
+from typing import Any
+
+from halo_forge.errors import ModelError, UserError, did_you_mean
+from halo_forge.models.registry import EngineRequest, check_request, find_model
+from halo_forge.results.schema import Result
+from halo_forge.runs.fields import several
+from halo_forge.runs.spec import RunSettings
+from halo_forge.types import JSONObject
+from halo_forge.types.plan import total
+
+# The student's values for these would not fit another model, so the teacher starts from the defaults.
+_OF_ONE_MODEL = ("engine", "engine_option", "thinking", "reasoning_effort", "think_budget")
+_NOT_SHARED = (*_OF_ONE_MODEL, "prompt_revision")  # the plan has the revision once, for student and teacher
+_SAMPLING = ("max_tokens", "temperature", "top_p", "top_k", "min_p", "presence_penalty", "repetition_penalty")
+_PRICES = ("price_in", "price_out", "price_cached", "price_cache_write")
+_KEYS = (*_OF_ONE_MODEL, *_SAMPLING, "concurrency", "request_field", *_PRICES)
+_REPEATABLE = ("engine_option", "request_field")
+
+
+def parse_teacher_options(given: str | Iterable[str] | Mapping[str, Any]) -> dict[str, Any]:
+    """The teacher's settings by field name, from ``KEY=VALUE`` texts or a mapping. An empty value becomes ``None``."""
+    if isinstance(given, Mapping):
+        return {_field_name(key): value for key, value in given.items()}
+    options: dict[str, Any] = {}
+    for text in several(given):
+        key, equals, value = text.partition("=")
+        if not equals:
+            raise UserError(f"--teacher-option {text}: write KEY=VALUE, such as think-budget=4096")
+        name = _field_name(key)
+        options[name] = [*options.get(name, ()), value] if name in _REPEATABLE else value or None
+    return options
+
+
+def _field_name(key: str) -> str:
+    name = key.removeprefix("--").replace("-", "_")
+    if name not in _KEYS:
+        keys = [known.replace("_", "-") for known in _KEYS]
+        raise UserError(f"--teacher-option: unknown key '{key}'{did_you_mean(key, keys)}; there are {', '.join(keys)}")
+    return name
+
+
+@dataclass(frozen=True, slots=True)
+class Teacher:
+    """The model that writes the first cycle's samples.
+
+    Attributes:
+        model: as the user typed it.
+        settings: the settings of its run.
+    """
+
+    model: str
+    settings: RunSettings = field(default_factory=RunSettings)
+
+    @classmethod
+    def of(cls, model: str, student: RunSettings, options: Mapping[str, Any]) -> Teacher:
+        """A teacher that is prompted, sampled and judged like the student, except for its own `options`."""
+        shared = {name: value for name, value in student.given().items() if name not in _NOT_SHARED}
+        settings = {name: value for name, value in (shared | dict(options)).items() if value is not None}
+        try:
+            return cls(model, RunSettings(**settings))
+        except UserError as error:
+            raise UserError(f"--teacher-option: {error}") from None
+
+    def check(self) -> None:
+        """Raise `ModelError` if the model is unknown, or its engine lacks an option. Nothing is loaded or asked."""
+        settings = self.settings
+        try:
+            source = find_model(self.model, settings.engine)
+            sampling = settings.sampling_settings()
+            check_request(EngineRequest(source, sampling, 0, None, settings.concurrency, settings.engine_option))
+        except ModelError as error:
+            raise ModelError(f"--teacher: {error}") from None
+
+    def identity(self) -> JSONObject:
+        """What determines the teacher's samples, apart from the settings that it shares with the student."""
+        own = {name: value for name, value in self.settings.given().items() if name in _KEYS and name != "concurrency"}
+        return {"model": self.model, **own}
+
+
+def teacher_cost(result: Result) -> JSONObject:
+    """The tokens and the US dollars of the teacher's run, over all tries. What was not counted is ``None``."""
+    tries = result.all_tries.values()
+    dollars = [None if result.cost is None else result.cost.total, *(one.cost for one in result.later_tries.values())]
+    return {
+        "name": result.model,
+        "prompt_tokens": total(one.prompt_tokens for one in tries),
+        "completion_tokens": total(one.completion_tokens for one in tries),
+        "usd": total(dollars),
+    }

@@ -1,0 +1,1 @@
+"""The training process. `halo_forge.training.phases` starts it."""

@@ -1,0 +1,97 @@
+"""Runs a job of `halo_forge.training.job`: ``python -m halo_forge.training.trainer JOB``.
+
+Training has its own process, so that all its memory is released and a driver crash does not affect the run. On several
+GPUs, ``accelerate launch -m`` starts several processes. Standard output carries JSON lines: ``{"step": …}`` for each
+optimiser step, ``{"stage": …}`` when a long stage starts, ``{"note": …}`` for the user, and ``{"done": …}``,
+``{"failed": …}`` or ``{"out_of_memory": …}`` at the end. Everything else goes to standard error.
+"""
+
+from __future__ import annotations
+
+import gc
+import json
+import os
+import sys
+import warnings
+from pathlib import Path
+
+from halo_forge.errors import HaloForgeError, TrainingError, first_line
+from halo_forge.models import triton
+from halo_forge.models.base import gc_paused
+from halo_forge.training.job import Diverged, Job, check_figures, check_losses, prepare_environment
+
+prepare_environment(os.environ)
+
+with gc_paused():
+    import datasets
+    import torch
+    import transformers
+
+    from halo_forge.training.trainer.lora_trainer import LoraTrainer, ReportProgress
+
+    gc.freeze()  # later collections, and the one at exit, skip the libraries' objects
+
+
+def main(path: str) -> int:
+    """Run the job. Returns the exit status."""
+    report_progress = _open_messages()
+    warnings.simplefilter("ignore")
+    transformers.logging.set_verbosity_error()
+    datasets.disable_progress_bars()
+    torch.set_float32_matmul_precision("highest")  # a library may have lowered it
+    job = Job.read(Path(path))
+    try:
+        _train(job, report_progress)
+    except HaloForgeError as error:
+        report_progress(failed=str(error))
+        return 1
+    except torch.OutOfMemoryError:
+        report_progress(out_of_memory=True)
+        raise
+    except Exception as error:  # may come from any of four libraries
+        advice = triton.advice() if torch.cuda.is_available() else None
+        why = f"{type(error).__name__}: {first_line(error)}"
+        report_progress(failed=f"training failed: {why}" + ("" if advice is None else f"; {advice}"))
+        raise
+    report_progress(done=True)
+    return 0
+
+
+def _train(job: Job, report_progress: ReportProgress) -> None:
+    trainer = LoraTrainer(job, report_progress)
+    try:
+        trainer.train()
+        if not _is_first():
+            return
+        check_losses(trainer.steps, trainer.pass_steps)  # before merging, which takes a while
+    except Diverged as error:
+        if job.trial:  # its only step came before any change of the weights
+            raise TrainingError(f"{error.what}, although no weight has changed yet") from error
+        raise TrainingError(f"{error}, which was {trainer.learning_rate:.2g}") from error
+    figures = trainer.compare_and_save()
+    check_figures(figures)
+    if job.trial:
+        trainer.load_saved()
+    job.write_figures(figures)
+
+
+def _is_first() -> bool:
+    """Whether this is the first of several processes. Only that one reports steps and saves."""
+    return int(os.environ.get("RANK", "0")) == 0
+
+
+def _open_messages() -> ReportProgress:
+    """The function that sends messages to the parent process. Redirects the libraries' output to standard error."""
+    out = os.fdopen(os.dup(1), "w")
+    os.dup2(2, 1)
+
+    def report_progress(**message: object) -> None:
+        has_failed = "failed" in message or "out_of_memory" in message
+        if _is_first() or has_failed:  # the launcher kills the others when one process fails
+            print(json.dumps(message), file=out, flush=True)
+
+    return report_progress
+
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1]))

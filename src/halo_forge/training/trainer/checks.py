@@ -1,0 +1,107 @@
+"""Measures how a trained model differs from its base, and checks that merged weights match base plus adapter.
+
+Nothing is generated. The models read the start of some training answers, and one forward pass gives their whole
+distributions at every position. A wrong merge shows in those long before it changes a greedy token.
+"""
+
+from __future__ import annotations
+
+import inspect
+import math
+from collections.abc import Iterator, Sequence
+from contextlib import AbstractContextManager, contextmanager, nullcontext
+from typing import Any
+
+import peft
+import torch
+
+from halo_forge.errors import TrainingError
+from halo_forge.training.examples import Example
+
+_EXAMPLES, _POSITIONS = 4, 48  # that are checked; a short answer leaves some of the positions to its prompt
+_LAYER_INPUTS, _LAYER_ERROR = 8, 1e-3  # the error is relative; float32 causes a thousandth of it
+
+
+def checked_examples(examples: Sequence[Example]) -> list[Example]:
+    """The starts of a few examples with different prompts."""
+    by_prompt = {example.prompt: example for example in examples if example.prompt}
+    return [Example(prompt, by_prompt[prompt].answer[:_POSITIONS]) for prompt in sorted(by_prompt)[:_EXAMPLES]]
+
+
+def change(model: Any) -> tuple[float, float]:
+    """Norm of the adapter's changes, absolute and relative to the norm of the weights that they change."""
+    added = below = 0.0
+    for module in model.modules():
+        if isinstance(module, peft.tuners.lora.LoraLayer) and "default" in module.lora_A:
+            is_parameter = isinstance(module, peft.tuners.lora.ParamWrapper)
+            added += _squared_norm(module.get_delta_weight("default"))
+            below += _squared_norm(module.get_param() if is_parameter else module.get_base_layer().weight)
+    return math.sqrt(added), math.sqrt(added / below) if below else 0.0
+
+
+def _squared_norm(tensor: Any) -> float:
+    return float(tensor.detach().float().square().sum())
+
+
+def same_output(layer: Any) -> AbstractContextManager[None]:
+    """Check that a layer computes the same after the block, which merges its adapter, as before it."""
+    if isinstance(layer, peft.tuners.lora.ParamWrapper):
+        return _same_parameter(layer)
+    return _same_linear_output(layer) if isinstance(layer, peft.tuners.lora.Linear) else nullcontext()
+
+
+@contextmanager
+def _same_linear_output(layer: Any) -> Iterator[None]:
+    weight = layer.get_base_layer().weight
+    inputs = torch.randn(_LAYER_INPUTS, layer.in_features, dtype=weight.dtype, device=weight.device)
+    with torch.no_grad():
+        before = layer(inputs)
+        yield
+        _check_equal(layer.get_base_layer()(inputs), before)
+
+
+@contextmanager
+def _same_parameter(layer: Any) -> Iterator[None]:
+    """Experts can only be called with a routing, so compare the weights that such a call would use."""
+    with torch.no_grad():
+        with layer._activate_lora(layer.active_adapters):
+            before = layer.get_param().clone()
+        yield
+        _check_equal(layer.get_param(), before)
+
+
+def _check_equal(merged: Any, adapted: Any) -> None:
+    error = float((merged - adapted).norm() / adapted.norm().clamp(min=1e-12))
+    if not error < _LAYER_ERROR:
+        raise TrainingError(f"the merged weights are not base and adapter: a layer's output differs by {error:.2%}")
+
+
+@torch.inference_mode()
+def log_probs(model: Any, examples: Sequence[Example]) -> list[Any]:
+    """For each example, the log-probabilities at its last positions: shape (positions, vocabulary)."""
+    plain = model.get_base_model() if isinstance(model, peft.PeftModel) else model
+    can_skip_prompt = "logits_to_keep" in inspect.signature(plain.forward).parameters
+    arguments = {"logits_to_keep": _POSITIONS} if can_skip_prompt else {}
+    found = []
+    for example in examples:
+        ids = torch.tensor([example.input_ids[:-1]], device=model.device)
+        logits = model(input_ids=ids, use_cache=False, **arguments).logits[0, -_POSITIONS:]
+        found.append(logits.float().log_softmax(-1))
+    return found
+
+
+def kl_to_base(model: Any, examples: Sequence[Example], trained: Sequence[Any]) -> float:
+    """KL(trained || base) in nats per token of the examples' answers. `trained` has the model's `log_probs`."""
+    with model.disable_adapter():
+        base = log_probs(model, examples)
+    total = 0.0
+    for example, ours, theirs in zip(examples, trained, base, strict=True):
+        total += float((ours.exp() * (ours - theirs))[-len(example.answer) :].sum())
+    return total / max(1, sum(len(example.answer) for example in examples))
+
+
+def agreement(first: Sequence[Any], second: Sequence[Any]) -> tuple[int, float]:
+    """Of two models' `log_probs`: for how many examples all greedy tokens are equal, and the largest difference."""
+    pairs = list(zip(first, second, strict=True))
+    same = sum(torch.equal(ours.argmax(-1), theirs.argmax(-1)) for ours, theirs in pairs)
+    return same, max((float((ours - theirs).abs().max()) for ours, theirs in pairs), default=0.0)

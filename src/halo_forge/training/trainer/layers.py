@@ -1,0 +1,138 @@
+"""Chooses the layers that get a LoRA adapter, by what each layer does. It knows no architecture by name.
+
+PEFT's own ``all-linear`` takes the routers and experts of some mixtures and not those of others, gives adapters to
+vision layers that never see an input, and is refused for Mamba.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Iterator
+from dataclasses import dataclass
+from typing import Any
+
+import peft
+import torch
+from transformers.pytorch_utils import Conv1D
+
+from halo_forge.errors import TrainingError
+from halo_forge.models.transformers.load import takes_images
+from halo_forge.training.enums import Layers
+from halo_forge.training.job import TrainSettings
+
+_VISION = "vision"
+_MIXES_TOKENS = re.compile("Attention|Mixer|Mamba|DeltaNet|ShortConv")  # in the name of a layer's class
+_ROUTER_NAMES = {"gate", "router", "shared_expert_gate"}
+_ACTIVE_EXPERTS = ("num_experts_per_tok", "top_k_experts")  # keys of a configuration
+
+
+@dataclass(frozen=True, slots=True)
+class _Target:
+    """A weight tensor that can get an adapter: that of a linear layer, or a bare parameter such as all experts."""
+
+    name: str
+    kind: Layers
+    is_parameter: bool
+
+
+@dataclass(frozen=True, slots=True)
+class AdaptedModel:
+    """A model with a new adapter. See `halo_forge.training.job.TrainFigures` for `layers` and `frozen`."""
+
+    model: Any
+    layers: dict[str, int]
+    frozen: list[str]
+
+    @property
+    def note(self) -> str | None:
+        """Says which layers learn, unless the model has only the usual ones and all of them learn."""
+        if not self.frozen and Layers.EXPERTS not in self.layers:
+            return None
+        frozen = f"; frozen: {', '.join(self.frozen)}" if self.frozen else ""
+        return f"layers that learn: {', '.join(self.layers)}{frozen}"
+
+
+def with_new_adapter(base: Any, settings: TrainSettings) -> AdaptedModel:
+    """Put an adapter on the layers that `settings` names. The adapter is float32, whatever the base is.
+
+    Raises:
+        TrainingError: the model has none of these layers.
+    """
+    targets = list(_targets(base))
+    present = [kind for kind in Layers if any(target.kind is kind for target in targets)]
+    chosen = [target for target in targets if target.kind in settings.layers]
+    if not chosen:
+        raise TrainingError(
+            f"--layers {','.join(settings.layers)}: the model has no such layers; give some of {', '.join(present)}"
+        )
+    modules = [target.name for target in chosen if not target.is_parameter]
+    # A token passes several experts, which together get the rank of one dense layer.
+    expert_rank = max(1, settings.rank // _active_experts(base.config.get_text_config()))
+    experts = {_pattern(target.name) for target in chosen if target.kind is Layers.EXPERTS}
+    lora = peft.LoraConfig(
+        r=settings.rank,
+        lora_alpha=settings.alpha,
+        lora_dropout=0.0,
+        target_modules=modules,
+        target_parameters=[target.name for target in chosen if target.is_parameter] or None,
+        rank_pattern=dict.fromkeys(experts, expert_rank),
+        alpha_pattern=dict.fromkeys(experts, expert_rank * settings.alpha / settings.rank),
+        bias="none",
+        task_type="CAUSAL_LM",
+    )
+    model = peft.get_peft_model(base, lora)
+    if Layers.EXPERTS in present:
+        # PEFT has shortened the names. When it loads the adapter, it would take "up_proj" to mean the experts too.
+        model.peft_config["default"].target_modules = set(modules)
+
+    counts = Counter(target.kind for target in chosen)
+    frozen = [kind.value for kind in present if kind not in counts]
+    if takes_images(base.config):
+        frozen.append(_VISION)
+    return AdaptedModel(model, {kind.value: counts[kind] for kind in present if kind in counts}, frozen)
+
+
+def _targets(model: Any) -> Iterator[_Target]:
+    """Everything in the language model that could get an adapter, except for the embeddings and the output layer."""
+    modules = dict(model.named_modules())
+    decoder, output = model.get_decoder(), model.get_output_embeddings()
+    prefix = next(name for name, module in modules.items() if module is decoder)
+    for name, module in decoder.named_modules(prefix=prefix):
+        parent_name, _, own_name = name.rpartition(".")
+        parent = modules[parent_name]
+        if isinstance(module, torch.nn.Linear | Conv1D):
+            if module is not output and not _is_bypassed(own_name, parent):
+                yield _Target(name, _kind_of_linear(name, parent), is_parameter=False)
+            continue
+        for key, weights in module.named_parameters(recurse=False):
+            if weights.ndim == 3 and "Experts" in type(module).__name__:
+                yield _Target(f"{name}.{key}", Layers.EXPERTS, is_parameter=True)
+            elif weights.ndim == 2 and own_name in _ROUTER_NAMES:
+                yield _Target(f"{name}.{key}", Layers.ROUTERS, is_parameter=True)
+
+
+def _is_bypassed(name: str, parent: Any) -> bool:
+    """Mamba's kernels read these layers' weights without calling the layers, so an adapter would have no effect."""
+    is_mamba = hasattr(parent, "A_log") and hasattr(parent, "D")
+    return is_mamba and name in ("out_proj", "dt_proj")
+
+
+def _kind_of_linear(name: str, parent: Any) -> Layers:
+    path = set(name.split("."))
+    if "experts" in path:
+        return Layers.EXPERTS
+    if path & _ROUTER_NAMES:
+        return Layers.ROUTERS
+    return Layers.ATTENTION if _MIXES_TOKENS.search(type(parent).__name__) else Layers.MLP
+
+
+def _active_experts(config: Any) -> int:
+    """The number of routed experts that one token passes."""
+    counts = (getattr(config, key, None) for key in _ACTIVE_EXPERTS)
+    return next((count for count in counts if isinstance(count, int) and count > 0), 1)
+
+
+def _pattern(name: str) -> str:
+    """The regular expression for this name in every layer."""
+    return re.sub(r"\d+", r"\\d+", re.escape(name))

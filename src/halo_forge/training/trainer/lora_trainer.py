@@ -1,0 +1,377 @@
+"""Trains a LoRA adapter (PEFT) on a base model with TRL's SFTTrainer, on already tokenized examples.
+
+The adapter is then merged in float32. Each layer is compared with base plus adapter before it is rounded to the base's
+original data type, and so is the whole model if it fits into memory in float32. An interrupted training resumes from
+its last checkpoint, and ends with the same weights.
+
+Limits: CUDA and ROCm have not been tested. A step is only reproducible on the same machine with the same number of
+threads: the seed is fixed, but torch's order of additions is not controlled.
+"""
+
+from __future__ import annotations
+
+import gc
+import os
+import random
+import time
+from collections.abc import Callable, Iterator
+from dataclasses import fields, replace
+from typing import Any
+
+import datasets
+import peft
+import torch
+import transformers
+import trl
+from transformers.trainer_pt_utils import get_length_grouped_indices
+
+from halo_forge.errors import TrainingError
+from halo_forge.judge.hosts import capacity
+from halo_forge.models.base import SamplingSettings
+from halo_forge.models.directories import resolve
+from halo_forge.models.gpu_advice import torch_on_cpu
+from halo_forge.models.hub import fetch
+from halo_forge.models.prompt_tokenizer import PromptTokenizer
+from halo_forge.models.transformers import adapters
+from halo_forge.models.transformers.load import (
+    cast,
+    choose_device,
+    context_of,
+    free_memory,
+    load,
+    read_config,
+    read_ends,
+    read_tokenizer,
+    stored_dtype,
+    stored_dtype_name,
+)
+from halo_forge.models.transformers.save import save_model
+from halo_forge.training.checkpoints import Checkpoint, Checkpoints, interval
+from halo_forge.training.enums import Layers
+from halo_forge.training.examples import read_examples
+from halo_forge.training.job import (
+    ADAPTER,
+    FINAL_MODEL,
+    TRAINING_STAGE,
+    Job,
+    TrainFigures,
+    TrainingStep,
+    check_step,
+    default_learning_rate,
+)
+from halo_forge.training.trainer import checks
+from halo_forge.training.trainer.activations import needs_checkpointing
+from halo_forge.training.trainer.end_token import end_replacements
+from halo_forge.training.trainer.layers import with_new_adapter
+
+_TRIAL_RATE = 1e-2  # so that a single step moves the weights enough to show a wrong merge
+_MERGING_MEMORY = 1.25  # memory needed for merging, as a multiple of the weights
+_SEEDS = 2**32  # number of seeds that numpy accepts
+
+ReportProgress = Callable[..., None]
+"""Sends a message, given as keyword arguments, to the parent process."""
+
+
+class LoraTrainer:
+    """A base model and the adapter that is trained on it."""
+
+    def __init__(self, job: Job, report_progress: ReportProgress) -> None:
+        self.job = job
+        self._report_progress = report_progress
+        self.examples = read_examples(job.examples)
+        self.weights = resolve(job.base, fetch)
+        self.config = read_config(self.weights)
+        self.tokenizer = read_tokenizer(self.weights)
+        longest, context = max((len(e.input_ids) for e in self.examples), default=0), context_of(self.config)
+        if longest > context:
+            raise TrainingError(
+                f"an answer has {longest} tokens with its prompt, and the model was made for {context}; leave it out"
+            )
+        self.device = choose_device()
+        if self.device == "cpu" and (warning := torch_on_cpu("training")) is not None:
+            report_progress(note=f"WARNING: {warning}")
+        if job.processes > max(1, gpus := torch.cuda.device_count()):
+            raise TrainingError(f"--train-gpus {job.processes}: torch finds {gpus}; give fewer, or leave it out")
+        if self.device == "cuda":
+            torch.cuda.set_device(int(os.environ.get("LOCAL_RANK", "0")))  # each process has its own GPU
+        self.settings = replace(job.settings, seed=job.settings.seed % _SEEDS)
+        transformers.set_seed(self.settings.seed)
+        base = load(self.weights, self.device, "bfloat16" if self._in_bf16() else "float32")
+        self._prompts = PromptTokenizer(self.tokenizer, read_ends(self.weights), SamplingSettings(), str(job.base))
+        self._ends = self._end_replacements(base)
+        adapted = with_new_adapter(base, self.settings)
+        self.model, self._layers, self._frozen = adapted.model, adapted.layers, adapted.frozen
+        if job.trial and adapted.note is not None:
+            report_progress(note=adapted.note)
+        self.model.peft_config["default"].base_model_name_or_path = os.path.abspath(job.base)
+        self._checkpoints = Checkpoints(job)
+        self._resumed = self._fitting_checkpoint()
+        self._recomputes: bool | None = None
+        if int(os.environ.get("RANK", "0")) == 0:  # a stale one would look complete while TRL overwrites it
+            self._checkpoints.remove_all_but(self._resumed)
+        self.steps: list[TrainingStep] = [] if self._resumed is None else list(self._resumed.steps)
+        self.pass_steps = self.settings.pass_steps(len(self.examples))
+        report_step = (lambda **_: None) if job.trial else report_progress
+        self._callback = _StepCallback(self.steps, report_step, self._checkpoints, self._resumed)
+
+    def _end_replacements(self, base: Any) -> dict[int, int]:
+        learned = {label for example in self.examples for label in example.labels}
+        special = getattr(self.tokenizer, "added_tokens_decoder", None)  # Mistral's own tokenizer has none
+        ends = end_replacements(base, self._prompts, special if isinstance(special, dict) else (), learned)
+        if self.job.trial:
+            for untrained, known in (map(self._prompts.token_text, pair) for pair in ends.items()):
+                why = f"the model's {untrained} is untrained, and an adapter cannot learn it"
+                self._report_progress(note=f"note: {why}; it learns to end its answers with {known}")
+        return ends
+
+    def _fitting_checkpoint(self) -> Checkpoint | None:
+        """The latest checkpoint, unless an earlier release wrote it with adapters on other layers."""
+        latest = self._checkpoints.latest()
+        if latest is None:
+            return None
+        ours = {name: tuple(one.shape) for name, one in peft.get_peft_model_state_dict(self.model).items()}
+        return latest if adapters.adapter_shapes(latest.directory) == ours else None
+
+    def train(self) -> None:
+        """Run the training steps that no checkpoint has."""
+        settings = self.settings
+        steps = 1 if self.job.trial else settings.planned_steps(len(self.examples), self.job.processes)
+        if not self.job.trial and (note := settings.length_note(len(self.examples))) is not None:
+            self._report_progress(note=note)
+        resumed = None if self._resumed is None else str(self._resumed.directory)
+        if resumed is not None:
+            self._report_progress(note=f"resuming from the checkpoint of step {len(self.steps)} of {steps}")
+        if len(self.steps) == steps:  # the library would make one step more
+            peft.set_peft_model_state_dict(self.model, peft.load_peft_weights(resumed, device=self.device))
+            return
+        rows = [
+            {"input_ids": example.input_ids, "labels": [self._ends.get(label, label) for label in example.labels]}
+            for example in self.examples
+        ]
+        ours = self.job.settings_of_one_process
+        longest = max(len(example.input_ids) for example in self.examples)
+        self._recomputes = needs_checkpointing(self.model, ours.at_once, longest, self._free_memory())
+        arguments = trl.SFTConfig(
+            output_dir=str(self._checkpoints.folder),
+            max_steps=steps,
+            per_device_train_batch_size=ours.at_once,
+            gradient_accumulation_steps=ours.batch // ours.at_once,
+            learning_rate=self.learning_rate,
+            warmup_steps=settings.warmup,
+            max_grad_norm=settings.clip,
+            weight_decay=0.0,
+            optim="adamw_torch",
+            max_length=None,
+            packing=False,
+            padding_free=False,
+            dataset_kwargs={"skip_prepare_dataset": True},
+            bf16=False,  # no autocast, which would convert all weights to bfloat16 again and again
+            use_cpu=self.device == "cpu",
+            logging_steps=1,
+            logging_nan_inf_filter=False,
+            save_strategy="no" if self.job.trial else "steps",
+            save_steps=interval(steps),
+            report_to="none",
+            disable_tqdm=True,
+            seed=settings.seed,
+            data_seed=settings.seed,
+            dataloader_pin_memory=self.device != "cpu",
+            **{_checkpointing_option(): self._recomputes},
+            **_balancing_option(routers_learn=Layers.ROUTERS in self._layers),
+        )
+        trainer = _SFTTrainer(
+            self.model,
+            args=arguments,
+            train_dataset=datasets.Dataset.from_list(rows),
+            processing_class=self.tokenizer,
+            callbacks=[self._callback],
+        )
+        self._report_progress(stage=TRAINING_STAGE)
+        trainer.train(resume_from_checkpoint=resumed)
+
+    @property
+    def learning_rate(self) -> float:
+        """The peak learning rate."""
+        if self.job.trial:
+            return _TRIAL_RATE
+        if self.settings.learning_rate is not None:
+            return self.settings.learning_rate
+        return default_learning_rate(self.config.get_text_config().hidden_size)
+
+    def _free_memory(self) -> int:
+        return capacity.free_memory() if self.device == "cpu" else free_memory(self.device)
+
+    def _in_bf16(self) -> bool:
+        if self.settings.bf16 is not None:
+            return self.settings.bf16
+        if self.device == "cpu":
+            capabilities = getattr(torch.cpu, "get_capabilities", None)  # older versions of torch do not tell
+            return capabilities is not None and bool(capabilities().get("avx512_bf16", False))
+        return bool(torch.cuda.is_bf16_supported(including_emulation=False))
+
+    def compare_and_save(self) -> TrainFigures:
+        """Save the adapter and the merged weights, and return the figures of the training.
+
+        For the figures, the trained model is compared with the base model and with the merged weights.
+        """
+        self._report_progress(stage="comparing with the base")
+        self.model.save_pretrained(self.job.place / ADAPTER)
+        self.tokenizer.save_pretrained(self.job.place / ADAPTER)
+        model = self._reloaded()
+        checked = checks.checked_examples(self.examples)
+        moved, relative = checks.change(model)
+        trained = checks.log_probs(model, checked)
+        kl = checks.kl_to_base(model, checked, trained)
+
+        self._report_progress(stage="merging")
+        dtype, stored = model.dtype, stored_dtype(self.config)
+        merged = adapters.merged(model, checks.same_output)
+        same, gap = checks.agreement(trained, checks.log_probs(merged, checked))
+        rounding = gap
+        if dtype != stored:  # only the weights are rounded: most CPUs are very slow at computing in 16 bits
+            _, rounding = checks.agreement(trained, checks.log_probs(cast(cast(merged, stored), dtype), checked))
+        save_model(cast(merged, stored), self.weights, self.job.place / FINAL_MODEL, self._prompts.eos_token_ids)
+        return TrainFigures(
+            examples=len(self.examples),
+            steps=tuple(self.steps),
+            pass_steps=self.pass_steps,
+            sum_lr=sum(step.learning_rate for step in self.steps),
+            weight_change=moved,
+            relative_change=relative,
+            kl_to_base=kl,
+            same_greedy=same,
+            prompts_checked=len(checked),
+            logit_gap=gap if dtype == torch.float32 else None,
+            rounding_gap=rounding,
+            tokens=self._callback.tokens,
+            seconds=self._callback.seconds,
+            device=self.device,
+            dtype="bfloat16" if self._in_bf16() else "float32",
+            versions={
+                "torch": torch.__version__,
+                "transformers": transformers.__version__,
+                "trl": trl.__version__,
+                "peft": peft.__version__,
+            },
+            layers=self._layers,
+            frozen=self._frozen,
+            end_token=next(map(self._prompts.token_text, self._ends.values()), None),
+            checkpointing=self._recomputes,
+        )
+
+    def _reloaded(self) -> Any:
+        """Base and adapter, reloaded as others will load them: in float32 if that fits, or else as they are stored."""
+        size = _MERGING_MEMORY * torch.float32.itemsize * sum(weights.numel() for weights in self.model.parameters())
+        del self.model
+        gc.collect()  # the trainer's reference cycles keep the model and the optimiser state alive
+        if self.device != "cpu":
+            torch.cuda.empty_cache()
+        free = self._free_memory()
+        stored = stored_dtype_name(self.config)
+        if size > free and stored == "float32":  # only the machine's own memory may have room for that
+            base = load(self.weights, "cpu", stored)
+        else:
+            base = load(self.weights, self.device, "float32" if size <= free else stored)
+        return adapters.with_adapter(base, self.job.place / ADAPTER)
+
+    def load_saved(self) -> None:
+        """Raise `ModelError` if the merged weights cannot be loaded as they were saved."""
+        gc.collect()
+        load(resolve(self.job.place / FINAL_MODEL, fetch), self.device, stored_dtype_name(self.config))
+
+
+def _balancing_option(*, routers_learn: bool) -> dict[str, float]:
+    """TRL adds a loss that spreads the tokens evenly over the experts. With frozen routers, it would only distort."""
+    name = "router_aux_loss_coef"
+    is_known = any(field.name == name for field in fields(trl.SFTConfig))
+    return {name: 0.0} if is_known and not routers_learn else {}
+
+
+def _checkpointing_option() -> str:
+    """The name of the option that recomputes activations. transformers 5.23 renamed it, and 6 drops the old name."""
+    names = {field.name for field in fields(transformers.TrainingArguments)}
+    return "activation_checkpointing" if "activation_checkpointing" in names else "gradient_checkpointing"
+
+
+class _ByLength:
+    """A sampler that batches examples of similar length, in an order that depends only on the seed and the epoch.
+
+    The library's own sampler draws from torch's global generator, so a resumed epoch would get another order. Some
+    examples would then be learned twice, and others not at all.
+    """
+
+    def __init__(self, lengths: list[int], batch: int, seed: int) -> None:
+        self._lengths, self._batch, self._seed = lengths, batch, seed
+        self._epoch = 0
+
+    def set_epoch(self, epoch: int) -> None:
+        self._epoch = epoch
+
+    def __len__(self) -> int:
+        return len(self._lengths)
+
+    def __iter__(self) -> Iterator[int]:
+        generator = torch.Generator().manual_seed(random.Random(f"{self._seed} {self._epoch}").getrandbits(32))
+        return iter(get_length_grouped_indices(self._lengths, self._batch, generator=generator))
+
+
+class _SFTTrainer(trl.SFTTrainer):  # type: ignore[misc]  # trl has no types here
+    """SFTTrainer with `_ByLength`, and a warm-up that starts above 0, where the library's starts at 0."""
+
+    def _get_train_sampler(self, _dataset: Any = None) -> _ByLength:
+        lengths = [len(ids) for ids in self.train_dataset["input_ids"]]
+        return _ByLength(lengths, self.args.train_batch_size * self.args.gradient_accumulation_steps, self.args.seed)
+
+    def create_scheduler(self, num_training_steps: int, optimizer: Any = None) -> Any:
+        warm = int(self.args.warmup_steps * num_training_steps)
+
+        def share(step: int) -> float:
+            return (step + 1) / (warm + 1) if step < warm else (num_training_steps - step) / (num_training_steps - warm)
+
+        self.lr_scheduler = torch.optim.lr_scheduler.LambdaLR(self.optimizer if optimizer is None else optimizer, share)
+        return self.lr_scheduler
+
+
+class _StepCallback(transformers.TrainerCallback):  # type: ignore[misc]  # transformers has no types here
+    """Reports each step, completes each checkpoint, and stops a training that has gone wrong.
+
+    Attributes:
+        tokens, seconds: the training tokens and the time so far, including those before the `resumed` checkpoint.
+    """
+
+    def __init__(
+        self,
+        steps: list[TrainingStep],
+        report_progress: ReportProgress,
+        checkpoints: Checkpoints,
+        resumed: Checkpoint | None,
+    ) -> None:
+        self.tokens: int | None = 0 if resumed is None else resumed.tokens
+        self.seconds = 0.0 if resumed is None else resumed.seconds
+        self._earlier_tokens = self.tokens
+        self._started = time.monotonic() - self.seconds
+        self._steps = steps
+        self._report_progress = report_progress
+        self._checkpoints = checkpoints
+
+    def on_save(self, _args: Any, state: Any, _control: Any, **_more: Any) -> None:
+        if torch.distributed.is_available() and torch.distributed.is_initialized():
+            torch.distributed.barrier()  # each process writes the state of its own random generators
+        if state.is_world_process_zero:
+            directory = self._checkpoints.folder / f"checkpoint-{state.global_step}"
+            self._checkpoints.commit(Checkpoint(directory, tuple(self._steps), self.tokens, self.seconds))
+
+    def on_log(self, _args: Any, state: Any, _control: Any, logs: dict[str, Any], **_more: Any) -> None:
+        if "grad_norm" not in logs:
+            return
+        entropy, accuracy = (
+            None if logs.get(name) is None else float(logs[name]) for name in ("entropy", "mean_token_accuracy")
+        )
+        loss, norm, rate = (float(logs[name]) for name in ("loss", "grad_norm", "learning_rate"))
+        step = TrainingStep(int(state.global_step), loss, norm, rate, entropy, accuracy)
+        self._steps.append(step)
+        counted = logs.get("num_tokens")  # since this process started
+        self.tokens = None if counted is None or self._earlier_tokens is None else self._earlier_tokens + int(counted)
+        self.seconds = time.monotonic() - self._started
+        self._report_progress(step=[step.number, state.max_steps, step.loss, step.grad_norm, step.learning_rate])
+        check_step([one.grad_norm for one in self._steps], step.loss)

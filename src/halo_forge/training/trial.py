@@ -1,0 +1,97 @@
+"""Takes a model through a whole training of one step before a run starts: train, check, merge, save, load and export.
+
+A fault then shows at once, and not after hours of sampling and training.
+"""
+
+from __future__ import annotations
+
+import shutil
+import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager, nullcontext, suppress
+from dataclasses import replace
+from pathlib import Path
+
+from halo_forge.errors import TrainingError, UserError
+from halo_forge.models.directories import weight_bytes
+from halo_forge.store import files
+from halo_forge.training.done_marker import is_complete
+from halo_forge.training.enums import KeepMerged
+from halo_forge.training.examples import Example, with_end, write_examples
+from halo_forge.training.gguf_export import Exporter
+from halo_forge.training.job import TrainSettings
+from halo_forge.training.merged import has_merged_weights
+from halo_forge.training.phases import Trainer
+from halo_forge.training.plan import CyclePaths, Plan, RunPaths
+from halo_forge.training.resources import DiskNeeds, model_bytes
+
+_FOLDER = "tmp.trial-"
+# Short, so that only a model that cannot be trained at all is refused. These ids are in every vocabulary.
+_PROMPT, _ANSWER = (10, 11, 12, 13), [14, 15, 16]
+
+
+def try_training(
+    trainer: Trainer, base: Path, settings: TrainSettings, exporter: Exporter | None, root: Path, disk: DiskNeeds
+) -> None:
+    """Try everything that a training does, on the disk of `root`, and check that disk with the sizes found.
+
+    Raises:
+        UserError: the training or its export would fail. Nothing is left behind.
+    """
+    assert trainer.load_tokenizer is not None
+    example = Example(_PROMPT, with_end(trainer.load_tokenizer(), _ANSWER))
+    with _trial_folder(root) as folder:
+        paths = CyclePaths(folder)
+        write_examples(paths.examples, [example] * settings.batch)
+        try:
+            replace(trainer, measuring=lambda _: nullcontext()).train(base, paths, settings, trial=True)
+        except TrainingError as error:
+            last = paths.log.read_text(errors="replace").strip().rpartition("\n")[2]
+            raise UserError(str(error).replace(f"see {paths.log}", last)) from None
+        disk = replace(disk, model=weight_bytes(paths.final_model), adapter=weight_bytes(paths.adapter))
+        if exporter is not None:
+            try:
+                exporter.write(paths.final_model, paths.gguf)
+            except UserError as error:
+                raise UserError(f"--export: {str(error).replace(str(paths.final_model), 'the model')}") from None
+            disk = replace(disk, exported=paths.gguf.stat().st_size)
+    disk.check(root)
+
+
+@contextmanager
+def _trial_folder(root: Path) -> Iterator[Path]:
+    """A temporary folder in `root`. The system's own may be in memory, and too small for a model."""
+    created = [folder for folder in (root, *root.absolute().parents) if not folder.exists()]
+    try:
+        with files.store_errors(root):
+            root.mkdir(parents=True, exist_ok=True)
+            temporary = tempfile.TemporaryDirectory(prefix=_FOLDER, dir=root)
+        with temporary as name:
+            yield Path(name)
+    finally:
+        for folder in created:
+            with suppress(OSError):  # another run has begun to use it
+                folder.rmdir()
+
+
+def remove_killed_trials(root: Path) -> None:
+    """Delete the models of trials that were killed. The caller has to hold the lock of `root`."""
+    for folder in root.glob(f"{_FOLDER}*"):
+        shutil.rmtree(folder, ignore_errors=True)
+
+
+def check_enough_steps(plan: Plan) -> None:
+    """Raise `UserError` if no selection of samples could be enough to train on."""
+    most = len(plan.train) * min(plan.rules.per_problem, plan.drawn.samples)
+    try:
+        plan.training.planned_steps(most, plan.processes)
+    except TrainingError as error:
+        raise UserError(f"even if every sample is right, {error}") from None
+
+
+def disk_needs(plan: Plan, paths: RunPaths, keep: KeepMerged, *, fresh: bool) -> DiskNeeds:
+    """What the run's unfinished trainings will write, as far as that is known before a trial."""
+    trainings = [*map(paths.cycle, range(1, plan.cycles + 1)), *([] if plan.control is None else [paths.sham])]
+    done = [] if fresh else [one for one in trainings if is_complete(one.root)]
+    merged = sum(map(has_merged_weights, done))
+    return DiskNeeds(len(trainings) - len(done), model_bytes(plan.base), keep=keep, merged_already=merged)

@@ -1,0 +1,250 @@
+"""The frozen data types of an episode: the transcript of an agent's work on one problem.
+
+Nothing is run here: `halo_forge.solvers` plays episodes, and a `halo_forge.types.Sample` carries one.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Sequence
+from dataclasses import dataclass, field, replace
+from enum import StrEnum
+from typing import Any
+
+from halo_forge.types.usage import HasUsage
+
+TOOL_NAME, TOOL_ARGUMENT = "bash", "command"
+TOOL_DESCRIPTION = "Execute a bash command"
+TOOL_PARAMETERS = {
+    "type": "object",
+    "properties": {TOOL_ARGUMENT: {"type": "string", "description": "The bash command to execute"}},
+    "required": [TOOL_ARGUMENT],
+}
+
+
+class AgentFormat(StrEnum):
+    """How a model asks for a command."""
+
+    TOOLS = "tools"  # with a tool call, which the engine or the server parses
+    TEXT = "text"  # with a code block in its text
+
+
+class Ending(StrEnum):
+    """Why an episode ended."""
+
+    FINISHED = "finished"  # the model replied without a call, or submitted its patch
+    STEP_LIMIT = "step_limit"
+    CONTEXT_FULL = "context_full"
+    FORMAT_ERRORS = "format_errors"  # too many replies in a row had no usable call
+    COST_LIMIT = "cost_limit"  # only with a configuration of mini-swe-agent
+    FILTERED = "content_filter"  # a hosted server cut or withheld a reply
+    REFUSED = "refused"  # the server kept refusing this conversation while it answered other requests
+    CRASHED = "crashed"  # an agent program failed before the model was done
+    HUNG = "hung"  # an agent program sent no request for a long time
+
+
+class SideStepKind(StrEnum):
+    """What a step of an agent program is, if it is not a part of the main conversation."""
+
+    SIDE = "side"  # such as a subagent's step, or a title
+    SUMMARY = "summary"  # it replaced the earlier turns of the main conversation
+
+
+@dataclass(frozen=True, slots=True)
+class Call:
+    """A call of a tool, which is the shell unless `tool` names another one.
+
+    Attributes:
+        id: the id of the tool call; empty in the format ``text``.
+        command: the shell's command; empty for a tool that runs none.
+        output: the whole message with which the model was told the result; ``None`` if the command was not run,
+            or if it submitted the patch.
+        exit_code: ``None`` if the command was not run, if a limit ended it, or if an agent program ran it.
+        echo: see `Step.echo`.
+        tool, arguments: set only in the calls of an agent program.
+    """
+
+    id: str
+    command: str
+    output: str | None = None
+    exit_code: int | None = None
+    echo: dict[str, Any] | None = None
+    tool: str | None = None
+    arguments: dict[str, Any] | None = None
+
+    @property
+    def tool_name(self) -> str:
+        """The name of the tool that was called."""
+        return TOOL_NAME if self.tool is None else self.tool
+
+    @property
+    def tool_arguments(self) -> dict[str, Any]:
+        """The arguments with which the tool was called."""
+        return {TOOL_ARGUMENT: self.command} if self.arguments is None else self.arguments
+
+    @property
+    def is_command(self) -> bool:
+        """Whether it is a call of the shell."""
+        return bool(self.command) or self.tool is None
+
+    @property
+    def shown(self) -> str:
+        """The call for a reader: its command, or else its tool and arguments."""
+        if self.is_command:
+            return self.command
+        return f"{self.tool} {json.dumps(self.tool_arguments, ensure_ascii=False)}"
+
+
+@dataclass(frozen=True, slots=True)
+class Piece:
+    """One or more messages, or tools, of a `StoredRequest`. Steps and positions count from 0.
+
+    Attributes:
+        copy: a step, and the start and the end of the positions to copy from its request.
+        new: otherwise, one message or tool.
+        text: the content of a `new` message that has none. Each entry is a text, or else a step, the position of a
+            message in its request, and the start and the end of the characters to copy from that message.
+    """
+
+    copy: tuple[int, int, int] | None = None
+    new: dict[str, Any] | None = None
+    text: tuple[str | tuple[int, int, int, int], ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class StoredRequest:
+    """What the model was sent for one step of an agent program. `halo_forge.solvers.stored_requests` reads it."""
+
+    messages: tuple[Piece, ...]
+    tools: tuple[Piece, ...] = ()
+    stop: tuple[str, ...] = ()
+    seed: int | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Step(HasUsage):
+    """One reply of the model, and the results of its commands.
+
+    Attributes:
+        text: the reply without its thinking and its tool calls.
+        format_error: for a reply without a usable call, the message with which the model was told so.
+        rejected_calls: the tool calls of such a reply as the model sent them, for a reader; ``None`` if it had none, if
+            the server did not pass them on, and in the runs of earlier releases.
+        is_dropped: whether the reply is left out of the conversation, so that the model sees only `format_error`.
+        is_cut: whether the reply reached the token limit.
+        n_tokens, prompt_tokens, think_tokens: as in `halo_forge.types.Sample`, for this reply alone.
+        cached_tokens: the prompt tokens that came from the engine's cache.
+        cache_write_tokens, model, anomalies: as in `halo_forge.types.Sample`.
+        echo: fields of the reply that its server wants back in later requests. A sample keeps them only if its
+            episode can be continued.
+        duration_s: the elapsed time of the request and of the commands; ``None`` in the runs of earlier releases.
+            For an agent program, it is that of the request alone.
+        aside: ``None`` in the main conversation. It is only a label, and `request` does not depend on it.
+        told: for a reader, what an agent program has newly told the model, besides the results of calls.
+        request: ``None`` in our own loop, and in the episodes that programs played before requests were stored.
+    """
+
+    text: str
+    calls: tuple[Call, ...] = ()
+    reasoning: str | None = None
+    format_error: str | None = None
+    is_dropped: bool = False
+    is_cut: bool = False
+    n_tokens: int | None = None
+    prompt_tokens: int | None = None
+    cached_tokens: int | None = None
+    think_tokens: int | None = None
+    model: str | None = None
+    anomalies: tuple[str, ...] = ()
+    echo: dict[str, Any] | None = None
+    cache_write_tokens: int | None = None
+    duration_s: float | None = field(default=None, compare=False, repr=False)  # equal steps take different times
+    aside: SideStepKind | None = None
+    told: str | None = None
+    request: StoredRequest | None = field(default=None, repr=False)
+    rejected_calls: str | None = None
+
+    @property
+    def is_withheld(self) -> bool:
+        """Whether the server sent an error instead of the reply and its token counts, as it may for a broken call."""
+        return self.format_error is not None and not self.text and self.n_tokens is None
+
+    @property
+    def last_command(self) -> str | None:
+        """The command that is running, or else the last one; ``None`` for a reply without a call."""
+        running = next((call for call in self.calls if call.output is None), None)
+        return (running or self.calls[-1]).shown if self.calls else None
+
+
+@dataclass(frozen=True, slots=True)
+class EpisodeProgress:
+    """How far an episode is that has not ended.
+
+    Attributes:
+        steps: the replies of the model so far.
+        tokens: the tokens that the model has generated in them.
+    """
+
+    problem_id: str
+    index: int
+    steps: int
+    tokens: int
+    last_command: str | None
+
+    @classmethod
+    def of(cls, problem_id: str, index: int, steps: Sequence[Step]) -> EpisodeProgress:
+        """The progress of an episode with these steps."""
+        tokens = sum(step.n_tokens or 0 for step in steps)
+        command = next((step.last_command for step in reversed(steps) if step.calls), None)
+        return cls(problem_id, index, len(steps), tokens, command)
+
+
+@dataclass(frozen=True, slots=True)
+class Episode:
+    """An agent's whole conversation.
+
+    Attributes:
+        system, task: the system message and the first user message. With stored requests, `task` is what the agent
+            program was given, which it may have sent to the model in any form.
+        ending: ``None`` if a failure of the server or the sandbox interrupted the episode.
+        left_out: lines for the verdict, which name the changed files that do not count, and say why.
+        keeps_echo: whether the steps still have their `Step.echo`.
+        tools: the tools that an agent program has offered, in the form of OpenAI's chat API; ``None`` in our own loop.
+        last_words: how an agent program ended and what it printed, if it failed or hung.
+        warnings: what the bridge has refused of an agent program's requests, or has not passed on.
+    """
+
+    format: AgentFormat
+    system: str
+    task: str
+    steps: tuple[Step, ...] = ()
+    ending: Ending | None = None
+    left_out: tuple[str, ...] = ()
+    keeps_echo: bool = False
+    tools: list[dict[str, Any]] | None = None
+    last_words: str | None = None
+    warnings: tuple[str, ...] = ()
+
+    @property
+    def has_requests(self) -> bool:
+        """Whether the steps have what the model was sent."""
+        return any(step.request is not None for step in self.steps)
+
+    @property
+    def lacks_requests(self) -> bool:
+        """Whether an agent program played it before requests were stored, so that its conversation is only inferred."""
+        return self.tools is not None and bool(self.steps) and not self.has_requests
+
+    def for_readers(self) -> Episode:
+        """The episode with an agent program's first message in its first step, if it is stored as the `task`."""
+        if not self.lacks_requests:
+            return self
+        first = next((number for number, step in enumerate(self.steps) if step.aside is None), None)
+        steps = (replace(step, told=self.task) if number == first else step for number, step in enumerate(self.steps))
+        return replace(self, task="", steps=tuple(steps))
+
+    @property
+    def can_continue(self) -> bool:
+        """Whether the steps have all that the next request needs. In the format ``text``, only errors have an echo."""
+        needs_echo = self.format is AgentFormat.TOOLS or any(step.format_error is not None for step in self.steps)
+        return self.keeps_echo or not needs_echo

@@ -1,0 +1,148 @@
+"""The events that a run sends to its listener while it works.
+
+Events are plain data, so they can come from another process. Nothing is displayed here.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from halo_forge.types import Estimate, Outcome
+from halo_forge.types.episode import Ending, EpisodeProgress
+from halo_forge.types.plan import DryRun
+
+if TYPE_CHECKING:
+    from halo_forge.results.schema import Result
+
+
+@dataclass(frozen=True, slots=True)
+class Note:
+    """One line for the user. It is `alarming` if overlooking it could do harm."""
+
+    text: str
+    alarming: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Planned:
+    """The work that is about to start."""
+
+    plan: DryRun
+
+
+@dataclass(frozen=True, slots=True)
+class Phase:
+    """A new phase of a training run starts, `elapsed_s` seconds after the start of the run."""
+
+    title: str
+    elapsed_s: float
+
+
+@dataclass(frozen=True, slots=True)
+class Counted:
+    """How many items of a step are finished. It is repeated until `Done`; `total` is 0 while it is unknown."""
+
+    title: str
+    done: int
+    total: int
+
+
+@dataclass(frozen=True, slots=True)
+class Waiting:
+    """Something slow is under way, until `Done`. A download repeats the event with its bytes so far."""
+
+    title: str
+    done_bytes: int = 0
+    total_bytes: int | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class InterimResults:
+    """Interim results of a run, including the samples of earlier sessions.
+
+    Attributes:
+        pass_at_1: over the problems that have a verdict.
+        outcomes: the outcomes that occurred, with their counts, always in the same order.
+        slowest: the slowest problems with their mean seconds of judging a sample, the slowest first.
+    """
+
+    pass_at_1: Estimate
+    outcomes: tuple[tuple[Outcome, int], ...]
+    slowest: tuple[tuple[str, float], ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Progress:
+    """The progress of a run. This event is sent several times a second, until `Done`.
+
+    Attributes:
+        total: samples that the run will have when it is complete.
+        generated: ``None`` if this session generates nothing.
+        is_busy: whether judging waits for other work on the machine.
+        activities: what is being cloned, built, installed or checked, so that a problem can be judged.
+        try_number: the current try. In a later try, all counts cover only the samples that get that try.
+        steps: the replies that an agent has got in this session.
+        playing: the episodes that are being played, in the order in which they started.
+        endings: how the episodes so far ended, with their counts, including those of earlier sessions.
+        outage_s: for how long the model's server has been down. Meanwhile the speed and the time left are ``None``.
+    """
+
+    total: int
+    generated: int | None
+    judged: int
+    unscored: int
+    standing: InterimResults
+    tokens_per_second: float | None
+    seconds_left: float | None
+    is_busy: bool
+    try_number: int = 1
+    steps: int = 0
+    activities: tuple[str, ...] = ()
+    playing: tuple[EpisodeProgress, ...] = ()
+    endings: tuple[tuple[Ending, int], ...] = ()
+    outage_s: float | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Done:
+    """The work that the last `Counted`, `Waiting` or `Progress` described has ended."""
+
+
+@dataclass(frozen=True, slots=True)
+class Finished:
+    """The result has been written to ``result.path``. Notes about missing samples, reports and trackers may follow."""
+
+    result: Result
+
+
+Event = Note | Planned | Phase | Counted | Waiting | Progress | Done | Finished
+Listener = Callable[[Event], None]
+"""Receives the events of a run. It is called from several threads."""
+
+
+@contextmanager
+def waiting(listener: Listener, title: str, total_bytes: int | None = None) -> Iterator[None]:
+    """Tell `listener` that something slow is under way until the context ends."""
+    listener(Waiting(title, 0, total_bytes))
+    try:
+        yield
+    finally:
+        listener(Done())
+
+
+def with_clock(activity: str, seconds: float) -> str:
+    """An activity with how long it has taken, such as ``installing shapes … 2:05``."""
+    minutes, rest = divmod(int(seconds), 60)
+    return f"{activity} … {minutes}:{rest:02}"
+
+
+def without_plans(listener: Listener) -> Listener:
+    """A listener for the single runs of a command that has shown the plan of all of them."""
+    return lambda event: None if isinstance(event, Planned) else listener(event)
+
+
+def ignore(event: Event) -> None:
+    """A listener for a check, whose notes the run itself gives again."""

@@ -1,0 +1,76 @@
+"""The parts of a result that other layers calculate with: estimates, caveats and prices."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from halo_forge.types.usage import Usage
+
+
+@dataclass(frozen=True, slots=True)
+class Estimate:
+    """A rate with its 95% interval.
+
+    Attributes:
+        value: ``None`` if it is undefined (pass@k with fewer than k samples of some problem).
+        low, high: bounds of the interval; ``None`` if there is none.
+        problems: number of problems that the rate is based on.
+        samples: number of samples that the rate is based on.
+    """
+
+    value: float | None
+    low: float | None
+    high: float | None
+    problems: int
+    samples: int
+
+    @property
+    def bounds(self) -> tuple[float, float] | None:
+        """The interval, if there is one."""
+        return None if self.low is None or self.high is None else (self.low, self.high)
+
+
+@dataclass(frozen=True, slots=True)
+class Caveat:
+    """A reason why a score may not reflect the model's skill. It is shown wherever the score is.
+
+    Attributes:
+        kind: a machine-readable name, such as ``prompt_too_long``; docs/reference/results.md lists them.
+        what: what was found, as a sentence without a full stop.
+        advice: what to do about it, also without a full stop; empty if nothing can be done.
+        problems: how many problems it concerns; ``None`` if that is not known.
+        samples: how many samples it concerns; ``None`` if that is not known.
+    """
+
+    kind: str
+    what: str
+    advice: str = ""
+    problems: int | None = None
+    samples: int | None = None
+
+    def __str__(self) -> str:
+        return f"{self.what}; {self.advice}." if self.advice else f"{self.what}."
+
+
+@dataclass(frozen=True, slots=True)
+class Prices:
+    """US dollars per million tokens.
+
+    Attributes:
+        cached: of prompt tokens from a cache; by default they cost as much as the others.
+        cache_write: of prompt tokens that are written to a cache; by default a quarter more, as at Anthropic.
+    """
+
+    prompt: float
+    completion: float
+    cached: float | None = None
+    cache_write: float | None = None
+
+    def cost(self, usage: Usage) -> float | None:
+        """US dollars for some tokens; ``None`` if the prompt or the generated tokens were not counted."""
+        if usage.prompt is None or usage.completion is None:
+            return None
+        discount = 0.0 if self.cached is None else (usage.cached or 0) * (self.prompt - self.cached)
+        write_price = 1.25 * self.prompt if self.cache_write is None else self.cache_write
+        surcharge = (usage.cache_write or 0) * (write_price - self.prompt)
+        return (usage.prompt * self.prompt - discount + surcharge + usage.completion * self.completion) / 1_000_000

@@ -1,0 +1,163 @@
+"""What a command is going to do, as data: `DryRun` and its parts (docs/reference/dry-run.md).
+
+`halo_forge.runs.planning` computes the figures, and `halo_forge.report.plan_text` words them. What is not known is
+``None``.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+from typing import TypeVar
+
+from halo_forge.types.display import render
+
+_Number = TypeVar("_Number", int, float)
+
+
+@dataclass(frozen=True, slots=True)
+class Download:
+    """Something that has to be downloaded or built before the first token, with its size in `directory`."""
+
+    what: str
+    size_bytes: int | None
+    directory: str
+
+
+@dataclass(frozen=True, slots=True)
+class EnginePlan:
+    """What will run a model. `context` is the most tokens of a prompt and its answer together."""
+
+    name: str
+    device: str | None = None
+    context: int | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Typical:
+    """A rough estimate of what episodes take. `cost` is in US dollars, without a discount for cached tokens."""
+
+    prompt_tokens: int
+    completion_tokens: int
+    cost: float | None
+
+
+@dataclass(frozen=True, slots=True)
+class EpisodePlan:
+    """How many of an agent's episodes are played at once at most, and where.
+
+    Attributes:
+        on_nodes: whether the workspaces are on the nodes of a Ray cluster. Otherwise they are on this machine.
+        others_only_judge: whether the run has a cluster that gets no workspaces.
+        why_fewer: what keeps this machine from playing as many as were asked for, if anything does.
+    """
+
+    at_once: int
+    on_nodes: bool = False
+    others_only_judge: bool = False
+    why_fewer: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class RunPlan:
+    """The remaining work of one model on one set of problems.
+
+    Attributes:
+        output: the result file.
+        problems: those that can be judged.
+        samples: of all these problems together. `generated` of them are stored, and `judged` have a verdict too.
+        prompt_tokens, completion_tokens: the most that the missing samples and tries can take. Prompts are estimated
+            from their bytes.
+        cost: US dollars for these tokens.
+        disk_bytes: roughly the most that the missing samples take on disk.
+        max_steps: of an agent's episode.
+        typical: for an agent, whose episodes seldom come near the most.
+        episodes: for an agent that has episodes left to play.
+        samples_file: where the samples are read from, if no model generates them.
+    """
+
+    title: str
+    output: str
+    engine: EnginePlan
+    problems: int
+    samples: int
+    generated: int
+    judged: int
+    prompt_tokens: int | None
+    completion_tokens: int | None
+    cost: float | None
+    disk_bytes: int | None
+    tries: int = 1
+    is_agent: bool = False
+    max_steps: int | None = None
+    downloads: tuple[Download, ...] = ()
+    warnings: tuple[str, ...] = ()
+    typical: Typical | None = None
+    samples_file: str | None = None
+    episodes: EpisodePlan | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Precision:
+    """How precise pass@1 will be on one benchmark. Both figures are shares, not points.
+
+    Attributes:
+        half_width: the most that the 95% interval reaches to either side.
+        smallest_difference: the true difference between two typical models that is found in 80% of the runs; ``None``
+            if there are too few problems for any.
+    """
+
+    benchmark: str
+    problems: int
+    half_width: float | None
+    smallest_difference: float | None
+
+
+@dataclass(frozen=True, slots=True)
+class DryRun:
+    """The plan of a command: its runs, how precise their scores will be, and remarks on both."""
+
+    runs: tuple[RunPlan, ...]
+    precision: tuple[Precision, ...]
+    notes: tuple[str, ...] = ()
+
+    @property
+    def prompt_tokens(self) -> int | None:
+        """The most prompt tokens of all runs."""
+        return total(run.prompt_tokens for run in self.runs)
+
+    @property
+    def completion_tokens(self) -> int | None:
+        """The most generated tokens of all runs."""
+        return total(run.completion_tokens for run in self.runs)
+
+    @property
+    def cost(self) -> float | None:
+        """The most US dollars of the runs that have a cost; ``None`` if none has."""
+        known = [run.cost for run in self.runs if run.cost is not None]
+        return sum(known) if known else None
+
+    @property
+    def typical(self) -> Typical | None:
+        """The estimate for all runs; ``None`` unless every run with work left has one."""
+        parts = [run.typical for run in self.runs if run.typical is not None]
+        if not parts or len(parts) < sum(run.completion_tokens != 0 for run in self.runs):
+            return None
+        costs = [part.cost for part in parts if part.cost is not None]
+        prompt_tokens = sum(part.prompt_tokens for part in parts)
+        return Typical(prompt_tokens, sum(part.completion_tokens for part in parts), sum(costs) if costs else None)
+
+    @property
+    def downloads(self) -> tuple[Download, ...]:
+        """The downloads of all runs, each once."""
+        return tuple(dict.fromkeys(one for run in self.runs for one in run.downloads))
+
+    def __repr__(self) -> str:
+        return render("halo_forge.report.plan_text:full_text", self)
+
+
+def total(parts: Iterable[_Number | None]) -> _Number | None:
+    """The sum; ``None`` if a part is not known."""
+    listed = list(parts)
+    known = [part for part in listed if part is not None]
+    return sum(known) if len(known) == len(listed) else None

@@ -1,0 +1,429 @@
+"""`Problem`: a prompt for a model, with the tests and limits by which its answers are judged."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from collections.abc import Mapping
+from dataclasses import dataclass, field, fields, replace
+from enum import StrEnum
+from functools import cached_property
+from typing import Any
+
+from halo_forge.types.languages import Language
+from halo_forge.types.project import PLACEHOLDER, Instance, MaskedFunction, Project, RepositoryFunction
+from halo_forge.types.sample import FinishReason, SampleForm
+from halo_forge.types.verdict import Outcome
+from halo_forge.types.work import Work
+
+JSONObject = dict[str, Any]
+
+
+UNCATEGORIZED = "uncategorized"  # shown as the category of problems that have none
+
+
+class TestStyle(StrEnum):
+    """How a problem decides whether a program is right."""
+
+    __test__ = False  # keep pytest from collecting this class as a test
+
+    COMPILE = "compile"  # no tests: the program only has to compile
+    OUTPUT = "output"  # run the program and compare its standard output
+    CHECKER = "checker"  # run the program, and let a checker judge its output
+    INTERACTIVE = "interactive"  # run the program in a dialogue with an interactor
+    ASSERTS = "asserts"  # Python: assertions that call the program
+    PYTEST = "pytest"  # Python: a file of pytest tests that imports the program
+    UNITTEST = "unittest"  # Python: a file of unittest test cases that imports the program
+    PROGRAM = "program"  # the tests are appended to the program: a main function with assertions
+    CUSTOM = "custom"  # a user-supplied command checks the program
+    PROJECT = "project"  # the answer changes files of a project, whose own tests run
+
+
+class Framework(StrEnum):
+    """The test framework of a Python problem."""
+
+    ASSERTS = "asserts"
+    PYTEST = "pytest"
+    UNITTEST = "unittest"
+
+
+class Match(StrEnum):
+    """How a program's output is compared with the expected output."""
+
+    EXACT = "exact"  # byte for byte
+    LINES = "lines"  # ignores trailing spaces on lines and newlines at the end of the text
+    TOKENS = "tokens"  # compares whitespace-separated tokens, however they are spread over lines
+    NUMERIC = "numeric"  # the same tokens on each line, where numbers may differ by a tolerance
+    DECIMALS = "decimals"  # like LiveCodeBench: line by line, and lines that hold only numbers are compared as numbers
+    FLOATS = "floats"  # like Kattis: compares tokens, and numbers may differ by a tolerance
+    FRACTIONS = "fractions"  # like FLOATS, but two integers have to be equal
+
+
+class Convention(StrEnum):
+    """How a checker or an interactor is called, and how it gives its verdict (docs/reference/checkers.md)."""
+
+    KATTIS = "kattis"  # INPUT EXPECTED FEEDBACK_DIR, with the output on stdin; exit status 42 or 43
+    TESTLIB = "testlib"  # INPUT OUTPUT EXPECTED; exit status 0 is right
+    OPEN_R1 = "open-r1"  # INPUT EXPECTED OUTPUT; prints 1 or 100 if it is right
+    FUNCTION = "function"  # a Python function of the texts (input, output, expected)
+
+
+@dataclass(frozen=True, slots=True)
+class Limits:
+    """Resource limits for one sample. The result file records them, because they affect verdicts."""
+
+    compile_cpu_s: float = 20.0
+    compile_memory_mb: int = 2048
+    cpu_s: float = 5.0
+    memory_mb: int = 512
+    output_bytes: int = 4 * 1024 * 1024  # for stdout and stderr each
+    file_mb: int = 64  # largest single file; the total size of /tmp is limited too
+    processes: int = 64
+
+
+@dataclass(frozen=True, slots=True)
+class LimitOverrides:
+    """A problem's own limits; ``None`` keeps the run's limit."""
+
+    cpu_s: float | None = None
+    memory_mb: int | None = None
+    processes: int | None = None
+    output_bytes: int | None = None
+
+    def apply(self, limits: Limits) -> Limits:
+        """The run's `limits`, overridden by this problem's own."""
+        given = {f.name: v for f in fields(self) if (v := getattr(self, f.name)) is not None}
+        return replace(limits, **given)
+
+
+@dataclass(frozen=True, slots=True)
+class SamplingOverrides:
+    """A problem's own sampling settings; ``None`` keeps the run's setting.
+
+    Stop sequences are in `Problem.stop`.
+    """
+
+    temperature: float | None = None
+    top_p: float | None = None
+    max_tokens: int | None = None
+    system_prompt: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class OutputComparison:
+    """How a problem's output is compared with the expected output.
+
+    Attributes:
+        tolerance: for `Match.NUMERIC`: the largest allowed difference. It is relative to the expected number if that is
+            above 1, otherwise absolute. With 0, only equal numbers match, such as 1 and 1.0.
+        case_sensitive: whether ``YES`` and ``Yes`` differ.
+        relative_tolerance: for `Match.FLOATS` and `Match.FRACTIONS`, where `tolerance` is absolute. Meeting one of the
+            two is enough.
+    """
+
+    match: Match = Match.LINES
+    tolerance: float = 0.0
+    case_sensitive: bool = True
+    relative_tolerance: float = 0.0
+
+
+@dataclass(frozen=True, slots=True)
+class CustomTest:
+    """A user's command that judges an answer (contract: docs/reference/tests.md).
+
+    Attributes:
+        command: run with ``/bin/sh -c``.
+        files: text files, by name, that are placed in its working directory beside the answer.
+    """
+
+    command: str
+    files: Mapping[str, str] = field(default_factory=dict)
+
+
+@dataclass(frozen=True, slots=True)
+class Checker:
+    """A problem's program that judges an answer's output or, as an interactor, talks to the answer.
+
+    Attributes:
+        files: its sources, by name.
+        main: the file that is started, whose extension names the language. ``run`` is a script, which a script
+            ``build`` may have to prepare.
+        args: further arguments, after those of the convention.
+        function: the name of the function, for `Convention.FUNCTION`.
+    """
+
+    convention: Convention
+    files: Mapping[str, str] = field(hash=False)
+    main: str
+    args: tuple[str, ...] = ()
+    function: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Case:
+    """One run of a program: its input and the output that it has to print.
+
+    With a checker, that output is only one of the correct ones. With an interactor, both texts are given to the
+    interactor.
+
+    Attributes:
+        args: further arguments of the checker or interactor, for this case.
+        full_score: the points needed to pass, if the checker or interactor gives points.
+        comparison: replaces the problem's comparison for this case.
+    """
+
+    stdin: str
+    expected_output: str
+    args: tuple[str, ...] = ()
+    full_score: float | None = None
+    comparison: OutputComparison | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Submission:
+    """A program whose verdict is published with its problem, for ``data check``.
+
+    Attributes:
+        name: for example ``wrong_answer/greedy.cc``.
+        language: ``None`` if halo-forge can't run it.
+        expected: the outcomes that agree with the published verdict.
+    """
+
+    name: str
+    language: Language | None
+    source: str
+    expected: tuple[Outcome, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Turn:
+    """An earlier try at a problem: the `Sample.text` that failed, and the message that the model got in reply."""
+
+    answer: str
+    feedback: str
+    finish_reason: FinishReason = FinishReason.UNKNOWN
+
+
+@dataclass(frozen=True)
+class Problem:
+    """A prompt for a model, and a way to judge its answers.
+
+    Attributes:
+        id: unique within its set.
+        prompt: the question for the model, or the code that it has to continue.
+        language: the language of the answer.
+        category: for the breakdown by category; ``None`` is shown as `UNCATEGORIZED`.
+        concept: the skill that the problem teaches. A split never puts problems of one concept on both sides.
+        difficulty: free text, shown by ``data show``.
+        cases: runs with their expected output (`TestStyle.OUTPUT`), compared according to `comparison`.
+        tests: for Python, the source of a test suite for `framework`. For other languages, the end of the program
+            (`TestStyle.PROGRAM`); if the prompt is code, it follows the completion.
+        entry_point: the function under test.
+        custom: the user's own test (`TestStyle.CUSTOM`).
+        preamble: for Python, source that is executed before the solution, which may use its names.
+        prompt_is_code: whether the prompt is the start of the program (as in HumanEval), not a request in prose.
+        stop: stop sequences for completions, unless the user gives others.
+        sampling: this problem's own sampling settings.
+        solution: a reference answer, for ``data check`` and as an example for other problems.
+        solution_form: the form of `solution`.
+        limits: this problem's own limits.
+        fault: why no answer to this problem can be judged, or ``None``. Its samples become `Outcome.JUDGE_ERROR`.
+        limit_per_test: whether the time limit applies to each test separately. `tests` are then bare asserts, one on
+            each line.
+        any_language: whether an answer is judged in the language of its code block; `language` is the one asked for.
+        in_process: for Python, whether the tests run in the solution's process. They can then patch and observe it, but
+            a solution can also forge a pass.
+        checker: judges the output of each case, instead of `comparison`.
+        interactor: talks to the program in each case. A `checker` then judges what the interactor wrote (testlib).
+        submissions: programs with published verdicts.
+        stop_at_first_failure: whether the tests after one that failed are left out, for all-or-nothing rewards. They
+            count as not passed.
+        project: the files that an answer changes, with their tests (`TestStyle.PROJECT`). `prompt` shows them.
+        blank: the function that `project` lacks.
+        instance: the commit that an answer changes, with its tests (`TestStyle.PROJECT`), in place of a `project`.
+        texts: the texts of the data set from which `prompt` was made, for the prompts of other harnesses.
+        history: the earlier tries of the one sample that answers this copy of the problem, oldest first.
+        wants_errors: whether a failure's verdict should have `Verdict.errors`, because another try may follow.
+        metadata: where the problem comes from; no part of its hash. A task from a repository's history has
+            ``repository``. One that was made from a commit also has ``commit``, ``date``, and ``commit_order``, which
+            is smaller for the commit's ancestors.
+        own_work: the `work` of any other kind of task. Only the released kinds have fields of their own.
+        prompt_seems_code: whether the prompt is plainly the start of the program, although its file does not say so.
+        suffix: the code after the answer, which then fills the gap between `prompt` and this (fill-in-the-middle).
+        group: problems of one group count as one observation in intervals and comparisons.
+        shared_characters: the length of the start of `prompt` that other problems have too.
+        prompt_tokens: the length of a prompt that is long on purpose. A model whose context is too short for it does
+            not fail; the problem is left out.
+    """
+
+    id: str
+    prompt: str
+    language: Language
+    category: str | None = None
+    difficulty: str | None = None
+    cases: tuple[Case, ...] = ()
+    comparison: OutputComparison = OutputComparison()
+    tests: str | None = None
+    framework: Framework = Framework.ASSERTS
+    entry_point: str | None = None
+    custom: CustomTest | None = None
+    preamble: str | None = None
+    prompt_is_code: bool = False
+    stop: tuple[str, ...] = ()
+    sampling: SamplingOverrides = SamplingOverrides()
+    solution: str | None = None
+    solution_form: SampleForm = SampleForm.SOLUTION
+    limits: LimitOverrides = field(default_factory=LimitOverrides)
+    concept: str | None = None
+    fault: str | None = None
+    limit_per_test: bool = False
+    texts: Mapping[str, str] = field(default_factory=dict, hash=False)
+    in_process: bool = False
+    stop_at_first_failure: bool = False
+    checker: Checker | None = None
+    interactor: Checker | None = None
+    submissions: tuple[Submission, ...] = ()
+    any_language: bool = False
+    project: Project | None = None
+    history: tuple[Turn, ...] = ()
+    wants_errors: bool = False
+    blank: MaskedFunction | None = None
+    instance: Instance | None = None
+    metadata: Mapping[str, str | int] = field(default_factory=dict, compare=False)
+    own_work: Work | None = None
+    prompt_seems_code: bool = False
+    suffix: str | None = None
+    group: str | None = None
+    shared_characters: int = 0
+    prompt_tokens: int | None = None
+
+    @property
+    def prompt_starts_program(self) -> bool:
+        """Whether the prompt is the start of the program, as its file says or as its text shows."""
+        return self.prompt_is_code or self.prompt_seems_code
+
+    def program_of(self, text: str, form: SampleForm = SampleForm.COMPLETION) -> str:
+        """The whole program for an answer's code. This is the one place that joins the prompt and a completion."""
+        if form is not SampleForm.COMPLETION:
+            return text
+        if self.suffix is not None and self.blank is not None:
+            return text.join(self.around_body())  # the whole file, of which the model saw a part
+        return self.prompt + text + (self.suffix or "")
+
+    def around_body(self) -> tuple[str, str]:
+        """The text of its file before and after the body that a repository's function lacks."""
+        assert self.project is not None
+        assert self.blank is not None
+        lines = self.project.files[self.project.editable[0]].split("\n")
+        at = next(at for at in range(self.blank.line, len(lines)) if lines[at].strip() == PLACEHOLDER)
+        # The suffix starts with the body's last line break, so that an answer need not end with one.
+        return "\n".join([*lines[:at], ""]), "\n".join(["", *lines[at + 1 :]])
+
+    def given_code(self, form: SampleForm) -> str | None:
+        """The start of the program that the problem gives to an answer of this form; ``None`` if there is none."""
+        return self.prompt if self.prompt_starts_program or form is SampleForm.COMPLETION else None
+
+    @property
+    def reference_program(self) -> str | None:
+        """The reference `solution` as a whole, with the code of the prompt if it continues that."""
+        return None if self.solution is None else self.program_of(self.solution, self.solution_form)
+
+    @property
+    def work(self) -> Work | None:
+        """The tree that an answer changes, with its tests; ``None`` if the answer is a program of its own."""
+        if self.project is not None and self.blank is not None:
+            return RepositoryFunction(self.project, self.blank)
+        return self.project or self.instance or self.own_work
+
+    @property
+    def is_tree(self) -> bool:
+        """Whether an answer changes files, instead of being a program of its own."""
+        return self.work is not None
+
+    @property
+    def needs_agent(self) -> bool:
+        """Whether an answer changes files that `prompt` does not show, so that a model has to look for itself."""
+        return (work := self.work) is not None and work.needs_agent
+
+    @property
+    def test_style(self) -> TestStyle:
+        """How an answer is judged."""
+        if self.is_tree:
+            return TestStyle.PROJECT
+        if self.custom is not None:
+            return TestStyle.CUSTOM
+        if self.tests is not None:
+            return TestStyle(self.framework) if self.language is Language.PYTHON else TestStyle.PROGRAM
+        if not self.cases:
+            return TestStyle.COMPILE
+        if self.interactor is not None:
+            return TestStyle.INTERACTIVE
+        return TestStyle.OUTPUT if self.checker is None else TestStyle.CHECKER
+
+    def in_try(self, history: tuple[Turn, ...] = ()) -> Problem:
+        """A copy of the problem for one try of a sample: it has the earlier tries, and asks for error feedback."""
+        copy = object.__new__(type(self))  # `replace` would load tests that are on disk, and lose the hash
+        vars(copy).update(vars(self), hash=self.hash, history=history, wants_errors=True)
+        return copy
+
+    @property
+    def shares_process(self) -> bool:
+        """Whether the tests run in the answer's process, where it can forge a pass. A project's own commands do."""
+        return self.in_process or ((work := self.work) is not None and work.shares_process)
+
+    @cached_property  # a run asks several times, and tests may have many megabytes
+    def hash(self) -> str:
+        """SHA-256 (first 16 hex digits) of everything that affects a verdict or a generation.
+
+        Seeds are derived from it and runs are resumed by it, so the hash of a problem must never change. That is why
+        every field is named here, and why a new one may enter only when it is set.
+
+        Category, concept, difficulty, the reference solution and submissions are left out, because they affect no
+        verdict. `fault` is left out because it contains the file's name, and `texts` because the prompt repeats them.
+        `history` is left out because it belongs to one sample and does not make this a different problem.
+        The output limit is left out because Kattis packages had their hashes before that limit was read, and
+        `prompt_seems_code` for the same reason. `group`, `shared_characters` and `prompt_tokens` only describe
+        the prompt.
+        """
+        comparison = _pick(self.comparison, "match", "tolerance")
+        if not self.comparison.case_sensitive:
+            comparison["case_sensitive"] = False
+        comparison |= _unless(0, relative_tolerance=self.comparison.relative_tolerance)
+        sampling = _pick(self.sampling, "temperature", "top_p", "max_tokens", "system_prompt")
+        content = {
+            **_pick(self, "id", "prompt", "language"),
+            "limits": _pick(self.limits, "cpu_s", "memory_mb") | _unless(None, processes=self.limits.processes),
+            **_unless([], cases=list(map(_of_case, self.cases))),
+            **_unless(None, checker=_of_checker(self.checker), interactor=_of_checker(self.interactor)),
+            **_unless({"match": Match.LINES, "tolerance": 0}, comparison=comparison),
+            **_unless(dict.fromkeys(sampling), sampling=sampling),
+            **_unless(None, custom=self.custom and _pick(self.custom, "command", "files")),
+            **_unless(None, project=self.work and self.work.identity()),
+            **_unless(None, blank=self.blank and _pick(self.blank, "name", "line", "roots")),
+            **_unless(None, tests=self.tests, entry_point=self.entry_point, preamble=self.preamble, suffix=self.suffix),
+            **_unless(Framework.ASSERTS, framework=self.framework),
+            **_unless(False, prompt_is_code=self.prompt_is_code, limit_per_test=self.limit_per_test),
+            **_unless(False, any_language=self.any_language),
+            **_unless((), stop=self.stop),
+            **_unless(False, in_process=self.in_process, stop_at_first_failure=self.stop_at_first_failure),
+        }
+        return hashlib.sha256(json.dumps(content, sort_keys=True, ensure_ascii=True).encode()).hexdigest()[:16]
+
+
+def _of_case(case: Case) -> JSONObject:
+    rare = {**_unless((), args=case.args), **_unless(None, full_score=case.full_score)}
+    if case.comparison is not None:
+        rare["comparison"] = _pick(case.comparison, "match", "tolerance", "case_sensitive", "relative_tolerance")
+    return {**_pick(case, "stdin", "expected_output"), **rare}
+
+
+def _of_checker(checker: Checker | None) -> JSONObject | None:
+    return None if checker is None else _pick(checker, "convention", "files", "main", "args", "function")
+
+
+def _pick(value: object, *names: str) -> JSONObject:
+    return {name: getattr(value, name) for name in names}
+
+
+def _unless(default: object, **values: object) -> JSONObject:
+    return {name: value for name, value in values.items() if value != default}

@@ -1,0 +1,358 @@
+"""The built-in kinds of `Work`: a project with its commands, a repository's function, and an instance of SWE-bench.
+
+It also has the rules for which paths an answer may write. Nothing is read from disk or run here: `halo_forge.problems`
+loads them, and `halo_forge.tasks` judges their answers.
+"""
+
+from __future__ import annotations
+
+import difflib
+import hashlib
+import re
+from collections.abc import Iterator, Mapping
+from dataclasses import asdict, dataclass, field
+from fnmatch import fnmatchcase
+from functools import cached_property
+
+from halo_forge import _compat
+from halo_forge.types.work import StoredWork, Work
+
+PLACEHOLDER = "raise NotImplementedError  # write this body"
+"""Stands in a project's file for the body of the function that a model has to write."""
+NO_CHANGE = "no editable file was changed"
+"""Why an answer that should change files has the outcome ``no_code``, wherever that is said."""
+
+_TEST_FILE = re.compile(
+    r"(?:^|/)(?:tests?|e2e|testdata|fixtures|__(?:tests|snapshots|mocks|fixtures)__)/"
+    r"|(?:^|/)(?:test_[^/]*|tests?\.\w+|conftest\.py)$"
+    r"|(?:_tests?|_spec|\.test|\.test-d|\.spec)\.\w+$|Tests?\.(?:java|cs|php)$|\.snap$"
+)
+_TEST_SETUP = re.compile(
+    r"(?:^|/)(?:node_modules|\.cargo)/|^vendor/"
+    r"|(?:^|/)(?:pyproject\.toml|setup\.cfg|tox\.ini|\.?pytest\.(?:ini|toml)|go\.(?:mod|sum|work)|Cargo\.toml"
+    r"|package(?:-lock)?\.json|pnpm-(?:lock|workspace)\.yaml|[\w-]+\.lock|tsconfig[\w.-]*\.json|\.babelrc"
+    r"|(?:jest|vitest|vite|babel)\.(?:config|setup|workspace)\.\w+)$"
+)
+
+
+@dataclass(frozen=True)
+class Tree:
+    """The files of a directory. Problems that have the same directory share one object.
+
+    Attributes:
+        files: the content by relative path, such as ``src/lib.rs``.
+        executable: the paths of the executable files.
+    """
+
+    files: Mapping[str, bytes] = field(default_factory=dict, hash=False, repr=False)
+    executable: frozenset[str] = frozenset()
+
+    @cached_property
+    def digest(self) -> str:
+        """SHA-256 of the files' paths, contents and executable flags."""
+        digest = hashlib.sha256()
+        for path, content in sorted(self.files.items()):
+            digest.update(f"{path!a} {path in self.executable} {len(content)}\n".encode())
+            digest.update(content)
+        return digest.hexdigest()
+
+
+@dataclass(frozen=True, slots=True)
+class Dependencies:
+    """The dependencies that are prepared once for a project (docs/reference/dependencies.md).
+
+    Paths are relative to the project.
+
+    Attributes:
+        npm: the path of a ``package-lock.json``.
+        maven: the coordinates of jars.
+        cargo: the path of a ``Cargo.toml``.
+        setup: a shell command that fills ``$PREBUILT``. It runs in the sandbox, and sees only `setup_files`.
+    """
+
+    npm: str | None = None
+    maven: tuple[str, ...] = ()
+    cargo: str | None = None
+    setup: str | None = None
+    setup_files: tuple[str, ...] = ()
+
+
+# The repositories of SWE-bench's test and development sets. Only their instances have official images.
+SWE_BENCH_REPOSITORIES = frozenset({
+    "astropy/astropy", "django/django", "marshmallow-code/marshmallow", "matplotlib/matplotlib", "mwaskom/seaborn",
+    "pallets/flask", "psf/requests", "pvlib/pvlib-python", "pydata/xarray", "pydicom/pydicom", "pylint-dev/astroid",
+    "pylint-dev/pylint", "pytest-dev/pytest", "pyvista/pyvista", "scikit-learn/scikit-learn", "sphinx-doc/sphinx",
+    "sqlfluff/sqlfluff", "sympy/sympy",
+})  # fmt: skip
+
+
+@dataclass(frozen=True, slots=True)
+class Instance(Work):
+    """A record of SWE-bench: a commit, and the tests that a patch has to pass (docs/reference/swe-bench.md).
+
+    Attributes:
+        name: its ``instance_id``.
+        repository: ``owner/name`` on GitHub.
+        gold: the patch that solves it; empty if the record has none.
+        fail_to_pass: the tests that have to pass.
+        pass_to_pass: the tests that have to pass or be skipped.
+        log_parser: the name of the format of the tests' output.
+        version: the repository's version, by which SWE-bench's files find its commands.
+        script: its ``eval_script``, which applies `test_patch` and runs the tests.
+        environment: an ``environment.yml`` that replaces the one in SWE-bench's files.
+    """
+
+    name: str
+    repository: str
+    commit: str
+    gold: str = field(repr=False)
+    test_patch: str = field(repr=False)
+    fail_to_pass: tuple[str, ...]
+    pass_to_pass: tuple[str, ...] = field(repr=False)
+    log_parser: str
+    version: str = ""
+    script: str | None = field(default=None, repr=False)
+    environment: str | None = field(default=None, repr=False)
+
+    def __post_init__(self) -> None:
+        # These reach paths and git's command line, also when a server gets them in a request.
+        if not re.fullmatch(r"\w[\w.-]{0,99}/\w[\w.-]{0,99}", self.repository, re.ASCII):
+            raise ValueError("'repo' must be a repository's owner and name, such as django/django")
+        if not re.fullmatch(r"[0-9a-f]{7,40}", self.commit):
+            raise ValueError("'base_commit' must be the hash of a commit")
+
+    def identity(self) -> dict[str, object]:
+        return {name: value for name, value in asdict(self).items() if name != "gold" and value}
+
+    def stored(self) -> StoredWork:
+        return StoredWork(self.gold or None, tests=self.test_patch or None, tests_to_fix=self.fail_to_pass)
+
+    def described(self) -> dict[str, str | None]:
+        return {
+            "commit": f"{self.repository} {self.commit}",
+            "test patch": self.test_patch or None,
+            "tests that have to be fixed": "\n".join(self.fail_to_pass),
+            "tests that have to keep passing": "\n".join(self.pass_to_pass) or None,
+        }
+
+
+@dataclass(frozen=True)
+class Roles:
+    """The files of a commit's task whose role is not the one that their name suggests.
+
+    Attributes:
+        sources: files that are named like tests, but belong to the project's own code.
+        supplied: further files and directories that come with the tests, such as their data.
+    """
+
+    sources: tuple[str, ...] = ()
+    supplied: tuple[str, ...] = ()
+
+    def comes_with_tests(self, path: str) -> bool:
+        """Whether the task supplies this file, so that no answer may write it."""
+        names = path.split("/")
+        if any("/".join(names[:end]) in self._supplied for end in range(1, len(names) + 1)):
+            return True
+        return comes_with_tests(path) and path not in self.sources
+
+    @cached_property
+    def _supplied(self) -> frozenset[str]:
+        return frozenset(self.supplied)
+
+
+@dataclass(frozen=True, slots=True)
+class Commit:
+    """What a project has in addition if it was made from a commit (docs/reference/commits.md).
+
+    The project's tree is the source before the commit with the tests after it. Its reference is the commit's change.
+
+    Attributes:
+        origin: the key under which this machine remembers the repository and its installed dependencies.
+        ecosystems: the names of the package managers whose installed packages the tests use.
+        roots: the directories from which Python imports the project.
+        earlier_tests: the hidden files as they were before the commit. An agent gets these in their place.
+        deleted: the paths of the reference that the commit deletes.
+        variables: the names of the user's variables that the tests get. Their values are kept with `origin`.
+        tests_to_fix: how many of the project's expected tests, from the first, fail without the change.
+    """
+
+    origin: str
+    ecosystems: tuple[str, ...] = ()
+    roots: tuple[str, ...] = ()
+    earlier_tests: Tree = Tree()
+    deleted: tuple[str, ...] = ()
+    roles: Roles = Roles()
+    variables: tuple[str, ...] = ()
+    tests_to_fix: int | None = None
+
+    def identity(self) -> dict[str, object]:
+        """The fields that affect a verdict or an episode, as input for `halo_forge.types.Problem.hash`."""
+        roles = {name: paths for name, paths in asdict(self.roles).items() if paths}
+        variables = {"variables": self.variables} if self.variables else {}
+        tests = self.earlier_tests.digest
+        return {"ecosystems": self.ecosystems, "roots": self.roots, "earlier_tests": tests, **roles, **variables}
+
+
+@dataclass(frozen=True, slots=True)
+class Project(Work):
+    """What an answer changes, and how the result is tested (docs/reference/projects.md).
+
+    Attributes:
+        editable: the paths that an answer may write. In a pattern, ``*`` stands for any part of one name.
+        test: a shell command that runs the tests, and writes their report to ``$REPORT``.
+        build: a shell command that runs first. If it fails, the answer does not compile.
+        files: file contents by path, which this problem adds to `tree` or which replace its files.
+        expected_tests: the names of the tests that have to pass. If empty, they are those that `reference` passes.
+        reference: the file contents, by path, that the reference solution writes.
+        task: the problem's prompt without the files and the answer format, for an agent.
+        shown: the paths or patterns of the files that an agent sees besides the editable ones, if `hidden` is not set.
+        hidden: the paths, patterns or directories that an agent does not see; it sees all other files.
+        commit: set if the project was made from a commit. No answer may then write a file that comes with its tests.
+    """
+
+    tree: Tree
+    editable: tuple[str, ...]
+    test: str
+    build: str | None = None
+    files: Mapping[str, str] = field(default_factory=dict, hash=False)
+    expected_tests: tuple[str, ...] = ()
+    reference: Mapping[str, str] = field(default_factory=dict, hash=False)
+    dependencies: Dependencies = Dependencies()
+    task: str | None = None
+    shown: tuple[str, ...] = ()
+    hidden: tuple[str, ...] | None = None
+    commit: Commit | None = None
+
+    def paths(self) -> list[str]:
+        """The paths of all files, before an answer changes any."""
+        return sorted({*self.tree.files, *self.files})
+
+    def text(self, path: str) -> str | None:
+        """The text of a file before an answer changes it; ``None`` if there is no such file."""
+        if path in self.files:
+            return self.files[path]
+        return self.tree.files[path].decode(errors="surrogateescape") if path in self.tree.files else None
+
+    def is_editable(self, path: str) -> bool:
+        """Whether an answer may write this file."""
+        if self.commit is not None and self.commit.roles.comes_with_tests(path):
+            return False
+        return is_inside(path) and any(matches(path, pattern) for pattern in self.editable)
+
+    def is_visible(self, path: str) -> bool:
+        """Whether this file is in an agent's workspace."""
+        if self.hidden is None:
+            return self.is_editable(path) or any(matches(path, pattern) for pattern in self.shown)
+        return not any(is_below(path, pattern) for pattern in self.hidden)
+
+    @property
+    def needs_agent(self) -> bool:
+        return self.commit is not None
+
+    def identity(self) -> dict[str, object]:
+        expected = self.expected_tests or dict(self.reference)
+        parts = {"editable": self.editable, "build": self.build, "test": self.test, "expected": expected}
+        needs = {name: value for name, value in asdict(self.dependencies).items() if value}
+        hidden = {} if self.hidden is None else {"hidden": self.hidden}
+        # A commit's reference has the tests that stand in Rust's source files.
+        commit = {} if self.commit is None else {"commit": self.commit.identity(), "reference": dict(self.reference)}
+        return {"tree": self.tree.digest, "files": dict(self.files), **parts, **needs, **hidden, **commit}
+
+    def stored(self) -> StoredWork:
+        changed = tuple(path for path, text in self.reference.items() if text != self.text(path))
+        patch = "".join(f"{line}\n" for path in changed for line in self._patch_lines(path))
+        return StoredWork(patch or None, changed)
+
+    def _patch_lines(self, path: str) -> Iterator[str]:
+        old, new = self.text(path), self.reference[path]
+        old_name = "/dev/null" if old is None else f"a/{path}"
+        yield f"diff --git a/{path} b/{path}"
+        yield from difflib.unified_diff((old or "").splitlines(), new.splitlines(), old_name, f"b/{path}", lineterm="")
+
+    def described(self) -> dict[str, str | None]:
+        return {
+            "files": "\n".join(self.paths()),
+            "build": self.build,
+            "test": self.test or None,
+            "expected tests": "\n".join(self.expected_tests) or "those that the reference passes",
+        }
+
+
+@dataclass(frozen=True, slots=True)
+class MaskedFunction:
+    """The function that a model has to write, in a problem made from a repository (docs/reference/from-repo.md).
+
+    Attributes:
+        name: its name, qualified by the enclosing classes, such as ``Version.parse``.
+        line: the line number of its ``def``, from 1, in the project's one editable file.
+        roots: the directories of the project to import from.
+        original: the function's original source, including its body.
+    """
+
+    name: str
+    line: int
+    roots: tuple[str, ...]
+    original: str = field(repr=False)
+
+
+@dataclass(frozen=True, slots=True)
+class RepositoryFunction(Work):
+    """A project that lacks the body of one function. pytest runs its expected tests, and it has no commands."""
+
+    project: Project
+    blank: MaskedFunction
+
+    @property
+    def needs_agent(self) -> bool:
+        return False
+
+    @property
+    def shares_process(self) -> bool:
+        return False
+
+    @property
+    def function_name(self) -> str:
+        return self.blank.name
+
+    def identity(self) -> dict[str, object]:
+        return self.project.identity()  # `Problem.hash` has always had the blank under a key of its own
+
+    def stored(self) -> StoredWork:
+        return StoredWork(reference_files=self.project.editable, original=self.blank.original)
+
+    def described(self) -> dict[str, str | None]:
+        return self.project.described()
+
+
+def is_test_file(path: str) -> bool:
+    """Whether the path is that of a test or of a test's data, in any language."""
+    return _TEST_FILE.search(path) is not None
+
+
+def comes_with_tests(path: str) -> bool:
+    """Whether a file's name says that it is a test, configures the tests or declares dependencies; see `Roles`."""
+    return is_test_file(path) or _TEST_SETUP.search(path) is not None
+
+
+def is_inside(path: str) -> bool:
+    """Whether `path` is a normalized relative path that stays inside its directory: no ``..``, ``.`` or ``//``."""
+    names = path.split("/")
+    return path.isprintable() and all(name not in ("", ".", "..") and len(name.encode()) < 256 for name in names)
+
+
+def matches(path: str, pattern: str) -> bool:
+    """Whether `path` matches `pattern`, in which only ``*`` is a wildcard.
+
+    Brackets are plain text, because web projects have them in file names.
+    """
+    if "*" not in pattern or path.count("/") != pattern.count("/"):
+        return path == pattern
+    return fnmatchcase(path, pattern.replace("[", "[[]").replace("?", "[?]"))
+
+
+def is_below(path: str, pattern: str) -> bool:
+    """Whether `path`, or a directory that contains it, matches `pattern`."""
+    return matches("/".join(path.split("/")[: pattern.count("/") + 1]), pattern)
+
+
+__getattr__ = _compat.moved_names(__name__)

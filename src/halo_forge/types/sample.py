@@ -1,0 +1,154 @@
+"""`Sample`: one answer of a model to a problem."""
+
+from __future__ import annotations
+
+from collections.abc import Container, Iterable, Iterator, MutableSet
+from dataclasses import dataclass
+from enum import StrEnum
+from typing import Any
+
+from halo_forge.types.episode import Episode
+from halo_forge.types.usage import HasUsage
+
+
+class SampleForm(StrEnum):
+    """The form of a sample's text."""
+
+    SOLUTION = "solution"  # an answer that contains a whole program, perhaps with prose around it
+    COMPLETION = "completion"  # the continuation of the problem's prompt, character for character
+    PROGRAM = "program"  # exactly the program: nothing is extracted from it or added to it
+    PATCH = "patch"  # exactly a patch of a project, as `git diff --binary` writes it: nothing is extracted from it
+
+
+class PromptStyle(StrEnum):
+    """How a model is prompted with a problem."""
+
+    AUTO = "auto"
+    CHAT = "chat"
+    COMPLETION = "completion"
+
+
+class FinishReason(StrEnum):
+    """Why a model stopped generating."""
+
+    STOP = "stop"  # the model ended its answer, or reached a stop sequence
+    CODE = "code"  # ``--stop-after-code`` ended the answer after its program
+    LENGTH = "length"  # the token limit was reached
+    CONTEXT = "context"  # the prompt did not fit, so nothing was generated
+    FILTERED = "content_filter"  # a hosted server cut or withheld the answer
+    ERROR = "error"  # the server returned no answer from the model, so the sample gets no verdict
+    REFUSED = "refused"  # a working server kept answering with an error, which the model's own text may have caused
+    UNKNOWN = "unknown"  # the file or the server does not say
+
+
+class Anomaly(StrEnum):
+    """A way in which a server's answer is not what was asked for. The answer is still judged."""
+
+    OTHER_MODEL = "other_model"  # clearly not the model that was named
+    PROMPT_CUT = "prompt_cut"  # the server dropped a part of the prompt to fit its context
+    CONTEXT_FULL = "context_full"  # the server's context ended the answer before the token limit did
+    THOUGHT_ANYWAY = "thought_anyway"  # the model thought although thinking was switched off
+    TOKENS_ESTIMATED = "tokens_estimated"  # the stream was closed before the server had sent its token counts
+
+
+@dataclass(frozen=True, slots=True)
+class Sample(HasUsage):
+    """One answer of a model to one problem.
+
+    Attributes:
+        index: 0, 1, … within its problem.
+        n_tokens: number of generated tokens; ``None`` if the engine or the file does not say.
+        think_tokens: generated tokens that belong to the thinking before the answer, tags included; ``None`` if
+            unknown.
+        prompt_tokens: number of tokens of the rendered prompt.
+        token_ids: the generated tokens, if the engine returns them.
+        seed: the seed of this individual sample.
+        reasoning: the thinking before the answer, if a server returned it apart from `text`.
+        model: the model that a server's reply names, followed by the provider if a gateway names one.
+        error: why the server gave no answer (`FinishReason.ERROR`).
+        feedback: for a later try, the message that the model received about its previous try.
+        cached_tokens: the prompt tokens that came from a cache; ``None`` if the engine does not say.
+        episode: an agent's transcript. `text` is then its patch or file, and the token counts are sums over its steps.
+        cache_write_tokens: the prompt tokens that a service wrote to its cache, and charges more for.
+        refusal: the words with which the server kept refusing this answer, or the next step of this episode.
+    """
+
+    problem_id: str
+    index: int
+    text: str
+    form: SampleForm = SampleForm.SOLUTION
+    finish_reason: FinishReason = FinishReason.UNKNOWN
+    n_tokens: int | None = None
+    prompt_tokens: int | None = None
+    token_ids: tuple[int, ...] | None = None
+    seed: int | None = None
+    think_tokens: int | None = None
+    reasoning: str | None = None
+    model: str | None = None
+    anomalies: tuple[Anomaly, ...] | None = None
+    error: str | None = None
+    feedback: str | None = None
+    cached_tokens: int | None = None
+    episode: Episode | None = None
+    cache_write_tokens: int | None = None
+    refusal: str | None = None
+
+    @property
+    def key(self) -> SampleKey:
+        """The sample's unique key within its run."""
+        return (self.problem_id, self.index)
+
+
+SampleKey = tuple[str, int]
+
+
+_BLOCK = 1024  # indices that share one integer in `SampleKeys`; a file may give a sample any index, however large
+
+
+class SampleKeys(MutableSet[SampleKey]):
+    """A set of sample keys that needs one bit per sample, where a `set` needs about a hundred bytes.
+
+    While one thread changes it, others may ask whether it has a key.
+    """
+
+    def __init__(self, keys: Iterable[SampleKey] = ()) -> None:
+        self._bits: dict[tuple[str, int], int] = {}  # by problem and block
+        for key in keys:
+            self.add(key)
+
+    def __contains__(self, key: Any) -> bool:
+        block, bit = divmod(key[1], _BLOCK)
+        return bool(self._bits.get((key[0], block), 0) >> bit & 1)
+
+    def __iter__(self) -> Iterator[SampleKey]:
+        for (problem_id, block), bits in self._bits.items():
+            yield from ((problem_id, block * _BLOCK + bit) for bit in range(bits.bit_length()) if bits >> bit & 1)
+
+    def __len__(self) -> int:
+        return sum(bits.bit_count() for bits in self._bits.values())
+
+    def count(self, problems: Container[str], below: int | None) -> int:
+        """Count the keys that belong to `problems` and, if `below` is given, have a smaller index."""
+        total = 0
+        for (problem_id, block), bits in self._bits.items():
+            if problem_id in problems:
+                beyond = 0 if below is None else bits >> max(0, below - block * _BLOCK)
+                total += bits.bit_count() - beyond.bit_count()
+        return total
+
+    def add(self, value: SampleKey) -> None:
+        """Add a key."""
+        self.add_new(value)
+
+    def add_new(self, key: SampleKey) -> bool:
+        """Add a key. Returns whether it was missing."""
+        block, bit = (key[0], key[1] // _BLOCK), 1 << key[1] % _BLOCK
+        bits = self._bits.get(block, 0)
+        self._bits[block] = bits | bit
+        return not bits & bit
+
+    def discard(self, value: SampleKey) -> None:
+        """Remove a key if it is there."""
+        if value in self:
+            block, bit = divmod(value[1], _BLOCK)
+            self._bits[value[0], block] ^= 1 << bit

@@ -1,0 +1,157 @@
+"""`Verdict`: what judging says about a sample, and the executions in the sandbox that it is based on."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from enum import StrEnum
+
+from halo_forge.types.sample import SampleForm
+
+
+class Outcome(StrEnum):
+    """The result of judging one sample. Only `ACCEPTED` is a pass."""
+
+    ACCEPTED = "accepted"
+    WRONG_ANSWER = "wrong_answer"
+    RUNTIME_ERROR = "runtime_error"
+    TIME_LIMIT = "time_limit"
+    MEMORY_LIMIT = "memory_limit"
+    OUTPUT_LIMIT = "output_limit"
+    COMPILE_ERROR = "compile_error"
+    NO_CODE = "no_code"
+    BAD_EDIT = "bad_edit"  # a change to a project's files can't be applied
+    JUDGE_ERROR = "judge_error"  # the fault of halo-forge or the machine, never the model's: excluded from every rate
+
+
+class Feedback(StrEnum):
+    """How much a model is told about its failed answer before the next try (docs/reference/tries.md)."""
+
+    ERRORS = "errors"  # reveals nothing about the hidden tests
+    FULL = "full"  # also the failed test, with its input and what it expects
+
+
+class KilledBy(StrEnum):
+    """The limit that ended a run before the program finished."""
+
+    CPU = "cpu"
+    WALL = "wall"
+    MEMORY = "memory"
+    OUTPUT = "output"
+    FILES = "files"  # only in sandboxes without a size-limited file system, where the writes would fail instead
+
+
+@dataclass(frozen=True, slots=True)
+class Execution:
+    """The result of running a command in a sandbox.
+
+    Attributes:
+        exit_code: ``None`` if the sandbox had to kill it.
+        signal: the signal that ended it, unless the sandbox sent it (SIGSEGV is 11); ``None`` if there was none.
+        cpu_s: user and system time of the whole process tree.
+        peak_rss_mb: largest observed resident size of the process tree; ``None`` if it ended before the first
+            measurement.
+        killed_by: the limit that it exceeded, if any.
+        truncated: whether stdout or stderr was cut at the output limit.
+        kept_waiting_s: how long it was ready to run but waited for a CPU; 0 for very short runs.
+        result: output on the descriptor that only trusted code can write to, such as a compiled program or a tester's
+            report.
+        suspended_s: how long halo-forge was suspended meanwhile. It is not part of `wall_s`.
+    """
+
+    exit_code: int | None
+    signal: int | None
+    stdout: bytes
+    stderr: bytes
+    cpu_s: float
+    wall_s: float
+    peak_rss_mb: float | None = None
+    killed_by: KilledBy | None = None
+    truncated: bool = False
+    kept_waiting_s: float = 0.0
+    result: bytes = b""
+    suspended_s: float = 0.0
+
+
+@dataclass(frozen=True, slots=True)
+class CommandResult:
+    """The result of an agent's command.
+
+    Attributes:
+        output: its standard output and standard error, merged.
+        exit_code: as a shell reports it; ``None`` if a limit ended the command.
+        limit: that limit, in words without a subject, such as "used more than 256 MB".
+        timed_out: whether it was a limit on time.
+    """
+
+    output: bytes
+    exit_code: int | None
+    limit: str | None = None
+    timed_out: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Answer:
+    """What counts of an agent's work: the text and the form of its sample.
+
+    Attributes:
+        left_out: see `halo_forge.types.episode.Episode.left_out`.
+    """
+
+    text: str
+    form: SampleForm
+    left_out: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class Verdict:
+    """The result of judging one sample.
+
+    Attributes:
+        compiled: ``None`` if unknown (`Outcome.JUDGE_ERROR`).
+        tests_passed: how many of `tests_total` passed; both are ``None`` if there are no tests to count.
+        detail: explanation for the reader, from one line to a screenful: compiler output, a difference or an exception.
+        cpu_s: CPU seconds of the program without compilation; ``None`` if it never ran.
+        wall_s: seconds that judging took, including compilation.
+        warned: whether it compiled with warnings, as far as the compiler flags enable them; ``None`` if unknown.
+        case: number, from 1, of the problem's first case that failed; ``None`` if none did.
+        stdout: the program's standard output in that case, cut if it is long; ``None`` if no case failed.
+        program: digest of the judged program, equal for equal programs of the same problem; ``None`` if programs are
+            not identified or there is none.
+        same_as: index of the sample whose verdict this one shares, because it has the same program for the same
+            problem; ``None`` if this sample was judged itself.
+        errors: what the model may be told about the failure. Unlike `detail`, it reveals only the names of the
+            hidden tests. ``None`` unless the sample failed and `Problem.wants_errors`.
+    """
+
+    problem_id: str
+    index: int
+    outcome: Outcome
+    compiled: bool | None
+    tests_passed: int | None = None
+    tests_total: int | None = None
+    detail: str = ""
+    cpu_s: float | None = None
+    wall_s: float | None = None
+    warned: bool | None = None
+    case: int | None = None
+    stdout: str | None = None
+    program: str | None = None
+    same_as: int | None = None
+    errors: str | None = None
+
+    @property
+    def passed(self) -> bool:
+        """Whether the sample is correct."""
+        return self.outcome is Outcome.ACCEPTED
+
+    @property
+    def score(self) -> float | None:
+        """1.0 for a correct sample and 0.0 for another one; ``None`` if there is no verdict."""
+        return None if self.outcome is Outcome.JUDGE_ERROR else float(self.passed)
+
+    @property
+    def partial_score(self) -> float | None:
+        """The share of tests that passed, or `score` if there are none to count."""
+        if self.outcome is Outcome.JUDGE_ERROR or not self.tests_total or self.tests_passed is None:
+            return self.score
+        return self.tests_passed / self.tests_total

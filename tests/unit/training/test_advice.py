@@ -1,0 +1,58 @@
+"""The advice after an empty selection works when it is followed."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+
+import pytest
+
+from halo_forge.training.enums import Keep
+from halo_forge.training.job import MIN_STEPS
+from halo_forge.training.plan import Plan, Sampling
+from halo_forge.training.raft.advice import why_nothing_was_kept
+from halo_forge.training.select import Rules, TrainingCandidate, select
+from halo_forge.training.spec import RaftSettings
+from halo_forge.types import FinishReason, Outcome
+from support.rafting import ACCEPTED, WRONG, candidate
+
+PLAN = Plan("m", Path("base"), "p", None, None, ("a",), (), (), (), (), 1, Sampling(4, 0.8), Sampling(2, 0.7))
+
+
+def drawn(problems: int, outcome: Outcome, finish: FinishReason = FinishReason.STOP) -> list[TrainingCandidate]:
+    return [candidate(f"p{n}", index, outcome, finish=finish) for n in range(problems) for index in range(4)]
+
+
+def advice(candidates: list[TrainingCandidate], rules: Rules) -> str:
+    selected_with = partial(select, candidates, lambda one: one.sample.text)
+    assert not selected_with(rules).kept
+    return why_nothing_was_kept(replace(PLAN, rules=rules), selected_with)
+
+
+@pytest.mark.parametrize("problems", [1, 5])
+@pytest.mark.parametrize(("outcome", "first"), [(ACCEPTED, "solved-above"), (WRONG, "keep")])
+def test_the_advised_options_give_enough_to_train_on(outcome: Outcome, first: str, problems: int) -> None:
+    candidates = drawn(problems, outcome)
+    options = dict(re.findall(r"--([a-z-]+) (\w+)", advice(candidates, Rules())))
+    assert next(iter(options)) == first
+    settings = RaftSettings(**{name.replace("-", "_"): value for name, value in options.items()})
+    rules = Rules(Keep(settings.keep), solved_above=settings.solved_above)
+    kept = select(candidates, lambda one: one.sample.text, rules).kept
+    assert settings.train_settings(0).planned_steps(len(kept)) >= MIN_STEPS
+
+
+@pytest.mark.parametrize("keep", list(Keep))
+@pytest.mark.parametrize(
+    ("candidates", "says"),
+    [
+        (drawn(3, Outcome.COMPILE_ERROR), "(12 not good enough), so there is nothing to learn from; start over"),
+        (drawn(3, ACCEPTED, FinishReason.LENGTH), "a higher --max-tokens"),
+    ],
+)
+def test_no_rule_is_advised_that_keeps_nothing(candidates: list[TrainingCandidate], says: str, keep: Keep) -> None:
+    said = advice(candidates, Rules(keep))
+    assert says in said
+    assert "--keep" not in said
+    assert "--solved-above" not in said

@@ -1,0 +1,54 @@
+"""The disk space that a run asks for, and how a cycle gives up its merged weights."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from halo_forge.errors import UserError
+from halo_forge.models.directories import ADAPTER_FILE, MODEL_FILE, model_directory
+from halo_forge.training import done_marker, resources
+from halo_forge.training.enums import KeepMerged
+from halo_forge.training.job import ADAPTER, FINAL_MODEL
+from halo_forge.training.merged import drop_merged_weights
+from halo_forge.training.plan import CyclePaths
+from halo_forge.training.resources import DiskNeeds
+
+GB = 10**9
+FIVE_CYCLES = DiskNeeds(5, 15 * GB, keep=KeepMerged.ALL)
+
+
+def test_all_cycles_need_room_and_the_advice_works(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(resources, "free_bytes", lambda _: 50 * GB)
+    with pytest.raises(UserError, match=r"5 trained models will need 75.* GB; add --keep-merged chosen"):
+        FIVE_CYCLES.check(tmp_path)
+    replace(FIVE_CYCLES, keep=KeepMerged.CHOSEN).check(tmp_path)
+    replace(FIVE_CYCLES, trainings=3, merged_already=2).check(tmp_path)
+
+
+def test_an_option_that_would_not_be_enough_is_not_advised(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(resources, "free_bytes", lambda _: 40 * GB)
+    with pytest.raises(UserError, match="GB; make room"):
+        FIVE_CYCLES.check(tmp_path)
+    replace(FIVE_CYCLES, trainings=0, exported=50 * GB).check(tmp_path)  # a finished run can be shown again
+
+
+@pytest.mark.parametrize("is_killed", [False, True])
+def test_a_cycle_without_its_merged_weights_is_complete_and_has_all_its_names(tmp_path: Path, is_killed: bool) -> None:
+    paths = CyclePaths(tmp_path / "cycle_1")
+    for folder, name in ((paths.adapter, ADAPTER_FILE), (paths.final_model, MODEL_FILE)):
+        folder.mkdir(parents=True)
+        (folder / name).write_text(json.dumps({}))
+    done_marker.mark_complete(paths.root, [ADAPTER, FINAL_MODEL])
+    if is_killed:  # between the two renamings
+        done_marker.leave_out(paths.root, FINAL_MODEL)
+        paths.final_model.rename(paths.work)
+
+    drop_merged_weights(paths)
+    done_marker.verify(paths.root)
+    assert not list(tmp_path.rglob(MODEL_FILE))
+    for name in ("cycle_1", "cycle_1_final", "cycle_1/final_model"):
+        assert (model_directory(tmp_path / name) / ADAPTER_FILE).is_file()

@@ -1,0 +1,90 @@
+"""What `benchmark full` shows and writes at its end, and refuses before anything slow. Nothing is trained here."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+
+from halo_forge.cli.commands.training import FullOptions
+from halo_forge.cli.handlers.training import run_raft
+from halo_forge.errors import UserError
+from halo_forge.report.tracking.base import TrackerRecord
+from halo_forge.runs import fields, publish
+from halo_forge.training.plan import RunPaths
+from halo_forge.training.raft import execute
+from support.raft_summaries import SUMMARY, summary
+
+
+def request(folder: Path, **given: Any) -> FullOptions:
+    """The command's defaults, and what is given."""
+    return FullOptions(**{"model": "m", "prompts": "composed", "output": str(folder)} | given)
+
+
+@pytest.fixture
+def slow(monkeypatch: pytest.MonkeyPatch) -> list[str]:
+    """The run is replaced by one that is there; what would take a while is listed when it begins."""
+    begun: list[str] = []
+
+    def trainable(*_: object) -> Path:
+        begun.append("unpacking")
+        return Path("base")
+
+    def run(cycles: Any, resumed: int) -> Any:
+        begun.append("training")
+        place: RunPaths = cycles.paths
+        place.summary.write_bytes(SUMMARY.read_bytes())
+        return summary()
+
+    monkeypatch.setattr(execute, "check_installed", lambda: None)
+    monkeypatch.setattr(execute, "find_model", lambda *_: SimpleNamespace(name="m", built_in=None, hub_gguf=None))
+    monkeypatch.setattr(execute, "_try_out", lambda *_: ())
+    monkeypatch.setattr(execute, "trainable", trainable)
+    monkeypatch.setattr(execute, "run", run)
+    monkeypatch.setattr(execute, "gguf_file", lambda *_: None)
+    return begun
+
+
+@pytest.mark.parametrize("given", [{"html": "out/final.json"}, {"track": ["nothing"]}])
+@pytest.mark.slow
+def test_mistakes_are_seen_before_anything_slow(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, slow: list[str], given: dict[str, Any]
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    (option,) = given
+    with pytest.raises(UserError, match=f"^--{option} "):
+        run_raft(request(Path("out"), **given))
+    assert slow == []
+    assert not Path("out").exists()
+
+
+@pytest.mark.slow
+def test_the_end_of_a_run(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], slow: list[str]
+) -> None:
+    logged: list[TrackerRecord] = []
+    monkeypatch.setattr(fields, "find_spec", lambda name: name)
+    monkeypatch.setattr(publish, "post", lambda tracker, record, cancel: logged.append(record))
+    monkeypatch.chdir(tmp_path)
+    run_raft(request(tmp_path / "out", html="page.html", track=["wandb"]))
+    assert slow == ["unpacking", "training"]
+    out, err = capsys.readouterr()
+    assert "Headroom" in out
+    assert f"summary  {tmp_path / 'out' / 'summary.json'}" in out
+    assert "report   page.html" in err
+    assert "wandb: logged as run" in err
+    assert "Headroom" in Path("page.html").read_text("utf-8")
+    assert [record.step for record in logged] == list(range(len(summary()["cycles"]) + 1))
+    assert {record.file for record in logged} == {str(tmp_path / "out" / "summary.json")}
+
+
+@pytest.mark.slow
+def test_a_tracker_that_fails_is_a_note(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], slow: list[str]
+) -> None:
+    monkeypatch.setattr(fields, "find_spec", lambda name: name)
+    monkeypatch.setattr(publish, "post", lambda *_: "no route")
+    run_raft(request(tmp_path / "out", track=["wandb"]))
+    assert "wandb: not logged: no route" in capsys.readouterr().err

@@ -1,0 +1,38 @@
+"""The summary of `benchmark full` and `benchmark compare` agree about the same two files."""
+
+from __future__ import annotations
+
+import random
+from pathlib import Path
+
+import pytest
+
+from halo_forge.comparison import compare
+from halo_forge.comparison.statistics import clustered_mean
+from halo_forge.results.raft_run import UNDECIDED
+from halo_forge.training import summary
+from support.comparing import write_result
+
+
+@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize(("problems", "concepts"), [(4, 4), (30, 30), (30, 11), (6, 1)])
+def test_both_give_the_same_interval_and_verdict(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, problems: int, concepts: int, seed: int
+) -> None:
+    draw = random.Random(seed)
+    before, after = ([(8, draw.randint(least, 8)) for _ in range(problems)] for least in (0, seed))
+    baseline, final = write_result(tmp_path / "baseline.json", before), write_result(tmp_path / "final.json", after)
+    concept_of = {name: f"concept {n % concepts}" for n, name in enumerate(summary.problem_counts(final))}
+    for file in (baseline, final):
+        summary.record_groups(file, concept_of)
+    monkeypatch.setattr(summary, "strict_counts", lambda _: dict.fromkeys(concept_of, (8, 0)))  # it reads samples
+
+    differences = summary._differences(final, baseline)
+    for k in (1, 8):
+        ours, (pair,) = differences[f"pass_at_{k}"], compare([baseline, final], ks=[k]).pairs
+        assert (ours["value"], ours["low"], ours["high"]) == (pair.difference, pair.low, pair.high)
+        assert (ours["p_value"], ours["verdict"] != UNDECIDED) == (pair.p_value, pair.distinguishable)
+        assert ours["clusters"] == concepts
+    if 1 < concepts < problems:
+        gaps = [(a - b) / 8 for (_, a), (_, b) in zip(after, before, strict=True)]
+        assert differences["pass_at_1"]["p_value"] == clustered_mean(gaps, list(concept_of.values())).p_value

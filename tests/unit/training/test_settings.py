@@ -1,0 +1,56 @@
+"""What the settings of `benchmark full` and `raft train` become, and which of them are refused."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from halo_forge.errors import UserError
+from halo_forge.training.spec import FullSpec
+from halo_forge.types import PromptStyle
+
+
+def spec(**changes: Any) -> FullSpec:
+    return FullSpec(model="m", max_tokens=96, hardware_metrics=False, **changes)
+
+
+def test_what_every_phase_gets() -> None:
+    chosen = spec(seed=3, fresh=True, limit=4, only="ids", shuffle=1, since="2025-01", engine_option=["a=1"])
+    given = chosen.phase_settings().given()
+    assert given == {"top_p": 0.95, "max_tokens": 96, "hardware_metrics": False, "engine_option": {"a": "1"}}
+
+
+def test_the_phases_get_the_sampling_options() -> None:
+    sampling = spec(thinking=False, top_k=20, min_p=0.1, think_budget=8).phase_settings().sampling_settings()
+    assert (sampling.thinking, sampling.top_k, sampling.min_p, sampling.think_budget) == (False, 20, 0.1, 8)
+
+
+def test_a_base_model_with_a_chat_template_can_go_on_with_text() -> None:
+    settings = spec(prompt_style=PromptStyle.COMPLETION).phase_settings()
+    assert settings.sampling_settings().prompt_style is PromptStyle.COMPLETION
+
+
+@pytest.mark.parametrize(
+    ("changes", "complaint"),
+    [
+        ({"train_gpus": 3}, r"^--batch-size 8 cannot be shared by 3 GPUs"),
+        ({"train_gpus": 0}, r"^--train-gpus 0: give 1 or more"),
+        ({"batch_size": 0}, r"^--batch-size 0: give 1 or more"),
+        ({"dev_share": 0.5, "test_share": 0.5}, r"leave nothing to train on"),
+        ({"learning_rate": 2.0}, r"^--learning-rate 2"),
+        ({"top_p": 2.0}, r"^--top-p 2 is out of range"),
+        ({"keep": "all"}, r"^--keep all: give accepted or best"),
+        ({"control": "placebo"}, r"^--control placebo: give sham"),
+        ({"feedback": "full", "tries": 2}, r"^--feedback full: training takes only errors"),
+        ({"shard": "1/2"}, r"^--shard is for a single run"),
+    ],
+)
+def test_values_out_of_their_range(changes: dict[str, Any], complaint: str) -> None:
+    with pytest.raises(UserError, match=complaint):
+        spec(**changes)
+
+
+def test_values_as_they_should_be() -> None:
+    chosen = spec(train_gpus=4, learning_rate=1e-4, feedback="errors", keep="best", control="sham")
+    assert chosen.train_settings(chosen.seed).learning_rate == 1e-4

@@ -1,0 +1,55 @@
+"""The teacher's settings, its place in the plan, and which of its samples are kept."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from halo_forge.errors import UserError
+from halo_forge.results.raft_run import Dropped
+from halo_forge.training.examples import split_thinking
+from halo_forge.training.select import Rules, select, select_randomly
+from halo_forge.training.spec import RaftSettings
+from halo_forge.types import Sample
+from support.rafting import candidate
+
+
+def test_the_teacher_shares_prompts_and_judging_but_not_the_students_engine_or_thinking() -> None:
+    options = ["think-budget=900", "top-p=", "concurrency=2", "request-field=a=1", "request-field=b=2"]
+    student = {"engine": "transformers", "thinking": False, "system_prompt": "Hi", "time_limit": 2, "tries": 2}
+    teacher = RaftSettings(teacher="big", teacher_option=options, **student).chosen_teacher()
+    assert teacher is not None
+    own = {"temperature": 0.8, "max_tokens": 512, "think_budget": 900, "request_field": {"a": 1, "b": 2}}
+    assert teacher.settings.given() == {"system_prompt": "Hi", "time_limit": 2, "tries": 2, "concurrency": 2, **own}
+    assert teacher.identity() == {"model": "big", **own}
+
+
+@pytest.mark.parametrize(
+    ("settings", "says"),
+    [
+        ({"teacher_option": ["price-in=1"]}, "add --teacher MODEL"),
+        ({"teacher": "big", "teacher_option": ["price-in=1"]}, "--teacher-option: --price-out is missing"),
+        ({"teacher": "big", "teacher_option": ["think-buget=1"]}, "did you mean 'think-budget'"),
+        ({"teacher": "big", "teacher_option": ["thinking"]}, "write KEY=VALUE"),
+        ({"teacher": "big", "teacher_option": {"temperature": 99}}, "--temperature 99"),
+    ],
+)
+def test_a_wrong_option_of_the_teacher(settings: dict[str, Any], says: str) -> None:
+    with pytest.raises(UserError, match=says):
+        RaftSettings(**settings)
+
+
+def test_a_sample_that_is_too_long_for_the_student_takes_no_place_of_another() -> None:
+    drawn = [candidate("p", index, of_base=False) for index in range(4)]
+
+    def unfit(one: Any) -> Dropped | None:
+        return None if one.sample.index == 2 else Dropped.TOO_LONG
+
+    for selection in (select(drawn, str, Rules(per_problem=1), unfit), select_randomly(drawn, 1, 0, unfit)):
+        assert (selection.kept, selection.dropped[Dropped.TOO_LONG]) == ((drawn[2],), 3)
+
+
+def test_a_closing_tag_inside_a_program_is_not_the_end_of_thinking() -> None:
+    text = "```python\ndef answer(text):\n    return text.split('</think>')[-1]\n```"
+    assert split_thinking(Sample("p", 0, text)) == ("", text)
