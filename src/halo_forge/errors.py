@@ -241,6 +241,11 @@ def closest(word: str, known: Iterable[str], cutoff: float = 0.6) -> str | None:
     return folded[found[0]] if found else None
 
 
+def option_of(name: str) -> str:
+    """The command-line option for a setting: ``--top-p`` for ``top_p``."""
+    return f"--{name.replace('_', '-')}"
+
+
 def did_you_mean(word: str, known: Iterable[str]) -> str:
     """The closest of `known`, as a part of an error message; empty if none is close."""
     near = difflib.get_close_matches(word, list(known), n=1)

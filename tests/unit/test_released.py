@@ -1,10 +1,12 @@
 """What released versions offer keeps working: their names can be imported, and their commands have their options."""
 
+import pickle
 import subprocess
 import sys
 import tomllib
 from importlib import import_module
 from pathlib import Path
+from typing import Any
 
 import pytest
 import typer
@@ -12,7 +14,9 @@ import typer
 from halo_forge import _compat
 from halo_forge.cli.app import app
 
-RELEASED = tomllib.loads((Path(__file__).parents[1] / "golden" / "released.toml").read_text())
+GOLDEN = Path(__file__).parents[1] / "golden"
+RELEASED = tomllib.loads((GOLDEN / "released.toml").read_text())
+STUBS = Path(__file__).parents[2] / "src" / "halo_forge-stubs"
 
 
 @pytest.mark.parametrize("module", RELEASED["names"])
@@ -69,3 +73,43 @@ def test_the_former_module_compare_does_not_hide_the_function() -> None:
     )
     done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=False)
     assert "a.json" in done.stderr.splitlines()[-1]
+
+
+@pytest.mark.parametrize("module", sorted(RELEASED["names"].keys() - {"halo_forge.compare"}))
+def test_a_released_module_that_moved_has_a_stub_for_type_checkers(module: str) -> None:
+    stub = STUBS.joinpath(*module.split(".")[1:]).with_suffix(".pyi")
+    if (current := _compat.current_name(module)) == module:
+        assert not stub.exists()
+    else:
+        assert stub.read_text() == f"from {current} import *\n"
+
+
+def test_the_modules_of_a_moved_package_move_with_it() -> None:
+    from halo_forge.cluster import dispatch
+    from halo_forge.raft import loop
+
+    assert (dispatch.__name__, loop.__name__) == ("halo_forge.judge.cluster.dispatch", "halo_forge.training.raft.loop")
+    with pytest.raises(ModuleNotFoundError):
+        import_module("halo_forge.raft.never_there")
+
+
+def pickled_by_1_0(name: str) -> Any:
+    return pickle.loads((GOLDEN / "pickles" / f"{name}.pickle").read_bytes())
+
+
+def test_what_version_1_0_pickled_loads_whole() -> None:
+    result = pickled_by_1_0("result")
+    assert [name for name in type(result).model_fields if not hasattr(result, name)] == []
+    assert result.pass_at_k[1] == 0.5
+    assert "they scored the same" in pickled_by_1_0("comparison").headline
+    assert "needs more than 2 problems" in str(pickled_by_1_0("plan"))
+    assert (pickled_by_1_0("problem").hash, pickled_by_1_0("project").hash) == ("b79e387e2a1c3ddf", "38399b8123f3e56d")
+    assert (pickled_by_1_0("sample").text, pickled_by_1_0("verdict").score) == ("x", 0)
+
+
+@pytest.mark.slow
+def test_a_judge_and_an_environment_that_version_1_0_pickled_work() -> None:
+    with pickled_by_1_0("judge") as judge:
+        assert judge("def f(): return 1", tests="assert f() == 1").passed
+    with pickled_by_1_0("environment") as environment, environment.open("p0") as episode:
+        assert "42" in episode.run("echo $((6 * 7))")

@@ -6,7 +6,7 @@ A command inherits whole groups (see `typer_adapter`). Values are not checked he
 from __future__ import annotations
 
 import os
-from dataclasses import dataclass
+from dataclasses import dataclass, fields
 from functools import partial
 from typing import Annotated, Literal
 
@@ -347,6 +347,11 @@ class JudgingOptions(Options):
         ),
     ] = "auto"
     unsafe: Annotated[bool, Option("--unsafe", help="Run programs WITHOUT a sandbox, with your own rights.")] = False
+
+
+_WHERE_PROGRAMS_RUN = ("python", "workers", "cluster", "sandbox", "unsafe")
+VERDICT_OPTIONS = tuple(option.name for option in fields(JudgingOptions) if option.name not in _WHERE_PROGRAMS_RUN)
+"""The options that a command leaves out if it runs programs, but judges no answer."""
 
 
 @dataclass(frozen=True, kw_only=True)

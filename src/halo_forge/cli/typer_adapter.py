@@ -18,7 +18,7 @@ from typer.core import TyperCommand
 from halo_forge.errors import require_linux
 
 _COMMON = "Common options"
-_IS_BRIEF = "halo_forge.is_brief_help"
+_IS_BRIEF = "is_brief_help"
 _DEFAULT_IN_PARENTHESES = re.compile(r"\[default: \((.*)\)\]$")
 
 

@@ -17,6 +17,7 @@ from halo_forge.results.revisions import judges_in_words, prompt_revision_of, re
 from halo_forge.results.schema import Result
 from halo_forge.results.tries import AfterTries
 from halo_forge.sandbox.base import Tier, comparable_tier
+from halo_forge.verifiers.config import ALWAYS_RECORDED, DEFAULTS
 
 _MAX_TOKENS = ("sampling", "max_tokens")
 _AGENT = ("sampling", "agent")
@@ -25,13 +26,15 @@ _FEEDBACK = ("feedback",)
 _TIER = ("sandbox", "tier")
 # Settings in a result file by path, with their names for the reader. All `limits` are checked too.
 DECISIVE = {
-    ("verifier",): "verifier",
+    **{(name,): name.replace("_", " ") for name in DEFAULTS if name != "limits"},
     ("compile_flags",): "compiler flags",
     _TIER: "sandbox",
     _MAX_TOKENS: "max tokens",
 }
 ENGINE: dict[tuple[str, ...], str] = {("model", "engine"): "engine", ("model", "engine_version"): "engine's version"}
 LIMITS = {"cpu_s": "time limit (CPU seconds)", "memory_mb": "memory limit (MB)"}
+# These keys of ``sampling`` have a check or a warning of their own, or only say where other values came from.
+_NEVER_IMPLIED = ("max_tokens", "stop_after_code", "from_model", "left_to_server")
 _SHOWN_NAMES = 3
 _SHOWN_CHARACTERS = 60
 _EXACT_FLOAT = 2**53  # floats represent every whole number up to here exactly
@@ -291,9 +294,21 @@ def _setting(result: Result, path: tuple[str, ...]) -> Any:
     value: Any = result.run
     for step in path:
         if not isinstance(value, dict) or step not in value:
-            return _UNKNOWN
+            return _omitted_setting(result, path)
         value = value[step]
     return _UNKNOWN if value is None and path == _MAX_TOKENS else value  # a function's limit is its own
+
+
+def _omitted_setting(result: Result, path: tuple[str, ...]) -> Any:
+    """The value of a setting that a result lacks. halo-forge leaves its newer settings out at their defaults."""
+    if "halo_forge" not in result.run:
+        return _UNKNOWN
+    match path:
+        case (name,) if name in DEFAULTS and name not in ALWAYS_RECORDED:
+            return DEFAULTS[name]
+        case ("sampling", name) if "sampling" in result.run and name not in _NEVER_IMPLIED:
+            return "not set"
+    return _UNKNOWN
 
 
 def _object(value: Any) -> Mapping[str, Any]:

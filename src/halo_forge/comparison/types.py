@@ -10,6 +10,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from enum import StrEnum
 
+from halo_forge._compat.pickles import loads_older_pickles
 from halo_forge.comparison.gate import Gate
 from halo_forge.comparison.resources import TradeOff, trade_offs
 from halo_forge.results.schema import Result
@@ -69,6 +70,7 @@ class Change:
     b_samples: int
 
 
+@loads_older_pickles
 @dataclass(frozen=True, slots=True)
 class Pair:
     """The comparison of two results. If `why_not` is set, the results cannot be compared and only the names are set.

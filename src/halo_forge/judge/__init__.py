@@ -22,10 +22,10 @@ from halo_forge.errors import UserError, errors_about_keywords
 from halo_forge.judge.client import JudgingClient, no_verdict
 from halo_forge.problems.rows import read_row
 from halo_forge.types import Feedback, Language, Limits, Problem, Sample, Turn, Verdict
-from halo_forge.verifiers.config import JudgeConfig
+from halo_forge.verifiers.config import VERDICT_SETTINGS, JudgeConfig
 from halo_forge.verifiers.feedback import feedback
 
-_KEYWORDS = {name: name for name in ("workers", "python", "compile_flags", "sandbox")}
+_KEYWORDS = {name: name for name in ("workers", "python", "sandbox", *VERDICT_SETTINGS)}
 
 
 class Judge:
@@ -42,6 +42,7 @@ class Judge:
         python: str | os.PathLike[str] | None = None,
         compile_flags: str | Sequence[str] | None = None,
         sandbox: str = "auto",
+        **settings: Any,
     ) -> None:
         """Create a judge. No process is started yet.
 
@@ -51,13 +52,17 @@ class Judge:
             python: a virtual environment whose packages Python answers may use (docs/reference/sandbox.md).
             compile_flags: flags that replace the compiler's default ones. A single text is split as a shell would.
             sandbox: ``strict`` or ``confined``; by default the first of them that works.
+            settings: the other options that decide verdicts, such as ``verifier``.
         """
         if workers is not None and workers < 1:
             raise UserError(f"workers is {workers}; give at least 1, or leave it out for one for each CPU")
         if sandbox not in ("auto", "strict", "confined"):
             raise UserError(f"sandbox is {sandbox!r}; give 'auto', 'strict' or 'confined'")
+        if unknown := sorted(settings.keys() - set(VERDICT_SETTINGS)):
+            raise TypeError(f"Judge() got an unexpected keyword argument {unknown[0]!r}")
         self._workers = workers
         self._config = JudgeConfig(
+            **settings,
             limits=Limits() if limits is None else limits,
             compile_flags=_split_flags(compile_flags),
             python=None if python is None else os.path.abspath(python),
@@ -69,9 +74,15 @@ class Judge:
         self._closed = False
         _judges.add(self)
 
-    def __reduce__(self) -> tuple[type[Judge], tuple[Any, ...]]:
-        config = self._config
-        return Judge, (self._workers, config.limits, config.python, config.compile_flags, config.sandbox)
+    @staticmethod
+    def from_config(config: JudgeConfig, workers: int | None = None) -> Judge:
+        """A judge with settings that have been validated already."""
+        judge = Judge(workers)
+        judge._config = config
+        return judge
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return Judge.from_config, (self._config, self._workers)
 
     def __enter__(self) -> Judge:
         return self

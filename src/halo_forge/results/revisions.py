@@ -12,10 +12,11 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from halo_forge.errors import StoreError
+from halo_forge.errors import StoreError, option_of
 from halo_forge.results.schema import Result
 from halo_forge.store import RunFiles
-from halo_forge.types import Caveat, Limits
+from halo_forge.types import Caveat
+from halo_forge.verifiers.config import DEFAULTS, read_record
 from halo_forge.version import FIRST_PROMPT_REVISION, JUDGE_REVISION, UNRECORDED_REVISION
 
 MIXED_REVISIONS, OTHER_REVISION = "mixed_revisions", "other_revision"  # kinds of caveat
@@ -114,16 +115,17 @@ def _prompts(compared: Sequence[Result]) -> str:
 
 def _judging_options(result: Result) -> Iterator[str]:
     """The options that give `benchmark score` the result's settings. ``--unsafe`` is never suggested."""
-    usual = Limits()
-    for option, value, default in (
-        ("--verifier", result.setting("verifier"), "auto"),
-        ("--protocol", result.setting("protocol", "name"), None),
-        ("--time-limit", result.setting("limits", "cpu_s"), usual.cpu_s),
-        ("--memory-limit", result.setting("limits", "memory_mb"), usual.memory_mb),
-    ):
-        if value not in (None, default):
-            yield from (option, str(value))
-    if isinstance(flags := result.setting("compile_flags"), list):
-        yield f"--compile-flags={shlex.join(map(str, flags))}"
-    if result.setting("packages"):
-        yield from ("--python", "ENV")
+    record = read_record(result.run)
+    changed = {name: value for name, value in record.items() if name != "limits" and value != DEFAULTS[name]}
+    changed["protocol"] = result.setting("protocol", "name")
+    for name, limit in (("time_limit", "cpu_s"), ("memory_limit", "memory_mb")):
+        if record["limits"][limit] != DEFAULTS["limits"][limit]:
+            changed[name] = record["limits"][limit]
+    changed["python"] = "ENV" if result.setting("packages") else None
+    for name, value in changed.items():
+        if isinstance(value, bool):
+            yield option_of(name if value else f"no_{name}")
+        elif isinstance(value, list):  # with "=", because flags start with a hyphen
+            yield f"{option_of(name)}={shlex.join(map(str, value))}"
+        elif value is not None:
+            yield from (option_of(name), str(value))

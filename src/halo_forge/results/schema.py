@@ -20,6 +20,7 @@ from typing import Annotated, Any, Literal, Self
 from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Field, computed_field, model_validator
 from pydantic_core import PydanticCustomError
 
+from halo_forge._compat.pickles import with_new_fields
 from halo_forge._util.privacy import without_home
 from halo_forge._util.text_fields import Label
 from halo_forge.types import Caveat, Estimate, Feedback, JSONObject, Prices
@@ -55,6 +56,9 @@ class _ResultModel(BaseModel):
         json_schema_extra={"additionalProperties": False},
         defer_build=True,
     )
+
+    def __setstate__(self, state: dict[Any, Any]) -> None:
+        super().__setstate__(with_new_fields(type(self), state))
 
 
 def _omitted_if_empty(default: object) -> Any:

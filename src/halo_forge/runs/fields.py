@@ -28,7 +28,8 @@ from pydantic import (
     model_validator,
 )
 
-from halo_forge.errors import UserError, did_you_mean, pip_install, quote
+from halo_forge._compat.pickles import with_new_fields
+from halo_forge.errors import UserError, did_you_mean, option_of, pip_install, quote
 from halo_forge.metrics import Metric
 from halo_forge.report.tracking.base import TRACKERS
 
@@ -36,22 +37,20 @@ SCRIPTED = "scripted:"
 _MAX_SHARDS = 100_000
 _WORD = re.compile(r"[A-Za-z][\w./:-]*")
 _OWN_REQUEST_FIELDS = {
-    **{name: f"--{name.replace('_', '-')}" for name in ("model", "temperature", "top_p", "seed")},
+    **{name: option_of(name) for name in ("model", "temperature", "top_p", "seed")},
     **dict.fromkeys(("max_tokens", "max_completion_tokens", "max_output_tokens"), "--max-tokens"),
     **dict.fromkeys(("messages", "prompt", "input"), "--prompts and --system-prompt"),
     "n": "--samples",
 }
 
 
-def option(name: str) -> str:
-    """The command-line option for a field name: ``--top-p`` for ``top_p``."""
-    return f"--{name.replace('_', '-')}"
-
-
 class Settings(BaseModel):
     """Base class for immutable settings that are validated on creation. Invalid values raise `UserError`."""
 
     model_config = ConfigDict(frozen=True, extra="forbid", defer_build=True)
+
+    def __setstate__(self, state: dict[Any, Any]) -> None:
+        super().__setstate__(with_new_fields(type(self), state))
 
     @model_validator(mode="wrap")
     @classmethod
@@ -69,11 +68,11 @@ class Settings(BaseModel):
             if any(one["type"] == "path_type" and one["loc"][0] == name for one in error.errors()):
                 why = "give the path of a file with one id on each line" if name == "only" else "give a path"
             if first["type"] == "missing":
-                raise UserError(f"{option(name)} is missing") from None
-            raise UserError(f"{option(name)} {given[name]!r:.60}: {why}") from None
+                raise UserError(f"{option_of(name)} is missing") from None
+            raise UserError(f"{option_of(name)} {given[name]!r:.60}: {why}") from None
         for name, value in given.items():
             if isinstance(value, bool) and type(getattr(settings, name)) in (int, float):  # pydantic converts True to 1
-                raise UserError(f"{option(name)} {value}: give a number")
+                raise UserError(f"{option_of(name)} {value}: give a number")
         return settings
 
     def given(self) -> dict[str, Any]:
@@ -91,7 +90,7 @@ def allowed(is_allowed: Callable[[Any], bool], advice: str, fault: str | None = 
     def check(value: Any, info: ValidationInfo) -> Any:
         if value is not None and not is_allowed(value):
             shown = f"{value:g}" if isinstance(value, float) else value
-            typed = f"{option(str(info.field_name))} {shown}"
+            typed = f"{option_of(str(info.field_name))} {shown}"
             raise UserError(f"{typed}: {advice}" if fault is None else f"{typed} {fault}; {advice}")
         return value
 

@@ -19,8 +19,9 @@ from halo_forge.results.revisions import prompt_revision_of
 from halo_forge.sandbox.base import comparable_tier
 from halo_forge.store import RunStore
 from halo_forge.store.identity import differences
-from halo_forge.types import JSONObject, Limits, Problem
+from halo_forge.types import JSONObject, Problem
 from halo_forge.types.events import Listener, Note
+from halo_forge.verifiers.config import read_record
 
 FORMAT = 5  # increase it when a reader of problems is fixed, see `halo_forge.runs.earlier_versions`
 _VERSION = re.compile(r"(\S+ )?v?\d\S*")
@@ -32,7 +33,6 @@ DEVICES, _LOAD_TIME = "devices", "load_time"
 GROWING = ("engine_version", OMITTED, DEVICES)  # what a run's sessions add to the description of its model
 _MAY_CHANGE = ("samples", "problems", "shard", "tries", "feedback")  # within one run
 _SHOWN_PACKAGES = 3
-_JUDGING = ("verifier", "limits", "compile_flags", "sandbox")
 
 
 def stored_settings(settings: JSONObject, problems: ProblemSet) -> JSONObject:
@@ -147,11 +147,9 @@ def judging_differences(stored: JSONObject, requested: JSONObject) -> list[str]:
     Only tools that both sides list are compared, because a tool that one side lacks judged none of that side's
     programs.
     """
-    before: JSONObject = {name: stored.get(name) for name in _JUDGING}
-    after: JSONObject = {name: requested[name] for name in _JUDGING}
-    for settings in (before, after):
-        settings["sandbox"] = {"tier": comparable_tier(as_object(settings["sandbox"]).get("tier"))}
-    before["limits"] = {**asdict(Limits()), **as_object(stored.get("limits"))}  # a limit not stored had its default
+    before, after = read_record(stored), read_record(requested)
+    for record, run in ((before, stored), (after, requested)):
+        record["sandbox"] = {"tier": comparable_tier(as_object(run.get("sandbox")).get("tier"))}
     tools = as_object(stored.get("tools"))
     before["tools"] = {name: version for name, version in tools.items() if name in requested["tools"]}
     after["tools"] = {name: requested["tools"][name] for name in before["tools"]}

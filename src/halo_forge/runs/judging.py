@@ -8,7 +8,7 @@ import threading
 import time
 from collections.abc import Callable, Container, Iterable, Iterator
 from contextlib import AbstractContextManager
-from dataclasses import asdict, dataclass, replace
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, NamedTuple
 
 from halo_forge.answers.extract import program_digest
@@ -31,7 +31,7 @@ from halo_forge.types import JSONObject, Sample, TestStyle, Turn
 from halo_forge.types.events import Listener, Note
 from halo_forge.verifiers import special_judge
 from halo_forge.verifiers.base import JudgeContext, Verifier
-from halo_forge.verifiers.config import JudgeConfig
+from halo_forge.verifiers.config import ALWAYS_RECORDED, JudgeConfig
 from halo_forge.verifiers.protocol import ProtocolVerifier
 from halo_forge.verifiers.registry import AUTO, CUSTOM, compiles_only, judges_by_program
 from halo_forge.version import __version__
@@ -76,14 +76,13 @@ class Judging:
 
     def identity(self) -> JSONObject:
         """The part of a run's identity that decides verdicts."""
-        flags, python = self.context.compile_flags, self.context.python
+        python = self.context.python
         protocol = {} if self.protocol is None else {"protocol": self.protocol.identity()}
         return {
             "problems": {"name": self.problems.name, **self.problems.summary()},
+            **self.config.record(),
             "verifier": self.verifier.name,
             "tools": self.tools,
-            "limits": asdict(self.context.limits),
-            "compile_flags": None if flags is None else list(flags),
             "sandbox": {"tier": self.sandbox.tier.value},
             **({} if python is None else {"packages": python.packages}),
             **protocol,
@@ -95,7 +94,9 @@ class Judging:
         if self.problems.revision is not None:
             problems = {**problems, "source": self.problems.source, "revision": self.problems.revision}
         if self.protocol is not None:
-            protocol = {"protocol": {**self.protocol.identity(), "changed": self.protocol.changes(identity)}}
+            of_judge = {name: value for name, value in self.config.changed().items() if name not in ALWAYS_RECORDED}
+            changed = self.protocol.changes(identity) | of_judge
+            protocol = {"protocol": {**self.protocol.identity(), "changed": changed}}
         sandbox = with_tiers(identity["sandbox"], () if self.cluster is None else tuple(self.cluster.tiers))
         return {
             **identity,

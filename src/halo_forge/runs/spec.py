@@ -2,7 +2,8 @@
 
 Each field has the name of its option, and is annotated with its valid range. The command line, the keywords of
 `halo_forge.run` and the keys of a suite's file all use these fields. A field that has the same name as a field of
-`SamplingSettings` is passed automatically to the engines, the run's identity and the result.
+`SamplingSettings` is passed automatically to the engines, the run's identity and the result. The settings of the judge
+are inherited from `VerdictSettings`.
 
 Nothing is opened here. `halo_forge.runs.execute` checks whether the files and the model exist.
 """
@@ -19,7 +20,7 @@ from pydantic import AfterValidator, model_validator
 
 from halo_forge.answers.protocols import find_protocol
 from halo_forge.answers.protocols.base import HarnessProtocol
-from halo_forge.errors import UserError
+from halo_forge.errors import UserError, option_of
 from halo_forge.judge.client import default_workers
 from halo_forge.models.base import ReasoningEffort, SamplingSettings, is_url
 from halo_forge.models.fim import parse_template
@@ -34,7 +35,6 @@ from halo_forge.runs.fields import (
     between,
     check_trackers,
     ks_as_given,
-    option,
     parse_engine_options,
     parse_flags,
     parse_metrics,
@@ -45,7 +45,7 @@ from halo_forge.runs.fields import (
 )
 from halo_forge.sandbox.base import AUTO, SANDBOX_NAMES
 from halo_forge.types import Feedback, Limits, Prices, Problem, PromptStyle
-from halo_forge.verifiers.config import JudgeConfig
+from halo_forge.verifiers.config import VERDICT_SETTINGS, JudgeConfig, VerdictSettings
 from halo_forge.version import FIRST_PROMPT_REVISION, PROMPT_REVISION
 
 DEFAULT_SAMPLES = 20
@@ -66,10 +66,9 @@ _NOT_FOR_PROGRAMS = ("agent_format", "agent_config", "system_prompt")
 _NOT_PLAIN = ("protocol", "few_shot", "tries")  # `SamplingSettings` has these in another form than the spec
 
 
-class JudgingSettings(Settings):
+class JudgingSettings(Settings, VerdictSettings):
     """The settings that affect verdicts, and the sandbox or cluster that judges. ``None`` means the default."""
 
-    verifier: str = "auto"
     time_limit: Annotated[float | None, between(0.1, 3600, "seconds of CPU time")] = None
     memory_limit: Annotated[int | None, between(16, 1_048_576, "MB")] = None
     compile_flags: Annotated[Sequence[str] | None, parsed_by(parse_flags)] = None
@@ -103,9 +102,8 @@ class JudgingSettings(Settings):
     def judge_config(self, default_limits: Limits | None = None) -> JudgeConfig:
         """The configuration of the judge. `default_limits` are those of a problem set or a protocol."""
         return JudgeConfig(
-            verifier=self.verifier,
+            **{name: getattr(self, name) for name in VERDICT_SETTINGS},
             limits=self.limits(Limits() if default_limits is None else default_limits),
-            compile_flags=None if self.compile_flags is None else tuple(self.compile_flags),
             python=None if self.python is None else str(self.python),
             sandbox=self.sandbox,
             unsafe=self.unsafe,
@@ -142,7 +140,7 @@ class ScoreSettings(JudgingSettings):
             raise UserError(f"{missing} is missing; give both prices (0 is one), in US dollars for a million tokens")
         for name in ("price_cached", "price_cache_write"):
             if getattr(self, name) is not None and self.price_in is None:
-                raise UserError(f"{option(name)} needs the other prices; add --price-in and --price-out")
+                raise UserError(f"{option_of(name)} needs the other prices; add --price-in and --price-out")
         return self
 
     @property
@@ -259,12 +257,12 @@ class RunSettings(ScoreSettings):
     def _fits_an_agent(self) -> Self:
         given = self.given()
         if self.agent is False and (name := next((name for name in AGENT_SETTINGS if name in given), None)):
-            raise UserError(f"{option(name)} is for an agent, so it can't be combined with --no-agent")
+            raise UserError(f"{option_of(name)} is for an agent, so it can't be combined with --no-agent")
         if self.is_agent and (name := next((name for name in _NOT_FOR_AGENTS if name in given), None)):
             advice = "leave it or --agent out" if self.agent else "leave it out, or add --no-agent"
-            raise UserError(f"{option(name)} is for single answers, not for an agent; {advice}")
+            raise UserError(f"{option_of(name)} is for single answers, not for an agent; {advice}")
         if self.agent_program is not None and (name := next((one for one in _NOT_FOR_PROGRAMS if one in given), None)):
-            raise UserError(f"an agent program has its own prompts and tools; leave {option(name)} out")
+            raise UserError(f"an agent program has its own prompts and tools; leave {option_of(name)} out")
         if self.is_agent and self.prompt_style is PromptStyle.COMPLETION:
             raise UserError("an agent needs a chat; leave --prompt-style completion out")
         return self
@@ -315,7 +313,7 @@ class RunSettings(ScoreSettings):
 
     def chosen_sampling(self) -> dict[str, str]:
         """The names of the sampling settings that the user set, each mapped to the option that set it."""
-        chosen = {name: option(name) for name in self._given_sampling()}
+        chosen = {name: option_of(name) for name in self._given_sampling()}
         return chosen | ({"temperature": "--greedy"} if self.greedy else {})
 
 
@@ -339,7 +337,9 @@ class RunSpec(RunSettings):
             return self
         for name in self.given():
             if name not in (*ScoreSettings.model_fields, "prompts", "samples_file"):
-                raise UserError(f"{option(name)} is for sampling from a model, and these samples exist; leave it out")
+                raise UserError(
+                    f"{option_of(name)} is for sampling from a model, and these samples exist; leave it out"
+                )
         return self
 
     def _check_function(self) -> None:
@@ -348,7 +348,7 @@ class RunSpec(RunSettings):
         of_engines = ("protocol", "sampling", "engine", "engine_option", "concurrency", *self._given_sampling())
         for name in self.given():
             if name in of_engines and name not in ("system_prompt", "prompt_revision"):
-                raise UserError(f"{option(name)} cannot be applied to a model that is a function; leave it out")
+                raise UserError(f"{option_of(name)} cannot be applied to a model that is a function; leave it out")
 
     def _check_samples_each(self) -> None:
         if self.model is None:
@@ -385,7 +385,7 @@ class RunSpec(RunSettings):
         if self.agent is False:
             del given["agent"]
         if (name := next((name for name in _NOT_FOR_GAPS if name in given), None)) is not None:
-            raise UserError(f"{option(name)} is not for fill-in-the-middle, whose prompts are raw; leave it out")
+            raise UserError(f"{option_of(name)} is not for fill-in-the-middle, whose prompts are raw; leave it out")
         if self.prompt_style is PromptStyle.CHAT or callable(self.model):
             what = "a model that is a function gets a chat" if callable(self.model) else "--prompt-style is chat"
             raise UserError(f"fill-in-the-middle needs raw prompts, and {what}")

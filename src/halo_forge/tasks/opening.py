@@ -71,7 +71,8 @@ def open_judge(config: JudgeConfig, cancel: threading.Event | None = None) -> Op
     python = None if config.python is None else find_interpreter(config.python)
     sandbox = open_sandbox(unsafe=config.unsafe, tier=named_tier(config.sandbox), cancel=cancel)
     try:
-        context = JudgeContext(sandbox, config.limits, config.compile_flags, python, cancel, config.serves_clients)
+        flags = None if config.compile_flags is None else tuple(config.compile_flags)
+        context = JudgeContext(sandbox, config.limits, flags, python, cancel, config.serves_clients, config)
         return OpenJudge(sandbox, context, *open_tasks(config.verifier, context))
     except BaseException:
         sandbox.close()

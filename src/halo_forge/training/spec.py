@@ -11,8 +11,8 @@ from typing import Annotated, Any, Literal, Self
 
 from pydantic import AfterValidator, BeforeValidator, model_validator
 
-from halo_forge.errors import UserError, quote
-from halo_forge.runs.fields import PathName, Settings, allowed, option, parsed_by
+from halo_forge.errors import UserError, option_of, quote
+from halo_forge.runs.fields import PathName, Settings, allowed, parsed_by
 from halo_forge.runs.spec import RunSettings, StyleName
 from halo_forge.training.enums import DEFAULT_LAYERS, Control, Keep, KeepMerged, Layers
 from halo_forge.training.job import DEFAULT_STEPS, TrainSettings
@@ -70,7 +70,7 @@ def _must(is_allowed: Callable[[Any], bool], advice: str) -> AfterValidator:
 def _one_of(kind: type[StrEnum], setting: str) -> BeforeValidator:
     def parse(name: Any) -> StrEnum:
         if name not in tuple(kind):
-            raise UserError(f"{option(setting)} {name}: give {' or '.join(kind)}")
+            raise UserError(f"{option_of(setting)} {name}: give {' or '.join(kind)}")
         return kind(name)
 
     return parsed_by(parse)
@@ -193,7 +193,7 @@ class RaftSettings(LoraSettings, RunSettings):
     @model_validator(mode="after")
     def _fits_training(self) -> Self:
         for name in sorted(self.given().keys() & NOT_FOR_RAFT):
-            raise UserError(f"{option(name)} is for a single run, not for training; leave it out")
+            raise UserError(f"{option_of(name)} is for a single run, not for training; leave it out")
         self.phase_settings()
         if self.teacher is None and self.teacher_option:
             raise UserError("--teacher-option is a setting of the teacher; add --teacher MODEL")

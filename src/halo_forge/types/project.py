@@ -15,6 +15,7 @@ from fnmatch import fnmatchcase
 from functools import cached_property
 
 from halo_forge import _compat
+from halo_forge._compat.pickles import loads_older_pickles
 from halo_forge.types.work import StoredWork, Work
 
 PLACEHOLDER = "raise NotImplementedError  # write this body"
@@ -160,6 +161,7 @@ class Roles:
         return frozenset(self.supplied)
 
 
+@loads_older_pickles
 @dataclass(frozen=True, slots=True)
 class Commit:
     """What a project has in addition if it was made from a commit (docs/reference/commits.md).

@@ -5,11 +5,12 @@ from __future__ import annotations
 import threading
 import time
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import Protocol
 
 from halo_forge.sandbox.base import Command, ResourceLimits, Sandbox
 from halo_forge.types import Execution, KilledBy, Language, Limits, Outcome, Problem, Sample, Verdict
+from halo_forge.verifiers.config import VerdictSettings
 from halo_forge.verifiers.python.interpreter import Interpreter, own_interpreter
 from halo_forge.verifiers.python.shipped import executor
 
@@ -93,6 +94,7 @@ class JudgeContext:
     python: Interpreter | None = None  # None: the one that runs halo-forge, with only the standard library
     cancel: threading.Event | None = None  # the sandbox's, for work outside it
     serves_clients: bool = False  # see `JudgeConfig`
+    settings: VerdictSettings = field(default_factory=VerdictSettings)
 
     @property
     def interpreter(self) -> Interpreter:

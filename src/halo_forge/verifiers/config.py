@@ -1,30 +1,81 @@
-"""`JudgeConfig`: everything that is needed to open a judge. It is plain data, so it can be sent to another machine."""
+"""The one declaration of the judge's settings. They are plain data, so they can be sent to another machine.
+
+A run's record, the checks for resuming and for comparing, the server and the cluster are all derived from it.
+"""
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+import json
+from collections.abc import Mapping, Sequence
+from dataclasses import asdict, dataclass, field, fields
+from typing import Any
 
-from halo_forge.types import Limits
+from halo_forge.types import JSONObject, Limits
+
+# Every release has recorded these. Any other setting is left out at its default, so that stored runs still match.
+ALWAYS_RECORDED = ("verifier", "limits", "compile_flags")
 
 
-@dataclass(frozen=True, slots=True)
-class JudgeConfig:
-    """How programs are judged. `halo_forge.tasks.opening.open_judge` takes it.
+@dataclass(frozen=True, kw_only=True)
+class VerdictSettings:
+    """The user's settings that decide verdicts, and that reach the verifiers as they are. Add a new one here.
+
+    Each field is also a field of a run's spec, and a keyword of `halo_forge.Judge`. Verifiers find it in
+    `JudgeContext.settings`.
 
     Attributes:
         verifier: the verifier's name; ``auto`` chooses one by the problem's language.
-        limits: the limits for problems that have none of their own.
         compile_flags: flags that replace the toolchain's default ones.
+    """
+
+    verifier: str = "auto"
+    compile_flags: Sequence[str] | None = None
+
+
+VERDICT_SETTINGS = tuple(setting.name for setting in fields(VerdictSettings))
+
+
+@dataclass(frozen=True, kw_only=True)
+class JudgeConfig(VerdictSettings):
+    """Everything that `halo_forge.tasks.opening.open_judge` needs. Pass it on whole.
+
+    Attributes:
+        limits: the limits for problems that have none of their own.
         python: the path of the virtual environment in which Python runs.
         sandbox: ``strict``, ``confined``, or ``auto`` for the first of them that works.
         unsafe: whether programs run without any sandbox.
         serves_clients: whether the problems come from a server's clients, who must not choose what is downloaded.
     """
 
-    verifier: str = "auto"
     limits: Limits = field(default_factory=Limits)
-    compile_flags: tuple[str, ...] | None = None
-    python: str | None = None
-    sandbox: str = "auto"
-    unsafe: bool = False
-    serves_clients: bool = False
+    # A run records what these lead to on its machine instead: the environment's packages, and the sandbox's tier.
+    python: str | None = field(default=None, metadata={"recorded": False})
+    sandbox: str = field(default="auto", metadata={"recorded": False})
+    unsafe: bool = field(default=False, metadata={"recorded": False})
+    serves_clients: bool = field(default=False, metadata={"recorded": False})
+
+    def changed(self) -> JSONObject:
+        """The recorded settings that differ from their defaults, as JSON."""
+        return {name: value for name, value in _as_json(self).items() if value != DEFAULTS[name]}
+
+    def record(self) -> JSONObject:
+        """The settings as a run stores them, and as its result shows them."""
+        return {name: DEFAULTS[name] for name in ALWAYS_RECORDED} | self.changed()
+
+
+def read_record(run: Mapping[str, Any]) -> JSONObject:
+    """The judge's settings in a stored run or a result, with the defaults of those that it does not have."""
+    record = {name: run.get(name, default) for name, default in DEFAULTS.items()}
+    stored_limits = record["limits"] if isinstance(record["limits"], dict) else {}
+    return record | {"limits": DEFAULTS["limits"] | stored_limits}
+
+
+def _as_json(config: JudgeConfig) -> JSONObject:
+    values = asdict(config)
+    recorded = {one.name: values[one.name] for one in fields(config) if one.metadata.get("recorded", True)}
+    as_stored: JSONObject = json.loads(json.dumps(recorded))  # a tuple becomes a list, as in a file
+    return as_stored
+
+
+DEFAULTS = _as_json(JudgeConfig())
+"""Every recorded setting with its default."""

@@ -15,15 +15,8 @@ from dataclasses import dataclass, field, replace
 from halo_forge.errors import UserError
 from halo_forge.types import JSONObject, Language, Limits, Problem, PromptStyle, Sample, SampleForm
 
-_SETTINGS_NO_HARNESS_USES = (
-    "top_k",
-    "min_p",
-    "presence_penalty",
-    "repetition_penalty",
-    "thinking",
-    "reasoning_effort",
-    "request_fields",
-)
+# Any other setting of sampling departs from a protocol that does not have it.
+_NO_DEPARTURE = ("top_p", "seed", "prompt_revision", "from_model", "left_to_server")
 
 
 def continues_code(problem: Problem) -> bool:
@@ -119,7 +112,8 @@ class HarnessProtocol:
         if self.temperature == sampling.get("temperature") == 0:
             del own["top_p"]  # changes nothing about greedy sampling
         changed = {name: sampling[name] for name in own if name in sampling and sampling[name] != own[name]}
-        changed |= {name: sampling[name] for name in _SETTINGS_NO_HARNESS_USES if sampling.get(name) is not None}
+        others = (name for name in sampling if name not in (*own, *_NO_DEPARTURE))
+        changed |= {name: sampling[name] for name in others if sampling[name] is not None}
         if "samples" in run and run["samples"] != self.samples:
             changed["samples"] = run["samples"]
         limits = {"cpu_s": self.limits.cpu_s, "memory_mb": self.limits.memory_mb}

@@ -42,7 +42,7 @@ class FromRepoOptions(JudgingOptions):
         "fresh",
     )
     LEFT_OUT: ClassVar = {
-        "verifier": "a repository's own tests judge its problems",
+        **dict.fromkeys(options.VERDICT_OPTIONS, "a repository's own tests judge its problems"),
         "time_limit": "each problem gets a limit from the time that its original takes",
         "memory_limit": "a problem stores no memory limit; give it to the run",
         "compile_flags": "a repository is built with its own flags",

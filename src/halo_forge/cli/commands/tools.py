@@ -89,10 +89,7 @@ class PrepareOptions(ProblemOptions, JudgingOptions):
     COMMON = ("limit", "only", "fresh")
     LEFT_OUT: ClassVar = {
         "prompts": "the set is the command's argument",
-        "verifier": "projects bring their own commands",
-        "time_limit": "no answer is judged",
-        "memory_limit": "no answer is judged",
-        "compile_flags": "projects bring their own commands",
+        **dict.fromkeys(options.VERDICT_OPTIONS, "no answer is judged"),
         "workers": "dependencies are prepared one after another, because some need others",
         "cluster": "each machine of a cluster prepares its own when a run starts",
     }

@@ -10,14 +10,13 @@ from halo_forge.cli.commands.export import ModelExportOptions
 from halo_forge.cli.terminal import err, out, print_json, stoppable
 from halo_forge.cli.typer_adapter import given
 from halo_forge.comparison.gate import GateOutcome
-from halo_forge.errors import UserError
+from halo_forge.errors import UserError, option_of
 from halo_forge.models.gguf import file_size
 from halo_forge.report.decision_text import render, to_json
 from halo_forge.report.progress import Display
 from halo_forge.report.terminal import warning
 from halo_forge.runs.experiments.decide import DECISION_FILE
 from halo_forge.runs.experiments.decide_settings import DecideSettings
-from halo_forge.runs.fields import option
 from halo_forge.training.exporting.model import Check, ModelExport, export_model
 from halo_forge.training.exporting.spec import ModelExportSpec
 from halo_forge.types import JSONObject
@@ -58,7 +57,7 @@ def _check(options: ModelExportOptions) -> Check | None:
     if options.check is not None:
         return Check.of(options.check, chosen)
     for name in chosen:
-        raise UserError(f"{option(name)} is an option of the check; add --check SET, or leave it out")
+        raise UserError(f"{option_of(name)} is an option of the check; add --check SET, or leave it out")
     return None
 
 

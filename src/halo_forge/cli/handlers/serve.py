@@ -15,13 +15,11 @@ from halo_forge.cli import STOPPED
 from halo_forge.cli.commands.serve import ServeOptions
 from halo_forge.cli.terminal import note, stoppable
 from halo_forge.cli.typer_adapter import given
-from halo_forge.errors import UserError, pip_install, quote, quote_path
+from halo_forge.errors import UserError, option_of, pip_install, quote, quote_path
 from halo_forge.integrations.environment import SETTINGS, Environment
 from halo_forge.integrations.serve.nemo_gym import folder
 from halo_forge.judge import Judge
-from halo_forge.runs.fields import option
 from halo_forge.runs.spec import JudgingSettings
-from halo_forge.verifiers.config import JudgeConfig
 
 if TYPE_CHECKING:
     from halo_forge.integrations.serve.sessions import Sessions
@@ -39,14 +37,6 @@ class _CommandLineEnvironment(Environment):
     """An environment whose errors name options, because its settings come from the command line."""
 
     _KEYWORDS: ClassVar = {}
-
-
-class _ServerJudge(Judge):
-    """A judge that knows that its problems come from clients."""
-
-    def __init__(self, workers: int, config: JudgeConfig) -> None:
-        super().__init__(workers, config.limits, config.python, config.compile_flags, config.sandbox)
-        self._config = replace(self._config, serves_clients=True)
 
 
 def run_server(options: ServeOptions) -> int:
@@ -68,7 +58,7 @@ def run_server(options: ServeOptions) -> int:
         _open_sessions(options) as sessions,  # may build for minutes, and until then Ctrl-C ends the process at once
         stoppable(),
         closing(Programs(config, workers)) as programs,
-        closing(_ServerJudge(workers, config)) as judge,
+        closing(Judge.from_config(replace(config, serves_clients=True), workers)) as judge,
     ):
         server = JudgeServer(
             judge, programs, workers=workers, queue=options.queue, token=options.token, sessions=sessions
@@ -106,7 +96,7 @@ def _open_sessions(options: ServeOptions) -> Iterator[Sessions | None]:
     if options.prompts is None:
         for name, value in given(options, _OF_SESSIONS).items():
             if value is not False:
-                raise UserError(f"{option(name)} is for the episodes of an agent; add --prompts SET")
+                raise UserError(f"{option_of(name)} is for the episodes of an agent; add --prompts SET")
         yield None
         return
     most = _SESSIONS if options.sessions is None else options.sessions

@@ -10,12 +10,13 @@ from typing import Annotated, Self
 
 from pydantic import Field, model_validator
 
-from halo_forge.errors import UserError
+from halo_forge.errors import UserError, option_of
 from halo_forge.problems.selection import Selection
-from halo_forge.runs.fields import PathName, between, option, parsed_by, several
+from halo_forge.runs.fields import PathName, between, parsed_by, several
 from halo_forge.runs.spec import JudgingSettings
+from halo_forge.verifiers.config import VERDICT_SETTINGS
 
-NOT_FOR_FROM_REPO = ("verifier", "time_limit", "memory_limit", "compile_flags", "cluster")
+NOT_FOR_FROM_REPO = (*VERDICT_SETTINGS, "time_limit", "memory_limit", "cluster")
 """The judging settings that making a set does not take. `halo_forge.cli.commands.from_repo` has the reason for each."""
 
 
@@ -50,7 +51,7 @@ class FromRepoSettings(JudgingSettings):
     @model_validator(mode="after")
     def _fits_repositories(self) -> Self:
         for name in sorted(self.given().keys() & NOT_FOR_FROM_REPO):
-            raise UserError(f"{option(name)} is for judging answers, not for making a set; leave it out")
+            raise UserError(f"{option_of(name)} is for judging answers, not for making a set; leave it out")
         if self.test is not None and not self.test.strip():
             raise UserError("--test is empty; give a command that runs the tests")
         if self.fill_in is not None and self.asks_for_commits:

@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Any, ClassVar, NamedTuple, Self
 from halo_forge._util.remote import RemoteObject
 from halo_forge.errors import JudgeError, UserError, did_you_mean, errors_about_keywords, quote, require_linux
 from halo_forge.types import JSONObject, Verdict
+from halo_forge.verifiers.config import VERDICT_SETTINGS
 
 if TYPE_CHECKING:
     from halo_forge.integrations.environment.trl import TrlRollouts
@@ -26,7 +27,8 @@ if TYPE_CHECKING:
 SETTINGS = (
     *("limit", "only", "since", "until", "shuffle", "shard"),
     *("agent_format", "agent_config", "max_steps", "system_prompt"),
-    *("time_limit", "memory_limit", "compile_flags", "python", "workers", "cluster", "sandbox"),
+    *("time_limit", "memory_limit", "python", "workers", "cluster", "sandbox"),
+    *(name for name in VERDICT_SETTINGS if name != "verifier"),
 )
 """The settings of a run that an environment takes too."""
 OVER = "The episode is over, so the command was not run."

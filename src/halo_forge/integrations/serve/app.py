@@ -362,7 +362,8 @@ class JudgeServer:
             "workers": self._workers,
             "installation": asdict(there),
             "sandbox": self._programs.tier,
-            "compile_flags": self._programs.compile_flags,
+            "compile_flags": self._programs.config.compile_flags,
+            "settings": self._programs.config.changed(),
         }
 
     async def _get_reward(self, body: bytes) -> JSONObject | float:

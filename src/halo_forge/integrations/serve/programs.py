@@ -95,7 +95,7 @@ class Programs:
         self._context, self._verifier = self._judge.context, self._judge.verifier
         self._python = self._context.interpreter
         self.tier, self.notice = self._judge.sandbox.tier, self._judge.sandbox.notice
-        self.compile_flags = config.compile_flags
+        self.config = config
         self._threads = ThreadPoolExecutor(workers, "halo-forge-programs")
         self._builds: OrderedDict[ProgramToRun, BuildResult] = OrderedDict()
         self._build_locks: WeakValueDictionary[ProgramToRun, asyncio.Lock] = WeakValueDictionary()  # while one is used

@@ -1,6 +1,6 @@
 """Servers of ``halo-forge serve`` that judge for a run, without Ray.
 
-Limits: a server judges with the default compiler flags, and prepares no dependencies. Every request carries its
+Limits: a server judges with the default `VerdictSettings`, and prepares no dependencies. Every request carries its
 problem, so large tests are judged faster on a Ray cluster.
 """
 
@@ -15,7 +15,7 @@ from urllib.parse import urlsplit
 
 import httpx
 
-from halo_forge.errors import JudgeError, ToolchainError, UserError, first_line
+from halo_forge.errors import JudgeError, ToolchainError, UserError, first_line, option_of
 from halo_forge.judge.cluster.dispatch import JudgeLost, ProcessorsBusy, SampleToJudge
 from halo_forge.judge.cluster.node import Installation, NodeJob
 from halo_forge.problems.wire import to_wire
@@ -44,8 +44,9 @@ class ServerCluster:
             UserError: servers cannot judge with these settings.
         """
         config = job.config
-        if config.verifier != AUTO or config.compile_flags is not None or config.unsafe:
-            raise UserError("--verifier, --compile-flags and --unsafe are not for servers that judge; leave them out")
+        option = "--unsafe" if config.unsafe else _unsupported_option(config.changed())
+        if option is not None:
+            raise UserError(f"{option} is not for servers that judge; leave it out")
         if config.sandbox != AUTO:
             raise UserError("--sandbox is not for servers that judge; give it to halo-forge serve")
         limits = config.limits
@@ -101,8 +102,8 @@ class ServerJudge:
         about = response.json()
         if (difference := self._here.difference(Installation(**about["installation"]))) is not None:
             raise self._refused(difference)
-        if about["compile_flags"] is not None:
-            raise self._refused("it was started with --compile-flags")
+        if (option := _unsupported_option(about["settings"])) is not None:
+            raise self._refused(f"it was started with {option}")
         self.cpus = about["workers"]
         return str(about["sandbox"])
 
@@ -158,6 +159,11 @@ class ServerJudge:
     def _refused(self, why: str) -> ToolchainError:
         self._client.close()
         return ToolchainError(why)
+
+
+def _unsupported_option(changed: JSONObject) -> str | None:
+    """An option that requests can't carry, among the changed settings of a run or a server. They do carry limits."""
+    return next((option_of(name) for name in changed if name != "limits"), None)
 
 
 def _with_own_limits(problem: Problem, of_run: Limits) -> Problem:

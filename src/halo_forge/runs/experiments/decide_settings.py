@@ -7,8 +7,8 @@ from typing import Annotated, Any, Literal, Self
 
 from pydantic import model_validator
 
-from halo_forge.errors import UserError
-from halo_forge.runs.fields import between, option, parsed_by, several
+from halo_forge.errors import UserError, option_of
+from halo_forge.runs.fields import between, parsed_by, several
 from halo_forge.runs.spec import RunSettings
 
 # Settings of a run that the looks set themselves, or that are for a single result.
@@ -27,7 +27,7 @@ class DecideSettings(RunSettings):
     def _fits_looks(self) -> Self:
         for name in self.given().keys() & NOT_FOR_DECIDE:
             advice = "give --max-samples" if name == "samples" else "leave it out"
-            raise UserError(f"{option(name)} is for a single run; {advice}")
+            raise UserError(f"{option_of(name)} is for a single run; {advice}")
         if len(self.model_name) not in (0, 2):
             raise UserError("--model-name is for both models; give two names, the baseline's first")
         return self

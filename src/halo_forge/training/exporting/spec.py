@@ -12,8 +12,8 @@ from typing import Annotated, Literal, Self
 
 from pydantic import model_validator
 
-from halo_forge.errors import UserError
-from halo_forge.runs.fields import PathName, Settings, at_least, option
+from halo_forge.errors import UserError, option_of
+from halo_forge.runs.fields import PathName, Settings, at_least
 
 PARQUET, JSONL = ".parquet", ".jsonl"
 _OF_SETS = ("limit", "since", "until", "shuffle")
@@ -49,7 +49,7 @@ class ExportSettings(Settings):
         exported = "a problem set" if self.is_of_a_set else "results"
         for name in sorted(self.given().keys() & (_OF_RESULTS if self.is_of_a_set else _OF_SETS)):
             raise UserError(
-                f"--format {self.format} exports {exported}, so {option(name)} does not apply; leave it out"
+                f"--format {self.format} exports {exported}, so {option_of(name)} does not apply; leave it out"
             )
         return self
 
@@ -102,5 +102,5 @@ class ModelExportSpec(Settings):
     def _converts_or_checks(self) -> Self:
         if self.gguf is not None:
             for name in sorted(self.given().keys() & {"quantization", "imatrix", "llama_cpp"}):
-                raise UserError(f"--gguf names a file that exists, so {option(name)} does not apply; leave one out")
+                raise UserError(f"--gguf names a file that exists, so {option_of(name)} does not apply; leave one out")
         return self

@@ -1,0 +1,126 @@
+"""Changes each setting in turn: the record, resuming, `compare`, the server and the cluster all have to notice."""
+
+from __future__ import annotations
+
+import json
+import pickle
+import shutil
+import threading
+from dataclasses import fields
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from halo_forge.comparison.checks import obstacles, setting_differences
+from halo_forge.errors import JudgedDifferently, UserError, option_of
+from halo_forge.judge import Judge
+from halo_forge.judge.cluster.node import Installation, NodeJob
+from halo_forge.judge.cluster.servers import ServerCluster
+from halo_forge.models.base import SamplingSettings
+from halo_forge.results.revisions import how_to_judge_again
+from halo_forge.results.schema import Result
+from halo_forge.runs.execute import execute
+from halo_forge.runs.identity import run_differences
+from halo_forge.runs.spec import JudgingSettings, RunSpec
+from halo_forge.training.spec import RaftSpec
+from halo_forge.verifiers.config import VERDICT_SETTINGS, JudgeConfig
+from halo_forge.version import __version__
+from support.comparing import RUN, result
+
+# A switch needs no entry here. Any other new setting does.
+OTHER_VALUES: dict[str, Any] = {
+    "verifier": "custom",
+    "compile_flags": ("-O0",),
+    "time_limit": 2.5,
+    "memory_limit": 300,
+    "temperature": 0.3,
+    "top_p": 0.5,
+    "max_tokens": 77,
+    "seed": 5,
+    "system_prompt": "Be brief.",
+    "prompt_style": "completion",
+    "prompt_revision": 1,
+    "stop": ("END",),
+    "think_budget": 100,
+    "top_k": 7,
+    "min_p": 0.1,
+    "presence_penalty": 0.5,
+    "repetition_penalty": 1.1,
+    "reasoning_effort": "low",
+    "fim_template": "starcoder",
+}
+WHERE_PROGRAMS_RUN = {"workers", "cluster", "sandbox", "unsafe", "python"}  # tests/e2e has the tier and the packages
+OF_JUDGING = [name for name in JudgingSettings.model_fields if name not in WHERE_PROGRAMS_RUN]
+WITH_OWN_RECORD = {"protocol", "few_shot", "tries"}
+OF_SAMPLING = [
+    one.name for one in fields(SamplingSettings) if one.name in RunSpec.model_fields.keys() - WITH_OWN_RECORD
+]
+PROBLEM = {"id": "p", "prompt": "Pass.", "language": "bash", "command": "true"}
+
+
+def changed(name: str) -> dict[str, Any]:
+    return {name: OTHER_VALUES.get(name, not RunSpec.model_fields[name].default)}
+
+
+def run(folder: Path, output: str, **settings: Any) -> Result:
+    model = f"scripted:{folder / 'answers.jsonl'}"
+    spec = RunSpec(prompts=[PROBLEM], model=model, samples=1, output=folder / output, **settings)
+    return execute(spec, lambda event: None, threading.Event())
+
+
+@pytest.fixture(scope="module")
+def baseline(tmp_path_factory: pytest.TempPathFactory) -> tuple[Path, Result]:
+    folder = tmp_path_factory.mktemp("baseline")
+    (folder / "answers.jsonl").write_text(json.dumps({"problem_id": "p", "text": "echo"}))
+    return folder, run(folder, "base.json")
+
+
+@pytest.mark.parametrize("name", OF_JUDGING)
+def test_a_setting_of_the_judge_is_recorded_resumed_and_compared(
+    name: str, baseline: tuple[Path, Result], tmp_path: Path
+) -> None:
+    folder, before = baseline
+    shutil.copytree(folder, tmp_path, dirs_exist_ok=True)
+    with pytest.raises(JudgedDifferently):
+        run(tmp_path, "base.json", **changed(name))
+
+    after = run(tmp_path, "base.json", rejudge=True, **changed(name))
+    assert run(tmp_path, "base.json", **changed(name)).run == after.run
+    assert len(obstacles([before, after])) == 1
+    assert option_of(name) in how_to_judge_again(after, [after])
+    assert option_of(name) not in how_to_judge_again(before, [before])
+    with pytest.raises(JudgedDifferently):
+        run(tmp_path, "base.json")
+
+
+@pytest.mark.parametrize("name", OF_JUDGING)
+def test_a_setting_of_the_judge_reaches_other_processes_and_a_training(name: str) -> None:
+    config = JudgingSettings(**changed(name)).judge_config()
+    assert len(config.changed()) == 1
+    assert pickle.loads(pickle.dumps(Judge.from_config(config)))._config == config
+    assert RaftSpec(model="m", prompts="demo", **changed(name)).phase_settings().judge_config() == config
+
+
+@pytest.mark.parametrize("name", VERDICT_SETTINGS)
+def test_servers_are_refused_a_setting_that_requests_do_not_carry(name: str) -> None:
+    job = NodeJob(JudgeConfig(**changed(name)), frozenset())
+    with pytest.raises(UserError, match=f"{option_of(name)} is not for servers"):
+        ServerCluster([], job, {}, Installation("1", {}, {}))
+    assert Judge(**changed(name))._config == job.config
+
+
+def test_the_judge_takes_no_keyword_that_removes_its_sandbox() -> None:
+    with pytest.raises(TypeError, match="unsafe"):
+        Judge(unsafe=True)
+
+
+@pytest.mark.parametrize("name", OF_SAMPLING)
+def test_a_setting_of_sampling_is_recorded_resumed_and_compared(name: str) -> None:
+    specs = [RunSpec(prompts="demo", model="m", **settings) for settings in ({}, changed(name))]
+    records = [json.loads(json.dumps(spec.sampling_settings().identity())) for spec in specs]
+    runs = [RUN | {"halo_forge": __version__, "sampling": record} for record in records]
+    assert len(run_differences(*runs)) == 1
+
+    results = [result(str(number), [(1, 1)], one) for number, one in enumerate(runs)]
+    assert bool(setting_differences(results)) == (name != "seed")  # another seed is what a comparison expects

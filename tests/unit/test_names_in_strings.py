@@ -1,0 +1,75 @@
+"""Names that only a string holds, so that no type checker notices when they move: modules, and keys of a result."""
+
+from __future__ import annotations
+
+import re
+from importlib.util import find_spec
+from pathlib import Path
+from pkgutil import resolve_name
+
+import pytest
+
+import halo_forge
+from halo_forge import _compat
+
+pytestmark = pytest.mark.slow
+
+SOURCE = Path(halo_forge.__file__).parent
+DOTTED = re.compile(r"\bhalo_forge(?:\.\w+)+(?::\w+)?")  # halo_forge.runs.dry_run:dry_run
+NO_MODULES = {  # file names, groups of entry points, and a tracker's tag
+    *("halo_forge.json", "halo_forge.jsonl", "halo_forge.yaml"),
+    *("halo_forge.engines", "halo_forge.formats", "halo_forge.id"),
+}
+EXTRAS = ("torch", "transformers", "ray", "inspect_ai", "nemo_gym", "aiohttp", "vllm", "openvino", "peft", "trl")
+
+
+@pytest.fixture(scope="module")
+def texts() -> list[str]:
+    files = [*SOURCE.rglob("*.py"), *SOURCE.rglob("*.sh"), SOURCE.parents[1] / "pyproject.toml"]
+    return [file.read_text() for file in files if SOURCE / "_compat" not in file.parents]
+
+
+def is_found(name: str) -> bool:
+    if _compat.current_name(name) != name:
+        return False  # it would work, but only through `_compat`
+    try:
+        resolve_name(name if ":" in name or not _is_module(name) else f"{name}:")
+    except ModuleNotFoundError as error:
+        return error.name in EXTRAS  # the module is there, and needs an extra
+    except AttributeError:
+        return False
+    return True
+
+
+def _is_module(name: str) -> bool:
+    try:
+        return find_spec(name) is not None
+    except ModuleNotFoundError:  # its parent is no package
+        return False
+
+
+def test_every_module_that_a_string_or_a_comment_names_can_be_imported(texts: list[str]) -> None:
+    lines = (line for text in texts for line in text.splitlines() if not re.match(r" *(from|import) halo_forge", line))
+    names = {name for line in lines for name in DOTTED.findall(line)} - NO_MODULES
+    assert len(names) > 100
+    assert [name for name in sorted(names) if not is_found(name)] == []
+
+
+def test_every_command_has_its_handler() -> None:
+    handlers = re.findall(r'"(\w+:\w+)"', (SOURCE / "cli" / "app.py").read_text())
+    assert len(handlers) > 20
+    assert [name for name in handlers if not is_found(f"halo_forge.cli.handlers.{name}")] == []
+
+
+def test_every_public_name_can_be_imported() -> None:
+    assert all(getattr(halo_forge, name).__name__ == name for name in halo_forge.__all__ if name != "compare")
+
+
+def test_every_key_that_is_read_from_the_settings_of_a_result_is_written_somewhere(texts: list[str]) -> None:
+    """`Result.setting` gives ``None`` for a misspelt key."""
+    call = re.compile(r"\.setting\(([^()]*)\)")
+    read = {key for text in texts for arguments in call.findall(text) for key in re.findall(r'"(\w+)"', arguments)}
+    rest = call.sub("", "\n".join(texts))
+    written = set(re.findall(r'"(\w+)"', rest)) | set(re.findall(r"^    (\w+): ", rest, re.MULTILINE))  # or a field
+    assert len(read) > 20
+    assert read - written == set()
