@@ -6,7 +6,7 @@ VENV := .venv
 BIN := $(VENV)/bin
 PIP := $(BIN)/python -m pip --disable-pip-version-check
 
-.PHONY: demo test test-fast test-all test-extended engines test-engines test-python test-vllm-cuda check format docs picture nightly clean
+.PHONY: demo test test-fast test-all test-extended engines test-engines test-python test-vllm-cuda mutants check format docs site picture nightly clean
 
 # Small enough for a first table within three minutes on two busy cores, installation included.
 demo: $(VENV)/installed
@@ -55,6 +55,12 @@ test-vllm-cuda: | $(BIN)/pip
 	@$(PYTHON) -m venv $(VENV)/vllm
 	@$(VENV)/vllm/bin/pip install -qq --no-compile --editable '.[dev,vllm]'
 	$(VENV)/vllm/bin/pytest -m nightly tests/contract/test_vllm_cuda.py
+
+# How many of 40 random bugs test-fast notices. Not in CI. MUTANTS="--count 200 'halo_forge.store.*'" draws others.
+mutants: export XDG_CACHE_HOME ?= $(CURDIR)/.cache
+mutants: $(VENV)/installed-dev
+	@$(PIP) install -qq --constraint constraints.txt 'mutmut==3.10.*'
+	$(BIN)/python -m tools.mutants $(MUTANTS)
 
 # Verdicts are the same without what makes judging quicker.
 nightly: $(VENV)/installed-dev test-vllm-cuda

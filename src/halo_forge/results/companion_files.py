@@ -45,7 +45,7 @@ class ResultEvidence:
     """The stored samples and problems from which one result was computed.
 
     Attributes:
-        answers: in any order. The end of long texts may be cut off, see `halo_forge.problems.jsonl.CUT`.
+        answers: in any order. The end of long texts may be cut off.
         problems: by id.
         gaps: a sentence for each thing that is missing, with the reason.
         unjudged: the episodes of an unfinished run that have no verdict yet.
