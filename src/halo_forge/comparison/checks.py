@@ -25,7 +25,7 @@ _PROMPTS = (*_AGENT, "prompts")  # a hash, which is not shown
 _FEEDBACK = ("feedback",)
 _TIER = ("sandbox", "tier")
 # Settings in a result file by path, with their names for the reader. All `limits` are checked too.
-DECISIVE = {
+DECISIVE: dict[tuple[str, ...], str] = {
     **{(name,): name.replace("_", " ") for name in DEFAULTS if name != "limits"},
     ("compile_flags",): "compiler flags",
     _TIER: "sandbox",

@@ -44,10 +44,10 @@ _OWN_REQUEST_FIELDS = {
 }
 
 
-class Settings(BaseModel):
+class Settings(BaseModel, frozen=True):
     """Base class for immutable settings that are validated on creation. Invalid values raise `UserError`."""
 
-    model_config = ConfigDict(frozen=True, extra="forbid", defer_build=True)
+    model_config = ConfigDict(extra="forbid", defer_build=True)
 
     def __setstate__(self, state: dict[Any, Any]) -> None:
         super().__setstate__(with_new_fields(type(self), state))

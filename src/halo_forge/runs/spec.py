@@ -66,7 +66,7 @@ _NOT_FOR_PROGRAMS = ("agent_format", "agent_config", "system_prompt")
 _NOT_PLAIN = ("protocol", "few_shot", "tries")  # `SamplingSettings` has these in another form than the spec
 
 
-class JudgingSettings(Settings, VerdictSettings):
+class JudgingSettings(Settings, VerdictSettings, frozen=True):
     """The settings that affect verdicts, and the sandbox or cluster that judges. ``None`` means the default."""
 
     time_limit: Annotated[float | None, between(0.1, 3600, "seconds of CPU time")] = None
@@ -110,7 +110,7 @@ class JudgingSettings(Settings, VerdictSettings):
         )
 
 
-class ScoreSettings(JudgingSettings):
+class ScoreSettings(JudgingSettings, frozen=True):
     """The settings that every run has: those for judging, the selection of problems, the metrics and the outputs."""
 
     protocol: Annotated[str | None, parsed_by(lambda name: find_protocol(str(name)).name)] = None
@@ -161,7 +161,7 @@ class ScoreSettings(JudgingSettings):
         return Prices(self.price_in, self.price_out, self.price_cached, self.price_cache_write)
 
 
-class RunSettings(ScoreSettings):
+class RunSettings(ScoreSettings, frozen=True):
     """The settings of a run that samples from a model."""
 
     samples: Annotated[int | None, between(1, 1_000_000)] = None
@@ -317,7 +317,7 @@ class RunSettings(ScoreSettings):
         return chosen | ({"temperature": "--greedy"} if self.greedy else {})
 
 
-class RunSpec(RunSettings):
+class RunSpec(RunSettings, frozen=True):
     """A run: problems, and either a model to sample from or a file of samples.
 
     Raises:

@@ -111,7 +111,7 @@ def weight_type(export: str | None) -> str | None:
     return weights if colon else "f16"
 
 
-class LoraSettings(Settings):
+class LoraSettings(Settings, frozen=True):
     """How an adapter is trained."""
 
     learning_rate: Annotated[float | None, _must(lambda rate: 0 < rate <= 1, "give a number above 0, such as 5e-4")] = (
@@ -151,7 +151,7 @@ class LoraSettings(Settings):
         )
 
 
-class SftSettings(LoraSettings):
+class SftSettings(LoraSettings, frozen=True):
     """The settings of ``sft train``."""
 
     output: PathName = "models/sft"
@@ -161,14 +161,14 @@ class SftSettings(LoraSettings):
     fresh: bool = False
 
 
-class SftSpec(SftSettings):
+class SftSpec(SftSettings, frozen=True):
     """A training on the answers in a file or a data set."""
 
     model: PathName
     data: PathName
 
 
-class RaftSettings(LoraSettings, RunSettings):
+class RaftSettings(LoraSettings, RunSettings, frozen=True):
     """The settings of ``raft train``. ``samples`` and ``temperature`` are those of the dev and test problems."""
 
     cycles: _Count = 2
@@ -230,7 +230,7 @@ class RaftSettings(LoraSettings, RunSettings):
         return Teacher.of(str(self.teacher), student, self.teacher_option)
 
 
-class FullSettings(RaftSettings):
+class FullSettings(RaftSettings, frozen=True):
     """The settings of ``benchmark full``."""
 
     train_prompts: PathName | None = None
@@ -249,14 +249,14 @@ class FullSettings(RaftSettings):
         return self
 
 
-class RaftSpec(RaftSettings):
+class RaftSpec(RaftSettings, frozen=True):
     """Cycles of RAFT, without a test."""
 
     model: PathName
     prompts: PathName
 
 
-class FullSpec(FullSettings):
+class FullSpec(FullSettings, frozen=True):
     """A baseline, cycles of RAFT, and a final test."""
 
     model: PathName

@@ -20,7 +20,7 @@ NOT_FOR_FROM_REPO = (*VERDICT_SETTINGS, "time_limit", "memory_limit", "cluster")
 """The judging settings that making a set does not take. `halo_forge.cli.commands.from_repo` has the reason for each."""
 
 
-class FromRepoSettings(JudgingSettings):
+class FromRepoSettings(JudgingSettings, frozen=True):
     """The settings of ``data from-repo``.
 
     Attributes:
@@ -70,7 +70,7 @@ class FromRepoSettings(JudgingSettings):
         return Selection.of(self.limit, self.since, None, None)
 
 
-class FromRepoSpec(FromRepoSettings):
+class FromRepoSpec(FromRepoSettings, frozen=True):
     """A set to be made from `repository`, the directory in which its tests are run."""
 
     repository: PathName

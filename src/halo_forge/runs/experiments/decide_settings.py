@@ -15,7 +15,7 @@ from halo_forge.runs.spec import RunSettings
 NOT_FOR_DECIDE = ("samples", "k", "metrics", "shard", "track", "results_jsonl")
 
 
-class DecideSettings(RunSettings):
+class DecideSettings(RunSettings, frozen=True):
     """The settings of ``benchmark decide``: those of both models' runs, and what to prove. ``output`` is a folder."""
 
     require: Literal["no-worse", "better", "equivalent"] | None = None

@@ -20,7 +20,7 @@ _OF_SETS = ("limit", "since", "until", "shuffle")
 _OF_RESULTS = ("prompts", "per_problem")
 
 
-class ExportSettings(Settings):
+class ExportSettings(Settings, frozen=True):
     """The settings of ``data export``."""
 
     output: PathName
@@ -54,7 +54,7 @@ class ExportSettings(Settings):
         return self
 
 
-class ExportSpec(ExportSettings):
+class ExportSpec(ExportSettings, frozen=True):
     """An export of the samples of results, or of one problem set."""
 
     sources: Sequence[PathName]
@@ -87,7 +87,7 @@ class DataExport:
     dropped: Mapping[str, int]
 
 
-class ModelExportSpec(Settings):
+class ModelExportSpec(Settings, frozen=True):
     """The settings of ``models export``, without those of its check."""
 
     model: PathName
