@@ -78,6 +78,13 @@ check: $(VENV)/installed-dev
 docs: $(VENV)/installed
 	$(BIN)/python -m tools.manual
 
+# The manual with search, in site/. It has an environment of its own, so that the tests never see its packages.
+site: | $(BIN)/pip
+	@$(PYTHON) -m venv $(VENV)/site
+	@$(VENV)/site/bin/pip install -qq --no-compile --disable-pip-version-check \
+		'mkdocs==1.6.*' 'mkdocs-material==9.*' markdown-it-py mdx-truly-sane-lists
+	$(VENV)/site/bin/python -m tools.manual.site
+
 # The README's picture, from the results of docs/guide/choose-a-quantisation.md.
 RESULTS ?= results/quants/composed
 picture: $(VENV)/installed-dev

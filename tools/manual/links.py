@@ -19,7 +19,7 @@ _PATH_IN_CODE = re.compile(r"(?<![\w./-])docs/[\w/-]+\.md(#[\w-]+)?")
 
 def mistakes(root: Path) -> Iterator[str]:
     """A line for each broken link in the repository at `root`."""
-    for page in _files(root, _PAGES):
+    for page in pages(root):
         for line, link in _links(page):
             if reason := _why_broken(link, page):
                 yield f"{page.relative_to(root)}:{line}: {link}: {reason}"
@@ -28,6 +28,22 @@ def mistakes(root: Path) -> Iterator[str]:
             for found in _PATH_IN_CODE.finditer(text):
                 if reason := _why_broken(found[0], root / "README.md"):
                     yield f"{file.relative_to(root)}:{line}: {found[0]}: {reason}"
+
+
+def pages(root: Path) -> list[Path]:
+    """All Markdown pages of the repository at `root`."""
+    return _files(root, _PAGES)
+
+
+def targets(page: Path) -> list[Path]:
+    """The files that a page links to, in the order of its links."""
+    urls = (urlsplit(link) for _, link in _links(page))
+    return [(page.parent / unquote(url.path)).resolve() for url in urls if url.path and not url.scheme]
+
+
+def anchor_of(title: str) -> str:
+    """The anchor that GitHub gives to a heading: ``whats-new`` for "What's new"."""
+    return re.sub(r"[^\w -]", "", title.lower()).replace(" ", "-")
 
 
 def _files(root: Path, patterns: tuple[str, ...]) -> list[Path]:
@@ -66,6 +82,6 @@ def _anchors(page: Path) -> Iterator[str]:
     for index, token in enumerate(tokens):
         if token.type == "heading_open":
             title = "".join(child.content for child in tokens[index + 1].children or ())
-            anchor = re.sub(r"[^\w -]", "", title.lower()).replace(" ", "-")
+            anchor = anchor_of(title)
             yield f"{anchor}-{seen[anchor]}" if seen[anchor] else anchor
             seen[anchor] += 1

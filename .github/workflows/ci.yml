@@ -1,0 +1,46 @@
+# The make targets of .ci/run, side by side.
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ${{ github.workflow }}-${{ github.ref }}
+  cancel-in-progress: true
+
+jobs:
+  check:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v5
+      - run: make check
+      - run: make site
+      - run: .ci/installs
+
+  test:
+    strategy:
+      fail-fast: false
+      matrix:
+        target: [test, test-extended, test-engines]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    container:
+      image: debian:12
+      options: --privileged --init  # the strict sandbox needs namespaces
+    env:
+      CHECK_SUITE: "1"
+    steps:
+      - run: apt-get update -qq && apt-get install -y -qq bzip2 ca-certificates curl g++ git make python3-venv
+      - uses: actions/checkout@v5
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - run: .ci/tools compilers
+      - run: .ci/tools programs /opt/programs && echo /opt/programs/bin >>"$GITHUB_PATH"
+      - run: make ${{ matrix.target }}
