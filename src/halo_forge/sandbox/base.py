@@ -42,16 +42,16 @@ class ThreadCancel(threading.Event):
 
     def __init__(self) -> None:
         super().__init__()
-        self._of_thread = threading.local()
+        self._thread_local = threading.local()
 
     def use(self, event: threading.Event | None) -> threading.Event | None:
         """Let `event` cancel the calling thread's commands. Returns the thread's previous event."""
-        before: threading.Event | None = getattr(self._of_thread, "event", None)
-        self._of_thread.event = event
+        before: threading.Event | None = getattr(self._thread_local, "event", None)
+        self._thread_local.event = event
         return before
 
     def is_set(self) -> bool:
-        event: threading.Event | None = getattr(self._of_thread, "event", None)
+        event: threading.Event | None = getattr(self._thread_local, "event", None)
         return super().is_set() or (event is not None and event.is_set())
 
 
@@ -130,7 +130,7 @@ class Zygote:
 
     Attributes:
         start: the command that starts it. Its `argv` contains `CONTROL_FD`. Of its limits only those on files apply.
-        replaces: the first arguments of a command that the zygote replaces. The fork receives the rest.
+        replaces: the start of a command's `argv` that forking stands in for, such as ``python -c CODE``.
         server: arguments for the server, a fork that outlives commands and takes part in those with
             `Command.uses_server`. The number of a socket is appended.
         client: arguments for the fork of such a command. The numbers of a pipe from the server and of a pipe to it are
@@ -138,7 +138,7 @@ class Zygote:
         runs_programs: whether its forks start the program that a command names. They then also receive the command's
             environment.
         own_mounts: name below `WORKDIR` -> host directory, mounted for the zygote itself. Its forks do not see them.
-        min_uses: number of commands that run without a zygote first, because there may be no more of them.
+        min_uses: how many commands run without a zygote before one is started, which only pays off for many.
     """
 
     start: Command

@@ -57,7 +57,7 @@ _log = logging.getLogger(__name__)
 _MAX_ATTEMPTS = 3  # with a zygote, before the command is run without one
 _SHORTAGES = (errno.EAGAIN, errno.ENOMEM)
 _MAX_STATUS_BYTES = 65536
-_KILLED = 128 + signal.SIGKILL
+_KILLED = 128 + signal.SIGKILL  # bwrap's exit status for a program that got SIGKILL
 
 
 class BubblewrapSandbox:
@@ -93,7 +93,7 @@ class BubblewrapSandbox:
         return f"{bwrap_version(self._program)} at {self._program}, as {who}, {calls}"
 
     def run(self, command: Command) -> Execution:
-        """Run `command` until it ends or reaches a limit, in a fork of a prestarted process or a fresh bubblewrap."""
+        """Run `command` in a fork of a prestarted process (see `Zygote`) if possible, or else in a fresh bubblewrap."""
         kind = command.zygote
         if kind is not None and speedups_enabled() and self._zygotes.are_worthwhile(kind, command):
             for _ in range(_MAX_ATTEMPTS):  # an idle zygote may have been killed
@@ -141,12 +141,12 @@ class BubblewrapSandbox:
                 {MARK: self._guard.mark},
                 niceness=command.niceness,
                 status_output=status_output,
-                parse_root=lambda output: _reported("child-pid", output),
+                parse_root=lambda output: _status_number("child-pid", output),
             )
             execution = supervise(
                 bwrap, command.limits, command.input, self._cancel, uid, gauge, merge_stderr=command.merge_stderr
             )
-            exit_code = _reported("exit-code", status_output.content)
+            exit_code = _status_number("exit-code", status_output.content)
             if execution.killed_by is None and exit_code is None:
                 message = last_line(execution.stdout if command.merge_stderr else execution.stderr)
                 raise JudgeError(f"the sandbox failed: {message or f'bwrap ended with {bwrap.status}'}")
@@ -313,8 +313,8 @@ def bwrap_version(program: Path) -> str:
     return answer.stdout.strip()
 
 
-def _reported(key: str, status_output: bytes) -> int | None:
-    """A number that bwrap has reported (``--json-status-fd``)."""
+def _status_number(key: str, status_output: bytes) -> int | None:
+    """A number from bwrap's ``--json-status-fd``, which has lines such as ``{"exit-code": 0}``."""
     for line in status_output.splitlines():
         with contextlib.suppress(ValueError):
             record = json.loads(line)

@@ -1,4 +1,4 @@
-"""The arguments of bwrap that build the file system of a command in the strict sandbox."""
+"""Builds the mount arguments of bwrap for `BubblewrapSandbox`: the file system that a sandboxed command sees."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from halo_forge.sandbox.base import WORKDIR, Command, Volume
 from halo_forge.sandbox.environment import MEBIBYTE, Descriptors
 from halo_forge.sandbox.visible import ETC, MERGED_DIRECTORIES, NAME_SERVICE, SYSTEM, hidden_below
 
-_PAGE = 4096
+_PAGE = 4096  # bytes; the smallest tmpfs, for one that only hides a directory or holds mount points
 
 
 def mount_arguments(

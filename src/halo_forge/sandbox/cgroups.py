@@ -1,4 +1,4 @@
-"""Finds the control groups of this process, in version 1 and version 2. Nothing is changed."""
+"""Finds the control groups (cgroup v1 and v2) of this process, so that callers can read their limits and counters."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ def own_cgroups(controller: str) -> Iterator[Path]:
     """
     with suppress(OSError):
         for line in Path("/proc/self/cgroup").read_text().splitlines():
-            _, controllers, name = line.split(":", 2)
+            _, controllers, name = line.split(":", 2)  # "4:memory:/docker/1f2e", or "0::/user.slice" in version 2
             if controller in controllers.split(","):
                 own = Path(name.lstrip("/"))
                 yield from (_ROOT / controller / path for path in (own, *own.parents))

@@ -1,8 +1,8 @@
 """Prepares what a sandboxed program is given: environment variables, memory files, resource limits and a user id.
 
-If root runs halo-forge, each job has a user id of its own, even if halo-forge runs several times. A user id is reserved
-by a locked file, which is unlocked when its holder ends, however it ends. Two jobs with the same user id would share
-one process limit, and only their namespaces would separate them.
+If root runs halo-forge, each command has a user id of its own, even if halo-forge runs several times. A user id is
+reserved by a locked file, which is unlocked when its holder ends, however it ends. Two commands with the same user id
+would share one process limit, and only their namespaces would separate them.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ PATH = "/usr/local/bin:/usr/bin:/bin"
 MEBIBYTE = 1024 * 1024
 _MAX_OPEN_FILES = 256  # of a sandboxed program
 _MAX_OWN_FILES = 65_536  # a hard limit may be a billion, and some programs close every descriptor up to the soft one
-_BACKSTOP = 1.5  # the kernel enforces the CPU limit by ticks, which on a busy machine add up to more than was used
+_CPU_BACKSTOP_FACTOR = 1.5  # the kernel counts CPU time in ticks, which overstate it on a busy machine
 _CHUNK = 65536
 _SIGNALS = range(129, 129 + signal.SIGRTMAX)  # bwrap, like a shell, reports "killed by signal N" as 128 + N
 _RESOURCES = ("as", "core", "cpu", "data", "fsize", "memlock", "nofile", "nproc", "stack")
@@ -88,8 +88,8 @@ class Descriptors:
 
         `execution` comes from `supervise`. The result is what the command wrote to its result descriptor.
         """
-        number = exit_code - 128 if exit_code is not None and exit_code in _SIGNALS else None
-        return replace(execution, exit_code=exit_code, signal=number, result=self.result())
+        signal_number = exit_code - 128 if exit_code is not None and exit_code in _SIGNALS else None
+        return replace(execution, exit_code=exit_code, signal=signal_number, result=self.result())
 
     def result(self) -> bytes:
         """The bytes that the command wrote to its result descriptor, up to its file size limit."""
@@ -144,18 +144,18 @@ def rlimits(limits: ResourceLimits, processes: int) -> tuple[tuple[str, int, int
     Args:
         processes: how many processes and threads the program's user may have. The kernel counts all of that user's.
     """
-    cpu = int(_BACKSTOP * limits.cpu_s) + 1
+    cpu = int(_CPU_BACKSTOP_FACTOR * limits.cpu_s) + 1
     memory = limits.memory_mb * MEBIBYTE
     stack = limits.stack_mb * MEBIBYTE
-    wanted = {"fsize": limits.file_mb * MEBIBYTE, "nproc": processes}
-    wanted |= {"nofile": _MAX_OPEN_FILES, "core": 0, "memlock": 0, "msgqueue": 0}
+    fixed = {"fsize": limits.file_mb * MEBIBYTE, "nproc": processes}
+    fixed |= {"nofile": _MAX_OPEN_FILES, "core": 0, "memlock": 0, "msgqueue": 0}
     if not limits.has_shadow_memory:
-        wanted["data"] = memory if limits.address_space else memory + limits.processes * stack
-        wanted |= {"as": memory} if limits.address_space else {}
+        fixed["data"] = memory if limits.address_space else memory + limits.processes * stack
+        fixed |= {"as": memory} if limits.address_space else {}
     return (
         _rlimit("cpu", cpu, cpu + 1),
         _rlimit("stack", stack, resource.RLIM_INFINITY),  # programs may raise it themselves, as usual
-        *(_rlimit(name, value, value) for name, value in wanted.items()),
+        *(_rlimit(name, value, value) for name, value in fixed.items()),
     )
 
 
@@ -174,7 +174,7 @@ def max_rlimits() -> tuple[tuple[str, int, int], ...]:
     They have to be set at its start, because the kernel then decides how far the main thread's stack can grow. Also, a
     limit that a shell has lowered would otherwise apply to the zygote for its whole life.
     """
-    return tuple((name, _max(name), _max(name)) for name in ("as", "cpu", "data", "fsize", "stack"))
+    return tuple((name, _hard_limit(name), _hard_limit(name)) for name in ("as", "cpu", "data", "fsize", "stack"))
 
 
 def most_open_files() -> int:
@@ -189,7 +189,7 @@ def raise_open_files() -> None:
 
 
 def _rlimit(name: str, soft: int, hard: int) -> tuple[str, int, int]:
-    own = _max(name)
+    own = _hard_limit(name)
     if own == resource.RLIM_INFINITY:
         return name, soft, hard
     if soft > own:
@@ -203,12 +203,12 @@ def _warn_of_own_limit(name: str) -> None:
         "programs inherit a limit from halo-forge (%s: %d) that is lower than their own; "
         "verdicts may differ from those of another machine (see ulimit)",
         name,
-        _max(name),
+        _hard_limit(name),
     )
 
 
 @functools.cache
-def _max(name: str) -> int:
+def _hard_limit(name: str) -> int:
     return resource.getrlimit(RLIMITS[name])[1]
 
 

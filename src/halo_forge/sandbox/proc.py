@@ -23,8 +23,9 @@ _PAGE_MB = os.sysconf("SC_PAGE_SIZE") / 2**20
 _PROC = "/proc"
 INODE_MB = 1 / 1024  # approximate kernel memory for one file in a tmpfs
 SOCKET_MB = 0.25  # approximate capacity of a socket's buffers (net.core.wmem_default)
+# A line of /proc/PID/maps such as "7f00-7f80 rw-s 00000000 00:01 1034   /dev/zero (deleted)"
 _SHARED_MAPPING = re.compile(rb"^([0-9a-f]+)-([0-9a-f]+) \S+ \S+ \S+ (\d+) +/dev/zero \(deleted\)$", re.MULTILINE)
-_SOCKETS = re.compile(rb"^sockets: used (\d+)", re.MULTILINE)
+_SOCKETS = re.compile(rb"^sockets: used (\d+)", re.MULTILINE)  # "sockets: used 12"
 
 
 class Stat(NamedTuple):
@@ -68,19 +69,21 @@ class TreeMeter:
         pids = {pid for root in roots for pid in tree(root)}
         for pid in shared:
             pids.add(pid)
-            if pid not in self._before_s and (found := stat(pid)) is not None:
-                self._before_s[pid] = found.own_s + found.waited_s
-        now = {pid: found for pid in pids | self._last.keys() if (found := stat(pid)) is not None}
-        now = {pid: found for pid, found in now.items() if found.started == self._last.get(pid, found).started}
-        gone_s = sum(was.own_s + was.waited_s for pid, was in self._last.items() if pid not in now)
-        credited_s = sum(now[pid].waited_s - was.waited_s for pid, was in self._last.items() if pid in now)
-        self._lost_s += max(0.0, gone_s - credited_s)
+            if pid not in self._before_s and (current := stat(pid)) is not None:
+                self._before_s[pid] = current.own_s + current.waited_s
+        now = {pid: current for pid in pids | self._last.keys() if (current := stat(pid)) is not None}
+        # A different start time means that the process id was reused.
+        now = {pid: current for pid, current in now.items() if current.started == self._last.get(pid, current).started}
+        gone_s = sum(last.own_s + last.waited_s for pid, last in self._last.items() if pid not in now)
+        credited_s = sum(now[pid].waited_s - last.waited_s for pid, last in self._last.items() if pid in now)
+        self._lost_s += max(0.0, gone_s - credited_s)  # of ended processes whose time no parent has inherited
         self._last = now
+        living_s = sum(process.own_s + process.waited_s for process in now.values())
         return TreeUsage(
             pids=tuple(now),
-            cpu_s=self._lost_s + sum(one.own_s + one.waited_s for one in now.values()) - sum(self._before_s.values()),
-            rss_mb=sum(one.rss_mb for one in now.values()),
-            virtual_mb=sum(one.virtual_mb for one in now.values()),
+            cpu_s=self._lost_s + living_s - sum(self._before_s.values()),
+            rss_mb=sum(process.rss_mb for process in now.values()),
+            virtual_mb=sum(process.virtual_mb for process in now.values()),
         )
 
 
@@ -154,12 +157,12 @@ def stat(pid: int) -> Stat | None:
 
 def tree(root: int) -> list[int]:
     """`root` and all its living descendants."""
-    found, queue = [], [root]
+    pids, queue = [], [root]
     while queue:
         pid = queue.pop()
-        found.append(pid)
+        pids.append(pid)
         queue += children(pid)
-    return found
+    return pids
 
 
 def children(pid: int) -> list[int]:
@@ -218,8 +221,8 @@ def memory_mb(pids: Iterable[int]) -> float:
     for pid in pids:
         rollup = read_file(f"{_PROC}/{pid}/smaps_rollup")
         if not rollup:
-            found = stat(pid)
-            total_mb += found.virtual_mb if found is not None else 0.0
+            current = stat(pid)
+            total_mb += current.virtual_mb if current is not None else 0.0
             continue
         kilobytes = {line.split(b":")[0]: int(line.split()[1]) for line in rollup.splitlines()[1:]}
         total_mb += (kilobytes.get(b"Pss", 0) - kilobytes.get(b"Pss_Shmem", 0)) / 1024
@@ -248,8 +251,8 @@ def threads_of(uid: int) -> int:
     total = 0
     for entry in filter(str.isdigit, _list(_PROC)):
         with contextlib.suppress(OSError):  # it has ended
-            if os.stat(f"{_PROC}/{entry}").st_uid == uid and (found := stat(int(entry))) is not None:
-                total += found.threads
+            if os.stat(f"{_PROC}/{entry}").st_uid == uid and (current := stat(int(entry))) is not None:
+                total += current.threads
     return total
 
 

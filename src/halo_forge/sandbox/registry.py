@@ -9,8 +9,8 @@ starve the programs.
 A busy machine also must not cause time limit verdicts. Verdicts depend on CPU time. The limit on elapsed time is only
 meant for programs that sleep, but that clock also runs while a program waits for a CPU. So if a run was ended by the
 elapsed time alone and had been waiting for a CPU, it is repeated while halo-forge starts no other program, and the
-second result counts. So is a run under which the machine ran out of something. A run that was suspended is repeated
-too, because its tests may have read the clock themselves.
+second result counts. The same holds for a run during which the machine ran out of memory, disk or processes. A
+suspended run is repeated too, because its tests may have read the clock themselves.
 """
 
 from __future__ import annotations
@@ -113,16 +113,16 @@ def open_sandbox(
         tier = _tier_of_environment()
     safe_tiers = [Tier.STRICT, Tier.CONFINED] if tier is None else [tier]
     tiers = [Tier.UNSAFE] if unsafe else safe_tiers
-    faults: list[str] = []
-    for tried in tiers:
+    errors: list[str] = []
+    for next_tier in tiers:
         try:
-            sandbox = _tested(_SANDBOXES[tried](cancel=cancel))
-            return FairSandbox(sandbox, faults[0] if faults else None)
+            sandbox = _tested(_SANDBOXES[next_tier](cancel=cancel))
+            return FairSandbox(sandbox, errors[0] if errors else None)
         except (JudgeError, SandboxError) as error:
-            faults.append(str(error).removeprefix("the sandbox failed: "))
+            errors.append(str(error).removeprefix("the sandbox failed: "))
     if tiers == [Tier.UNSAFE]:
-        raise SandboxError(f"no program can be run on this machine, not even without a sandbox ({faults[0]})")
-    why = "; without namespaces: ".join(faults) if tier is None else f"only the {tier} one was tried: {faults[0]}"
+        raise SandboxError(f"no program can be run on this machine, not even without a sandbox ({errors[0]})")
+    why = "; without namespaces: ".join(errors) if tier is None else f"only the {tier} one was tried: {errors[0]}"
     raise SandboxError(f"no sandbox works on this machine ({why}); 'halo-forge doctor' says how to fix it")
 
 
@@ -176,7 +176,6 @@ class FairSandbox:
 
     @property
     def description(self) -> str:
-        """The inner sandbox's description."""
         return self._inner.description
 
     @property
@@ -227,7 +226,6 @@ class FairSandbox:
         return replace(inner, run=run)
 
     def close(self) -> None:
-        """Close the inner sandbox."""
         self._inner.close()
 
     def with_low_priority_programs(self, generate: Callable[[], Iterator[T]]) -> Iterator[T]:

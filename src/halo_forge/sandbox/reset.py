@@ -1,11 +1,11 @@
-"""Starts programs with default signal handling and personality, however halo-forge was started.
+"""Starts programs with default signal handling and personality(2), however halo-forge was started.
 
 Both are inherited through any number of programs. For example, nohup ignores SIGHUP, a shell ignores SIGINT in
 background jobs, Ray blocks signals, and setarch changes the memory layout. A program that sends itself a signal, or
 waits for its children, could then get a different verdict.
 
-This is a program that restores the defaults in the new process, so it imports only the standard library.
-`halo_forge.sandbox.spawned` starts it only if there is something to restore.
+``python reset.py PROGRAM ARGS...`` restores the defaults and then execs the program, so this file imports only the
+standard library. `halo_forge.sandbox.spawned` puts it in front of a command only if there is something to restore.
 """
 
 from __future__ import annotations

@@ -31,16 +31,16 @@ _ERRNO = 0x00050000
 _OFFSET_NUMBER, _OFFSET_ARCH, _OFFSET_ARGUMENTS = 0, 4, 16
 
 CLONE_NEW_ANY = 0x7E020000  # every CLONE_NEW* flag that clone() takes
-_TIOCSTI, _TIOCLINUX = 0x5412, 0x541C
+_TIOCSTI, _TIOCLINUX = 0x5412, 0x541C  # ioctls that can inject input into a terminal
 _SOCKET_FAMILIES = (1, 2, 10, 16)  # unix, inet, inet6, netlink: all end in this sandbox's own network namespace
-_X32_BIT = 0x40000000
+_X32_BIT = 0x40000000  # set in the call numbers of the x32 ABI
 
 
 class _Architecture(NamedTuple):
-    audit: int
+    audit: int  # its AUDIT_ARCH_ constant
     denied: dict[str, int]
     missing: dict[str, int]  # the C library falls back to an older call
-    checked: dict[str, int]
+    checked: dict[str, int]  # the filter decides by their arguments
 
 
 class _Jump(NamedTuple):

@@ -1,8 +1,8 @@
 """Notices that the machine ran out of disk space, memory, processes or open files while a command ran.
 
 Only the kernel's figures decide, never what a command prints. The kernel counts the processes that it kills for memory
-and the forks that a control group refuses, so none of those is missed. The rest is looked at whenever the command is
-measured, and at its start and end.
+and the forks that a control group refuses, so none of those is missed. `supervise` has the rest checked whenever it
+measures the command, and at the command's start and end.
 
 Limits: a disk quota does not show in these figures, and neither does a machine that is only slow because it swaps.
 """
@@ -45,26 +45,26 @@ class _Counter(NamedTuple):
 
 
 class MachineWatch:
-    """Watches the machine from now on, for one command whose files are in `directory` if they are on a disk."""
+    """Watches the machine while one command runs. `directory` has the command's files; ``None`` for a tmpfs."""
 
     def __init__(self, directory: Path | None) -> None:
         self._directory = directory
         self._before = {counter: counter.read() for counter in _counters(int(time.monotonic()))}
-        self._seen = self._full_disk()
+        self._shortage = self._full_disk()
 
     def sample(self) -> None:
-        """Look at what is short only for a while. Raises `Shortage` if it is, or has been."""
-        self._seen = self._seen or self._full_disk() or _full_tables()
-        if self._seen is not None:
-            raise Shortage(self._seen)
+        """Check for shortages that no counter records, such as a full disk. Raises `Shortage` if one was ever seen."""
+        self._shortage = self._shortage or self._full_disk() or _full_tables()
+        if self._shortage is not None:
+            raise Shortage(self._shortage)
 
     def finish(self) -> None:
         """Raise `Shortage` if the machine has run out of anything since the watch began."""
         for counter, before in self._before.items():
             if before is not None and (counter.read() or 0) > before:
                 raise Shortage(counter.meaning)
-        if (seen := self._seen or self._full_disk()) is not None:
-            raise Shortage(seen)
+        if (shortage := self._shortage or self._full_disk()) is not None:
+            raise Shortage(shortage)
 
     def _full_disk(self) -> str | None:
         if self._directory is None or not is_disk_full(os.fsencode(self._directory)):
@@ -78,7 +78,7 @@ def _full_tables() -> str | None:
     limits = [int(text) for name in ("pid_max", "threads-max") if (text := read_file(f"/proc/sys/kernel/{name}"))]
     if threads and limits and int(threads[1]) > _NEARLY_ALL * min(limits):
         return _NO_PROCESSES
-    files = read_file("/proc/sys/fs/file-nr").split()  # open, unused, the most
+    files = read_file("/proc/sys/fs/file-nr").split()  # open, unused, maximum
     if files and int(files[0]) > _NEARLY_ALL * int(files[-1]):
         return _NO_FILES
     return None
@@ -91,14 +91,14 @@ def _counters(_second: int) -> tuple[_Counter, ...]:
 
 
 def _oom_counter() -> _Counter:
-    """That of our own group if there is one, because the machine's also counts what happens in other containers."""
+    """The count of out-of-memory kills. Our cgroup's is preferred, because the machine's includes other containers."""
     files = (
         *(group / "memory.events.local" for group in own_cgroups("")),
         *(group / "memory.oom_control" for group in own_cgroups("memory")),
     )
     counters = (_Counter(str(file), _OOM_KILLS, _NO_MEMORY) for file in files)
-    of_machine = _Counter("/proc/vmstat", _OOM_KILLS, _NO_MEMORY)
-    return next((counter for counter in counters if counter.read() is not None), of_machine)
+    machine_wide = _Counter("/proc/vmstat", _OOM_KILLS, _NO_MEMORY)
+    return next((counter for counter in counters if counter.read() is not None), machine_wide)
 
 
 def _fork_counters() -> Iterator[_Counter]:

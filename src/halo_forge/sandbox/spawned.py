@@ -28,7 +28,7 @@ from halo_forge.sandbox.environment import find_tool
 from halo_forge.sandbox.zygote.syscalls import pidfd_open, pidfd_send_signal
 
 MARK = "HALO_FORGE_JOB"
-"""The variable that marks the processes of a sandbox."""
+"""The environment variable by which the processes of a sandbox can be found and killed; see `Guard`."""
 _PR_SET_CHILD_SUBREAPER = 36
 _STDERR = 2
 _UMASK = 0o022
@@ -144,7 +144,7 @@ class SpawnedProcess:
         self.status, spawned_usage = _reap(self._process.pid)
         # Neither usage includes processes that were killed with their namespace, hence the maximum. The peak memory of
         # the spawned process is not used, because it includes the memory of this process at the time of the fork.
-        cpu_s = max(each.ru_utime + each.ru_stime if each else 0.0 for each in (usage, spawned_usage))
+        cpu_s = max(rusage.ru_utime + rusage.ru_stime if rusage else 0.0 for rusage in (usage, spawned_usage))
         return cpu_s, None if usage is None else usage.ru_maxrss / 1024
 
 
@@ -281,13 +281,13 @@ def reap_zombies() -> None:
     """
     with _REAPING:
         own = _own_children()
-        for pid, found in own.items():
-            if found.state == "Z" and found.session not in (os.getsid(0), *own):
+        for pid, stat in own.items():
+            if stat.state == "Z" and stat.session not in (os.getsid(0), *own):
                 _reap(pid)
 
 
 def _own_children() -> dict[int, proc.Stat]:
-    return {pid: found for pid in proc.children(os.getpid()) if (found := proc.stat(pid)) is not None}
+    return {pid: stat for pid in proc.children(os.getpid()) if (stat := proc.stat(pid)) is not None}
 
 
 def _await_end(pidfd: int) -> None:
@@ -354,7 +354,7 @@ class OutputStream:
 
 
 _IGNORED_BY_PYTHON = 1 << signal.SIGPIPE - 1 | 1 << signal.SIGXFSZ - 1  # subprocess.Popen restores them
-_SIGNALS = re.compile(r"^Sig(Blk|Ign):\s*([0-9a-f]+)$", re.MULTILINE)
+_SIGNALS = re.compile(r"^Sig(Blk|Ign):\s*([0-9a-f]+)$", re.MULTILINE)  # "SigIgn: 0000000000001000"
 
 
 def reset_command() -> tuple[str, ...]:

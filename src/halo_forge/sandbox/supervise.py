@@ -4,7 +4,7 @@ This is the part of a sandbox that does not depend on how a process is started a
 the output, measures the process tree at intervals, kills it at a limit, and reaps it. It uses neither threads nor
 signal handlers of its own, so any number of process trees can run in parallel, one in each thread.
 
-Time in which halo-forge is suspended does not count, and a run under which the machine ran out of something has no
+Time in which halo-forge is suspended does not count. A run during which the machine ran out of a resource has no
 result (`halo_forge.sandbox.shortage`).
 
 Limits: the tree is measured every few hundredths of a second, so it may exceed its memory limit for that long. The
@@ -32,11 +32,12 @@ from halo_forge.sandbox.zygote.job import ForkedProcess
 from halo_forge.types import Execution, KilledBy
 
 _MEASURE_EVERY_S = 0.05
-_MEASURE_UNLIMITED_EVERY_S = 0.25  # such trees live for hours, and many side by side
-_EXACT_SHARE_OF_AGE, _EXACT_EVERY_S = 0.1, 1.0  # an exact measurement of memory holds so long, and at most so long
-_GROWTH_MB = 8  # unless the tree's resident size and address space together grow by this much
+_MEASURE_UNLIMITED_EVERY_S = 0.25  # for trees without a time limit, many of which run at once for hours
+# An exact measurement of memory is slow, so it is reused for this share of the tree's age, up to `_EXACT_EVERY_S`.
+_EXACT_SHARE_OF_AGE, _EXACT_EVERY_S = 0.1, 1.0
+_GROWTH_MB = 8  # it is repeated sooner if the tree's resident size and address space together grow by this much
 _MAX_STARVED = 30.0  # times the wall limit; enough to use all CPU time at the lowest priority, a 70th of a CPU
-_WAITING_S, _WAITING_SHARE = 0.25, 0.1  # a tree only waits if it has wanted a CPU for less than this share of this time
+_WAITING_S, _WAITING_SHARE = 0.25, 0.1  # a tree is idle if it wanted a CPU for less than this share of this interval
 
 
 class Gauge:
@@ -46,7 +47,7 @@ class Gauge:
         has_too_many_files: whether the tree's files exceeded their limit when `kernel_mb` was last called.
         until: for a tree without limits on time, whether to end it now. Such a tree is measured less often.
         directory: where the tree's files are, if that is on a disk.
-        is_waiting: whether the tree is running but has hardly used a CPU of late. Other threads may read it.
+        is_waiting: whether the tree is running but has hardly used a CPU recently. Other threads may read it.
     """
 
     has_too_many_files = False
@@ -213,10 +214,10 @@ class _Supervisor:
             self.process.find_root()
 
     def _read(self, stream: OutputStream) -> bool:
-        found = stream.read()
+        has_read = stream.read()
         if not stream.open:
             self.poller.unregister(stream.fd)
-        return found
+        return has_read
 
     def _measure(self, wall_s: float) -> None:
         """Measure the tree once and decide whether it has reached a limit."""
@@ -266,7 +267,7 @@ class _Supervisor:
         max_mb, now = self.limits.memory_mb, time.monotonic()
         if usage.virtual_mb <= max_mb:
             return usage.rss_mb
-        # Runtimes such as Java's always reserve more than the limit. So an old tree that is steady is spared.
+        # Runtimes such as Java's always reserve more than the limit. So reuse the last figure while the size is steady.
         size_mb = usage.rss_mb + usage.virtual_mb
         is_steady = size_mb < self._exact_at_size_mb + _GROWTH_MB and self._exact_mb < max_mb / 2
         if not is_steady or now >= self._exact_until:
@@ -300,7 +301,7 @@ class _Supervisor:
 
     def _read_rest(self) -> None:
         """Read all available output, up to the caps, without waiting for writers that are still alive."""
-        found = True
-        while found:
+        has_read = True
+        while has_read:
             ready = {fd for fd, _ in self.poller.poll(0)}
-            found = any(self._read(each) for each in self.outputs if each.fd in ready and not each.truncated)
+            has_read = any(self._read(stream) for stream in self.outputs if stream.fd in ready and not stream.truncated)

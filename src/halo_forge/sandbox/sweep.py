@@ -1,7 +1,7 @@
-"""Kills every process that has a mark in its environment, either immediately or after halo-forge has ended.
+"""Kills the leftover processes of a sandbox. They have a marker such as ``HALO_FORGE_JOB=1f2e`` in their environment.
 
-This is also the program that `halo_forge.sandbox.spawned` starts, so it imports nothing from outside this directory
-but the standard library.
+`UnsafeSandbox` calls `kill_marked` after each command. If halo-forge is killed, its watchdog (`spawned.Guard`) runs
+`main` in a new Python, so this file imports only the standard library and modules below this directory.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from .zygote.syscalls import pidfd_open, pidfd_send_signal
 
 _SCAN_EVERY_S = 0.05
 _QUIET_S = 1.0  # a process that was just being started when halo-forge died shows its mark a little later
-_MAX_SCANS = 1200
+_MAX_SCANS = 1200  # give up after about a minute
 
 
 def kill_marked(mark: str) -> list[int]:

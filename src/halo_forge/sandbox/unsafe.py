@@ -49,7 +49,6 @@ class UnsafeSandbox:
         self._guard = Guard()
 
     def run(self, command: Command) -> Execution:
-        """Run `command` in a temporary directory, without isolation, until it ends or reaches a limit."""
         with contextlib.ExitStack() as stack:
             try:
                 home = stack.enter_context(
@@ -89,9 +88,9 @@ class UnsafeSandbox:
             )
             if execution.killed_by is not None:
                 return replace(execution, result=fds.result())
-            number = -process.status if process.status < 0 else None
-            exit_code = process.status if number is None else 128 + number
-            return replace(execution, exit_code=exit_code, signal=number, result=fds.result())
+            signal_number = -process.status if process.status < 0 else None
+            exit_code = process.status if signal_number is None else 128 + signal_number
+            return replace(execution, exit_code=exit_code, signal=signal_number, result=fds.result())
 
     def close(self) -> None:
         """Stop the guard process, whose job is to kill leftover programs if halo-forge itself is killed."""

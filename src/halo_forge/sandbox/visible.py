@@ -9,14 +9,14 @@ import halo_forge
 from halo_forge.sandbox.zygote.process_calls import HOST_NAME
 
 SYSTEM = Path("/usr")
-MERGED_DIRECTORIES = ("bin", "sbin", "lib", "lib32", "lib64", "libx32")
-ETC = ("alternatives", "ld.so.cache", "ld.so.conf", "ld.so.conf.d", "localtime")
+MERGED_DIRECTORIES = ("bin", "sbin", "lib", "lib32", "lib64", "libx32")  # in /; often links into /usr
+ETC = ("alternatives", "ld.so.cache", "ld.so.conf", "ld.so.conf.d", "localtime")  # what toolchains need from /etc
 NAME_SERVICE = {
     "hosts": f"127.0.0.1 localhost {HOST_NAME}\n::1 localhost {HOST_NAME}\n".encode(),
     "nsswitch.conf": b"hosts: files\n",
 }
 """Files in /etc that replace those of the machine. Programs often start a server at "localhost"."""
-_HIDDEN = (
+_HIDDEN = (  # sources and installed packages, which may hold answers and would make verdicts depend on the machine
     "src",
     "local/src",
     "lib/python3*/site-packages",

@@ -1,6 +1,6 @@
 """The sandbox without namespaces, for containers and other machines on which bubblewrap can't run.
 
-Every command runs in a fork of a zygote, behind three layers of protection:
+Every command runs in a fork of a prestarted process (a zygote), behind three layers of protection:
 
 1. A seccomp filter (`calls`) stops every system call that names a file, an address or another process. The zygote
    checks it and makes it on the program's behalf (`halo_forge.sandbox.zygote.monitor`). So a program sees the same

@@ -1,8 +1,8 @@
-"""The system-call filter of the sandbox without namespaces.
+"""Builds the seccomp filter of the confined sandbox, the one that works without namespaces.
 
-It denies what the strict filter denies, and also the calls that are harmless in the strict sandbox only because of
-namespaces. The calls in `monitored_calls` wait for the monitor. Calls that are newer than this file fail as if the
-kernel did not have them, because they may take a path.
+It denies what the strict sandbox's filter denies, and also the calls that only namespaces make harmless. The calls in
+`monitored_calls` are passed to the monitor, a trusted process that checks them (`halo_forge.sandbox.zygote.monitor`).
+Calls that are newer than this file fail as if the kernel did not have them, because they may take a path.
 """
 
 from __future__ import annotations
@@ -15,8 +15,8 @@ import signal
 from halo_forge.sandbox import seccomp
 from halo_forge.sandbox.seccomp import Blocks, any_bit, argument, fail, one_of, result
 
-_NOTIFY = 0x7FC00000
-_FIRST_UNKNOWN = 451
+_NOTIFY = 0x7FC00000  # SECCOMP_RET_USER_NOTIF: stop the call, and ask the monitor
+_FIRST_UNKNOWN = 451  # the number of the first system call that is newer than this file
 _MSG_FASTOPEN = 0x20000000  # connects without connect()
 _PR_SET_DUMPABLE = 4
 _SIGNALLING_FCNTLS = (8, 15, 1024, 1026)  # F_SETOWN, F_SETOWN_EX, F_SETLEASE, F_NOTIFY
@@ -85,7 +85,7 @@ _MONITORED: _Calls = {
     "vfork": (58, None),
 }
 _MONITORED_IN_WORKSPACES: _Calls = {"getcwd": (79, 17)}
-_RESTARTED = ("chdir", "execve")
+_RESTARTED = ("chdir", "execve")  # see `token` in `filter_program`
 _DENIED: _Calls = {
     "ioprio_set": (251, 30),
     "mq_open": (240, 180),
@@ -110,11 +110,11 @@ _MISSING: _Calls = {  # libraries fall back to calls that are monitored
     "utime": (132, None),
     "utimes": (235, None),
 }
-_UNSUPPORTED: _Calls = {
+_UNSUPPORTED: _Calls = {  # they fail as on a file system that lacks the feature
     "fallocate": (285, 47),  # it can take disk space beyond the limit on the size of a file
     **{f"xattr {offset}": (188 + offset, 5 + offset) for offset in range(12)},
 }
-_CHECKED: _Calls = {
+_CHECKED: _Calls = {  # the filter decides by their arguments
     "fcntl": (72, 25),
     "prctl": (157, 167),
     "sendmmsg": (307, 269),

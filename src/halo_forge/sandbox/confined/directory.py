@@ -1,7 +1,8 @@
-"""The directories on disk that programs write to: that of a zygote without namespaces, and that of a workspace.
+"""Creates and removes the temporary directories in which programs of the confined sandbox and of workspaces write.
 
-Each is locked while it is in use. If halo-forge is killed, the zygote's keeper or the workspace's guard removes it. If
-that process was killed too, the next start of halo-forge finds the directory unlocked and removes it.
+Each is locked while it is in use. If halo-forge is killed, a watchdog process removes it (the keeper in
+`zygote.confined`, or `spawned.Guard`). If that was killed too, the next start of halo-forge finds the directory
+unlocked and removes it.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ from halo_forge.sandbox.environment import FIRST_UID, MAX_UIDS
 from halo_forge.sandbox.visible import NAME_SERVICE
 from halo_forge.sandbox.zygote.confinement import empty_directory
 
-ROLES = ("job", "server")
+ROLES = ("job", "server")  # a zygote's two kinds of forks, each with its own files; see `Zygote.server`
 _PREFIX = "halo-forge-job-"
 WORKSPACE_PREFIX = f"{_PREFIX}workspace-"
 
@@ -41,9 +42,9 @@ def remove_abandoned(parent: Path) -> None:
     """Remove the directories that earlier runs of this user have left in `parent`."""
     for path in parent.glob(f"{_PREFIX}*"):
         with contextlib.suppress(OSError), contextlib.ExitStack() as stack:  # it is in use, or another user's
-            found, user = path.lstat(), os.geteuid()
-            is_ours = found.st_uid == user or (user == 0 and found.st_uid - FIRST_UID in range(MAX_UIDS))
-            if is_ours and stat.S_ISDIR(found.st_mode):
+            status, user = path.lstat(), os.geteuid()
+            is_ours = status.st_uid == user or (user == 0 and status.st_uid - FIRST_UID in range(MAX_UIDS))
+            if is_ours and stat.S_ISDIR(status.st_mode):
                 stack.callback(os.close, fd := _open_lock(path))
                 fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
                 _remove(path)
@@ -74,7 +75,7 @@ class LockedDirectory:
 
 
 class ZygoteDirectory(LockedDirectory):
-    """The private directory of one zygote.
+    """The private directory of one zygote, the prestarted process that is forked for each command.
 
     Attributes:
         start: where the zygote starts.

@@ -1,7 +1,7 @@
-"""Builds the table of visible paths that replaces mounts in this sandbox (see `halo_forge.sandbox.zygote.view`).
+"""Builds the table of paths that a program may see in the confined sandbox, which can't mount anything.
 
-It shows what the strict sandbox shows. The working directory can't be mounted at /tmp, so programs are told its real
-path, and /tmp is a second name for it.
+The host builds it, and `halo_forge.sandbox.zygote.view` resolves the program's paths with it. It shows what the strict
+sandbox shows. Programs are told the real path of their working directory, and /tmp is a second name for it.
 """
 
 from __future__ import annotations
@@ -73,7 +73,7 @@ def view_table(
         entries |= {Path(path): (file, READ) for path, file in volume.etc.items()}
     for name, real in writable.items():
         entries[Path(name)] = entries[real] = real, WRITE
-    for path in list(entries):
+    for path in list(entries):  # add the directories that only lead to an entry, as empty ones
         access = EMPTY
         for parent in reversed(path.parents):
             if parent in entries:

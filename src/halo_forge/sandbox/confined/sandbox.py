@@ -1,4 +1,4 @@
-"""`ConfinedSandbox` runs commands without namespaces. The package's docstring explains how."""
+"""`ConfinedSandbox`, the fallback where bubblewrap can't run. The package's docstring explains how it isolates."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ class Gap(NamedTuple):
 
 
 class ConfinedSandbox:
-    """Runs each command in a fork of a zygote that is confined by Landlock, a user id, or both.
+    """Runs each command in a fork of a prestarted process (a zygote), confined by Landlock, a user id, or both.
 
     Attributes:
         landlock: the version of Landlock in use; 0 if there is none.
@@ -92,7 +92,6 @@ class ConfinedSandbox:
         return gaps
 
     def run(self, command: Command) -> Execution:
-        """Run `command` until it ends or reaches a limit, in a confined fork of a prestarted process (a zygote)."""
         kind = command.zygote
         if kind is None or kind.runs_programs or not speedups_enabled():
             kind, command = executor(command.read_only, command.hidden), replace(command, uses_server=False)
@@ -115,8 +114,8 @@ class ConfinedSandbox:
             except OSError as error:
                 raise JudgeError(f"the sandbox failed: {error.strerror}") from error
             fork = ConfinedProcess(zygote, command, kind, fds)
-            given_bytes = sum(len(content) + _BLOCK_BYTES for content in command.files.values())
-            gauge = ConfinedGauge(zygote.writable, command.limits.tmp_mb * MEBIBYTE + given_bytes, zygote.uid)
+            files_bytes = sum(len(content) + _BLOCK_BYTES for content in command.files.values())
+            gauge = ConfinedGauge(zygote.writable, command.limits.tmp_mb * MEBIBYTE + files_bytes, zygote.uid)
             execution = supervise(
                 fork, command.limits, command.input, self._cancel, zygote.uid, gauge, merge_stderr=command.merge_stderr
             )
@@ -195,8 +194,9 @@ def _landlock_abi() -> int:
 
 def _uid_slots() -> UidSlots | None:
     """User ids for jobs, if this process can switch to them. Root in a restricted container may be unable to."""
-    found = re.search(r"^CapEff:\s*(\w+)$", Path("/proc/self/status").read_text(), re.MULTILINE)
-    if os.geteuid() != 0 or not found or ~int(found[1], 16) & _CAPABILITIES_FOR_UIDS:
+    status = Path("/proc/self/status").read_text()
+    effective = re.search(r"^CapEff:\s*(\w+)$", status, re.MULTILINE)  # "CapEff: 00000000a80425fb"
+    if os.geteuid() != 0 or not effective or ~int(effective[1], 16) & _CAPABILITIES_FOR_UIDS:
         return None
     with contextlib.suppress(FileNotFoundError):  # the kernel has no user namespaces, so all ids exist
         ranges = [list(map(int, line.split())) for line in Path("/proc/self/uid_map").read_text().splitlines()]

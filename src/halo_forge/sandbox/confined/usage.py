@@ -1,4 +1,4 @@
-"""Measures what a job without namespaces uses besides its processes' own memory: files and sockets.
+"""Measures the files and sockets of a running command (a job) in the confined sandbox. `supervise` polls this.
 
 No file system of limited size stops it from filling the disk, so a job is killed once its files exceed their limit.
 """
@@ -23,7 +23,7 @@ _PR_GET_PDEATHSIG = 2
 _PR_GET_DUMPABLE = 3
 _PR_SET_DUMPABLE = 4
 _PR_GET_SECUREBITS = 27
-_BLOCK_BYTES = 512
+_BLOCK_BYTES = 512  # the unit of st_blocks
 _MANY_FILES = 500  # a smaller tree is scanned at every measurement
 _PAUSE_IN_SCANS = 100  # the pause after a scan, as a multiple of its CPU time
 _MAX_PAUSE_S = 5.0
@@ -53,17 +53,17 @@ class ConfinedGauge(Gauge):
         if not pids:  # the job has ended, and its files are being removed
             return 0.0
         opened = open_files(pids, self._uid)
-        sockets = sum(stat.S_ISSOCK(found.st_mode) for found in opened)
+        sockets = sum(stat.S_ISSOCK(status.st_mode) for status in opened)
         try:
             device = self._directories[0].stat().st_dev
             # A file that is deleted but still open takes space, and no scan finds it.
-            deleted = [found for found in opened if found.st_nlink == 0 and found.st_dev == device]
+            deleted = [status for status in opened if status.st_nlink == 0 and status.st_dev == device]
             self._scan_if_needed()
         except OSError as error:
-            # Files that deep could not be measured.
+            # A tree that is nested too deeply to be measured counts as over the limit.
             self.has_too_many_files = error.errno == errno.ENAMETOOLONG
             return 0.0
-        deleted_bytes = sum(found.st_blocks for found in deleted) * _BLOCK_BYTES
+        deleted_bytes = sum(status.st_blocks for status in deleted) * _BLOCK_BYTES
         self.has_too_many_files = self._bytes + deleted_bytes > self._max_bytes
         return (self._files + len(deleted)) * proc.INODE_MB + sockets * proc.SOCKET_MB
 
@@ -78,7 +78,7 @@ class ConfinedGauge(Gauge):
             return
 
         started = time.thread_time()
-        blocks = [found.st_blocks for found in _files_below(self._directories)]
+        blocks = [status.st_blocks for status in _files_below(self._directories)]
         self._files = len(blocks)
         self._bytes = sum(blocks) * _BLOCK_BYTES
         self._free_bytes = free_bytes
@@ -90,7 +90,7 @@ class ConfinedGauge(Gauge):
 def open_files(pids: Collection[int], uid: int | None) -> Collection[os.stat_result]:
     """The files and sockets that these processes of the user `uid` have open, each once."""
     with reading_as(uid):
-        by_inode = {(found.st_dev, found.st_ino): found for pid in pids for found in _open_files(pid)}
+        by_inode = {(status.st_dev, status.st_ino): status for pid in pids for status in _open_files(pid)}
     return by_inode.values()
 
 

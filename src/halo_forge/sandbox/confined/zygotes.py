@@ -1,4 +1,7 @@
-"""The host's side of zygotes without namespaces (see `halo_forge.sandbox.zygote.confined`), and of their jobs."""
+"""Starts the zygotes of the confined sandbox: prestarted processes that fork once for each command (a job).
+
+This is the host's side, which `ConfinedSandbox` calls. The zygote itself runs `halo_forge.sandbox.zygote.confined`.
+"""
 
 from __future__ import annotations
 
@@ -63,7 +66,7 @@ class ConfinedZygote(RunningZygote):
 
 
 def unpack(archive: bytes, directory: str | Path, uid: int | None, *options: str) -> None:
-    """Unpack gzipped tar archives as `uid`, with these further options of tar. Under the monitor, that is much slower.
+    """Unpack gzipped tar archives as `uid`, with further `options` of tar. Inside the sandbox, that is much slower.
 
     GNU tar writes nothing outside its directory, and makes links that could lead out of it last. But it follows links
     that were there before, so `directory` has to be empty.
@@ -106,13 +109,13 @@ def start_zygote(
         if uid is not None:
             directory.give_to(uid)
         workdir = str(directory.workdir("job")) if volume is None else WORKDIR
-        control, its_control = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+        control, zygote_end = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         held.enter_context(control).setblocking(False)
-        with its_control:
-            argv = [str(its_control.fileno()) if argument == CONTROL_FD else argument for argument in kind.start.argv]
+        with zygote_end:
+            argv = [str(zygote_end.fileno()) if argument == CONTROL_FD else argument for argument in kind.start.argv]
             process = start_process(
                 [*prlimit_command(max_rlimits()), *argv],
-                [its_control.fileno()],
+                [zygote_end.fileno()],
                 environment(kind.start, workdir),
                 stdin=directory.lock,  # so the directory stays locked for as long as the keeper lives
                 stdout=subprocess.PIPE,
@@ -178,8 +181,5 @@ class ConfinedProcess(ForkedProcess):
 
     @property
     def shared(self) -> Sequence[int]:
-        """The processes that take part in the job, but were started before it.
-
-        Shared are the server and the monitor, which spends its time on the job's system calls.
-        """
+        """The processes that work for the job but are older: the server, and the zygote, which handles its calls."""
         return [*super().shared, self._zygote.pid]

@@ -1,4 +1,4 @@
-"""Checks the arguments of a workspace, which come from users' programs. Each function raises `UserError`."""
+"""Validates and converts the arguments that users pass to `Workspace`. Each function raises `UserError`."""
 
 from __future__ import annotations
 
@@ -23,8 +23,8 @@ _SYSTEM = ("bin", "dev", "etc", "lib", "lib32", "lib64", "libx32", "proc", "sbin
 def check_type(name: str, value: object, *types: type) -> None:
     """Check that the argument `name` has one of these types."""
     if not isinstance(value, types):
-        wanted = " or ".join(one.__name__ for one in types)
-        raise UserError(f"{name} must be of the type {wanted}, not {type(value).__name__}")
+        expected = " or ".join(kind.__name__ for kind in types)
+        raise UserError(f"{name} must be of the type {expected}, not {type(value).__name__}")
 
 
 def check_numbers(**limits: object) -> None:
@@ -43,7 +43,7 @@ def check_counts(**limits: object) -> None:
 
 
 def path_name(name: str, value: object) -> str:
-    """A path as text."""
+    """The argument `name`, which must be a path, as a string."""
     text = os.fspath(value) if isinstance(value, os.PathLike) else value
     if not isinstance(text, str) or "\0" in text:
         raise UserError(f"{name} must be a path, not {value!r:.60}")
@@ -51,17 +51,17 @@ def path_name(name: str, value: object) -> str:
 
 
 def paths(name: str, value: Paths | None) -> tuple[Path, ...]:
-    """Absolute paths. One path stands for a list of that path, and not for its letters."""
+    """The argument `name`, which is one path or several, as absolute paths."""
     if value is None:
         return ()
-    several = [value] if isinstance(value, str | bytes) or not isinstance(value, Iterable) else value
-    return tuple(Path(os.path.abspath(path_name(name, one))) for one in several)
+    values = [value] if isinstance(value, str | bytes) or not isinstance(value, Iterable) else value
+    return tuple(Path(os.path.abspath(path_name(name, path))) for path in values)
 
 
 def programs(value: Mapping[str, PathName] | None) -> dict[str, Path]:
     """The paths of programs, by the names of their links."""
-    given = _mapping("programs", value)
-    return {path_name("a program's name", name): Path(path_name("a program", path)) for name, path in given.items()}
+    by_name = _mapping("programs", value)
+    return {path_name("a program's name", name): Path(path_name("a program", path)) for name, path in by_name.items()}
 
 
 def first_files(value: Mapping[str, str | bytes | File] | PathName | None) -> dict[str, str | bytes | File] | Path:
@@ -75,18 +75,18 @@ def first_files(value: Mapping[str, str | bytes | File] | PathName | None) -> di
 
 
 def variables(value: Mapping[str, str] | None) -> dict[str, str]:
-    """Environment variables."""
-    given = _mapping("env", value)
-    for name, text in given.items():
+    """A checked copy of the environment variables."""
+    env = _mapping("env", value)
+    for name, text in env.items():
         check_type("the name of an environment variable", name, str)
         check_type(f"the environment variable {name!r}", text, str)
         if not name or "=" in name or "\0" in name + text:
             raise UserError(f"{name!r} can't be set as an environment variable")
-    return given
+    return env
 
 
 def tree_path(value: PathName, read_only: Sequence[Path]) -> str:
-    """The place of the tree, which must leave room for the system and the `read_only` directories."""
+    """The path at which commands see the files, such as /workspace. It must not overlap the system or `read_only`."""
     path = path_name("path", value)
     tree = PurePosixPath(path)
     if tree.root != "/" or not tree.name or ".." in tree.parts or tree.parts[1] in _SYSTEM:

@@ -1,4 +1,4 @@
-"""Finds the files of a tree that differ from an earlier state.
+"""Finds the files that a workspace's commands have added, changed or deleted, for `Workspace.changes`.
 
 It runs outside the sandbox and does not use git, whose index and configuration a command can change. It compares
 content, the executable bit and link targets, as git does. Empty directories, FIFOs and sockets are not files.
@@ -45,69 +45,69 @@ class Snapshot:
         self._tree = tree
         os.utime(tree.parent)
         self._made_ns = tree.parent.stat().st_ctime_ns  # by the file system's clock, which may be coarse
-        self._entries = {path: _Entry(found, self._digest(path, found)) for path, found in self._files().items()}
+        self._entries = {path: _Entry(status, self._digest(path, status)) for path, status in self._files().items()}
 
     def changes(self, include: Callable[[str, int], bool]) -> dict[str, File | None]:
-        """The files that were added, changed or deleted (``None``) since, as far as `include` accepts them."""
+        """The files that were added, changed or deleted (``None``) since, if ``include(path, size)`` is true."""
         return {
-            path: None if found is None else self._read(path, found)
-            for path, found in self._changed()
-            if include(path, 0 if found is None else found.st_size)
+            path: None if status is None else self._read(path, status)
+            for path, status in self._changed()
+            if include(path, 0 if status is None else status.st_size)
         }
 
     def changed_sizes(self) -> dict[str, int | None]:
         """The size of each file that was added or changed since, and ``None`` for each that was deleted."""
-        return {path: None if found is None else found.st_size for path, found in self._changed()}
+        return {path: None if status is None else status.st_size for path, status in self._changed()}
 
     def _changed(self) -> Iterator[tuple[str, os.stat_result | None]]:
         files = self._files()
         for path in sorted(files.keys() | self._entries.keys()):
-            found = files.get(path)
-            if found is None or self._differs(path, found):
-                yield path, found
+            status = files.get(path)
+            if status is None or self._differs(path, status):
+                yield path, status
 
     def _files(self) -> dict[str, os.stat_result]:
         return {
-            path: found
-            for path, found in walk(self._tree, skipped_names=(".git",))
-            if found is not None and (stat.S_ISREG(found.st_mode) or stat.S_ISLNK(found.st_mode))
+            path: status
+            for path, status in walk(self._tree, skipped_names=(".git",))
+            if status is not None and (stat.S_ISREG(status.st_mode) or stat.S_ISLNK(status.st_mode))
         }
 
-    def _differs(self, path: str, found: os.stat_result) -> bool:
+    def _differs(self, path: str, status: os.stat_result) -> bool:
         before = self._entries.get(path)
-        if before is None or _shape(before.status) != _shape(found):
+        if before is None or _type_mode_and_size(before.status) != _type_mode_and_size(status):
             return True
         # A command can set the time of modification, but not the ctime. A write in the same clock tick keeps it.
-        is_untouched = os.path.samestat(before.status, found) and before.status.st_ctime_ns == found.st_ctime_ns
-        if is_untouched and found.st_ctime_ns < self._made_ns:
+        is_untouched = os.path.samestat(before.status, status) and before.status.st_ctime_ns == status.st_ctime_ns
+        if is_untouched and status.st_ctime_ns < self._made_ns:
             return False
-        return self._digest(path, found) != before.digest
+        return self._digest(path, status) != before.digest
 
-    def _digest(self, path: str, found: os.stat_result) -> bytes:
-        if stat.S_ISLNK(found.st_mode):
+    def _digest(self, path: str, status: os.stat_result) -> bytes:
+        if stat.S_ISLNK(status.st_mode):
             return os.fsencode(os.readlink(self._tree / path))
         digest = hashlib.sha256()
-        with self._open(path, found) as file:
+        with self._open(path, status) as file:
             while chunk := file.read(_CHUNK_BYTES):
                 digest.update(chunk)
         return digest.digest()
 
-    def _read(self, path: str, found: os.stat_result) -> File:
-        if stat.S_ISLNK(found.st_mode):
+    def _read(self, path: str, status: os.stat_result) -> File:
+        if stat.S_ISLNK(status.st_mode):
             return File(link=os.readlink(self._tree / path))
-        with self._open(path, found) as file:
-            return File(file.read(), executable=bool(found.st_mode & stat.S_IXUSR))
+        with self._open(path, status) as file:
+            return File(file.read(), executable=bool(status.st_mode & stat.S_IXUSR))
 
-    def _open(self, path: str, found: os.stat_result) -> BinaryIO:
+    def _open(self, path: str, status: os.stat_result) -> BinaryIO:
         real = f"{self._tree}/{path}"
-        if found.st_mode & stat.S_IRUSR:
+        if status.st_mode & stat.S_IRUSR:
             return open(real, "rb")
         os.chmod(real, stat.S_IRUSR)
         try:
             return open(real, "rb")
         finally:
-            os.chmod(real, stat.S_IMODE(found.st_mode))
+            os.chmod(real, stat.S_IMODE(status.st_mode))
 
 
-def _shape(found: os.stat_result) -> tuple[int, int, int]:
-    return stat.S_IFMT(found.st_mode), found.st_mode & stat.S_IXUSR, found.st_size
+def _type_mode_and_size(status: os.stat_result) -> tuple[int, int, int]:
+    return stat.S_IFMT(status.st_mode), status.st_mode & stat.S_IXUSR, status.st_size

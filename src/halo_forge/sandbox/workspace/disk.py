@@ -29,18 +29,18 @@ from halo_forge.sandbox.supervise import Gauge
 from halo_forge.sandbox.workspace.files import walk
 from halo_forge.sandbox.zygote.confinement import is_disk_full
 
-_BLOCK_BYTES = 512
+_BLOCK_BYTES = 512  # the unit of st_blocks
 _MIN_FILE_BYTES = 4096  # so that the limit also bounds the number of files
 _MIN_INTERVAL_S = 1.0
 _INTERVAL_IN_SCANS = 50  # scans at intervals add at most a fiftieth to the time of commands
 _FEW_FILES = 300  # adding up so many takes about a millisecond
 _CLEAN_UP_BYTES = MEBIBYTE  # what a command may add to a workspace that is already full
 _MAX_SHARES = 16  # a workspace may take so many times its equal share of the free space, because most take none
-_MAX_PART = 0.5  # of the free space, however few workspaces there are
-_MAX_FILE_PART = 0.75  # for one file. The kernel enforces this, whereas a command can fill a small disk unmeasured
-_ROOM_WAIT_S, _ROOM_POLL_S = 2.0, 0.1  # for the workspace that has filled the disk to be removed
-_NOTICE_S = 0.5  # in which every running command is measured
-_MAKE_ROOM = "make room, or name a larger one in TMPDIR"
+_MAX_FRACTION = 0.5  # of the free space, however few workspaces there are
+_MAX_FILE_FRACTION = 0.75  # for one file; an rlimit, as a small disk can fill up between two measurements
+_FULL_DISK_WAIT_S, _FULL_DISK_POLL_S = 2.0, 0.1  # for the workspace that has filled the disk to be removed
+_NOTICE_S = 0.5  # long enough for every running command to be measured once
+_ADVICE = "make room, or name a larger one in TMPDIR"
 
 
 class DiskGauge(Gauge):
@@ -66,10 +66,10 @@ class DiskGauge(Gauge):
         self.mark()
 
     def mark(self) -> None:
-        """Let only what is added from now on count towards the share."""
+        """Exempt the present files from the workspace's share of the free space. Only later additions count."""
         if self._growth > MEBIBYTE:
             self._scan()
-        self._marked = self._at_start = self._on_disk, self._files
+        self._at_mark = self._at_start = self._on_disk, self._files  # bytes and files; `_at_start` is set per command
 
     @property
     def file_mb(self) -> int:
@@ -83,13 +83,13 @@ class DiskGauge(Gauge):
         disk = os.statvfs(self.directory)
         if not disk.f_blocks:  # this file system gives no sizes
             return self._max_mb
-        fitting = self._used + self._growth + _MAX_FILE_PART * disk.f_bavail * disk.f_frsize
+        fitting = self._used + self._growth + _MAX_FILE_FRACTION * disk.f_bavail * disk.f_frsize
         return min(self._max_mb, max(1, int(fitting) // MEBIBYTE))
 
     def note_oversized_file(self, file_mb: int) -> None:
-        """Count a file at which a command was stopped. Raises `Shortage` if the disk had lowered its limit."""
+        """Count a file that hit the size limit `file_mb`. Raises `Shortage` if lack of space had lowered that limit."""
         if 0 < file_mb < self._max_mb:
-            raise Shortage(f"a file of over {file_mb:,} MB does not fit on the disk; {_MAKE_ROOM}")
+            raise Shortage(f"a file of over {file_mb:,} MB does not fit on the disk; {_ADVICE}")
         self.add(file_mb * MEBIBYTE)  # others may have freed as much space meanwhile
 
     def add(self, size: int) -> None:
@@ -98,9 +98,9 @@ class DiskGauge(Gauge):
 
     def start(self) -> None:
         """Prepare for a command. Space that others have taken since the last command does not count."""
-        give_up_at = time.monotonic() + _ROOM_WAIT_S
+        give_up_at = time.monotonic() + _FULL_DISK_WAIT_S
         while is_disk_full(bytes(self.directory)) and time.monotonic() < give_up_at:
-            time.sleep(_ROOM_POLL_S)
+            time.sleep(_FULL_DISK_POLL_S)
         limit = self._max_mb * MEBIBYTE
         if self._used + self._growth > limit:
             self._scan()
@@ -130,7 +130,7 @@ class DiskGauge(Gauge):
                 return
         raise Shortage(
             f"a workspace took more than its share of the disk's free space ({self._on_disk // MEBIBYTE:,} MB in "
-            f"{self._files:,} files); {_MAKE_ROOM}"
+            f"{self._files:,} files); {_ADVICE}"
         )
 
     def _is_beyond_share(self) -> bool:
@@ -138,21 +138,21 @@ class DiskGauge(Gauge):
         disk = os.statvfs(self.directory)
         on_disk, files = self._on_disk + self._growth, self._files + self._growth // _MIN_FILE_BYTES
         has_more_bytes = disk.f_blocks > 0 and on_disk > self._at_start[0] + MEBIBYTE
-        if has_more_bytes and self._is_too_much(on_disk - self._marked[0], disk.f_bavail * disk.f_frsize):
+        if has_more_bytes and self._is_too_much(on_disk - self._at_mark[0], disk.f_bavail * disk.f_frsize):
             return True
         has_more_files = disk.f_files > 0 and files > self._at_start[1] + _FEW_FILES
-        return has_more_files and self._is_too_much(files - self._marked[1], disk.f_favail)
+        return has_more_files and self._is_too_much(files - self._at_mark[1], disk.f_favail)
 
     def _is_too_much(self, taken: int, free: int) -> bool:
-        part = taken / max(1, taken + free)
-        if part <= _MAX_SHARES / MAX_UIDS:  # there are never more workspaces, so they need not be counted
+        fraction = taken / max(1, taken + free)
+        if fraction <= _MAX_SHARES / MAX_UIDS:  # there are never more workspaces, so they need not be counted
             return False
         if self._workspaces is None:
             self._workspaces = sum(name.startswith(WORKSPACE_PREFIX) for name in os.listdir(self.directory.parent))
-        return part > min(_MAX_PART, _MAX_SHARES / max(1, self._workspaces))
+        return fraction > min(_MAX_FRACTION, _MAX_SHARES / max(1, self._workspaces))
 
     def let_others_notice(self) -> None:
-        """If the disk is full, wait until the commands that it may have disturbed have seen that."""
+        """If the disk is full, keep it so until other workspaces have noticed, so that they blame no program."""
         if is_disk_full(bytes(self.directory)):
             time.sleep(_NOTICE_S)
 
@@ -161,44 +161,44 @@ class DiskGauge(Gauge):
             return super().memory_mb(pids)
 
     def kernel_mb(self, root: int, pids: Collection[int]) -> float:
-        return proc.SOCKET_MB * sum(stat.S_ISSOCK(found.st_mode) for found in open_files(pids, self._uid))
+        return proc.SOCKET_MB * sum(stat.S_ISSOCK(status.st_mode) for status in open_files(pids, self._uid))
 
     def _free_space(self) -> tuple[int, int]:
         """The free blocks and the free inodes of the file system, both in bytes."""
-        found = os.statvfs(self.directory)
-        return found.f_bfree * found.f_frsize, found.f_ffree * _MIN_FILE_BYTES
+        status = os.statvfs(self.directory)
+        return status.f_bfree * status.f_frsize, status.f_ffree * _MIN_FILE_BYTES
 
     def _scan(self, pids: Collection[int] = ()) -> None:
         """Add up the files, including deleted ones that `pids` still have open."""
         started = time.monotonic()
         deleted = [
-            found for found in open_files(pids, self._uid) if not found.st_nlink and found.st_dev == self._device
+            status for status in open_files(pids, self._uid) if not status.st_nlink and status.st_dev == self._device
         ]
         used = sum(map(_size, deleted))
         self._on_disk = sum(map(_size_on_disk, deleted))
         is_complete = True
         self._files = 0
-        for _, found in walk(self.directory, is_changing=bool(pids)):
+        for _, status in walk(self.directory, is_changing=bool(pids)):
             self._files += 1
-            if found is None:
+            if status is None:
                 is_complete = False
             else:
-                used += _size(found)
-                self._on_disk += _size_on_disk(found)
+                used += _size(status)
+                self._on_disk += _size_on_disk(status)
         # Anything may lie in a directory that can't be listed, so the estimate stands.
         self._used = used if is_complete else max(used, self._used + self._growth)
         self._growth = 0
         self._next_scan_s = max(_MIN_INTERVAL_S, _INTERVAL_IN_SCANS * (time.monotonic() - started))
 
 
-def _size(found: os.stat_result) -> int:
-    return max(_MIN_FILE_BYTES, found.st_size // _names(found), _size_on_disk(found))
+def _size(status: os.stat_result) -> int:
+    return max(_MIN_FILE_BYTES, status.st_size // _link_count(status), _size_on_disk(status))
 
 
-def _size_on_disk(found: os.stat_result) -> int:
-    return found.st_blocks * _BLOCK_BYTES // _names(found)
+def _size_on_disk(status: os.stat_result) -> int:
+    return status.st_blocks * _BLOCK_BYTES // _link_count(status)
 
 
-def _names(found: os.stat_result) -> int:
+def _link_count(status: os.stat_result) -> int:
     """How many hard links share a file's blocks."""
-    return 1 if stat.S_ISDIR(found.st_mode) else max(1, found.st_nlink)
+    return 1 if stat.S_ISDIR(status.st_mode) else max(1, status.st_nlink)

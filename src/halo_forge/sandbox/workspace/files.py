@@ -1,4 +1,4 @@
-"""Reads and writes the files of a workspace from outside the sandbox.
+"""Reads and writes the files of a `Workspace` from outside the sandbox.
 
 Commands can leave links, FIFOs and any permissions behind, and halo-forge may run as root. So paths are resolved here,
 name by name, as a command would see them. Nothing can change meanwhile, because no command runs at the same time.
@@ -36,7 +36,7 @@ class Files:
 
     def create(self) -> None:
         """Create the volume's directories and its files for /etc."""
-        self._give_away(self._volume.directory)
+        self._set_owner(self._volume.directory)
         for directory in (self._volume.tree, self._volume.tmp, self._volume.shared_memory):
             self._make_directory(directory)
         uid, gid = (os.getuid(), os.getgid()) if self._uid is None else (self._uid, self._uid)
@@ -53,7 +53,7 @@ class Files:
     def read(self, path: str, max_bytes: int | None = None) -> bytes:
         """The content of a regular file, or its first `max_bytes`."""
         real = self._resolve(path)
-        size = _check(real, path, stat.S_IRUSR).st_size
+        size = _checked_status(real, path, stat.S_IRUSR).st_size
         with real.open("rb") as file:
             return file.read(size if max_bytes is None else min(size, max_bytes))
 
@@ -64,11 +64,11 @@ class Files:
         if is_new:
             self._make_parents(real, path)
         else:
-            _check(real, path, stat.S_IWUSR)
+            _checked_status(real, path, stat.S_IWUSR)
         real.write_bytes(content)
         if is_new or executable is not None:
             real.chmod(0o755 if executable else 0o644)
-        self._give_away(real)
+        self._set_owner(real)
 
     def link(self, path: str, target: str) -> None:
         """Create a symbolic link."""
@@ -76,7 +76,7 @@ class Files:
         real = self._resolve(str(name.parent)) / name.name
         self._make_parents(real, path)
         real.symlink_to(target)
-        self._give_away(real)
+        self._set_owner(real)
 
     def listen(self, path: str) -> socket.socket:
         """Create a Unix socket, and listen on it."""
@@ -90,45 +90,45 @@ class Files:
             finally:
                 os.close(directory)
             real.chmod(0o600)
-            self._give_away(real)
+            self._set_owner(real)
             listener.listen()
             on_failure.pop_all()
         return listener
 
     def copy_tree(self, source: Path) -> None:
         """Copy a host directory into the empty tree. Links are copied as links; FIFOs and devices are left out."""
-        rest = [(source, self._volume.tree)]
-        while rest:
-            old_directory, new_directory = rest.pop()
+        pending = [(source, self._volume.tree)]
+        while pending:
+            old_directory, new_directory = pending.pop()
             for old in old_directory.iterdir():
-                new, found = new_directory / old.name, old.lstat()
-                if stat.S_ISDIR(found.st_mode) and old != self._volume.directory:
+                new, status = new_directory / old.name, old.lstat()
+                if stat.S_ISDIR(status.st_mode) and old != self._volume.directory:
                     self._make_directory(new)
-                    rest.append((old, new))
-                elif stat.S_ISLNK(found.st_mode):
+                    pending.append((old, new))
+                elif stat.S_ISLNK(status.st_mode):
                     new.symlink_to(os.readlink(old))
-                    self._give_away(new)
-                elif stat.S_ISREG(found.st_mode):
+                    self._set_owner(new)
+                elif stat.S_ISREG(status.st_mode):
                     shutil.copyfile(old, new)
-                    new.chmod(0o755 if found.st_mode & stat.S_IXUSR else 0o644)
-                    os.utime(new, ns=(found.st_atime_ns, found.st_mtime_ns))  # build tools compare these times
-                    self._give_away(new)
+                    new.chmod(0o755 if status.st_mode & stat.S_IXUSR else 0o644)
+                    os.utime(new, ns=(status.st_atime_ns, status.st_mtime_ns))  # build tools compare these times
+                    self._set_owner(new)
 
     def _resolve(self, path: str) -> Path:
         """The host path, without links, of what a command means by `path`. It need not exist."""
-        at, links = PurePosixPath("/"), 0
-        rest = list(reversed(PurePosixPath(self._volume.path, path).parts))
-        while rest:
-            name = rest.pop()
-            at = at.parent if name == ".." else at / name
-            real = self._on_host(at)
+        current, links = PurePosixPath("/"), 0
+        names = list(reversed(PurePosixPath(self._volume.path, path).parts))
+        while names:
+            name = names.pop()
+            current = current.parent if name == ".." else current / name
+            real = self._on_host(current)
             if real is not None and real.is_symlink():
                 links += 1
                 if links > _MAX_LINKS:
                     raise _error(errno.ELOOP, path)
-                rest += reversed(real.readlink().parts)
-                at = at.parent
-        real = self._on_host(at)
+                names += reversed(real.readlink().parts)
+                current = current.parent
+        real = self._on_host(current)
         if real is None:
             raise OutsideWorkspace(errno.EACCES, "Outside the workspace", path)
         return real
@@ -153,9 +153,9 @@ class Files:
     def _make_directory(self, real: Path) -> None:
         real.mkdir()
         real.chmod(0o755)  # whatever the umask is
-        self._give_away(real)
+        self._set_owner(real)
 
-    def _give_away(self, real: Path) -> None:
+    def _set_owner(self, real: Path) -> None:
         if self._uid is not None:
             os.lchown(real, self._uid, self._uid)
 
@@ -170,16 +170,16 @@ def walk(
     Args:
         is_changing: whether a command is running. Otherwise, locked directories are unlocked for their owner.
     """
-    rest = [""]
-    while rest:
-        prefix = rest.pop()
+    pending = [""]
+    while pending:
+        prefix = pending.pop()
         try:
-            for entry, found in _entries(f"{top}/{prefix}", skipped_names):
-                yield prefix + entry.name, found
-                if stat.S_ISDIR(found.st_mode):
-                    if not is_changing and found.st_mode & _LISTABLE != _LISTABLE and os.geteuid() == found.st_uid:
-                        os.chmod(entry, stat.S_IMODE(found.st_mode) | _LISTABLE)
-                    rest.append(f"{prefix}{entry.name}/")
+            for entry, status in _entries(f"{top}/{prefix}", skipped_names):
+                yield prefix + entry.name, status
+                if stat.S_ISDIR(status.st_mode):
+                    if not is_changing and status.st_mode & _LISTABLE != _LISTABLE and os.geteuid() == status.st_uid:
+                        os.chmod(entry, stat.S_IMODE(status.st_mode) | _LISTABLE)
+                    pending.append(f"{prefix}{entry.name}/")
         except OSError as error:
             if error.errno in (errno.EACCES, errno.ENAMETOOLONG):
                 yield prefix, None
@@ -197,19 +197,19 @@ def _entries(directory: str, skipped_names: Collection[str]) -> Iterator[tuple[o
                     continue  # a running command has removed it
 
 
-def _check(real: Path, path: str, permission: int) -> os.stat_result:
+def _checked_status(real: Path, path: str, permission: int) -> os.stat_result:
     """The status of a regular file whose owner has `permission`. The answer is the same if halo-forge runs as root."""
     try:
-        found = real.lstat()
+        status = real.lstat()
     except OSError as error:
         raise _error(error.errno or errno.EIO, path) from None  # without the host's path
-    if stat.S_ISDIR(found.st_mode):
+    if stat.S_ISDIR(status.st_mode):
         raise _error(errno.EISDIR, path)
-    if not stat.S_ISREG(found.st_mode):
+    if not stat.S_ISREG(status.st_mode):
         raise OSError(errno.EINVAL, "Not a regular file", path)
-    if not found.st_mode & permission:
+    if not status.st_mode & permission:
         raise _error(errno.EACCES, path)
-    return found
+    return status
 
 
 def _error(number: int, path: str) -> OSError:

@@ -1,7 +1,8 @@
 """Translates the paths of a workspace that has no sandbox (``--unsafe``), where nothing can be mounted or redirected.
 
-Commands and their variables get the real paths. Output and files get the workspace's paths back. Limits: a path inside
-a file that no command wrote is not translated, and a command that searches for such a path searches for the real one.
+In commands and their variables, ``/workspace/a.py`` becomes the real path of that file on the host. In output and
+files, it is translated back. Limits: a path inside a file that no command wrote is not translated, and a command that
+searches for such a path searches for the real one.
 """
 
 from __future__ import annotations
@@ -18,11 +19,12 @@ class RealPaths:
         self._mounts = mounts
         self._real = {str(path): str(path) for path in kept} | {name: str(real) for name, real in mounts.items()}
         names = "|".join(map(re.escape, sorted(self._real, key=len, reverse=True)))
+        # Matches /tmp in "cd /tmp/x", but not in "/var/tmp", "${HOME}/tmp" or "/tmp2".
         self._whole_name = re.compile(rf"(?<![\w.~/)}}])(?:{names})(?![\w.-])")
 
     def to_real(self, text: str) -> str:
         """`text` with real paths."""
-        return self._whole_name.sub(lambda found: self._real[found[0]], text) if self._mounts else text
+        return self._whole_name.sub(lambda match: self._real[match[0]], text) if self._mounts else text
 
     def from_real(self, content: bytes) -> bytes:
         """`content` without real paths."""

@@ -1,4 +1,4 @@
-"""`Workspace` runs shell commands, one after the other, on files that stay."""
+"""`Workspace` runs shell commands in a sandbox, one after the other, on files that persist between the commands."""
 
 from __future__ import annotations
 
@@ -36,9 +36,9 @@ from halo_forge.types import Execution, KilledBy
 PROGRAMS = f"{WORKDIR}/.local/bin"
 """The directory with the links of ``Workspace(programs=...)``. It is first on the default PATH."""
 _BASH = "/bin/bash"
-_MOST_TO_LOAD = 4  # times the disk limit, which commands can overshoot
+_MAX_LOAD_FACTOR = 4  # `changes` loads at most this many times the disk limit, which commands can overshoot
 _MAX_ARGUMENT_BYTES = 100_000  # the kernel refuses an argument of 128 KiB
-_RUN_PAYLOAD = 'eval "set --; $(/bin/cat <&"$1")"'
+_RUN_PAYLOAD = 'eval "set --; $(/bin/cat <&"$1")"'  # runs a command that it reads from the descriptor $1
 _CANNOT_EXECUTE = 126  # as in a shell
 _FILE_TOO_LARGE = 153  # a shell's exit status after SIGXFSZ
 _YEAR_S = 365 * 24 * 3600
@@ -53,7 +53,7 @@ class Workspace:
 
     Args:
         files: the initial files by relative path, or a host directory, which is copied.
-        archive: for halo-forge's own tasks, the name of a file of `files` in /tmp; see `Session.unpack`.
+        archive: for halo-forge's own tasks, the name of a file of `files` in /tmp; see `VolumeSession.unpack`.
         secrets: for halo-forge's own tasks, variables whose values are masked in all output and files. A program of
             `run_until` does not get them, because it can send what it sees to a model.
         path: where commands see the tree, and start.
@@ -121,7 +121,7 @@ class Workspace:
         self._is_open = True
         with contextlib.ExitStack() as held:
             try:
-                self._open(_opened(sandbox, held), held)
+                self._open(_resolve_sandbox(sandbox, held), held)
                 self._fill(files, programs)
                 self._measure(disk_mb)
                 if archive is not None:  # last, so that its files count as if a command had unpacked them
@@ -209,8 +209,8 @@ class Workspace:
         cwd = None if cwd is None else arguments.path_name("cwd", cwd)
         if "\0" in command:  # a model can write this, so it is not the caller's mistake
             return _refused(b"bash: a command cannot contain a NUL byte\n", merge_stderr)
-        given = self._env | self._secrets | arguments.variables(env)
-        variables = {name: self._paths.to_real(value) for name, value in given.items()}
+        all_env = self._env | self._secrets | arguments.variables(env)
+        variables = {name: self._paths.to_real(value) for name, value in all_env.items()}
         argv, payload = _bash(self._paths.to_real(command), cwd and self._paths.to_real(cwd))
         limits = replace(self._limits, wall_limit_s=timeout_s, cpu_s=cpu_s, output_bytes=output_bytes)
         job = Command(
@@ -228,7 +228,7 @@ class Workspace:
     def run_until(
         self, command: str, until: Callable[[], bool], *, read_only: Sequence[Path], memory_mb: int, processes: int
     ) -> Execution:
-        """Run a program that runs commands itself. It has no limit on time, and its stderr goes to stdout.
+        """Run a long-lived program, such as an agent. It has no limit on time, and its stderr goes to stdout.
 
         Args:
             until: is called several times a second. Once it is true, the command is killed as if its time were over.
@@ -252,7 +252,7 @@ class Workspace:
         return self._execute(job, until)
 
     def _execute(self, job: Command, until: Callable[[], bool] | None = None) -> Execution:
-        with self._turn():
+        with self._exclusive():
             self._gauge.until = until
             try:
                 result = self._run_within_disk(job)
@@ -282,12 +282,12 @@ class Workspace:
 
     @property
     def is_waiting(self) -> bool:
-        """Whether a command is running that has hardly used a CPU of late, such as a server or ``sleep``."""
+        """Whether a command is running that has hardly used a CPU recently, such as a server or ``sleep``."""
         return self._gauge.is_waiting
 
     def listen(self, path: str) -> socket.socket:
         """A new Unix socket in the tree or in /tmp, at which commands can reach the caller, who closes it."""
-        with self._turn():
+        with self._exclusive():
             return self._files.listen(path)
 
     def read(self, path: str, *, max_bytes: int | None = None) -> bytes:
@@ -298,7 +298,7 @@ class Workspace:
         """
         if max_bytes not in (None, 0):
             arguments.check_counts(max_bytes=max_bytes)
-        with self._turn():
+        with self._exclusive():
             return self._for_caller(self._files.read(arguments.path_name("path", path), max_bytes))
 
     def write(self, path: str, content: str | bytes | File) -> None:
@@ -308,7 +308,7 @@ class Workspace:
             OSError: as for `read`.
         """
         arguments.check_type("content", content, str, bytes, File)
-        with self._turn():
+        with self._exclusive():
             self._gauge.add(self._put(arguments.path_name("path", path), content))
 
     def _put(self, path: str, content: str | bytes | File) -> int:
@@ -324,7 +324,7 @@ class Workspace:
 
     def mark(self) -> None:
         """Make the present state of the tree the base of `changes`."""
-        with self._turn():
+        with self._exclusive():
             self._base = Snapshot(self._volume.tree)
             self._gauge.mark()
 
@@ -343,24 +343,24 @@ class Workspace:
         """
         if not callable(include):
             raise UserError(f"include must be a function of a path and a size, not {include!r:.60}")
-        room = _MOST_TO_LOAD * self._disk_mb * 1024**2
+        bytes_left = _MAX_LOAD_FACTOR * self._disk_mb * 1024**2
 
         def include_within_limit(path: str, size: int) -> bool:
-            nonlocal room
+            nonlocal bytes_left
             if not include(path, size):
                 return False
-            room -= size
-            if room < 0:
+            bytes_left -= size
+            if bytes_left < 0:
                 raise UserError(f"the changed files are far larger than {self._disk_mb} MB; give changes() a filter")
             return True
 
-        with self._turn():
+        with self._exclusive():
             changes = self._base.changes(include_within_limit)
         return {path: file and self._without_real_paths(file) for path, file in changes.items()}
 
     def changed_sizes(self) -> dict[str, int | None]:
         """Like `changes`, but with each file's size in place of the file, so that none is loaded."""
-        with self._turn():
+        with self._exclusive():
             return self._base.changed_sizes()
 
     def _without_real_paths(self, file: File) -> File:
@@ -380,14 +380,14 @@ class Workspace:
         self.close()
 
     @contextlib.contextmanager
-    def _turn(self) -> Iterator[None]:
+    def _exclusive(self) -> Iterator[None]:
         with self._lock:
             if not self._is_open:
                 raise JudgeError("the workspace is closed")
             yield
 
 
-def _opened(sandbox: Sandbox | str, held: contextlib.ExitStack) -> Sandbox:
+def _resolve_sandbox(sandbox: Sandbox | str, held: contextlib.ExitStack) -> Sandbox:
     from halo_forge.sandbox.registry import open_sandbox  # needs Linux
 
     if not isinstance(sandbox, str) and hasattr(sandbox, "open_session"):

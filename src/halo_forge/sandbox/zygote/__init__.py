@@ -1,10 +1,10 @@
 """Zygotes. A zygote is a process that is kept ready to fork: it does its start-up work once, then forks per command.
 
-`host` and `job` run in halo-forge itself. `archive` sends the other modules into the sandbox, where they import
-only the standard library and each other:
+One such command is a *job*. `host`, `job` and `archive` run in halo-forge itself, the *host*. The other modules run in
+the zygote, inside the sandbox, and import only the standard library and each other:
 
 - for all sandboxes: `forking` (the zygote process), `server` (a fork that outlives commands), `messages` (the format
   that both sides share) and `syscalls` (system calls that Python may lack);
 - with namespaces: `namespaced` and `isolation`;
-- without them: `confined`, `confinement`, and `monitor` with the modules that it imports.
+- without them: `confined`, `confinement`, and `monitor` (checks a job's system calls) with the modules that it imports.
 """

@@ -1,8 +1,9 @@
-"""Handlers that let the commands of a workspace use its directories as if they were mounted.
+"""Handles chdir, execve and getcwd in the confined sandbox, so that a workspace's directories seem to be mounted.
 
-Such a directory has a real path, and an alias such as /workspace. For most calls the monitor resolves the alias and
-acts itself (`file_calls`). These handlers cover the rest: chdir and execve, which only the kernel can perform, start
-again with the real path (`restart`), and getcwd returns the alias. Judged programs don't get these handlers.
+This runs in the monitor, the trusted process that answers a program's system calls (`monitor`). A workspace's directory
+has a real path, and an alias such as /workspace. For most calls the monitor resolves the alias and acts itself
+(`file_calls`). Only the kernel can perform chdir and execve, so they start again with the real path (`restart`). getcwd
+returns the alias. Judged programs don't get these handlers.
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ if TYPE_CHECKING:
     from .view import Node, View
 
 _HEADER_BYTES, _MAX_INTERPRETERS = 256, 5  # as in the kernel
-_MAX_ARGUMENTS = 1 << 18
+_MAX_ARGUMENTS = 1 << 18  # bounds the time that the monitor spends on one call
 
 
 class AliasCalls:
@@ -61,20 +62,20 @@ class AliasCalls:
         if node.real.startswith(b"/proc/self/fd/"):  # a descriptor, which has no alias
             return CONTINUE
         needs_restart = not _kernel_finds(caller, path, node)
-        front = [path]  # replaces the first argument, if it is a script
+        argv_start = [path]  # replaces the first argument, if it is a script
         for _ in range(_MAX_INTERPRETERS):
             if not (interpreter := _interpreter(node)):
                 break
-            front = [*interpreter, *front]
+            argv_start = [*interpreter, *argv_start]
             node = self._find(caller, interpreter[0])
             needs_restart = needs_restart or not _kernel_finds(caller, interpreter[0], node)
         else:
             raise error(errno.ELOOP)
         if not needs_restart:
             return CONTINUE
-        if len(front) == 1:
+        if len(argv_start) == 1:
             return self._restarter.restart(caller, node.real)
-        return self._restarter.restart(caller, node.real, [*front, *_addresses(caller, argv)[1:]])
+        return self._restarter.restart(caller, node.real, [*argv_start, *_addresses(caller, argv)[1:]])
 
     def handlers(self) -> dict[str, Callable[..., int | None]]:
         """The handlers by system call name."""
@@ -90,10 +91,10 @@ class AliasCalls:
 def _kernel_finds(caller: Caller, path: bytes, node: Node) -> bool:
     """Whether `path` also leads to `node` without the view."""
     try:
-        found = os.stat(path if path.startswith(b"/") else b"/proc/%d/cwd/%s" % (caller.thread, path))
+        status = os.stat(path if path.startswith(b"/") else b"/proc/%d/cwd/%s" % (caller.thread, path))
     except OSError:
         return False
-    return os.path.samestat(found, os.stat(node.real))
+    return os.path.samestat(status, os.stat(node.real))
 
 
 def _interpreter(node: Node) -> list[bytes]:
@@ -114,9 +115,9 @@ def _interpreter(node: Node) -> list[bytes]:
 
 def _addresses(caller: Caller, array: int) -> list[int]:
     """The addresses in an array in the caller's memory, up to the null pointer."""
-    found: list[int] = []
-    while array and (address := int.from_bytes(caller.read(array + len(found) * WORD_BYTES, WORD_BYTES), byteorder)):
-        found.append(address)
-        if len(found) > _MAX_ARGUMENTS:
+    pointers: list[int] = []
+    while array and (address := int.from_bytes(caller.read(array + len(pointers) * WORD_BYTES, WORD_BYTES), byteorder)):
+        pointers.append(address)
+        if len(pointers) > _MAX_ARGUMENTS:
             raise error(errno.E2BIG)
-    return found
+    return pointers

@@ -1,4 +1,4 @@
-"""Packs modules of halo-forge so that they can be sent into a sandbox."""
+"""Runs on the host, and packs modules of halo-forge as zipped bytecode that a Python in the sandbox can import."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ def bytecode(package: str, modules: Sequence[str]) -> dict[str, bytes]:
     The bytecode comes from Python's own cache if there is one. Host paths in it are replaced, so that programs in the
     sandbox can't see them.
     """
-    found = {}
+    by_path = {}
     for name in modules:
         path = f"{package.rpartition('.')[2]}/{name}.py"
         spec = importlib.util.find_spec(package if name == "__init__" else f"{package}.{name}")
@@ -27,8 +27,8 @@ def bytecode(package: str, modules: Sequence[str]) -> dict[str, bytes]:
         assert isinstance(spec.loader, InspectLoader)
         code = spec.loader.get_code(spec.name)
         assert code is not None
-        found[f"{path}c"] = importlib.util.MAGIC_NUMBER + _NO_SOURCE + marshal.dumps(_with_path(path, code))
-    return found
+        by_path[f"{path}c"] = importlib.util.MAGIC_NUMBER + _NO_SOURCE + marshal.dumps(_with_path(path, code))
+    return by_path
 
 
 def _with_path(path: str, code: CodeType) -> CodeType:

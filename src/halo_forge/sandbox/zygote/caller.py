@@ -1,8 +1,8 @@
-"""A system call that the kernel has stopped, and the thread that made it (see seccomp_unotify(2)).
+"""Wraps seccomp_unotify(2) for `monitor`, the trusted process that answers a sandboxed program's system calls.
 
-Other threads of the caller keep running, and may change its memory and descriptors at any time. So the monitor copies
-what it reads, and performs the call itself on the copy. `CONTINUE` is only safe if the decision depends on registers
-alone.
+The *caller* is the program's thread whose call the kernel has stopped. Its other threads keep running, and may change
+its memory and descriptors at any time. So the monitor copies what it reads, and performs the call itself on the copy.
+`CONTINUE` is only safe if the decision depends on registers alone.
 """
 
 from __future__ import annotations
@@ -15,11 +15,11 @@ from fcntl import ioctl
 CONTINUE, ANSWERED = -1, -2
 """Special results of a handler: the kernel should perform the call itself, or the caller was already answered."""
 
-# linux/seccomp.h
+# From linux/seccomp.h: the SECCOMP_IOCTL_NOTIF_* requests, the structs that they take, and their flags
 _RECEIVE, _SEND, _IS_VALID, _ADD_FD = 0xC0502100, 0xC0182101, 0x80082102, 0x40182103
 _NOTIFICATION, _RESPONSE, _NEW_FD, _ID = Struct("QI4xi12x6Q"), Struct("QqiI"), Struct("QIIII"), Struct("Q")
 _FLAG_CONTINUE, _FLAG_REPLACE, _FLAG_ANSWER = 1, 1, 2
-_MAX_ADDRESS = 1 << 62
+_MAX_ADDRESS = 1 << 62  # above all user memory, and still a valid file offset
 _CHUNK_BYTES = 8192
 _BUFFERS = [(bytearray(size), bytes(size)) for size in (256, 4096)]  # for most paths, and for the longest
 
@@ -54,7 +54,7 @@ def field(path: bytes, name: bytes) -> bytes:
 class Caller:
     """The stopped system call that was received last. Methods raise OSError if its thread has ended or was interrupted.
 
-    Every `ioctl` on the way of a call gets a bytearray. For bytes, Python first formats and discards an error message.
+    `ioctl` always gets a bytearray, which is faster: for bytes, Python first formats and discards an error message.
 
     Attributes:
         thread: the id of the thread that made it.
@@ -123,10 +123,10 @@ class Caller:
             except OSError:
                 raise error(errno.EFAULT) from None
             end = buffer.find(0, 0, size)
-            found = bytes(buffer[:end]) if end >= 0 else None
+            path = bytes(buffer[:end]) if end >= 0 else None
             buffer[:] = zeros  # what follows the path may be a test's secret, and later forks inherit this memory
-            if found is not None:
-                return found
+            if path is not None:
+                return path
         raise error(errno.ENAMETOOLONG)
 
     def write(self, address: int, content: bytes) -> None:

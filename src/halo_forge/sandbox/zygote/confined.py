@@ -1,8 +1,9 @@
-"""The zygote of the sandbox without namespaces (see `halo_forge.sandbox.confined`).
+"""The zygote of the confined sandbox: a prestarted process that forks once for each command (a job).
 
-It starts outside any sandbox, and forks once. The child confines itself, forks for each job and is the job's monitor.
-The parent, called the keeper, only waits. When the child has ended, for whatever reason, the keeper kills the remaining
-processes and removes the files. The child ends when halo-forge does, so even SIGKILL leaves nothing behind.
+It starts outside any sandbox, and first splits in two. The child confines itself, forks for each job, and answers the
+job's system calls (`monitor`). The parent, called the keeper, only waits. When the child has ended, for whatever
+reason, the keeper kills the remaining processes and removes the files. The child ends when halo-forge does, so even
+SIGKILL leaves nothing behind.
 """
 
 from __future__ import annotations
@@ -33,7 +34,7 @@ if TYPE_CHECKING:
 
 JOB, SERVER = b"job", b"server"  # each has its own view and monitor
 _PR_SET_PDEATHSIG, _PR_SET_CHILD_SUBREAPER = 1, 36
-_SET_MODE_FILTER, _NEW_LISTENER, _WAIT_KILLABLE = 1, 8, 32
+_SET_MODE_FILTER, _NEW_LISTENER, _WAIT_KILLABLE = 1, 8, 32  # of seccomp(2); a listener receives the stopped calls
 _REAP_EVERY_S = 0.05
 _WHY_NO_LISTENER: dict[int | None, str] = {
     errno.EBUSY: "another program monitors system calls here; in WSL2, set networkingMode=nat in .wslconfig",
@@ -63,11 +64,11 @@ class ConfinedForker(Forker):
         isolation.call(*isolation.BLOCK_SIGNALS)
         # First, because a monitor may import modules, which are out of reach once the zygote is confined.
         self._monitors = {
-            role: Monitor(settings["views"][role], settings["numbers"], tops, settings["aliases"], settings["token"])
-            for role, tops in ((JOB, self._of_job), (SERVER, self._of_server))
+            role: Monitor(settings["views"][role], settings["numbers"], pids, settings["aliases"], settings["token"])
+            for role, pids in ((JOB, self._job_pids), (SERVER, self._server_pids))
         }
         confinement.drop_privileges(settings["uid"], ignores_permissions=settings["ignores_permissions"])
-        _leave_keeper(control, settings["directory"])
+        _fork_from_keeper(control, settings["directory"])
         if abi := settings["landlock"]:
             confinement.restrict(abi, settings["readable"], settings["writable"])
         # With ABI 1, the kernel is too old for _WAIT_KILLABLE, or a test simulates such a kernel.
@@ -81,11 +82,11 @@ class ConfinedForker(Forker):
         self._children = os.open(b"/proc/self/task/%d/children" % os.getpid(), os.O_RDONLY)
         super().__init__(control)
 
-    def _of_server(self) -> list[int]:
+    def _server_pids(self) -> list[int]:
         return [self._server.pid] if self._server is not None and self._server.alive else []
 
-    def _of_job(self) -> list[int]:
-        server = self._of_server()
+    def _job_pids(self) -> list[int]:
+        server = self._server_pids()
         return [pid for pid in map(int, os.pread(self._children, 65536, 0).split()) if pid not in server]
 
     def _fork(self, job: Job, fds: list[int], *, is_server: bool = False) -> tuple[int, list[str] | None]:
@@ -93,7 +94,8 @@ class ConfinedForker(Forker):
         self._channel = len(fds)  # the descriptor number that the channel gets in the fork
         pid, arguments = super()._fork(job, [*fds, self._to_monitor.fileno()])
         if pid:
-            (processes,) = (soft for which, soft, _ in job[-1][0] if which == resource.RLIMIT_NPROC)
+            rlimits = job[-1][0]  # see `messages.Job`
+            (processes,) = (soft for which, soft, _ in rlimits if which == resource.RLIMIT_NPROC)
             self._monitors[self._role].processes.begin(pid, processes)
         return pid, arguments
 
@@ -105,7 +107,7 @@ class ConfinedForker(Forker):
 
     def _drop_privileges(self, job: Job) -> None:
         channel = Socket(AF_UNIX, SOCK_SEQPACKET, 0, self._channel)
-        for which, soft, hard in job[-1][0]:
+        for which, soft, hard in job[-1][0]:  # the rlimits
             if which == resource.RLIMIT_NPROC:  # this limit counts all the user's processes, so the monitor enforces it
                 soft = hard = resource.getrlimit(which)[0]
             resource.setrlimit(which, (soft, hard))
@@ -128,8 +130,9 @@ class ConfinedForker(Forker):
     def _ready(self, fds: tuple[int, ...], timeout_s: float | None = None) -> list[int]:
         """Answer system calls until one of `fds` is readable."""
         now = time.monotonic()
-        end, reap_at = float("inf") if timeout_s is None else now + timeout_s, now + _REAP_EVERY_S
-        poller = None
+        end = float("inf") if timeout_s is None else now + timeout_s
+        reap_at = now + _REAP_EVERY_S
+        poller = None  # built anew whenever a listener comes or goes
         while True:
             if poller is None:
                 monitors = {monitor.listener: monitor for monitor in self._monitors.values() if monitor.listener >= 0}
@@ -163,7 +166,7 @@ class ConfinedForker(Forker):
     def _end_fork(self, pid: int) -> Exit:
         os.kill(pid, SIGKILL)
         end = reap(pid)
-        end_processes(self._of_job)  # none of them can fork, since no call is answered meanwhile
+        end_processes(self._job_pids)  # none of them can fork, since no call is answered meanwhile
         self._take_listeners()
         self._monitors[JOB].stop()
         # halo-forge has to see that the disk was full. The files then go with this zygote, which is not used again.
@@ -177,7 +180,7 @@ class ConfinedForker(Forker):
         return not self._has_kept_files
 
 
-def _leave_keeper(control: Socket, directory: bytes) -> None:
+def _fork_from_keeper(control: Socket, directory: bytes) -> None:
     """Fork, and return only in the child, which becomes the zygote.
 
     The parent (the keeper) waits until the child has ended, kills the remaining processes and removes `directory`.

@@ -1,7 +1,8 @@
-"""The restrictions that a zygote without namespaces applies to itself at start: user id, capabilities and Landlock.
+"""Drops privileges and applies Landlock in the confined sandbox. Also has two helpers for cleaning up directories.
 
-Its forks inherit all of them. The zygote is the monitor of its jobs, so even a bug in the monitor cannot do more than
-these restrictions allow.
+The zygote, the prestarted process that forks for each command, calls this at its start, and its forks inherit the
+result. It also performs system calls for them (`monitor`), so even a bug in that code cannot do more than these
+restrictions allow.
 """
 
 from __future__ import annotations
@@ -38,7 +39,7 @@ _READ_DIR = 1 << 3
 _TRUNCATE = 1 << 14
 _IOCTL_DEV = 1 << 15
 _READ_ONLY = _EXECUTE | _READ_FILE | _READ_DIR
-_OF_FILES = _EXECUTE | _WRITE_FILE | _READ_FILE | _TRUNCATE | _IOCTL_DEV
+_FILE_RIGHTS = _EXECUTE | _WRITE_FILE | _READ_FILE | _TRUNCATE | _IOCTL_DEV
 _RIGHTS_BY_ABI = {1: 13, 2: 14, 3: 15, 4: 15}  # the number of access rights in each ABI version
 _RIGHTS_OF_LATER_ABIS = 16
 
@@ -95,7 +96,7 @@ def _allow(ruleset: int, path: bytes, rights: int) -> None:
     mode = os.fstat(fd).st_mode
     if not S_ISLNK(mode):
         if not S_ISDIR(mode):
-            rights &= _OF_FILES  # the kernel refuses the rights of directories for a file
+            rights &= _FILE_RIGHTS  # the kernel refuses the rights of directories for a file
         rule = pack("=Qi", rights, fd)  # struct landlock_path_beneath_attr
         syscall(_ADD_RULE, ruleset, _PATH_BENEATH, rule, 0)
     os.close(fd)
@@ -107,7 +108,7 @@ def is_disk_full(path: bytes) -> bool:
         disk = os.statvfs(path)
     except OSError:
         return False
-    # Some file systems give no sizes, and some have no fixed number of inodes.
+    # The fraction is for tiny file systems, and for those that report no size or no fixed number of inodes.
     lacks_bytes = disk.f_bavail * disk.f_frsize < min(_MIN_FREE_BYTES, disk.f_blocks * disk.f_frsize // 32)
     return lacks_bytes or disk.f_favail < min(_MIN_FREE_INODES, disk.f_files // 32)
 

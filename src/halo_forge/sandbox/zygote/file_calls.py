@@ -1,7 +1,9 @@
-"""Handlers for the system calls that take a file path. The monitor performs these calls on behalf of a job.
+"""Performs the system calls that take a file path on behalf of a program (a job) in the confined sandbox.
 
-Each handler has the name and the arguments of its call, and returns its result or raises OSError. The monitor has the
-job's user id, so permissions are checked as usual. The calls without ``at`` exist only on x86_64.
+This runs in the monitor, the trusted process to which seccomp passes those calls (`monitor`). Each handler has the name
+and the arguments of its call, and returns its result or raises OSError. Pointers, such as `path`, are addresses in the
+caller's memory, and `at` is the call's dirfd. The monitor has the job's user id, so permissions are checked as usual.
+The calls without ``at`` exist only on x86_64.
 """
 
 from __future__ import annotations
@@ -27,7 +29,7 @@ _RENAME_NOREPLACE = 1
 _NEW_FILE = os.O_CREAT | os.O_EXCL
 _UNNAMED = os.O_TMPFILE & ~os.O_DIRECTORY
 _LISTABLE = 0o500  # a directory keeps these permissions, so that its content can be measured
-_TIMES_BYTES = 32
+_TIMES_BYTES = 32  # two struct timespec
 
 
 class FileCalls:
@@ -51,19 +53,19 @@ class FileCalls:
             path = b"."  # the working directory may lie outside the view
         return self._view.find(caller, signed(at), path, follow=not flags & _NOFOLLOW)
 
-    def _to_change(self, caller: Caller, at: int, address: int, flags: int = _NOFOLLOW) -> Node:
+    def _find_writable(self, caller: Caller, at: int, address: int, flags: int = _NOFOLLOW) -> Node:
         node = self._find(caller, at, address, flags)
         if not self._view.may_change(node):
             raise error(errno.EROFS)
         return node
 
-    def _to_set_attributes(self, caller: Caller, at: int, address: int, flags: int) -> Node:
+    def _find_for_attributes(self, caller: Caller, at: int, address: int, flags: int) -> Node:
         node = self._find(caller, at, address, flags)
         if not self._view.may_set_attributes(node):
             raise error(errno.EROFS)
         return node
 
-    def _to_create(self, caller: Caller, at: int, address: int) -> bytes:
+    def _find_new(self, caller: Caller, at: int, address: int) -> bytes:
         node = self._find(caller, at, address, _NOFOLLOW)
         if node.mode or not self._view.may_change(node):
             raise error(errno.EEXIST if node.mode else errno.EROFS)
@@ -86,7 +88,7 @@ class FileCalls:
             raise error(errno.EROFS)
         if S_ISFIFO(node.mode) and not flags & os.O_NONBLOCK and not node.path.startswith(b"pipe:"):
             return self._open_fifo(caller, node, flags)
-        fd = caller.hold(os.open(node.real, flags, _masked(caller, mode) if creates else 0))
+        fd = caller.hold(os.open(node.real, flags, _with_umask(caller, mode) if creates else 0))
         try:
             return caller.give(fd, flags)
         except OSError:
@@ -164,32 +166,32 @@ class FileCalls:
         return CONTINUE
 
     def mkdirat(self, caller: Caller, at: int, path: int, mode: int, *_: int) -> None:
-        os.mkdir(self._to_create(caller, at, path), _masked(caller, mode) | _LISTABLE)
+        os.mkdir(self._find_new(caller, at, path), _with_umask(caller, mode) | _LISTABLE)
 
     def mknodat(self, caller: Caller, at: int, path: int, mode: int, *_: int) -> None:
         kind = S_IFMT(mode & 0xFFFF) or S_IFREG
         if not (S_ISFIFO(kind) or S_ISREG(kind)):
             raise error(errno.EPERM)
-        os.mknod(self._to_create(caller, at, path), kind | _masked(caller, mode))
+        os.mknod(self._find_new(caller, at, path), kind | _with_umask(caller, mode))
 
     def symlinkat(self, caller: Caller, target: int, at: int, path: int, *_: int) -> None:
-        os.symlink(caller.string(target), self._to_create(caller, at, path))
+        os.symlink(caller.string(target), self._find_new(caller, at, path))
 
     def linkat(self, caller: Caller, old_at: int, old: int, new_at: int, new: int, flags: int, *_: int) -> None:
         source = self._find(caller, old_at, old, 0 if flags & _FOLLOW else _NOFOLLOW)
         if not self._view.may_change(source):
             raise error(errno.EXDEV)
-        target = self._to_create(caller, new_at, new)
+        target = self._find_new(caller, new_at, new)
         syscall(self._numbers["linkat"], AT_FDCWD, source.real, AT_FDCWD, target, 0 if source.link else _FOLLOW)
 
     def unlinkat(self, caller: Caller, at: int, path: int, flags: int, *_: int) -> None:
-        node = self._to_change(caller, at, path)
+        node = self._find_writable(caller, at, path)
         if S_ISDIR(node.mode):
             self._view.forget_directories()
         (os.rmdir if flags & _REMOVEDIR else os.unlink)(node.real)
 
     def renameat2(self, caller: Caller, old_at: int, old: int, new_at: int, new: int, flags: int, *_: int) -> None:
-        source, target = self._to_change(caller, old_at, old), self._to_change(caller, new_at, new)
+        source, target = self._find_writable(caller, old_at, old), self._find_writable(caller, new_at, new)
         if signed(flags) & ~_RENAME_NOREPLACE:
             raise error(errno.EINVAL)
         if flags & _RENAME_NOREPLACE and target.mode:
@@ -207,26 +209,26 @@ class FileCalls:
             _move(source.real, target.real)
 
     def fchmodat(self, caller: Caller, at: int, path: int, mode: int, *_: int) -> None:
-        _chmod(self._to_set_attributes(caller, at, path, 0), mode)
+        _chmod(self._find_for_attributes(caller, at, path, 0), mode)
 
     def fchmod(self, caller: Caller, fd: int, mode: int, *_: int) -> None:
-        _chmod(self._to_set_attributes(caller, fd, 0, _EMPTY_PATH), mode)
+        _chmod(self._find_for_attributes(caller, fd, 0, _EMPTY_PATH), mode)
 
     def fchownat(self, caller: Caller, at: int, path: int, uid: int, gid: int, flags: int, *_: int) -> None:
-        if not self._to_set_attributes(caller, at, path, flags).mode:
+        if not self._find_for_attributes(caller, at, path, flags).mode:
             raise error(errno.ENOENT)
         if signed(uid) not in (-1, os.getuid()) or signed(gid) not in (-1, os.getgid()):
             raise error(errno.EPERM)
 
     def utimensat(self, caller: Caller, at: int, path: int, times: int, flags: int, *_: int) -> None:
-        node = self._to_set_attributes(caller, at, path, flags if path else _EMPTY_PATH)
+        node = self._find_for_attributes(caller, at, path, flags if path else _EMPTY_PATH)
         new = caller.read(times, _TIMES_BYTES) if times else None
         syscall(self._numbers["utimensat"], AT_FDCWD, node.real, new, _NOFOLLOW if node.link else 0)
 
     def truncate(self, caller: Caller, path: int, size: int, *_: int) -> None:
         if size > resource.prlimit(caller.thread, resource.RLIMIT_FSIZE)[0]:
             raise error(errno.EFBIG)
-        os.truncate(self._to_change(caller, AT_FDCWD, path, 0).real, size)
+        os.truncate(self._find_writable(caller, AT_FDCWD, path, 0).real, size)
 
     def handlers(self) -> dict[str, Callable[..., int | None]]:
         """The handlers by system call name. Older calls are handled as special cases of newer ones."""
@@ -260,7 +262,7 @@ def _is_elsewhere(node: Node) -> bool:
     return node.path != node.real and not node.real.startswith(b"/proc/self/fd/")
 
 
-def _masked(caller: Caller, mode: int) -> int:
+def _with_umask(caller: Caller, mode: int) -> int:
     return mode & 0o777 & ~int(caller.status(b"Umask"), 8)
 
 
@@ -270,20 +272,20 @@ def _chmod(node: Node, mode: int) -> None:
 
 def _move(source: bytes, target: bytes) -> None:
     """Move a file or directory tree by copying and deleting it."""
-    found = os.lstat(source)
-    if S_ISDIR(found.st_mode):
+    status = os.lstat(source)
+    if S_ISDIR(status.st_mode):
         os.mkdir(target, 0o700)
         for name in os.listdir(source):
             _move(source + b"/" + name, target + b"/" + name)
-        os.chmod(target, S_IMODE(found.st_mode))
-    elif S_ISLNK(found.st_mode):
+        os.chmod(target, S_IMODE(status.st_mode))
+    elif S_ISLNK(status.st_mode):
         os.symlink(os.readlink(source), target)
-    elif S_ISREG(found.st_mode):
+    elif S_ISREG(status.st_mode):
         with open(source, "rb") as old, open(target, "xb") as new:
-            while os.sendfile(new.fileno(), old.fileno(), None, found.st_size):
+            while os.sendfile(new.fileno(), old.fileno(), None, status.st_size):
                 pass
-        os.chmod(target, S_IMODE(found.st_mode))
+        os.chmod(target, S_IMODE(status.st_mode))
     else:
         raise error(errno.EXDEV)
-    os.utime(target, ns=(found.st_atime_ns, found.st_mtime_ns), follow_symlinks=False)
-    (os.rmdir if S_ISDIR(found.st_mode) else os.unlink)(source)
+    os.utime(target, ns=(status.st_atime_ns, status.st_mtime_ns), follow_symlinks=False)
+    (os.rmdir if S_ISDIR(status.st_mode) else os.unlink)(source)

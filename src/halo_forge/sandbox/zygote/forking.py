@@ -1,9 +1,8 @@
-"""The zygote process: waits for jobs and forks for each.
+"""The main loop of a zygote: a prestarted process in the sandbox that forks once for each command (a job).
 
-A job is one marshalled message on the control socket, with file descriptors attached: the standard streams, a memory
-file with the concatenated files of the job, and the descriptors that the job's arguments name by number. When the job
-is over, the zygote answers how it ended and which resources it used. Until then the host may ask for the job's
-processes. The answer has pidfds of the fork, of process 1 of its namespace, and of the server if one takes part.
+halo-forge (the host) sends each job as a message on the control socket; `messages` has the format. When the job is
+over, the zygote answers how it ended and which resources it used. Until then the host may ask for the job's processes.
+The answer has pidfds of the fork, of process 1 of its namespace, and of the server (see `server`) if one takes part.
 
 The zygote only reads how to isolate a fork and where to put files and descriptors. It never has source code, tests or
 expected output in its memory, so no later fork can find any there.
@@ -105,7 +104,7 @@ def wait_for_job(control_fd: int, *, as_first: bool = False) -> list[str]:
 
 
 class Forker:
-    """The zygote's loop and its state between jobs. Subclasses isolate the forks by overriding the last methods.
+    """The zygote's loop and its state between jobs. Subclasses isolate the forks, in `_enter` and the like.
 
     A method that forks returns the job's arguments in the fork, and None in the zygote.
     """
@@ -134,7 +133,8 @@ class Forker:
         while message == GET_PROCESSES:  # a late question about the previous job
             message, fds = self._receive()
         job: Job = marshal.loads(message)
-        if not job[-2]:
+        server_arguments = job[-2]
+        if not server_arguments:
             pid, arguments = self._fork(job, fds)
             if arguments is not None:
                 return arguments
@@ -169,15 +169,15 @@ class Forker:
         return None
 
     def _start_server(self, job: Job, stderr: int) -> list[str] | None:
-        control, its_control = socketpair(AF_UNIX, SOCK_SEQPACKET)
+        control, server_end = socketpair(AF_UNIX, SOCK_SEQPACKET)
         null = os.open(os.devnull, os.O_RDWR)
-        pid, arguments = self._fork(server_job(job), [null, null, stderr, null, its_control.fileno()], is_server=True)
+        pid, arguments = self._fork(server_job(job), [null, null, stderr, null, server_end.fileno()], is_server=True)
         if arguments is not None:
             control.detach()
-            its_control.detach()
+            server_end.detach()
             return arguments
         _close([null])
-        its_control.close()
+        server_end.close()
         self._server = Server(pid, self._first, control, job)
         self._prepare(has_new_server=True)
         return None

@@ -1,4 +1,4 @@
-"""The host's side of a zygote: waits until it is ready, sends it jobs, receives their results and stops it.
+"""halo-forge's handle on a zygote, a prestarted process in a sandbox that forks once for each command (a job).
 
 Each zygote has its own sandbox and runs one command at a time, so there are as many zygotes as commands that run
 in parallel. A zygote that does not answer as expected is stopped and replaced.
@@ -40,7 +40,7 @@ class NoZygotes(ZygoteFailed):
 
 @dataclass(slots=True)
 class RunningZygote:
-    """A zygote that was started.
+    """A zygote that was started. Its methods raise `ZygoteFailed` if it can't be reached or gives no valid answer.
 
     Attributes:
         control: the control socket, which is non-blocking.
@@ -96,11 +96,7 @@ class RunningZygote:
             pin(pid, {cpu})
 
     def fork(self, job: Job, fds: Sequence[int], niceness: int) -> None:
-        """Send a job to the zygote, which forks to run it.
-
-        Raises:
-            ZygoteFailed: the job can't be sent.
-        """
+        """Send a job to the zygote, which forks to run it."""
         if niceness != self._niceness:
             # The kernel also keeps a niceness for the whole session, which is the session of bwrap's child. Forks set
             # their own.
@@ -118,11 +114,7 @@ class RunningZygote:
         return readable(self.control.fileno()) and self._peek() != PROCESSES
 
     def processes(self, number: int) -> list[int]:
-        """Pidfds of the job's processes. There are none if the job is over; call `result` then.
-
-        Raises:
-            ZygoteFailed: there is no answer, or it does not hold `number` descriptors.
-        """
+        """The `number` pidfds of the job's processes. There are none if the job is over; call `result` then."""
         if not self._asked:  # otherwise an earlier wait for the answer was interrupted
             self._asked = True
             self._send(GET_PROCESSES)
@@ -138,11 +130,7 @@ class RunningZygote:
         return received
 
     def result(self) -> tuple[int, float, float]:
-        """How a fork ended: exit code or minus the signal, CPU seconds and peak memory in MiB.
-
-        Raises:
-            ZygoteFailed: there is no report.
-        """
+        """How a fork ended: exit code or minus the signal, CPU seconds and peak memory in MiB."""
         message, fds = self._receive()
         while message == PROCESSES:  # an answer to `processes` that was never read
             for fd in fds:

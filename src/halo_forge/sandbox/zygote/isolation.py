@@ -1,8 +1,9 @@
-"""Isolates one fork of the zygote with namespaces. The fork does this before it has any data of a sample.
+"""Isolates one fork of a zygote (the prestarted process that forks for each command) with Linux namespaces.
 
-The zygote's own sandbox surrounds all of its forks. Within it, each fork gets what bubblewrap gives a command: its own
-process, mount and IPC namespaces, an empty `/tmp` and `/dev/shm`, a `/proc` that shows only its own processes, limits,
-a user id without privileges, and the system-call filter. All of this ends with the fork.
+This runs inside the strict sandbox, which surrounds the zygote and all its forks. Before it has any data of a sample,
+each fork gets what bubblewrap gives a command: its own process, mount and IPC namespaces, an empty `/tmp` and
+`/dev/shm`, a `/proc` that shows only its own processes, limits, a user id without privileges, and the system-call
+filter. All of this ends with the fork. The functions raise OSError if the kernel refuses.
 
 Process 1 of a namespace is one of two things. Either it only waits and shares the memory of the zygote, which costs
 next to nothing. Or it is the fork itself, which starts the program. When process 1 is killed, the kernel ends
@@ -101,11 +102,7 @@ def unmap_call(memory: ctypes.Array[Any]) -> tuple[Any, ...]:
 
 
 def enter_namespaces(tmp_size: bytes) -> None:
-    """Enter new mount and IPC namespaces, with an empty ``/tmp`` of that size and a ``/proc`` of the fork's processes.
-
-    Raises:
-        OSError: the kernel refused.
-    """
+    """Enter new mount and IPC namespaces, with an empty ``/tmp`` of that size and the fork's own ``/proc``."""
     call(_unshare, _CLONE_NEWNS | _CLONE_NEWIPC)
     call(_mount, b"tmpfs", b"/tmp", b"tmpfs", _HARDENED, b"mode=1777,size=" + tmp_size)
     call(_mount, b"tmpfs", b"/dev/shm", b"tmpfs", _HARDENED, b"mode=1777,size=1048576")
@@ -122,9 +119,6 @@ def drop_privileges(
         uid: user and group id to switch to, if the sandbox belongs to root.
         outer_ids: user and group id outside the sandbox, if it belongs to an ordinary user.
         seccomp: see `filter_call`.
-
-    Raises:
-        OSError: the kernel refused.
     """
     if outer_ids is not None:
         _enter_user_namespace(*outer_ids)
@@ -160,11 +154,7 @@ def _enter_user_namespace(uid: int, gid: int) -> None:
 
 
 def call(function: Any, *arguments: Any) -> None:
-    """Call a function of the C library.
-
-    Raises:
-        OSError: the function reports an error.
-    """
+    """Call a function of the C library, and raise OSError unless it returns 0."""
     if function(*arguments) != 0:
         number = _libc.__errno_location()[0]  # if ctypes kept track of it, every call would be slower
         raise OSError(number, f"{function.__name__}: {os.strerror(number)}")
@@ -181,9 +171,6 @@ def new_namespace(own: int, *, as_first: bool) -> int:
 
     Returns:
         The process id of the process 1 that waits; 0 if `as_first`.
-
-    Raises:
-        OSError: the kernel refused.
     """
     call(_libc.setns, own, _CLONE_NEWPID)
     call(_unshare, _CLONE_NEWPID)

@@ -1,7 +1,7 @@
-"""Runs commands as jobs of zygotes.
+"""Runs commands in forks of zygotes, the prestarted processes that save each command its start-up time.
 
-There are as many zygotes of each kind as commands run in parallel. They are started when they are first needed.
-`supervise` gets access to the processes of a job.
+This runs on the host. `ZygotePool` starts zygotes on demand, one for each command that runs in parallel.
+`ForkedProcess` sends one command (a job) to a zygote, and lets `supervise` measure and kill its processes.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ if TYPE_CHECKING:
 _FIXED_BYTES, _SIZE_BYTES = 4096, 24
 _MARK = "halo-forge"  # prefix of the socket names that mark CPUs as in use
 _RANDOM = random.Random()  # the shared generator may be seeded for a training, and must not advance
-_PID = re.compile(r"^Pid:\s*([1-9]\d*)$", re.MULTILINE)
+_PID = re.compile(r"^Pid:\s*([1-9]\d*)$", re.MULTILINE)  # "Pid: 4711"; it is -1 once the process has ended
 
 
 def fits_into_message(command: Command) -> bool:
@@ -50,6 +50,8 @@ def fits_into_message(command: Command) -> bool:
 
 class ForkedProcess:
     """A command that runs in a fork of a zygote, with its descendants. It has the interface of `SpawnedProcess`.
+
+    Its methods raise `ZygoteFailed` if the run is lost, because the zygote or its server has ended.
 
     Attributes:
         status: exit code of the fork, or minus the signal, once it has ended.
@@ -68,15 +70,11 @@ class ForkedProcess:
         self._usage = [0.0, 0.0]  # CPU seconds and peak memory in MiB
 
     def start(self, streams: Sequence[int], stack: contextlib.ExitStack) -> None:
-        """Have the zygote fork the job, with these descriptors as stdin, stdout and stderr.
-
-        Raises:
-            ZygoteFailed: the job can't be sent.
-        """
+        """Have the zygote fork the job, with these descriptors as stdin, stdout and stderr."""
         self._stack = stack
         command, kind = self._command, self._kind
-        files = {name: content for name, content in command.files.items() if name not in kind.start.files}
-        named = list(self._fds.inherited)
+        files = {name: files_fd for name, files_fd in command.files.items() if name not in kind.start.files}
+        argument_fds = list(self._fds.inherited)
         if command.uses_server:  # the arguments then name two pipes
             argv = [*kind.client, str(FIRST_NAMED), str(FIRST_NAMED + 1)]
         else:
@@ -84,7 +82,7 @@ class ForkedProcess:
             if kind.runs_programs:
                 variables = [f"{name}={value}" for name, value in environment(command, self._zygote.workdir).items()]
                 argv = [str(len(variables)), *variables, *argv]
-        content = self._fds.memory_file("files", b"".join(files.values())) if files else streams[0]
+        files_fd = self._fds.memory_file("files", b"".join(files.values())) if files else streams[0]
         niceness = os.getpriority(os.PRIO_PROCESS, 0)
         if command.niceness:
             niceness = max(niceness, command.niceness)
@@ -96,7 +94,7 @@ class ForkedProcess:
             kind.server if command.uses_server else (),
             (limits, self._zygote.uid, self._zygote.outer_ids, niceness),
         )
-        self._zygote.fork(job, [*streams, content, *named], niceness)
+        self._zygote.fork(job, [*streams, files_fd, *argument_fds], niceness)
 
     @functools.cached_property
     def _processes(self) -> list[int]:
@@ -135,11 +133,7 @@ class ForkedProcess:
         """Do nothing. Unlike a `SpawnedProcess`, a fork has no status output that names its root process."""
 
     def kill(self) -> None:
-        """Kill the job, and with it everything in the fork's namespace.
-
-        Raises:
-            ZygoteFailed: the zygote has ended, and the fork with it.
-        """
+        """Kill the job, and with it everything in the fork's namespace."""
         if not self._zygote.is_over():
             # Kill the server first. Otherwise it could see the fork end and take that for the fork's own exit.
             for fd in reversed(self._processes[1:]):
@@ -152,11 +146,7 @@ class ForkedProcess:
         return cpu_s, peak_rss_mb
 
     def exit_code(self, execution: Execution) -> int | None:
-        """The fork's exit code as a shell reports it; ``None`` if it was killed at a limit.
-
-        Raises:
-            ZygoteFailed: the run is lost.
-        """
+        """The fork's exit code as a shell reports it; ``None`` if it was killed at a limit."""
         if self.status == -signal.SIGKILL and execution.killed_by is not None:
             return None
         if self.status == -signal.SIGKILL and self._command.uses_server:
@@ -166,8 +156,8 @@ class ForkedProcess:
 
 def _pid_of(pidfd: int) -> int | None:
     """The process id behind a pidfd; ``None`` when the process has ended."""
-    found = _PID.search(Path(f"/proc/self/fdinfo/{pidfd}").read_text())
-    return int(found[1]) if found else None
+    match = _PID.search(Path(f"/proc/self/fdinfo/{pidfd}").read_text())
+    return int(match[1]) if match else None
 
 
 @dataclass(slots=True)

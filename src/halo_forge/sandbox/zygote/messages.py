@@ -1,4 +1,9 @@
-"""The messages between halo-forge and a zygote, and the file descriptors that are sent with a job."""
+"""The messages between halo-forge and a zygote, a prestarted process in the sandbox that forks for each command.
+
+Both sides import this module, and talk over a Unix socket. halo-forge sends a command as a marshalled `Job`, with these
+file descriptors attached: stdin, stdout, stderr, a memory file with the contents of the job's files one after the
+other, and then any descriptors that the command's arguments refer to by number.
+"""
 
 from __future__ import annotations
 
@@ -12,37 +17,41 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
     from typing import TypeAlias
 
-    # Rlimits as number, soft and hard limit; the user id of forks; their user and group id outside the sandbox, if they
-    # get their own user namespace; niceness.
-    Settings: TypeAlias = tuple[list[tuple[int, int, int]], int | None, tuple[int, int] | None, int]
-    # Arguments, files as name and size, capacity of /tmp, arguments of the server if any, settings.
-    Job: TypeAlias = tuple[list[str], list[tuple[str, int]], bytes, tuple[str, ...], Settings]
+    Settings: TypeAlias = tuple[
+        list[tuple[int, int, int]],  # rlimits: resource, soft limit, hard limit
+        int | None,  # the user id to switch to
+        tuple[int, int] | None,  # the user and group id outside the sandbox, if the fork gets its own user namespace
+        int,  # niceness
+    ]
+    Job: TypeAlias = tuple[  # a plain tuple, because marshal takes no classes
+        list[str],  # the command's arguments
+        list[tuple[str, int]],  # the name and size of each file to create
+        bytes,  # the capacity of /tmp in bytes, as digits
+        tuple[str, ...],  # the arguments of the long-lived helper process, if the job uses one (see `server`)
+        Settings,
+    ]
 
 MAX_BYTES = 65536  # maximum size of one message
-# Positions in a job's descriptors; those that its arguments name start at FIRST_NAMED.
-STDERR, FILES_FD, FIRST_NAMED = 2, 3, 4
-GET_PROCESSES, PROCESSES = b"which", b"these"  # the host's question for the job's processes, and the answer
+STDERR, FILES_FD, FIRST_NAMED = 2, 3, 4  # positions among a job's descriptors; the last is the first for its arguments
+
+GET_PROCESSES = b"which"  # halo-forge asks for pidfds of the running job's processes
+PROCESSES = b"these"  # the zygote's answer, with the pidfds attached
 IN_FILE = b"file"  # sent instead of a job that is too large for a message; the job is then in an extra, last descriptor
 
 _FD_BYTES = 4  # sizeof(int)
-_MAX_FDS = 16
-
-# `send_fds` and `recv_fds` of the socket module import and create much more. In the zygote, each fork copies every
-# memory page that it writes to. Temporary objects cause such writes, and so does every use of an object, because it
-# changes the reference count. There are no comprehensions, because until Python 3.12 each one creates a function.
+_MAX_FDS = 16  # more than any message has
 _ANCILLARY_BYTES = CMSG_SPACE(_MAX_FDS * _FD_BYTES)
 
 
+# `send` and `receive` do what `socket.send_fds` and `socket.recv_fds` do, with fewer imports and temporary objects.
+# That keeps forks fast, because every memory page that is written after a fork has to be copied. For the same reason
+# they use no comprehensions, each of which creates a function before Python 3.12.
 def send(control: Socket, message: bytes, fds: Sequence[int]) -> None:
-    """Send a message with file descriptors attached.
-
-    Raises:
-        OSError: it can't be sent.
-    """
-    numbers = b""
+    """Send a message with file descriptors attached. Raises OSError if it can't be sent."""
+    packed_fds = b""
     for fd in fds:
-        numbers += fd.to_bytes(_FD_BYTES, byteorder)
-    control.sendmsg((message,), ((SOL_SOCKET, SCM_RIGHTS, numbers),))
+        packed_fds += fd.to_bytes(_FD_BYTES, byteorder)
+    control.sendmsg((message,), ((SOL_SOCKET, SCM_RIGHTS, packed_fds),))
 
 
 def receive(control: Socket, max_bytes: int = MAX_BYTES) -> tuple[bytes, list[int]]:
@@ -50,9 +59,9 @@ def receive(control: Socket, max_bytes: int = MAX_BYTES) -> tuple[bytes, list[in
     message, ancillary, _, _ = control.recvmsg(max_bytes, _ANCILLARY_BYTES)
     fds = []
     if ancillary:
-        numbers = ancillary[0][2]
-        for at in range(0, len(numbers), _FD_BYTES):
-            fds.append(int.from_bytes(numbers[at : at + _FD_BYTES], byteorder))
+        packed_fds = ancillary[0][2]  # each item is (level, type, data)
+        for offset in range(0, len(packed_fds), _FD_BYTES):
+            fds.append(int.from_bytes(packed_fds[offset : offset + _FD_BYTES], byteorder))
     return message, fds
 
 

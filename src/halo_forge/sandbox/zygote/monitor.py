@@ -1,7 +1,9 @@
-"""The monitor of a job: it handles the system calls that the seccomp filter stops, which replaces namespaces.
+"""The monitor of the confined sandbox: trusted code that checks and performs a sandboxed program's system calls.
 
-The handlers are in `file_calls`, `alias_calls`, `socket_calls` and `process_calls`. Once the monitor has stopped
-listening, all those calls fail, so what is left of a job can neither open a file nor start a process.
+It replaces namespaces, and runs in the zygote, the parent of each sandboxed command (a job). A seccomp filter stops the
+job's calls and passes them here. The handlers are in `file_calls`, `alias_calls`, `socket_calls` and `process_calls`.
+Once the monitor has stopped listening, all those calls fail, so what is left of a job can neither open a file nor start
+a process.
 """
 
 from __future__ import annotations
@@ -22,7 +24,7 @@ if TYPE_CHECKING:
 
     from .view import Table
 
-_SET_FLAGS, _SYNC_WAKE_UP = 0x40082104, 1
+_SET_FLAGS, _SYNC_WAKE_UP = 0x40082104, 1  # SECCOMP_IOCTL_NOTIF_SET_FLAGS and its flag
 
 
 class Monitor:
@@ -30,8 +32,8 @@ class Monitor:
 
     Args:
         numbers: name -> number of the calls that the filter stops.
-        tops: see `ProcessCalls`.
-        aliases: see `View`. Only a workspace has any.
+        root_pids: returns the job's first process and its orphans.
+        aliases: real path -> the path that jobs see, such as /workspace. Only a workspace has any.
         token: see `Restarter`.
 
     Attributes:
@@ -42,12 +44,12 @@ class Monitor:
         self,
         table: Table,
         numbers: dict[str, int],
-        tops: Callable[[], list[int]],
+        root_pids: Callable[[], list[int]],
         aliases: dict[bytes, bytes],
         token: int,
     ) -> None:
         self.listener = -1
-        self.processes = ProcessCalls(tops)
+        self.processes = ProcessCalls(root_pids)
         self._view = view = View(table, self.processes.is_member, aliases)
         handlers = FileCalls(view, numbers, self.processes.clone).handlers()
         handlers |= SocketCalls(view).handlers() | self.processes.handlers()
@@ -55,11 +57,11 @@ class Monitor:
             from .alias_calls import AliasCalls
             from .restart import Restarter
 
-            handlers |= AliasCalls(view, Restarter(token, lambda pid: pid in tops())).handlers()
+            handlers |= AliasCalls(view, Restarter(token, lambda pid: pid in root_pids())).handlers()
         self._handlers = {number: handlers[name] for name, number in numbers.items()}
         self._caller = Caller(self.listener)
-        self._change_memory = {numbers.get(name) for name in ("clone", "fork", "vfork", "execve", "execveat")}
-        self._undelivered: dict[int, tuple[int, tuple[int, ...]]] = {}  # thread -> a change that was made for it
+        self._memory_changing_calls = {numbers.get(name) for name in ("clone", "fork", "vfork", "execve", "execveat")}
+        self._undelivered: dict[int, tuple[int, tuple[int, ...]]] = {}  # thread -> a call done but not answered
 
     def listen(self, listener: int) -> None:
         """Start monitoring a new job, given the listener descriptor of its seccomp filter."""
@@ -105,5 +107,5 @@ class Monitor:
             if result is None:
                 self._undelivered[caller.thread] = call
         caller.release()
-        if caller.number in self._change_memory:
+        if caller.number in self._memory_changing_calls:
             caller.forget_memory()

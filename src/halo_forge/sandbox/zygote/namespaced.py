@@ -1,4 +1,8 @@
-"""The zygote of the strict sandbox, which gives each fork namespaces of its own (see `isolation`)."""
+"""The zygote of the strict sandbox: a prestarted process that forks for each command, and gives the fork namespaces.
+
+It runs inside bubblewrap. `forking` has the main loop, which calls the methods below, and `isolation` makes the system
+calls.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +27,7 @@ _SOCKET_CHECKS, _SOCKET_CHECK_EVERY_S = 40, 0.005  # because the kernel frees so
 class NamespacedForker(Forker):
     """A zygote that isolates each fork in new Linux namespaces.
 
-    With `as_first`, the fork is process 1 of its PID namespace; see `forking.wait_for_job`.
+    With `as_first`, the fork is process 1 of its PID namespace. Otherwise an idle process is, whose id is `_first`.
     """
 
     def __init__(self, control: Socket, program: bytes, *, as_first: bool) -> None:
@@ -46,7 +50,7 @@ class NamespacedForker(Forker):
             os.setpgid(0, 1)  # so that a signal to its process group does not reach the zygote
         else:
             os.setsid()
-        isolation.enter_namespaces(job[2])
+        isolation.enter_namespaces(job[2])  # the capacity of /tmp
 
     def _drop_privileges(self, job: Job) -> None:
         rlimits, uid, outer_ids, _ = job[-1]
@@ -72,5 +76,5 @@ class NamespacedForker(Forker):
 
     def _count_sockets(self) -> int:
         """The number of sockets, including connections in TIME-WAIT, which keep a port for a minute after they end."""
-        found = os.pread(self._sockstat, _SOCKSTAT_BYTES, 0).split()
-        return int(found[found.index(b"used") + 1]) + int(found[found.index(b"tw") + 1])
+        fields = os.pread(self._sockstat, _SOCKSTAT_BYTES, 0).split()  # "sockets: used 3 TCP: inuse 0 orphan 0 tw 1"
+        return int(fields[fields.index(b"used") + 1]) + int(fields[fields.index(b"tw") + 1])

@@ -1,7 +1,8 @@
-"""Handlers that check a job's system calls that start or affect processes, and the code that ends a job's processes.
+"""Checks the system calls with which a program (a job) in the confined sandbox starts, signals or affects processes.
 
-The monitor is a subreaper, so every process of a job descends from it. No process starts without the monitor's consent.
-So the monitor can limit their number, and can kill them all, however quickly they try to fork.
+This runs in the monitor, the trusted process to which seccomp passes those calls (`monitor`). It is a subreaper, so
+every process of a job descends from it, and none starts without its consent. So it can limit their number, and can kill
+them all, however quickly they try to fork.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ if TYPE_CHECKING:
 HOST_NAME = "sandbox"
 _SIGKILL = 9
 _SA_RESTART = 0x10000000
-_WORD_BYTES, _NAME_BYTES = 8, 65
+_WORD_BYTES, _NAME_BYTES = 8, 65  # of a field of struct sigaction, and of struct utsname
 _ALL_CHILDREN = 0x40000000  # __WALL
 
 
@@ -29,11 +30,11 @@ class ProcessCalls:
     """The handlers of process-related system calls, for one job at a time; see `file_calls`.
 
     Args:
-        tops: returns the children of the monitor that belong to the job: its first process, and orphans.
+        root_pids: returns the children of the monitor that belong to the job: its first process, and orphans.
     """
 
-    def __init__(self, tops: Callable[[], list[int]]) -> None:
-        self._tops = tops
+    def __init__(self, root_pids: Callable[[], list[int]]) -> None:
+        self._root_pids = root_pids
         self._first = self._max_threads = self._threads = 0
         # Cached, because checking that these threads still exist is much quicker than finding them.
         self._counted: list[int] = []
@@ -45,17 +46,17 @@ class ProcessCalls:
 
     def reap_orphans(self) -> None:
         """Reap the orphans that have ended, as process 1 would."""
-        for pid in self._tops():
+        for pid in self._root_pids():
             if pid != self._first:
                 os.waitpid(pid, os.WNOHANG | _ALL_CHILDREN)
 
     def is_member(self, pid: int) -> bool:
         """Whether a process or thread belongs to the job."""
-        tops = self._tops()
+        root_pids = self._root_pids()
         try:
             while pid > 1:
                 status = b"/proc/%d/status" % pid
-                if int(field(status, b"Tgid")) in tops:
+                if int(field(status, b"Tgid")) in root_pids:
                     return True
                 pid = int(field(status, b"PPid"))
         except (OSError, IndexError):
@@ -77,7 +78,7 @@ class ProcessCalls:
         pid = signed(target)
         if pid >= 0:  # 0 is the caller's group, which lies within the job's own session
             return self._on_process(caller, pid)
-        if pid == -1:
+        if pid == -1:  # every process that the caller may signal
             others = set(self._members()) - {int(caller.status(b"Tgid"))}
             if not [member for member in others if _signal(member, signed(number))]:
                 raise error(errno.ESRCH)
@@ -126,29 +127,29 @@ class ProcessCalls:
         }
 
     def _members(self) -> list[int]:
-        found = self._tops()
-        for pid in found:  # the list grows during the loop
-            found += children(pid)
-        return found
+        pids = self._root_pids()
+        for pid in pids:  # the list grows during the loop
+            pids += children(pid)
+        return pids
 
 
 def children(pid: int) -> list[int]:
     """The children of a process, including zombies."""
-    found: list[int] = []
+    pids: list[int] = []
     for thread in _threads(pid):
         try:  # noqa: SIM105 - importing contextlib takes longer than all that is done here
-            found += map(int, read_file(b"/proc/%d/task/%s/children" % (pid, thread)).split())
+            pids += map(int, read_file(b"/proc/%d/task/%s/children" % (pid, thread)).split())
         except OSError:
             pass  # it has ended
-    return found
+    return pids
 
 
-def end_processes(tops: Callable[[], list[int]]) -> None:
-    """Kill and reap the children that `tops` returns, until there are none.
+def end_processes(root_pids: Callable[[], list[int]]) -> None:
+    """Kill and reap the children that `root_pids` returns, until there are none.
 
     Their orphans are adopted and killed next.
     """
-    while pids := tops():
+    while pids := root_pids():
         for pid in pids:
             os.kill(pid, _SIGKILL)
         for pid in pids:

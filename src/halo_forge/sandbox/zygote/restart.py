@@ -1,9 +1,10 @@
-"""Makes a stopped system call start again with other arguments.
+"""Makes a sandboxed program's chdir or execve start again with other arguments, for `alias_calls`.
 
-The monitor can't change directory or exec for a caller, and seccomp can't change the arguments of a call. So the
-monitor traces the calling thread during this one call (ptrace(2)), which needs no right beyond the one to read the
-thread's memory. It puts the new arguments on the thread's stack, below the stack pointer, as the kernel does with a
-signal frame. Afterwards it restores the registers. Jobs themselves can't use ptrace.
+This runs in the monitor, the trusted process that answers the program's system calls (`monitor`). It can't change
+directory or exec for a caller, and seccomp can't change the arguments of a call. So the monitor traces the calling
+thread during this one call (ptrace(2)), which needs no right beyond the one to read the thread's memory. It puts the
+new arguments on the thread's stack, below the stack pointer, as the kernel does with a signal frame. Afterwards it
+restores the registers. Sandboxed programs themselves can't use ptrace.
 """
 
 from __future__ import annotations
@@ -141,25 +142,25 @@ class Restarter:
         Raises:
             ProcessLookupError: it has ended.
         """
-        end = time.monotonic() + _MAX_WAIT_S
-        while time.monotonic() < end:
+        deadline = time.monotonic() + _MAX_WAIT_S
+        while time.monotonic() < deadline:
             try:
-                found = os.waitid(os.P_PID, thread, os.WEXITED | os.WNOHANG | os.WNOWAIT | _ALL_CHILDREN)
+                event = os.waitid(os.P_PID, thread, os.WEXITED | os.WNOHANG | os.WNOWAIT | _ALL_CHILDREN)
             except ChildProcessError:
                 if thread == process:
                     raise error(errno.ESRCH) from None
                 thread = process  # a thread that execs takes over the id of its process
                 continue
-            if found is None:
+            if event is None:
                 sigtimedwait((SIGCHLD,), _POLL_EVERY_S)  # a blocking waitid would not notice the change of id
-            elif found.si_code == os.CLD_TRAPPED:
-                return thread, found.si_status
+            elif event.si_code == os.CLD_TRAPPED:
+                return thread, event.si_status
             else:
                 raise error(errno.ESRCH)
-        raise SystemExit("a traced thread does not stop")  # the keeper ends the job
+        raise SystemExit("a traced thread does not stop")  # the monitor's parent then kills the job
 
     def _release(self, thread: int, process: int) -> None:
-        """Let the parent of a killed thread have it. Until then it is a zombie that only its tracer can see."""
+        """Reap a killed thread as its tracer. Until then it is a zombie that its parent can't see."""
         try:
             self._wait(thread, process)
         except ProcessLookupError:
@@ -179,11 +180,11 @@ def _push(caller: Caller, top: int, path: bytes, argv: Sequence[bytes | int]) ->
     table_address = (top - table_bytes - len(strings)) & -WORD_BYTES
     path_address = table_address + table_bytes
     addresses = []
-    at = path_address + len(path) + 1
+    next_address = path_address + len(path) + 1
     for argument in argv:
         if isinstance(argument, bytes):
-            addresses.append(at)
-            at += len(argument) + 1
+            addresses.append(next_address)
+            next_address += len(argument) + 1
         else:
             addresses.append(argument)
     table = b"".join(address.to_bytes(WORD_BYTES, byteorder) for address in (*addresses, 0))

@@ -1,7 +1,8 @@
-"""The zygote's handle on its server: an isolated fork that outlives jobs, and takes part in many of them.
+"""Lets a zygote (the prestarted process that forks for each command, or job) keep a helper process across jobs.
 
-The only server is Python's tester (`halo_forge.verifiers.inside.serving`), but nothing here knows what it does. For
-each job, these messages cross its control socket:
+That helper is the *server*, an isolated fork. This module is the zygote's handle on it, and runs in the sandbox. The
+only server is the process that runs Python tests (`halo_forge.verifiers.inside.serving`), but nothing here knows what
+it does. For each job, these messages cross its control socket:
 
 1. To the server: the job's CPU time limit, with the job's named descriptors and two pipes to the job's fork.
 2. From the server, any number of times: ``SECONDS``. It asks how the fork has ended, and waits that long for it.
@@ -46,15 +47,15 @@ class Server:
         self.control = control
         self.alive = True
         self._first = first
-        self._surroundings = _surroundings(job)
+        self._fixed_settings = _fixed_settings(job)
         self._cpu_limit = b"%d" % _cpu_limit(job)
         self._reported_us = 0  # its CPU time in all finished jobs
-        self._message: list[bytes] = []  # the words of its latest message; none if it has ended
+        self._message: list[bytes] = []  # its latest message, split at spaces; empty if it has ended
 
     def serves(self, job: Job) -> bool:
         """Whether the server can take part in `job`: it is still running and was started with the same limits."""
         has_ended = readable(self.control.fileno())  # between jobs, it sends nothing
-        return _surroundings(job) == self._surroundings and not has_ended
+        return _fixed_settings(job) == self._fixed_settings and not has_ended
 
     def connect(self, fds: list[int]) -> list[int]:
         """Pass a job to the server, with its CPU time limit. Returns the descriptors for the job's fork.
@@ -98,8 +99,8 @@ class Server:
         ended = bool(ready((process,), float(wait_s)))
         os.close(process)
         status = b""
-        if ended and (found := os.waitid(os.P_PID, pid, os.WEXITED | os.WNOWAIT)):
-            status = b"%d" % (found.si_status if found.si_code == os.CLD_EXITED else -found.si_status)
+        if ended and (event := os.waitid(os.P_PID, pid, os.WEXITED | os.WNOWAIT)):
+            status = b"%d" % (event.si_status if event.si_code == os.CLD_EXITED else -event.si_status)
         try:  # noqa: SIM105 - see `connect`
             self.control.send(status)
         except OSError:
@@ -126,14 +127,14 @@ class Server:
         self.alive = False
         self.control.close()
         os.kill(self._first or self.pid, SIGKILL)
-        found = reap(self.pid)
+        end = reap(self.pid)
         if self._first:
             os.waitpid(self._first, 0)
-        return found
+        return end
 
 
-def _surroundings(job: Job) -> tuple[object, ...]:
-    """What can't change once a server runs."""
+def _fixed_settings(job: Job) -> tuple[object, ...]:
+    """The parts of a job that can't change once a server runs."""
     _, _, tmp_size, server_arguments, settings = job
     return tmp_size, server_arguments, settings
 

@@ -1,7 +1,8 @@
-"""Handlers for the system calls that create, bind or connect a socket. The monitor performs them on behalf of a job.
+"""Creates, binds and connects sockets on behalf of a program (a job) in the confined sandbox.
 
-A job can run a server and connect to it, and can reach nothing else. Each job has a private address in 127.0.0.0/8, to
-which every loopback address is mapped. The filter allows only TCP over IPv4, and Unix stream sockets.
+This runs in the monitor, the trusted process to which seccomp passes those calls (`monitor`). A job can run a server
+and connect to it, and can reach nothing else. Each job has a private address in 127.0.0.0/8, to which every loopback
+address is mapped. The filter allows only TCP over IPv4, and Unix stream sockets.
 
 A default container does not let the monitor take a socket from a process (pidfd_getfd). So the monitor binds or
 connects a new socket, and replaces the job's socket with it. Options that were set before are lost.
@@ -28,7 +29,7 @@ if TYPE_CHECKING:
 
 _TYPE_MASK, _TCP = 0xF, 6
 _IP_BIND_ADDRESS_NO_PORT = 24
-_MAX_ADDRESS_BYTES, _MAX_PATH_BYTES = 128, 107
+_MAX_ADDRESS_BYTES, _MAX_PATH_BYTES = 128, 107  # of struct sockaddr_storage, and of the path of a Unix socket
 _CONNECT_TIMEOUT_S = 1.0  # if the server's backlog is full; the monitor answers no other call meanwhile
 
 
@@ -64,7 +65,7 @@ class SocketCalls:
         family, name = self._read(caller, fd, address, size)
         if family == AF_INET:
             port = _port(name, errno.ENETUNREACH)
-            # Without this check, a server of the machine that listens on all addresses would answer.
+            # Look for the job's own listening socket (state 0A). Otherwise a host's server on 0.0.0.0 would answer.
             listening = b" %08X:%04X 00000000:0000 0A " % (int.from_bytes(self._address, byteorder), port)
             if listening not in read_file(b"/proc/self/net/tcp"):
                 raise error(errno.ECONNREFUSED)
@@ -114,6 +115,6 @@ class SocketCalls:
 
 def _port(name: bytes, otherwise: int) -> int:
     """The port of a local IPv4 address. Any other address fails with the error number `otherwise`."""
-    if name[2:3] != b"\x7f" and name[2:6] != bytes(4):
+    if name[2:3] != b"\x7f" and name[2:6] != bytes(4):  # neither 127.x.x.x nor 0.0.0.0
         raise error(otherwise)
     return int.from_bytes(name[:2], "big")

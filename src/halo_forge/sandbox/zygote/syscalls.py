@@ -2,7 +2,7 @@
 
 conda-forge builds Python against an old C library, so it lacks `os.memfd_create`, `os.pidfd_open`, `os.P_PIDFD`,
 `signal.pidfd_send_signal` and the constants for seals, whatever the kernel offers. These functions call the kernel
-through ctypes with every build, so that there is one path to test. This module is also sent into the sandbox.
+through ctypes with every build, so that there is one path to test. The host and the sandbox both use them.
 """
 
 from __future__ import annotations
@@ -21,11 +21,7 @@ _syscall = _libc.syscall
 
 
 def syscall(number: int, *arguments: object) -> int:
-    """Make a system call, and return its result.
-
-    Raises:
-        OSError: the kernel refused.
-    """
+    """Make a system call, and return its result. Raises OSError if the kernel refuses."""
     return _checked(_syscall(number, *arguments))
 
 

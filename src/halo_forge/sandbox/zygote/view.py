@@ -1,8 +1,9 @@
-"""The virtual file system that a program without a mount namespace sees, and the resolution of its paths.
+"""The virtual file system of the confined sandbox, which has no mounts: resolves a program's paths to real ones.
 
-The monitor resolves each path component by component, as the kernel would, through a table that replaces mounts. A path
-that the table does not cover does not exist. The result is a real path without symbolic links. It can't change before
-it is used, because the monitor makes all of a job's changes to the file system, one after the other.
+This runs in the monitor, the trusted process that performs the system calls of a sandboxed command, or job (`monitor`).
+It resolves each path name by name, as the kernel would, through a table that replaces mounts. A path that the table
+does not cover does not exist. The result is a real path without symbolic links. It can't change before it is used,
+because the monitor makes all of a job's changes to the file system, one after the other.
 """
 
 from __future__ import annotations
@@ -33,16 +34,16 @@ can be changed.
 # Two more kinds of access, for the directories of processes in /proc
 _OWN_PROCESS = 4
 _OTHER_PROCESS = 5
-_OF_PROCESSES = (_OWN_PROCESS, _OTHER_PROCESS)
+_PROCESS_ACCESS = (_OWN_PROCESS, _OTHER_PROCESS)
 AT_FDCWD = -100
 AT_SYMLINK_NOFOLLOW = 0x100
-_MAX_LINKS = 40
+_MAX_LINKS = 40  # as in the kernel
 _MAX_NAMES = 1024  # of a path and its links together, so that no call keeps the monitor busy for long
 _MAX_CACHED = 4096  # each fork of the zygote gets slower as its memory grows
 _MAX_CACHED_PATH = 256  # bytes
 # The names that a job sees in the directory of a process
-_OF_OTHER_PROCESSES = frozenset((b"cmdline", b"comm", b"stat", b"statm", b"status"))
-_OF_OWN_PROCESS = _OF_OTHER_PROCESSES | frozenset(
+_OTHER_PROCESS_FILES = frozenset((b"cmdline", b"comm", b"stat", b"statm", b"status"))
+_OWN_PROCESS_FILES = _OTHER_PROCESS_FILES | frozenset(
     b"auxv cwd environ exe fd fdinfo io limits maps mem schedstat smaps smaps_rollup task".split()
 )
 _NOT_NAMES = (b"", b".", b"..")
@@ -130,7 +131,7 @@ class View:
     def _walk(self, caller: Caller, path: bytes, follow: bool) -> tuple[Node, bool]:
         """Resolve an absolute path name by name.
 
-        Also returns whether the way is stable: the same for every process, until a directory is moved or removed.
+        Also returns whether the result is stable: the same for every process, until a directory is moved or removed.
         """
         names = path.rstrip(b"/").split(b"/")[::-1]  # a stack of the names that are left
         nodes = [self._root]  # from the root to where the walk is
@@ -152,7 +153,7 @@ class View:
                 continue
 
             node = self._child(caller, parent, name)
-            if node.access in _OF_PROCESSES or (node.link and node.access == WRITE):
+            if node.access in _PROCESS_ACCESS or (node.link and node.access == WRITE):
                 is_stable = False
             if not node.link:
                 nodes.append(node)
@@ -173,10 +174,10 @@ class View:
             if node.link.startswith(b"/"):
                 del nodes[1:]
 
-        found = nodes[-1]
-        if must_be_directory and found.mode and not S_ISDIR(found.mode):
+        last = nodes[-1]
+        if must_be_directory and last.mode and not S_ISDIR(last.mode):
             raise error(errno.ENOTDIR)
-        return found, is_stable
+        return last, is_stable
 
     def descriptor(self, caller: Caller, number: int) -> Node:
         """The file that a descriptor of the caller refers to now. It may have no name."""
@@ -244,9 +245,9 @@ class View:
                 return _stat_node(path, path, _OWN_PROCESS)
             if name.isdigit() and self._is_member(int(name)):
                 return _stat_node(path, path, _OTHER_PROCESS)
-        elif parent.access == _OWN_PROCESS and (name.isdigit() or name in _OF_OWN_PROCESS):
+        elif parent.access == _OWN_PROCESS and (name.isdigit() or name in _OWN_PROCESS_FILES):
             return _stat_node(path, path, _OWN_PROCESS)
-        elif parent.access == _OTHER_PROCESS and name in _OF_OTHER_PROCESSES:
+        elif parent.access == _OTHER_PROCESS and name in _OTHER_PROCESS_FILES:
             return _stat_node(path, path, _OTHER_PROCESS)
         raise error(errno.ENOENT)
 
