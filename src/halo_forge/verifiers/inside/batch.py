@@ -1,8 +1,8 @@
-"""Runs a program on many inputs in one sandbox, with a fork for each.
+"""Runs a Python solution on many inputs in one sandbox, with a fork for each input.
 
-Only the simple case is handled: a run that ends soon, prints little and leaves no file or process behind. After any
-other run the batch ends, and the remaining inputs get a sandbox each. `halo_forge.verifiers.python.batches` is the part
-that runs outside the sandbox.
+This runs in the sandbox, called by `entry`; `halo_forge.verifiers.python.batches` is the host's side. Only the simple
+case is handled: a run that ends soon, prints little and leaves no file or process behind. After any other run the batch
+ends, and the remaining inputs get a sandbox each.
 
 This process is not protected from the program, and need not be: it knows no expected output, and all runs together stay
 within the limits of a single run.
@@ -56,6 +56,7 @@ def fork_for_each_input(payload_fd: int, result_fd: int, names: Iterable[str]) -
     gc.freeze()  # else a fork's collector would touch, and so copy, every page
     files = _files()
     for stdin in inputs:
+        # stdin, stdout and stderr of the fork are at the even positions. The parent reads from the odd ones.
         streams = (_input_file(stdin), *os.pipe(), *os.pipe())
         started = time.monotonic()
         pid = os.fork()
@@ -122,13 +123,13 @@ def _has_children() -> bool:
 
 def _files() -> list[object]:
     """A snapshot of the directories that a run can write to. Comparing two shows whether a run has changed a file."""
-    found: list[object] = [os.stat(".").st_mode]
+    snapshot: list[object] = [os.stat(".").st_mode]
     for name in os.listdir():
-        about = os.stat(name)
-        found.append((name, about.st_ino, about.st_mode, about.st_size, about.st_ctime_ns))
+        status = os.stat(name)
+        snapshot.append((name, status.st_ino, status.st_mode, status.st_size, status.st_ctime_ns))
     if os.access("/dev/shm", os.R_OK | os.W_OK):
         try:
-            found += os.listdir("/dev/shm")
+            snapshot += os.listdir("/dev/shm")
         except PermissionError:  # a sandbox may forbid what the permissions allow
-            found.append(None)
-    return found
+            snapshot.append(None)
+    return snapshot

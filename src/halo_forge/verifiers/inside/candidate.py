@@ -1,7 +1,7 @@
-"""The solution's process: executes the solution and performs the tester's requests on it.
+"""The candidate: the sandboxed process that executes a model's solution, and answers calls from the tests.
 
-Nothing here is protected from the solution. This process can only answer requests, and never learns what its answers
-are compared with.
+The tests run in another process, the tester (see `judging`). Nothing here is protected from the solution, and nothing
+needs to be: this process never learns what its answers are compared with.
 """
 
 from __future__ import annotations
@@ -67,9 +67,9 @@ class Candidate(Peer):
 _prepared = Candidate(-1, -1)  # for `main`; created before the zygote forks, so that no fork has to do it
 
 
-def main(words: list[str]) -> NoReturn:
+def main(argv: list[str]) -> NoReturn:
     """Run the solution's process, connected by two pipes to a test process that already runs (see `serving`)."""
-    _prepared.reader, _prepared.writer = int(words[1]), int(words[2])
+    _prepared.reader, _prepared.writer = int(argv[1]), int(argv[2])
     run(_prepared)
 
 

@@ -1,8 +1,9 @@
-"""Copies objects of the classes that a problem defines for its tests and its solution, such as ``ListNode``.
+"""Copies objects of a problem's own classes, such as ``ListNode``, between the tests' process and the solution's.
 
-Each process has its own definition of such a class, so the solution can't change what the tests compute with it. An
-object has the same number in both processes and exists once in each, so cycles and identity survive. Its attributes are
-sent with every message that refers to it, directly or indirectly, and sent back with the answer.
+`peer` uses this, in the sandbox. Each process has its own definition of such a class, so the solution can't change what
+the tests compute with it. An object has the same number in both processes and exists once in each, so cycles and
+identity survive. Its attributes are sent with every message that refers to it, directly or indirectly, and sent back
+with the answer.
 
 Limits: a change that is made between two calls is seen only once the object is passed again.
 """
@@ -61,7 +62,10 @@ class Copies:
         return {**getattr(value, "__dict__", {}), **in_slots}
 
     def refer(self, value: Any) -> list[Any] | None:
-        """The reference to send for a shared class, an enum member or an instance; ``None`` for any other value."""
+        """The reference to send for a value of a shared class, or for the class; ``None`` for any other value.
+
+        It is ``[name, number]`` for an instance, ``[name, [value]]`` for an enum member, ``[name, None]`` for a class.
+        """
         is_class = issubclass(type(value), type)
         kind = value if is_class else type(value)
         if (name := self.name_of(kind)) is None:
@@ -123,7 +127,7 @@ def can_be_copied(kind: type) -> bool:
 def _slots(kind: type) -> list[str]:
     if not hasattr(kind, "__slots__"):
         return []
-    return [name for base in kind.__mro__ for name, it in vars(base).items() if type(it) is MemberDescriptorType]
+    return [name for base in kind.__mro__ for name, value in vars(base).items() if type(value) is MemberDescriptorType]
 
 
 def _assign(value: Any, attributes: dict[str, Any]) -> None:

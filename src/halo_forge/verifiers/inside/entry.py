@@ -1,6 +1,7 @@
-"""The entry point of all halo-forge programs in the sandbox, started as a new process or as a fork of the zygote.
+"""The entry point of the programs that judge Python in the sandbox. `entry` picks one by its first argument.
 
-In both cases the solution has the same frames below it on the stack, and ends like any other program.
+The process is either new, or a fork of a prestarted Python (the zygote). In both cases the solution has the same frames
+below it on the stack, and ends like any other program.
 """
 
 from __future__ import annotations
@@ -36,10 +37,11 @@ _loaded: dict[str, Callable[[list[str]], None]] = {}
 def entry(name: str) -> Callable[[list[str]], None]:
     """The function that runs a program. It takes a list of arguments, of which the first is the program's name.
 
-    ``suite PAYLOAD_FD RESULT_FD``: see `judging`. ``compile PAYLOAD_FD RESULT_FD``: see `suite`. ``candidate READER_FD
-    WRITER_FD``: see `candidate`. ``serve CONTROL_FD``: see `serving`. ``run RESULT_FD SOURCE PREAMBLE``,
-    ``parse …`` and ``batch … PAYLOAD_FD``: see `main`. ``in-process PAYLOAD_FD RESULT_FD``: see `in_process`.
-    ``repository JOB PAYLOAD_FD RESULT_FD``: see `repository`.
+    - ``suite``, ``compile`` or ``in-process``, then ``PAYLOAD_FD RESULT_FD``
+    - ``run`` or ``parse``, then ``RESULT_FD SOURCE PREAMBLE``; for ``batch`` also ``PAYLOAD_FD``
+    - ``candidate READER_FD WRITER_FD``
+    - ``serve CONTROL_FD``
+    - ``repository JOB PAYLOAD_FD RESULT_FD``
     """
     if name not in _loaded:  # in forks all are found, because the zygote loads them first
         _thread.stack_size(_THREAD_STACK_BYTES)
@@ -47,14 +49,14 @@ def entry(name: str) -> Callable[[list[str]], None]:
     return _loaded[name]
 
 
-def main(words: list[str]) -> None:
+def main(argv: list[str]) -> None:
     """Parse a Python solution, report whether that worked, and execute it unless the first argument is ``parse``.
 
     ``started`` and then ``parsed``, ``unparsed`` or, if the preamble fails, ``preamble`` are written to the result's
     descriptor, which is closed before the solution's first line runs. The solution can use the names of the preamble.
     The program's output is judged outside the sandbox. With ``batch`` it is executed once for each input (`batch`).
     """
-    mode, result_fd, path, preamble = words[0], int(words[1]), words[2], words[3]
+    mode, result_fd, path, preamble_path = argv[0], int(argv[1]), argv[2], argv[3]
     sys.argv[:] = [path]
     sys.excepthook = _print_exception
     os.write(result_fd, b"started ")
@@ -65,24 +67,24 @@ def main(words: list[str]) -> None:
     except (SyntaxError, ValueError, RecursionError, MemoryError, OverflowError) as error:
         os.write(result_fd, b"unparsed")
         sys.exit(f"{type(error).__name__}: {error}")
-    with open(preamble, "rb") as file:
-        before = file.read()
+    with open(preamble_path, "rb") as file:
+        preamble_source = file.read()
     if mode == "batch":
         from .batch import fork_for_each_input
 
         os.write(result_fd, b"parsed")
-        compiled = compile(before, preamble, "exec", dont_inherit=True)
-        fork_for_each_input(int(words[4]), result_fd, compiled.co_names + code.co_names)
+        preamble_code = compile(preamble_source, preamble_path, "exec", dont_inherit=True)
+        fork_for_each_input(int(argv[4]), result_fd, preamble_code.co_names + code.co_names)
     # The module is created only after the fork, because objects from before it, and all that they hold, are never
     # garbage-collected.
     module = sys.modules["__main__"] = types.ModuleType("__main__")
     module.__dict__.update(__file__=path, __builtins__=__builtins__)
     if mode == "batch":
-        exec(compiled, module.__dict__)
+        exec(preamble_code, module.__dict__)
     else:
-        if before:
+        if preamble_source:
             os.write(result_fd, b"preamble")
-            exec(compile(before, preamble, "exec", dont_inherit=True), module.__dict__)
+            exec(compile(preamble_source, preamble_path, "exec", dont_inherit=True), module.__dict__)
             os.ftruncate(result_fd, len(b"started "))
         os.pwrite(result_fd, b"parsed", len(b"started "))
         os.close(result_fd)

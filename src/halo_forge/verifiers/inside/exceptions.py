@@ -1,8 +1,8 @@
-"""Exceptions as data, so that one that is raised in one process can be caught in the other.
+"""Sends exceptions as data between the tests' process and the solution's, so that one can catch the other's.
 
-An exception is sent as its class and base classes, its message, its arguments and its attributes. It arrives as the
-most specific of these classes that the receiver has: one that is built in, one of a library that it has imported, or
-one that both sides know by name. No module is imported for this.
+`peer` uses this, in the sandbox. An exception is sent as its class and base classes, its message, its arguments and its
+attributes. It arrives as the most specific of these classes that the receiver has: one that is built in, one of a
+library that it has imported, or one that both sides know by name. No module is imported for this.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 MAX_DETAIL_CHARS = 2000
 ORIGINAL = "the exception of the other process"  # a key of `__dict__` that no attribute can have
-_WORDS = "its message"
+_MESSAGE = "its message"
 # Exceptions of these packages skip a test, end a run, or have another meaning for the tester. So a solution must not be
 # able to raise them in the tester.
 _FRAMEWORKS = frozenset({"unittest", "pytest", "_pytest", "pluggy", "bdb", __name__.partition(".")[0]})
@@ -50,11 +50,11 @@ def library_class(module: str, name: str) -> type | None:
 def describe(error: BaseException, pack: Callable[[Any], Any]) -> dict[str, Any]:
     """An exception as data. `pack` converts its arguments, its attributes and a reference to the exception itself."""
     try:
-        words = str(error)
+        message = str(error)
     except BaseException:
-        words = ""
+        message = ""
     kind = type(error)
-    description: dict[str, Any] = {"error": class_names(kind), "words": words[:MAX_DETAIL_CHARS]}
+    description: dict[str, Any] = {"error": class_names(kind), "words": message[:MAX_DETAIL_CHARS]}
     try:
         description["paths"] = import_paths(kind)
         description["args"] = pack(_arguments(error))
@@ -76,24 +76,24 @@ def rebuild(description: Mapping[str, Any], known: Mapping[str, type], unpack: C
     original = unpack(description["object"]) if "object" in description else None
     if issubclass(type(original), BaseException):  # it was raised here, and the other process did not catch it
         return original  # type: ignore[return-value]
-    words = str(description.get("words", ""))[:MAX_DETAIL_CHARS]
-    args = unpack(description["args"]) if "args" in description else (words,)
+    message = str(description.get("words", ""))[:MAX_DETAIL_CHARS]
+    args = unpack(description["args"]) if "args" in description else (message,)
     attributes = unpack(description["attributes"]) if "attributes" in description else {}
     for module, name in description.get("paths") or (("builtins", name) for name in description["error"]):
         kind = library_class(module, name) or known.get(name.rpartition(".")[2])
         if kind is None or not issubclass(kind, BaseException):
             continue
-        error = _create(kind, args, attributes, words)
+        error = _create(kind, args, attributes, message)
         if error is not None:
-            error.__dict__.update({ORIGINAL: original, _WORDS: words})
+            error.__dict__.update({ORIGINAL: original, _MESSAGE: message})
             return error
-    return Exception(words)
+    return Exception(message)
 
 
-def _create(kind: type[BaseException], args: Any, attributes: dict[str, Any], words: str) -> BaseException | None:
+def _create(kind: type[BaseException], args: Any, attributes: dict[str, Any], message: str) -> BaseException | None:
     """Create an exception without calling a library's constructor, whose parameters often differ from `args`."""
     built_in: Any = next(base for base in kind.__mro__ if base.__module__ == "builtins")
-    for arguments in (args, (words,)):
+    for arguments in (args, (message,)):
         try:
             error: BaseException = built_in.__new__(kind, *arguments)
             built_in.__init__(error, *arguments)
@@ -113,8 +113,8 @@ def is_data(kind: type, name: str) -> bool:
 def exception_class(names: list[str], known: Mapping[str, type]) -> type:
     """A class that stands for an exception class of the other process, given its name and those of its bases."""
     bases = (known.get(name) or getattr(builtins, name, None) for name in names[1:])
-    fit = (base for base in bases if isinstance(base, type) and issubclass(base, BaseException))
-    return type(names[0], (next(fit, Exception),), {"__getattr__": _remote_attribute, "__str__": _words})
+    usable = (base for base in bases if isinstance(base, type) and issubclass(base, BaseException))
+    return type(names[0], (next(usable, Exception),), {"__getattr__": _remote_attribute, "__str__": _message_of})
 
 
 def _remote_attribute(error: BaseException, name: str) -> Any:
@@ -123,5 +123,5 @@ def _remote_attribute(error: BaseException, name: str) -> Any:
     return getattr(error.__dict__[ORIGINAL], name)
 
 
-def _words(error: BaseException) -> str:
-    return str(error.__dict__.get(_WORDS, ", ".join(map(str, error.args))))
+def _message_of(error: BaseException) -> str:
+    return str(error.__dict__.get(_MESSAGE, ", ".join(map(str, error.args))))

@@ -1,9 +1,9 @@
-"""Ends a program without Python's clean-up at exit, if skipping it has no visible effect.
+"""Ends a sandboxed Python solution without the interpreter's clean-up at exit, if skipping it has no visible effect.
 
-The clean-up frees every object. To do so, a fork first has to copy all the memory that it shares with its zygote, which
-takes longer than most programs run. The clean-up is skipped only if the program has left no object with a finaliser,
-such as a file that it never flushed. Threads have been joined by then, and the program's own `atexit` functions have
-run.
+The clean-up frees every object. A solution runs in a fork of a prestarted Python, so it would first have to copy all
+the memory that they share, which takes longer than most programs run. The clean-up is skipped only if the program has
+left no object with a finaliser, such as a file that it never flushed. Threads have been joined by then, and the
+program's own `atexit` functions have run.
 """
 
 from __future__ import annotations

@@ -1,8 +1,9 @@
-"""Runs a suite of tests in the solution's own process and module, as if they were appended to it.
+"""Runs the tests in the solution's own process and module, in the sandbox, as if they were appended to it.
 
-Such tests can patch the solution's libraries, capture its output and use any of its objects. A pass requires a final
-report that says that every test passed, and that carries a nonce which is new for every run. So a solution gains
-nothing by ending the process, skipping tests, or replacing unittest's assertions or the problem's helpers.
+This is for problems with ``in_process``; normally `judging` runs the tests in a separate process. Such tests can patch
+the solution's libraries, capture its output and use any of its objects. A pass requires a final report that says that
+every test passed, and that carries a nonce which is new for every run. So a solution gains nothing by ending the
+process, skipping tests, or replacing unittest's assertions or the problem's helpers.
 
 Limits. A solution can find the nonce and the expected values in its memory, and can return an object that claims to
 equal everything. `judging` has neither weakness.
@@ -36,7 +37,7 @@ _SKIPS = ("skip", "xfail", "expectedfailure")
 
 
 class LocalSolution:
-    """The state of a solution that runs in the tests' own process. `Record` reads it in place of a `Tester`."""
+    """Has the attributes that the report writer (`Record`) reads from a `Tester`, for a solution in this process."""
 
     def __init__(self) -> None:
         self.gone: str | None = None
@@ -56,11 +57,11 @@ class LocalSolution:
         return isinstance(error, NameError)
 
 
-def main(words: list[str]) -> NoReturn:
+def main(argv: list[str]) -> NoReturn:
     """Run a solution and its tests in this one process, and write the same report as the module `judging`."""
-    payload, attachment = read_payload(int(words[1]))
-    os.close(int(words[1]))
-    record = Record(LocalSolution(), int(words[2]), payload.pop("word"))
+    payload, attachment = read_payload(int(argv[1]))
+    os.close(int(argv[1]))
+    record = Record(LocalSolution(), int(argv[2]), payload.pop("word"))
     suite = load_suite(payload, attachment, record, SOLUTION_MODULE)
     if suite is not None:
         os.mkdir(_DIRECTORY)
@@ -85,7 +86,7 @@ def _run(suite: Suite, payload: dict[str, Any], record: Record) -> None:
         record.fail_with("compile_error", f"{type(error).__name__}: {error}")
         return
     record.write({"parsed": True})
-    record.allows_skips = any(word in name.lower() for name in suite.names.used for word in _SKIPS)
+    record.allows_skips = any(hint in name.lower() for name in suite.names.used for hint in _SKIPS)
     methods = {name: value for name, value in vars(unittest.TestCase).items() if callable(value)}
     try:
         for code in codes:

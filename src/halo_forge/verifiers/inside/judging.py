@@ -45,9 +45,9 @@ _PR_SET_DUMPABLE = 4
 _libc = ctypes.CDLL(None)  # loaded before the zygote forks, so that no fork has to do it
 
 
-def main(words: list[str]) -> None:
+def main(argv: list[str]) -> None:
     """Fork into two connected processes: the child runs the solution, and the parent runs the tests."""
-    payload_fd, result_fd = int(words[1]), int(words[2])
+    payload_fd, result_fd = int(argv[1]), int(argv[2])
     to_candidate, to_tester = os.pipe(), os.pipe()
     pid = os.fork()
     if pid == 0:
@@ -68,21 +68,17 @@ def _exit_code(pid: int, timeout_s: float) -> int | None:
     """The candidate's exit code, or minus its signal; ``None`` if it still runs after `timeout_s` seconds."""
     deadline = time.monotonic() + timeout_s
     while True:
-        late = time.monotonic() >= deadline  # read before the check, because this process may be paused in between
+        is_late = time.monotonic() >= deadline  # read before the check, because this process may be paused in between
         ended, status = os.waitpid(pid, os.WNOHANG)
         if ended:
             return os.waitstatus_to_exitcode(status)
-        if late:
+        if is_late:
             return None
         time.sleep(_POLL_INTERVAL_S)
 
 
 def be_private() -> None:
-    """Deny other processes of the same user access to this one's memory and descriptors.
-
-    Raises:
-        OSError: the kernel refused.
-    """
+    """Deny other processes of the same user access to this one's memory and descriptors, or raise OSError."""
     if _libc.prctl(_PR_SET_DUMPABLE, 0, 0, 0, 0) != 0:
         raise OSError("prctl(PR_SET_DUMPABLE) failed")
 
@@ -181,8 +177,9 @@ def _share(tools: Tools, tester: Tester, namespace: dict[str, Any]) -> dict[str,
     for name in tools.needed.intersection(tools.own).difference(copied, exceptions):
         if isinstance(tools.own[name], type):
             tester.note(f"use the class {name}, whose objects can't be copied")
-    if data := [name for name, value in state.items() if is_plain(type(value)) and name in tester.names.used]:
-        tester.note(f"share the variable {min(data)} with the solution")
+    variables = [name for name, value in state.items() if is_plain(type(value)) and name in tester.names.used]
+    if variables:
+        tester.note(f"share the variable {min(variables)} with the solution")
     lent = {name: tester.lend(value) for name, value in state.items() if not is_plain(type(value))}
     return {"copied": copied, "exceptions": list(exceptions), "lent": lent}
 

@@ -1,8 +1,9 @@
-"""Decides what a solution may do with an object that the tests pass to it and that stays in the tests' process.
+"""Decides what a solution may do with an object that the tests lend to it: pass by proxy, instead of as a copy.
 
-Code that reaches a frame, a module or a library's class in that process can read the expected values and forge the
-verdict. Public attributes can lead there too (``gi_frame``, ``f_globals``), so they are accessible only for the classes
-listed here and the tests' own.
+`tester` asks this in the sandbox, in the tests' process, where such an object stays. Code that reaches a frame, a
+module or a library's class in that process can read the expected values and forge the verdict. Public attributes can
+lead there too (``gi_frame``, ``f_globals``), so they are accessible only for the classes listed here and the tests'
+own.
 """
 
 from __future__ import annotations
@@ -14,8 +15,8 @@ if TYPE_CHECKING:
     from typing import Any
 
 TESTS_MODULE = "tests"  # the suite's module name, also in ``__module__`` of its classes
-_DESCRIPTIONS = frozenset({"__name__", "__qualname__", "__doc__"})
-_ON_ATTRIBUTES = frozenset({"get", "set", "delete"})
+_READABLE_DUNDERS = frozenset({"__name__", "__qualname__", "__doc__"})
+_ATTRIBUTE_OPERATIONS = frozenset({"get", "set", "delete"})
 # Libraries whose objects have only data and methods as public attributes.
 _OPEN_MODULES = frozenset(
     {
@@ -58,11 +59,11 @@ def is_allowed(operation: str, target: Any, args: list[Any], *, is_own: bool) ->
     Args:
         is_own: whether the tests define the object's class.
     """
-    if operation not in _ON_ATTRIBUTES:
+    if operation not in _ATTRIBUTE_OPERATIONS:
         return True
     name, kind = args[0], type(target)
     if type(name) is not str or name.startswith("_"):
-        return operation == "get" and type(name) is str and name in _DESCRIPTIONS
+        return operation == "get" and type(name) is str and name in _READABLE_DUNDERS
     if kind.__module__ == _MOCK:  # allow only attributes that the tests have set, and none of the mock's own methods
         return not hasattr(kind, name) and not name.startswith(("assert", "method_calls"))
     if operation != "get" and callable(getattr(kind, name, None)):  # the tests may call this method afterwards

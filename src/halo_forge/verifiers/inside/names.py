@@ -1,4 +1,8 @@
-"""Finds which names a problem's code uses and defines. The tester gets the result with the compiled suite."""
+"""Finds the names that a problem's tests use and define, which shows what they need from the solution.
+
+`suite` calls this while it compiles the tests, on the host or in the sandbox. For ``assert add(1, 2) == LIMIT``, the
+free names are ``add`` and ``LIMIT``, and ``LIMIT`` is a variable.
+"""
 
 from __future__ import annotations
 
@@ -67,8 +71,8 @@ def variables(nodes: list[ast.AST], free: set[str]) -> set[str]:
     functions = [node.func for node in nodes if isinstance(node, ast.Call)]
     called = {getattr(function, "id", None) or getattr(function, "attr", None) for function in functions}
     attributes = (node for node in nodes if isinstance(node, ast.Attribute))
-    of_module = {node.attr for node in attributes if getattr(node.value, "id", None) == SOLUTION_MODULE}
-    return {name for name in free | of_module if name not in called}
+    of_solution = {node.attr for node in attributes if getattr(node.value, "id", None) == SOLUTION_MODULE}
+    return {name for name in free | of_solution if name not in called}
 
 
 def missing_imports(nodes: list[ast.AST], free: set[str]) -> list[ast.stmt]:
@@ -78,13 +82,13 @@ def missing_imports(nodes: list[ast.AST], free: set[str]) -> list[ast.stmt]:
     """
     import ast
 
-    found = []
+    imports = []
     for name in sorted(free & _LIBRARIES.keys()):
         uses = sum(isinstance(node, ast.Name) and node.id == name for node in nodes)
         as_module = sum(isinstance(node, ast.Attribute) and getattr(node.value, "id", None) == name for node in nodes)
         if uses == as_module:
-            found += ast.parse(f"import {_LIBRARIES[name]} as {name}").body
-    return found
+            imports += ast.parse(f"import {_LIBRARIES[name]} as {name}").body
+    return imports
 
 
 def continued(prompt: ast.Module, entry_point: str | None) -> list[ast.stmt]:
@@ -109,7 +113,8 @@ def stubs(tree: ast.Module) -> Iterator[str]:
 def _is_abstract(node: ast.ClassDef) -> bool:
     import ast
 
-    return any("abstractmethod" in ast.dump(it) for part in node.body for it in getattr(part, "decorator_list", ()))
+    decorators = (decorator for member in node.body for decorator in getattr(member, "decorator_list", ()))
+    return any("abstractmethod" in ast.dump(decorator) for decorator in decorators)
 
 
 def _does_nothing(node: ast.stmt) -> bool:

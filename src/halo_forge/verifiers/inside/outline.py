@@ -1,6 +1,7 @@
 """Lists the definitions and imports of a source file, with their lines. Nothing of it is executed.
 
-This runs in the sandbox because only the project's own Python is sure to know the project's syntax.
+`halo_forge.data.from_repo` builds problems from this. It runs in the sandbox, because only the project's own Python is
+sure to know the project's syntax.
 """
 
 from __future__ import annotations
@@ -31,26 +32,28 @@ def outline(source: str) -> dict[str, Any]:
 def _definitions(statements: list[ast.stmt], prefix: str, lines: list[str]) -> Iterator[dict[str, Any]]:
     for node in statements:
         first, last = _first_line(node), _last_line(node, lines)
-        place = {"first": first, "line": node.lineno, "header": last, "docstring": last, "last": last}
+        # Line numbers: the first decorator, the `def`, and the ends of the header, the docstring and the body.
+        span = {"first": first, "line": node.lineno, "header": last, "docstring": last, "last": last}
         if isinstance(node, (ast.Assign, ast.AnnAssign)):
             target = node.targets[0] if isinstance(node, ast.Assign) else node.target
             if isinstance(target, ast.Name):
-                yield {"name": prefix + target.id, "kind": "variable", "summary": "", **place}
+                yield {"name": prefix + target.id, "kind": "variable", "summary": "", **span}
         elif isinstance(node, (*FUNCTIONS, ast.ClassDef)):
             code = node.body[1:] if ast.get_docstring(node) is not None else node.body
             if _begins_line(node.body[0], lines):
-                place["header"] = place["docstring"] = _first_line(node.body[0]) - 1
+                span["header"] = span["docstring"] = _first_line(node.body[0]) - 1
                 if ast.get_docstring(node):
-                    place["docstring"] = (node.body[0].end_lineno or last) if code else last
+                    span["docstring"] = (node.body[0].end_lineno or last) if code else last
                 if code and not _begins_line(code[0], lines):
-                    place["docstring"] = last
-            kind = "class" if isinstance(node, ast.ClassDef) else "stub" if all(map(_is_empty, code)) else "function"
-            summary = " ".join((ast.get_docstring(node) or "").strip().partition("\n\n")[0].split())[:_LONGEST_SUMMARY]
+                    span["docstring"] = last
+            first_paragraph = (ast.get_docstring(node) or "").strip().partition("\n\n")[0]
+            summary = " ".join(first_paragraph.split())[:_LONGEST_SUMMARY]
             if isinstance(node, ast.ClassDef):
-                more = {"bases": _bases(node)}
+                kind, details = "class", {"bases": _bases(node)}
             else:
-                more = {"raises": _raises(node), "warns": _warns(node)}
-            yield {"name": prefix + node.name, "kind": kind, "summary": summary, **place, **more}
+                kind = "stub" if all(map(_is_empty, code)) else "function"
+                details = {"raises": _raises(node), "warns": _warns(node)}
+            yield {"name": prefix + node.name, "kind": kind, "summary": summary, **span, **details}
             if kind == "class":
                 yield from _definitions(node.body, f"{prefix}{node.name}.", lines)
 
@@ -64,23 +67,23 @@ def _raises(node: ast.stmt) -> list[Any]:
 
     Tests may match the message, so it is spelled out if it is in a variable or belongs to an ``assert``.
     """
-    found = []
+    raises = []
     for part in ast.walk(node):
         if isinstance(part, ast.Raise) and part.exc is not None:
-            found.append([part.lineno, part.end_lineno, f"raise {_with_message(part.exc, node)}"])
+            raises.append([part.lineno, part.end_lineno, f"raise {_with_message(part.exc, node)}"])
         elif isinstance(part, ast.Assert) and part.msg is not None:
-            found.append([part.lineno, part.end_lineno, f"raise AssertionError({ast.unparse(part.msg)})"])
-    return found
+            raises.append([part.lineno, part.end_lineno, f"raise AssertionError({ast.unparse(part.msg)})"])
+    return raises
 
 
 def _with_message(exception: ast.expr, function: ast.stmt) -> str:
-    """The source of an exception, with the last string that was assigned to its only argument in that one's place."""
+    """The source of an exception. ``ValueError(msg)`` after ``msg = "too long"`` gives ``ValueError('too long')``."""
     if isinstance(exception, ast.Call) and len(exception.args) == 1 and not exception.keywords:
         variable = ast.unparse(exception.args[0])
         assignments = (part for part in ast.walk(function) if isinstance(part, ast.Assign))
-        earlier = [one for one in assignments if one.lineno < exception.lineno]
-        own = [one for one in earlier if ast.unparse(one.targets[0]) == variable]
-        value = max(own, key=lambda one: one.lineno).value if own else None
+        earlier = [assignment for assignment in assignments if assignment.lineno < exception.lineno]
+        to_variable = [assignment for assignment in earlier if ast.unparse(assignment.targets[0]) == variable]
+        value = max(to_variable, key=lambda assignment: assignment.lineno).value if to_variable else None
         if value is not None and any(isinstance(getattr(part, "value", None), str) for part in ast.walk(value)):
             return f"{ast.unparse(exception.func)}({ast.unparse(value)})"
     return ast.unparse(exception)

@@ -1,6 +1,7 @@
-"""Makes installed packages importable in the sandbox, which has none.
+"""Makes pytest and its dependencies importable in the sandbox, which hides all installed packages.
 
-They are held in memory, out of a solution's reach.
+The host sends their bytecode with the tests, and `judging` installs this finder. The code stays in memory, out of a
+solution's reach.
 """
 
 from __future__ import annotations

@@ -1,10 +1,11 @@
-"""One end of a connection between two processes, each of which can operate on objects that the other holds.
+"""Remote calls between the tests' process and the solution's, in the sandbox. A *peer* is either end.
 
-Requests are synchronous. While a process waits for an answer, it serves the requests of the other one. So a suite can
-pass a function to a solution, and the solution can call it.
+Each can operate on objects that the other holds. Requests are synchronous. While a process waits for an answer, it
+serves the requests of the other one. So a suite can pass a function to a solution, and the solution can call it. The
+two ends are `tester.Tester` and `candidate.Candidate`.
 
-A message is four bytes of length, then JSON. Incoming messages are not trusted. Each has to be a JSON object of a
-limited size.
+A message is four bytes of length, then a JSON object of limited size. Incoming messages are not trusted. The request
+``{"do": "call", "on": 1, "names": [], "args": [2, 3]}`` calls object 1, and may get the answer ``{"value": 5}``.
 """
 
 from __future__ import annotations
@@ -30,7 +31,7 @@ if TYPE_CHECKING:
 
 MAX_MESSAGE_BYTES = 64 * 1024 * 1024
 _CHUNK, _SIZE_BYTES = 65536, 4
-_UPDATED = frozenset({list, dict, set, bytearray, collections.deque})  # by `update_in_place`
+_UPDATED_IN_PLACE = frozenset({list, dict, set, bytearray, collections.deque})  # by `update_in_place`
 _BUILT_IN = {"generator": types.GeneratorType}  # it has no name in builtins
 _RECURSION_LIMIT = 20_000  # so that values may be nested as deeply as a solution can build them
 
@@ -165,7 +166,7 @@ class Peer:
         """The most specific class of a remote object that this process also has and trusts; otherwise `Remote`."""
         for module, name in self.classes_of(remote):
             kind = self.copies.shared_class(name) or library_class(module, name) or _BUILT_IN.get(name)
-            if kind is not None and _is_believed(kind):
+            if kind is not None and _is_trusted_class(kind):
                 return kind
         return Remote
 
@@ -188,25 +189,25 @@ class Peer:
     def ask(self, operation: str, number: int, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
         """Perform an operation on an object of the other process; returns its value or raises its exception."""
         with self._lock:
-            given = [*args, *kwargs.values()]
-            self.send({"do": operation, "on": number, "names": list(kwargs), "args": self.pack(given)})
+            arguments = [*args, *kwargs.values()]
+            self.send({"do": operation, "on": number, "names": list(kwargs), "args": self.pack(arguments)})
             while "do" in (answer := self.receive()):
                 self.serve(answer)
-            return self.read_answer(answer, given)
+            return self.read_answer(answer, arguments)
 
-    def read_answer(self, answer: dict[str, Any], given: list[Any]) -> Any:
+    def read_answer(self, answer: dict[str, Any], arguments: list[Any]) -> Any:
         """Return the value in a reply from the other process, or raise the exception that it reports.
 
-        If the other process changed the arguments of the call, the same changes are made to the originals in `given`.
+        If the other process changed the arguments of the call, the same changes are made to `arguments`.
         """
         if "copies" in answer:
             self.copies.receive(answer["copies"], self.unpack)
         if "error" in answer:
             raise rebuild(answer, self.exception_classes, self.unpack)
-        value = given[answer["same"]] if "same" in answer else self.unpack(answer["value"])
+        value = arguments[answer["same"]] if "same" in answer else self.unpack(answer["value"])
         if "changed" in answer:
-            for target, now in zip(given, self.unpack(answer["changed"])):  # noqa: B905 - `strict` is not in Python 3.9
-                update_in_place(target, now)
+            for target, new in zip(arguments, self.unpack(answer["changed"])):  # noqa: B905 - `strict` is not in Python 3.9
+                update_in_place(target, new)
         return value
 
     def serve(self, request: dict[str, Any]) -> None:
@@ -223,18 +224,18 @@ class Peer:
             if "copies" in request:
                 received = self.copies.receive(request["copies"], self.unpack)
             target = self._objects[request["on"]]
-            given, names = self.unpack(request["args"]), request["names"]
-            positional = len(given) - len(names)
-            kwargs = dict(zip(names, given[positional:]))  # noqa: B905
-            value = self.perform(request["do"], target, given[:positional], kwargs)
+            arguments, names = self.unpack(request["args"]), request["names"]
+            positional = len(arguments) - len(names)
+            kwargs = dict(zip(names, arguments[positional:]))  # noqa: B905
+            value = self.perform(request["do"], target, arguments[:positional], kwargs)
             as_object = self.returns_reference(request["do"], target)
             answer = {"value": self.refer(value) if as_object else self.pack(value)}
-            if not IMMUTABLE.issuperset(map(type, given)):
-                if (changed := self.pack(given)) != request["args"]:
+            if not IMMUTABLE.issuperset(map(type, arguments)):
+                if (changed := self.pack(arguments)) != request["args"]:
                     answer["changed"] = changed
-                if type(value) in _UPDATED and id(value) in (ids := list(map(id, given))):
+                if type(value) in _UPDATED_IN_PLACE and id(value) in (ids := list(map(id, arguments))):
                     del answer["value"]
-                    answer["same"] = ids.index(id(value))
+                    answer["same"] = ids.index(id(value))  # the call returned one of its own arguments
             return answer
         except OtherSideGone:
             raise
@@ -276,7 +277,7 @@ class Peer:
         return self._remotes[number]
 
 
-def _is_believed(kind: type) -> bool:
+def _is_trusted_class(kind: type) -> bool:
     """Whether the claim of a remote object to be an instance of `kind` is accepted.
 
     It is not accepted for three groups of classes. Plain data would not have been sent as a reference. Functions,
@@ -287,20 +288,20 @@ def _is_believed(kind: type) -> bool:
     return not is_plain(kind) and not issubclass(kind, (collections.abc.Set, type, types.ModuleType, BaseException))
 
 
-def update_in_place(target: Any, now: Any) -> None:
-    """Update a container in place to the contents `now`, which the other process sent back."""
-    if type(target) is not type(now):
+def update_in_place(target: Any, new: Any) -> None:
+    """Update a container in place to the contents `new`, which the other process sent back."""
+    if type(target) is not type(new):
         return
     if type(target) is tuple:
-        for part, part_now in zip(target, now):  # noqa: B905
-            update_in_place(part, part_now)
+        for part, new_part in zip(target, new):  # noqa: B905
+            update_in_place(part, new_part)
     elif type(target) in (list, bytearray):
-        target[:] = now
+        target[:] = new
     elif isinstance(target, (dict, set)):
         target.clear()
-        target.update(now)
+        target.update(new)
     elif type(target) is collections.deque:
         target.clear()
-        target.extend(now)
-    elif type(target).__name__ == "ndarray" and target.shape == now.shape:
-        target[...] = now
+        target.extend(new)
+    elif type(target).__name__ == "ndarray" and target.shape == new.shape:
+        target[...] = new

@@ -1,9 +1,10 @@
 # ruff: noqa: F401  # imported only to be loaded
-"""Imports the modules that suites and solutions need most into the zygote, so that forks have them loaded.
+"""Imports common modules into the zygote, the prestarted Python in the sandbox that is forked for each sample.
 
-A solution can't notice this. A module that it does not import itself is not in its namespace, and none of these modules
-loads a submodule of a different package that importing the package alone would not load (a test checks this). Rarely
-needed modules are left out, because every page of the zygote's memory makes each fork a little slower.
+The forks then start faster, and a solution can't notice anything else. A module that it does not import itself is not
+in its namespace, and none of these modules loads a submodule of a different package that importing the package alone
+would not load (a test checks this). Rarely needed modules are left out, because every page of the zygote's memory makes
+each fork a little slower.
 
 The list includes the modules that halo-forge itself needs, except those that forks use most. These are imported next,
 so that they lie close together in memory.

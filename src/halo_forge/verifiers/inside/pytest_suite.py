@@ -1,4 +1,4 @@
-"""Runs a file of pytest tests.
+"""Runs a problem's pytest file in the sandbox, for `judging` and `in_process`, and writes the results to a `Record`.
 
 pytest reads no file and no configuration, and loads no third-party plugin. It gets the test module after it was
 executed here. Assertions are not rewritten, so that a solution's objects get no requests except those of the tests.

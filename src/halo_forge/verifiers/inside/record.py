@@ -1,4 +1,4 @@
-"""Records the result of a test run in the sandbox, for the verifier outside to read.
+"""Writes the report of a test run in the sandbox. `halo_forge.verifiers.python.reports` reads it on the host.
 
 Every change is written immediately, because a run may be killed at any moment. The first failure decides the outcome.
 """
@@ -35,27 +35,27 @@ class Record:
     The file has one JSON object per line. Together the objects are the whole result.
 
     Attributes:
-        tester: the connection to the solution.
+        tester: the connection to the solution's process. Its `gone` says why that has ended, if it has.
         tests: the source of the suite, from which failures quote lines.
         outcome: the outcome of the first failure; ``None`` while there is none.
         allows_skips: whether a test may be skipped. Otherwise the solution has caused it, and the test has failed.
         stops_at_failure: whether the first failure ends the tests.
     """
 
-    def __init__(self, tester: Tester | LocalSolution, fd: int, word: str | None = None) -> None:
+    def __init__(self, tester: Tester | LocalSolution, fd: int, nonce: str | None = None) -> None:
         """Start the report of a test run in the file `fd`.
 
-        If the solution can write to that file too, `word` is a nonce that identifies the last line.
+        If the solution can write to that file too, `nonce` is a nonce that identifies the last line.
         """
         self.tester = tester
-        self._fd, self._word = fd, word
+        self._fd, self._nonce = fd, nonce
         self._write, self._overwrite = os.write, os.pwrite  # tests may patch the module
         self.allows_skips = True
         self.stops_at_failure = False
         self.tests = ""
         self.outcome: str | None = None
         self._detail = ""
-        self._by_end = False  # the first failure is that the solution's process ended
+        self._failed_by_exit = False  # the first failure is that the solution's process ended
         os.write(fd, _NO_COUNT)
 
     @property
@@ -125,7 +125,7 @@ class Record:
     def close(self) -> None:
         """Write the final outcome, which is a pass if there was no failure."""
         if self.outcome is None and self.tester.gone is not None:  # the suite caught the exception
-            self.fail_with(*self._end())
+            self.fail_with(*self._exit_failure())
         if self.outcome is None and not self.tester.was_used:
             self.fail_with(JUDGE_ERROR, "the tests never use the solution (docs/reference/tests.md says how they can)")
         outcome = "accepted" if self.outcome is None else self.outcome
@@ -134,9 +134,9 @@ class Record:
                 "outcome": outcome,
                 "detail": self._detail,
                 "signal": self.tester.signal,
-                "by_end": self._by_end,
+                "by_end": self._failed_by_exit,
                 "missed": self.tester.missed,
-                "word": self._word,
+                "word": self._nonce,
             }
         )
 
@@ -156,7 +156,7 @@ class Record:
     def _classify(self, error: BaseException) -> tuple[str, str, dict[str, str]]:
         """The outcome for a test that raised `error`, the verdict's detail text, and its parts (line and exception)."""
         if self.tester.gone is not None:
-            return *self._end(), {}
+            return *self._exit_failure(), {}
         lines, number = source_lines(self.tests), _failed_line_number(error)
         if self.tester.is_from_solution(error):
             outcome, exception = solution_failure(error)
@@ -169,7 +169,7 @@ class Record:
         return outcome, detail, {"line": line[:MAX_DETAIL_CHARS], "exception": exception[:MAX_DETAIL_CHARS]}
 
     def _returned(self, error: BaseException, statement: str) -> str:
-        """A line with the solution's latest value, after a failed ``assert``. Other failures word their own values.
+        """A line with the solution's latest value, after a failed ``assert``. Other failures show their values anyway.
 
         It goes only into the detail, because the arguments belong to the tests, which feedback may have to hide.
         """
@@ -183,9 +183,9 @@ class Record:
         except (MemoryError, RuntimeError):  # near a limit, or a thread of the tests changed the value
             return ""
 
-    def _end(self) -> tuple[str, str]:
+    def _exit_failure(self) -> tuple[str, str]:
         """The outcome and the detail if the first failure is that the solution's process ended."""
-        self._by_end = True
+        self._failed_by_exit = True
         return "runtime_error", f"the solution {self.tester.gone}"
 
 

@@ -1,12 +1,12 @@
-"""Proxies for objects of the other process, and the operations that they support.
+"""Proxies through which the tests use objects in the solution's process, and the reverse (see `peer`).
 
 The other process can't cheat in comparisons, because expected values are not sent to it. ``remote == 3`` requests the
 object's plain value and compares it in this process. Ordering and arithmetic work only between two objects of the other
 process. So an object can neither learn the value that is expected of it nor claim to be equal to it. Its other answers
 (its length, its truth value, whether it contains something) are believed, as they would be for a plain value.
 
-A proxy tells its `Peer` whenever it can't do what the real object could, because a failure may then not be the
-solution's fault.
+A proxy reports a *miss* to its `Peer` whenever it can't do what the real object could, because a failure may then not
+be the solution's fault.
 """
 
 from __future__ import annotations
@@ -23,10 +23,10 @@ if TYPE_CHECKING:
 
     from .peer import Peer
 
-COMPARE = "compare a value of their own with"
+COMPARE = "compare a value of their own with"  # a miss: "the tests compare a value of their own with an object of …"
 _BUILTINS = ("len", "iter", "next", "reversed", "bool", "str", "repr", "hash", "int", "float")
 _OPERATORS = ("getitem", "setitem", "delitem", "contains", "neg", "pos", "abs", "invert")
-_BETWEEN_TWO = (
+_BINARY_OPERATORS = (
     "lt",
     "le",
     "gt",
@@ -56,7 +56,7 @@ OPERATIONS: dict[str, Callable[..., Any]] = {
     "enter": lambda target: type(target).__enter__(target),
     "exit": lambda target: type(target).__exit__(target, None, None, None),
     **{name: getattr(builtins, name) for name in _BUILTINS},
-    **{name: getattr(operator, name) for name in ("eq", *_OPERATORS, *_BETWEEN_TWO)},
+    **{name: getattr(operator, name) for name in ("eq", *_OPERATORS, *_BINARY_OPERATORS)},
 }
 _FORWARDED_DUNDERS = frozenset(
     {
@@ -123,14 +123,14 @@ class Remote:
         return bool(plain == other)
 
 
-def _asked(operation: str) -> Callable[..., Any]:
+def _forwarding_method(operation: str) -> Callable[..., Any]:
     def method(self: Remote, *args: Any) -> Any:
         return ask(self, operation, *args)
 
     return method
 
 
-def _between_two(operation: str, *, is_reflected: bool = False) -> Callable[[Remote, Any], Any]:
+def _binary_method(operation: str, *, is_reflected: bool = False) -> Callable[[Remote, Any], Any]:
     def method(self: Remote, other: Any) -> Any:
         if type(other) is Remote and not is_reflected:
             return ask(self, operation, other)
@@ -141,11 +141,11 @@ def _between_two(operation: str, *, is_reflected: bool = False) -> Callable[[Rem
 
 
 for _name in ("enter", *_BUILTINS, *_OPERATORS):
-    setattr(Remote, f"__{_name}__", _asked(_name))
-for _name in _BETWEEN_TWO:
-    setattr(Remote, f"__{_name.strip('_')}__", _between_two(_name))
-for _name in _BETWEEN_TWO[4:]:  # the orderings are each other's reflections
-    setattr(Remote, f"__r{_name.strip('_')}__", _between_two(_name, is_reflected=True))
+    setattr(Remote, f"__{_name}__", _forwarding_method(_name))
+for _name in _BINARY_OPERATORS:
+    setattr(Remote, f"__{_name.strip('_')}__", _binary_method(_name))
+for _name in _BINARY_OPERATORS[4:]:  # not lt, le, gt and ge, which are each other's reflections
+    setattr(Remote, f"__r{_name.strip('_')}__", _binary_method(_name, is_reflected=True))
 Remote.__doc__ = property(lambda self: ask(self, "get", "__doc__"))  # type: ignore[assignment]
 
 

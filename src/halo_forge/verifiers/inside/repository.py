@@ -1,10 +1,11 @@
 """The sandbox program for problems from a repository: unpacks the project, and runs one job on it.
 
-The payload is a line of JSON and a tar file. The report has one JSON object per line, and is not buffered.
+`halo_forge.tasks.function.jobs` starts it. The payload is a line of JSON and a tar file. The report has one JSON object
+per line, and is not buffered.
 
 - ``outline`` lists the definitions in the project's files (`outline`).
 - ``survey`` runs all tests, and finds which functions each one runs. It reports on standard output, to show progress.
-- ``tests`` and ``answer`` are the two sides of a judgement, in two sandboxes, whose standard streams are crossed
+- ``tests`` and ``answer`` are the two sides of a judgement, in two sandboxes, connected by stdin and stdout
   (`repository_peers`). The first has the tests and not the answer, the second the answer and not the tests.
 - ``both`` runs the tests on the answer in one process. The answer can then read the tests and forge the report.
 """
@@ -38,10 +39,10 @@ _DECORATOR = "__halo_forge__"
 _UNPARSABLE = (SyntaxError, ValueError, RecursionError, MemoryError, OverflowError)
 
 
-def main(words: list[str]) -> None:
+def main(argv: list[str]) -> None:
     """Run one job. The arguments are ``repository JOB PAYLOAD_FD RESULT_FD``."""
-    job, result_fd = words[1], int(words[3])
-    with open(int(words[2]), "rb") as file:
+    job, result_fd = argv[1], int(argv[3])
+    with open(int(argv[2]), "rb") as file:
         payload, archive = json.loads(file.readline()), file.read()
     streams = os.dup(0), os.dup(1)
     os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
@@ -53,7 +54,8 @@ def main(words: list[str]) -> None:
         return
     os.mkdir(DIRECTORY)
     subprocess.run(["tar", "-xof", "-", "-C", DIRECTORY], input=archive, check=True)
-    sys.modules[str(__package__)].__path__[:] = map(os.path.abspath, sys.modules[str(__package__)].__path__)
+    package_path = sys.modules[str(__package__)].__path__
+    package_path[:] = map(os.path.abspath, package_path)  # so that our own imports still work after the chdir
     os.chdir(DIRECTORY)
     sys.path[:0] = roots = [os.path.abspath(root) for root in payload["roots"]]
     os.environ["PYTHONPATH"] = os.pathsep.join(roots)  # for programs that the tests start
@@ -113,10 +115,10 @@ def _write_function(payload: dict[str, Any], write: Write, code: str | None, dec
     with open(payload["path"], "w", encoding="utf-8") as file:
         file.write(shebang + ast.unparse(module))
     write(parsed=True)
-    return set() if code is None else _names(module) - _names(ast.parse(source))
+    return set() if code is None else _top_level_names(module) - _top_level_names(ast.parse(source))
 
 
-def _names(module: ast.Module) -> set[str]:
+def _top_level_names(module: ast.Module) -> set[str]:
     nodes = [part for node in module.body for part in (node, *getattr(node, "targets", ()), getattr(node, "target", 0))]
     return {str(getattr(node, "name", getattr(node, "id", ""))) for node in nodes}
 

@@ -1,8 +1,9 @@
-"""The two ends of a connection over which a project's tests call one function of the project in another sandbox.
+"""Lets a project's tests call the model's version of one function, which runs in another sandbox (see `repository`).
 
-Both processes import the project. In the tester the function is a stand-in; only the other process has the answer.
-Plain data travels as in any suite (`wire`). Objects of the project's classes are copied (`copies`), so the methods that
-the tests call on a result, and its ``==``, are the project's own. Classes, functions and sentinels travel by name.
+`ProjectTester` is the tests' end of the connection, and `Answerer` the other. Both processes import the project. In the
+tests' process (the tester) the function only forwards its calls. Plain data travels as JSON (`wire`). Objects of the
+project's classes are copied (`copies`), so the methods that the tests call on a result, and its ``==``, are the
+project's own. Classes, functions and sentinels travel by name.
 
 Limits: the processes share no variables and no files. If the project itself executes data, as with ``eval``, an answer
 can hand it code that runs in the tester.
@@ -85,7 +86,7 @@ class ProjectCopies(Copies):
             name = self._import_name(value) if is_shared else None
         elif name is None and self._is_sentinel(value):
             variables = vars(sys.modules[self.module]).items()
-            name = next((f"{self.module}:{key}" for key, it in variables if it is value), None)
+            name = next((f"{self.module}:{key}" for key, variable in variables if variable is value), None)
             name = None if name is None or name.partition(":")[2] in self.own_names else name
         return super().refer(value) if name is None else [self._remember(name, value), None]
 
@@ -184,21 +185,21 @@ class ProjectTester(Tester):
         self._function: Callable[..., Any] | None = None
         self._requests = 0
 
-    def stand_in(self, blank: Callable[..., Any]) -> Callable[..., Any]:
+    def stand_in(self, stub: Callable[..., Any]) -> Callable[..., Any]:
         """A decorator that replaces the function with calls to the answer's process. It is the innermost one."""
-        self.copies.module = blank.__module__
-        is_async = inspect.iscoroutinefunction(blank)
+        self.copies.module = stub.__module__
+        is_async = inspect.iscoroutinefunction(stub)
 
         def call(*args: Any, **kwargs: Any) -> Any:
             if self._function is None:
-                path = [os.path.relpath(one, self._root) for one in sys.path if one.startswith(self._root)]
-                self._function = self.ask("call", _LOAD, (blank.__module__, path, is_async), {})
+                path = [os.path.relpath(entry, self._root) for entry in sys.path if entry.startswith(self._root)]
+                self._function = self.ask("call", _LOAD, (stub.__module__, path, is_async), {})
             return self._function(*args, **kwargs)
 
         async def call_async(*args: Any, **kwargs: Any) -> Any:
             return call(*args, **kwargs)
 
-        return functools.wraps(blank)(call_async if is_async else call)
+        return functools.wraps(stub)(call_async if is_async else call)
 
     def is_own_class(self, kind: type) -> bool:
         return self.copies.is_of_tests(kind.__module__)

@@ -1,4 +1,4 @@
-"""Runs a project's own tests with its own pytest and configuration, and reports each test when it ends.
+"""pytest plug-ins with which `repository` runs a project's own tests in the sandbox, and reports each when it ends.
 
 A test has passed if its setup, its call and its teardown raised nothing, and pytest says so too. A skip is no pass.
 """
@@ -88,10 +88,10 @@ class Reporter:
     @pytest.hookimpl(hookwrapper=True)
     def pytest_runtest_protocol(self, item: pytest.Item) -> Generator[None, Any, None]:
         self._failure, self._was_called = None, False
-        with self.watch(item) as seen:
+        with self.watch(item) as details:
             yield
-        failure = self._failure if self._was_called else self._failure or "it was not run"
-        self.write(test=item.nodeid, failure=failure, **seen)
+        failure = self._failure if self._was_called else (self._failure or "it was not run")
+        self.write(test=item.nodeid, failure=failure, **details)
 
     @contextlib.contextmanager
     def watch(self, item: pytest.Item) -> Generator[dict[str, Any], None, None]:
@@ -127,7 +127,7 @@ class Survey(Reporter):
         Each function is given as its path, its first line and its name. The report refers to it by its index.
         """
         super().__init__(write)
-        self._numbers = {(os.path.abspath(path), line, name): at for at, (path, line, name) in enumerate(functions)}
+        self._numbers = {(os.path.abspath(path), line, name): i for i, (path, line, name) in enumerate(functions)}
 
     def pytest_collection_finish(self, session: pytest.Session) -> None:
         self.write(collected=len(session.items))
@@ -148,24 +148,24 @@ class Survey(Reporter):
         def trace_test(frame: FrameType, event: str, argument: Any) -> Any:
             if event == "exception":
                 kind, _, stack = argument
-                passed_through.update((one.f_code, line, kind.__name__) for one, line in traceback.walk_tb(stack))
+                passed_through.update((step.f_code, line, kind.__name__) for step, line in traceback.walk_tb(stack))
             return trace_test
 
-        seen: dict[str, Any] = {"is_function": isinstance(item, pytest.Function)}
+        details: dict[str, Any] = {"is_function": isinstance(item, pytest.Function)}
         signal.signal(signal.SIGALRM, lambda *_: pytest.fail(f"it takes more than {_SLOWEST_TEST_S} s"))
         signal.alarm(_SLOWEST_TEST_S)
         started = time.monotonic()
         threading.settrace(trace)
         sys.settrace(trace)
-        yield seen
+        yield details
         sys.settrace(None)
         signal.alarm(0)
-        places = set(map(_place, [*codes.values()]))
-        seen["seconds"] = time.monotonic() - started
-        seen["functions"] = sorted(self._numbers[place] for place in places & self._numbers.keys())
-        raised = ((self._numbers.get(_place(code)), line, name) for code, line, name in [*passed_through])
-        seen["expects_warning"] = _expects_warning(item)
-        seen["exceptions"] = [one for one in raised if None not in one]
+        locations = set(map(_location, [*codes.values()]))
+        details["seconds"] = time.monotonic() - started
+        details["functions"] = sorted(self._numbers[location] for location in locations & self._numbers.keys())
+        raised = ((self._numbers.get(_location(code)), line, name) for code, line, name in [*passed_through])
+        details["expects_warning"] = _expects_warning(item)
+        details["exceptions"] = [exception for exception in raised if None not in exception]
 
 
 def _expects_warning(item: pytest.Item) -> bool:
@@ -173,7 +173,7 @@ def _expects_warning(item: pytest.Item) -> bool:
     return code is not None and not _ABOUT_WARNINGS.isdisjoint((*code.co_names, *code.co_varnames))
 
 
-def _place(code: CodeType) -> tuple[str, int, str]:
+def _location(code: CodeType) -> tuple[str, int, str]:
     return os.path.abspath(code.co_filename), code.co_firstlineno, code.co_name
 
 
@@ -199,10 +199,10 @@ class JudgingReporter(Reporter):
     @contextlib.contextmanager
     def watch(self, item: pytest.Item) -> Generator[dict[str, Any], None, None]:
         self._raised = None
-        seen: dict[str, Any] = {}
-        yield seen
+        details: dict[str, Any] = {}
+        yield details
         if self._failure is not None:
-            seen.update(raised=self._raised, source=_source(item))
+            details.update(raised=self._raised, source=_source(item))
         if (self._stops and self._failure is not None) or (self._tester is not None and self._tester.gone):
             self.session.shouldstop = "the verdict is known"
 

@@ -1,6 +1,7 @@
-"""Words what a solution has returned, for the detail of a failed assertion.
+"""Describes a solution's last call for a failed assertion: "the last call of the solution, with (1, 2), returned 4".
 
-No code of the solution or of the tests runs here, and the work is bounded. So describing a value changes no verdict.
+`record` calls this in the sandbox. No code of the solution or of the tests runs here, and the work is bounded. So
+describing a value changes no verdict.
 """
 
 from __future__ import annotations
@@ -29,11 +30,11 @@ _BRACKETS: dict[type, tuple[str, str]] = {
 
 def describe_call(args: tuple[Any, ...] | None, value: Any) -> str:
     """The line for a call that returned `value`. `args` is ``None`` if the arguments are not known."""
-    given = "" if not args else f", with ({_shown(list(args))[1:].removesuffix(']')}),"
-    return f"the last call of the solution{given} returned {_shown(value)}"
+    arguments = "" if not args else f", with ({_short_repr(list(args))[1:].removesuffix(']')}),"
+    return f"the last call of the solution{arguments} returned {_short_repr(value)}"
 
 
-def _shown(value: Any) -> str:
+def _short_repr(value: Any) -> str:
     text = ""
     for piece in _pieces(value, 0):
         text += piece

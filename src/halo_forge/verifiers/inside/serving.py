@@ -1,8 +1,12 @@
-"""A tester process that judges many samples in turn: the zygote's server (`halo_forge.sandbox.zygote.server`).
+"""A long-lived tester, the sandboxed process that runs the tests (see `judging`), for many samples in turn.
 
-Forking a tester for every sample would take as long as many suites do. This one executes only suites without lasting
-side effects (`halo_forge.verifiers.python.verifier`), each in its own namespace, so no verdict depends on earlier
-samples. If anything unusual happens the process ends, and the zygote starts a new one.
+The prestarted Python (the zygote) forks it once, and then forks a process for each solution (the candidate).
+`halo_forge.sandbox.zygote.server` describes their messages. Forking a tester for every sample would take as long as
+many suites do.
+
+This one executes only suites without lasting side effects (`halo_forge.verifiers.python.suites.is_repeatable`), each in
+its own namespace, so no verdict depends on earlier samples. If anything unusual happens the process ends, and the
+zygote starts a new one.
 """
 
 from __future__ import annotations
@@ -24,13 +28,13 @@ _MAX_JOBS = 1000
 _MAX_GROWTH_BYTES = 8 * 1024 * 1024  # growth of the limited address space: freed memory is not always returned
 _MAX_MESSAGE_BYTES, _DESCRIPTORS, _FD_BYTES = 4096, 5, 4
 _SEED_BYTES = 16
-_NOWHERE, _STDERR = 0, 2  # descriptors; standard error is replaced by that of each job
+_DEV_NULL, _STDERR = 0, 2  # descriptors; standard error is replaced by that of each job
 
 
-def main(words: list[str]) -> NoReturn:
+def main(argv: list[str]) -> NoReturn:
     """Test samples until the zygote closes the connection."""
     be_private()
-    control = Socket(fileno=int(words[1]))
+    control = Socket(fileno=int(argv[1]))
     statm = os.open("/proc/self/statm", os.O_RDONLY)
     jobs, max_bytes = 0, _address_space(statm) + _MAX_GROWTH_BYTES
     while True:
@@ -49,10 +53,10 @@ def main(words: list[str]) -> NoReturn:
         tester.gone = "was judged"
         jobs += 1
         used = resource.getrusage(resource.RUSAGE_SELF)
-        last = jobs == _MAX_JOBS or _address_space(statm) > max_bytes
+        is_last = jobs == _MAX_JOBS or _address_space(statm) > max_bytes
         used_us = round((used.ru_utime + used.ru_stime - before_s) * 1e6)
-        control.send(b"%d %s" % (used_us, b"last" if last else b"more"))
-        os.dup2(_NOWHERE, _STDERR)
+        control.send(b"%d %s" % (used_us, b"last" if is_last else b"more"))
+        os.dup2(_DEV_NULL, _STDERR)
         for fd in fds:  # only now, so that the candidate has less time to react to it
             os.close(fd)
 

@@ -1,4 +1,7 @@
-"""Compiles the text of an answer to code objects."""
+"""Compiles a model's Python answer in the sandbox, be it a whole program or the rest of the prompt's function.
+
+The *prelude* is the prompt's code without that function: its imports and helpers, which a whole answer may rely on.
+"""
 
 from __future__ import annotations
 
@@ -115,10 +118,12 @@ def _with_body(prompt: str, code: str, *, only_docstring: bool = False) -> CodeT
     if function is None or (only_docstring and len(function.body) > 1 + (ast.get_docstring(function) is not None)):
         return None
     before, outside = function.body[:-1], tree.body
-    others = filter(None, map(_indentation, filter(str.strip, code.lstrip().split("\n")[1:])))
-    first_line_lost = [f"if 1:\n{indent}{code.lstrip()}" for indent in (min(others, key=len, default=margin), margin)]
+    other_indents = filter(None, map(_indentation, filter(str.strip, code.lstrip().split("\n")[1:])))
+    # The first line may have lost its indentation, so guess it. ``if 1:`` lets indented code parse.
+    guesses = (min(other_indents, key=len, default=margin), margin)
+    reindented = [f"if 1:\n{indent}{code.lstrip()}" for indent in guesses]
     # Join the trees, not the texts: indenting the text would also change strings that span lines.
-    for text in (code, *first_line_lost, f"if 1:\n{code}"):
+    for text in (code, *reindented, f"if 1:\n{code}"):
         with contextlib.suppress(SyntaxError):
             body = ast.parse(text).body
             if text is not code and isinstance(body[0], ast.If):

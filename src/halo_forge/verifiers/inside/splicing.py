@@ -1,8 +1,8 @@
-"""Puts the function of an answer into the file that lacks its body. Nothing is executed.
+"""Puts the function that a model wrote into the project's file that lacks its body. Nothing is executed.
 
-The answer may be the function alone at any indentation, only its body, its class, or the whole file. The imports,
-constants and helpers that the function uses are added too. Everything that the file defines stays as it is, and so do
-the function's decorators and docstring. Usage examples are dropped.
+`repository` calls this in the sandbox. The answer may be the function alone at any indentation, only its body, its
+class, or the whole file. The imports, constants and helpers that the function uses are added too. Everything that the
+file defines stays as it is, and so do the function's decorators and docstring. Usage examples are dropped.
 """
 
 from __future__ import annotations
@@ -20,10 +20,10 @@ if TYPE_CHECKING:
     Function = Union[ast.FunctionDef, ast.AsyncFunctionDef]  # noqa: UP007 - for Python 3.9
 
 _INDENTED = "__indented__"  # the condition of an `if` that wraps indented code; dedenting would change strings
-_INDENTED_FUNCTION = re.compile(r"^[ \t]+(?:@|def |async def )", re.MULTILINE)
+_INDENTED_FUNCTION = re.compile(r"^[ \t]+(?:@|def |async def )", re.MULTILINE)  # "    def f(self):"
 _DEFINITIONS = (*FUNCTIONS, ast.ClassDef)
 _IMPORTS = (ast.Import, ast.ImportFrom)
-_OF_METHODS = frozenset({"self", "cls", "staticmethod", "classmethod"})
+_METHOD_HINTS = frozenset({"self", "cls", "staticmethod", "classmethod"})
 
 
 class NoFunction(Exception):
@@ -53,43 +53,43 @@ def _parse(answer: str) -> list[ast.stmt]:
     """The statements of an answer, which may be indented from its start or from its first method on."""
     method = _INDENTED_FUNCTION.search(answer)
     errors = []
-    for at in (None, 0, *([method.start()] if method else [])):
+    for at in (None, 0, *([method.start()] if method else [])):  # where the indented part starts, if anywhere
         try:
             return ast.parse(answer if at is None else f"{answer[:at]}if {_INDENTED}:\n{answer[at:]}", "answer").body
         except SyntaxError as error:
             error.lineno = (error.lineno or 1) - (at is not None)
             errors.append(error)
-    raise max(errors, key=lambda error: (error.lineno, error.msg != "unexpected indent"))
+    raise max(errors, key=lambda error: (error.lineno, error.msg != "unexpected indent"))  # the one that got furthest
 
 
-def _merge(module: ast.Module, classes: list[ast.ClassDef], blank: Function, parsed: list[ast.stmt]) -> Function:
+def _merge(module: ast.Module, classes: list[ast.ClassDef], stub: Function, parsed: list[ast.stmt]) -> Function:
     statements = [part for node in parsed for part in (_indented(node) or [node])]
-    if found := _answering(statements, classes, blank):
-        its_classes, function = found
-    elif body := _body(parsed, blank):
-        its_classes, function = [], type(blank)(**{**dict(ast.iter_fields(blank)), "body": body})
+    if found := _find_definition(statements, classes, stub):
+        answer_classes, function = found
+    elif body := _body(parsed, stub):
+        answer_classes, function = [], type(stub)(**{**dict(ast.iter_fields(stub)), "body": body})
         statements = [node for node in statements if node not in body]
     else:
-        raise NoFunction(f"the answer does not define {blank.name}")
-    function.decorator_list = blank.decorator_list
-    if ast.get_docstring(blank) is not None:  # a method may have none of its own, and inherit it
-        function.body = [blank.body[0], *function.body[ast.get_docstring(function) is not None :]]
+        raise NoFunction(f"the answer does not define {stub.name}")
+    function.decorator_list = stub.decorator_list
+    if ast.get_docstring(stub) is not None:  # a method may have none of its own, and inherit it
+        function.body = [stub.body[0], *function.body[ast.get_docstring(function) is not None :]]
     siblings = (classes[-1] if classes else module).body
-    place = siblings.index(blank)
-    siblings[place] = function
+    position = siblings.index(stub)
+    siblings[position] = function
     members = []
     if classes:
-        members = its_classes[-1].body if its_classes else [node for node in statements if _is_method(node)]
+        members = answer_classes[-1].body if answer_classes else [node for node in statements if _is_method(node)]
     existing = _bound(siblings)
     added = [node for node in members if _bound([node]) - existing]
-    siblings[place:place] = added
+    siblings[position:position] = added
     rest = [node for node in statements if node is not function and node not in members]
     _add_needed(module, classes[0] if classes else function, [function, *added], rest)
     return function
 
 
-def _answering(
-    statements: list[ast.stmt], classes: list[ast.ClassDef], blank: Function
+def _find_definition(
+    statements: list[ast.stmt], classes: list[ast.ClassDef], stub: Function
 ) -> tuple[list[ast.ClassDef], Function] | None:
     """The answer's definition of the function, with its enclosing classes. If several fit equally well, the last."""
 
@@ -97,23 +97,23 @@ def _answering(
         path, node = found
         return (
             "overload" not in _used(node.decorator_list),
-            [one.name for one in path] == [one.name for one in classes],
+            [outer.name for outer in path] == [outer.name for outer in classes],
             not path,
-            _used(node.decorator_list) == _used(blank.decorator_list),  # a property has several functions
+            _used(node.decorator_list) == _used(stub.decorator_list),  # a property has several functions
         )
 
-    named = [(path, node) for path, node in _functions(statements) if node.name == blank.name]
+    named = [(path, node) for path, node in _functions(statements) if node.name == stub.name]
     return max(reversed(named), key=fit, default=None)
 
 
-def _body(parsed: list[ast.stmt], blank: Function) -> list[ast.stmt]:
+def _body(parsed: list[ast.stmt], stub: Function) -> list[ast.stmt]:
     """The statements of the answer if it is only the function's body; otherwise an empty list."""
     body = (parsed and _indented(parsed[0])) or parsed
     loose = [node for node in body if not isinstance(node, (*_DEFINITIONS, *_IMPORTS))]
     returns = any(isinstance(part, (ast.Return, ast.Yield, ast.YieldFrom)) for node in loose for part in ast.walk(node))
     # A function that changes its arguments returns nothing.
-    acts = not any(isinstance(node, _DEFINITIONS) for node in body) and _used(loose) & _used([blank.args])
-    return body if returns or acts or (loose and body is not parsed) else []
+    uses_arguments = not any(isinstance(node, _DEFINITIONS) for node in body) and _used(loose) & _used([stub.args])
+    return body if returns or uses_arguments or (loose and body is not parsed) else []
 
 
 def _add_needed(module: ast.Module, anchor: ast.stmt, answered: list[ast.stmt], offered: list[ast.stmt]) -> None:
@@ -219,4 +219,4 @@ def _is_main(node: ast.stmt) -> bool:
 
 
 def _is_method(node: ast.stmt) -> bool:
-    return isinstance(node, FUNCTIONS) and bool(_used([*node.args.args[:1], *node.decorator_list]) & _OF_METHODS)
+    return isinstance(node, FUNCTIONS) and bool(_used([*node.args.args[:1], *node.decorator_list]) & _METHOD_HINTS)

@@ -1,4 +1,4 @@
-"""Finds the whole statement that a line of a suite belongs to, for the detail of a failed test.
+"""Finds the whole statement around a line of a test file, so that `record` can quote a failed test in full.
 
 A traceback names one line, and the expected value is often on another. The suite is not parsed again, because that
 would take its time out of the solution's limit: only the lines around the failure are read.
@@ -24,7 +24,7 @@ def statement_at(lines: list[str], number: int) -> str:
         return ""
     # Since Python 3.11, a failed assert has the line of its condition, which may follow the keyword's.
     earlier = range(at, max(-1, at - _MAX_LINES_BACK), -1)
-    start = next((one for one in earlier if lines[one].lstrip().startswith(_ASSERT)), at)
+    start = next((index for index in earlier if lines[index].lstrip().startswith(_ASSERT)), at)
     end = _end_of_statement(lines, start)
     if end <= at:  # that assert is an earlier statement
         start, end = at, _end_of_statement(lines, at)

@@ -1,7 +1,8 @@
-"""The tests of a problem: a suite of assertions, or a test file for a framework.
+"""Compiles and runs the Python tests of a problem (its suite): plain assertions, or a file for pytest or unittest.
 
-Errors of the suite itself are found, as far as possible, before the solution is sent to the candidate. From then on
-most failures count against the solution, whose process may have caused them.
+The host compiles a suite ahead of time if it can, and `judging` or `in_process` runs it in the sandbox. Errors of the
+suite itself are found, as far as possible, before the solution is loaded. From then on most failures count against the
+solution, whose process may have caused them.
 """
 
 from __future__ import annotations
@@ -43,7 +44,7 @@ class Suite:
     Attributes:
         packages: the modules outside the standard library that the tests need.
         imports: the imports at the top level of the tests, to be tried before the solution can cause their failure.
-        preamble: the compiled preamble; ``None`` if there is none.
+        preamble: the problem's compiled set-up code, which runs before tests and solution; ``None`` if there is none.
         prelude: the compiled code of the prompt, without the function to be written.
         module: the module in which all of this is executed.
     """
@@ -76,22 +77,22 @@ class Suite:
         tree = ast.parse(payload["tests"], FILE)
         preamble = ast.parse(payload["preamble"] or "", PREAMBLE_FILE)
         prelude = prompt_prelude(payload["prompt"] or "", self.entry_point)
-        nodes, given = nodes_of(tree), nodes_of(preamble) + nodes_of(prelude)
+        nodes, other_nodes = nodes_of(tree), nodes_of(preamble) + nodes_of(prelude)
         free = free_names(nodes)
         added = missing_imports(nodes, free - {self.entry_point} - bound_names(preamble.body + prelude.body))
-        first = sum(getattr(node, "module", None) == "__future__" for node in tree.body)
-        first += ast.get_docstring(tree) is not None
-        tree.body[first:first] = added
+        insert_at = sum(getattr(node, "module", None) == "__future__" for node in tree.body)
+        insert_at += ast.get_docstring(tree) is not None
+        tree.body[insert_at:insert_at] = added
         free -= bound_names(added)
         packages = tuple(sorted(set(imported_modules(tree)) - {*_STANDARD, *self.extra_modules}))
         if missing := [name for name in packages if not self._is_available(name)]:
             raise ImportError(f"there is no {', '.join(missing)} here; --python ENV gives packages")
         imports = _compile(top_level_imports(tree), FILE)
         assigned = bound_names(node for node in tree.body if isinstance(node, (ast.Assign, ast.For)))
-        assigned.update(name for node in nodes + given if isinstance(node, ast.Global) for name in node.names)
+        assigned.update(name for node in nodes + other_nodes if isinstance(node, ast.Global) for name in node.names)
         unfinished = {self.entry_point or "", *stubs(preamble), *stubs(prelude)}
         unfinished |= bound_names(continued(prelude, self.entry_point))
-        self.inspect_nodes([*nodes, *given, *added])
+        self.inspect_nodes([*nodes, *other_nodes, *added])
         prepared = self.prepare(tree, nodes, payload["candidate"])
         code = _compile(tree, FILE)
         used = {name.partition(".")[0] for name in referenced_names(code)}
@@ -130,7 +131,7 @@ class Suite:
         return True
 
     def connect(self, proxies: SolutionProxies, tools: Tools) -> None:
-        """Give the tests stand-ins for the names of a solution in another process."""
+        """Put proxies (stand-ins) for the solution's names into the tests' namespace, but keep their own `tools`."""
         for name in self.namespace.keys() - tools.values.keys():
             if not name.startswith("__"):
                 del self.namespace[name]
@@ -239,10 +240,10 @@ class FrameworkSuite(Suite):
         return bound_names(tree.body)
 
     def stand_ins(self, proxies: SolutionProxies, wanted: set[str]) -> dict[str, Any]:
-        asked = {}
+        entry_point = {}
         if self.entry_point and self.entry_point in self.names.used - self.prepared:  # even if the name is built in
-            asked[self.entry_point] = proxies.get(self.entry_point)
-        return proxies.create(wanted - self.prepared - FIXTURES) | asked
+            entry_point[self.entry_point] = proxies.get(self.entry_point)
+        return proxies.create(wanted - self.prepared - FIXTURES) | entry_point
 
     def test(self, record: Record) -> None:
         self.namespace["__file__"] = FILE
@@ -261,7 +262,7 @@ class FrameworkSuite(Suite):
         self._run_tests(own, record)
 
 
-def main(words: list[str]) -> None:
+def main(argv: list[str]) -> None:
     """Compile a suite of assertions for later runs, in the sandbox, because the bytecode must fit that Python."""
-    with open(int(words[1]), "rb") as payload, open(int(words[2]), "wb") as result:
+    with open(int(argv[1]), "rb") as payload, open(int(argv[2]), "wb") as result:
         result.write(AssertionSuite(json.loads(payload.read()), TESTS_MODULE).compiled)

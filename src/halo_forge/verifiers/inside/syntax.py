@@ -1,4 +1,4 @@
-"""Analyses the syntax tree of a suite: finds its imports, the names that it binds, and its tests.
+"""Analyses the syntax tree of a problem's tests for `suite`: finds imports, bound names and the single tests.
 
 For suites that were compiled ahead of time, neither this module nor `ast` is imported in the sandbox. `ast` is large,
 and forks inherit everything that their zygote has imported.
@@ -26,14 +26,8 @@ if TYPE_CHECKING:
     from typing import Any
 
 _DEFINITIONS = (ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef)
-_CANDIDATES = (
-    "candidate",
-    "f",
-    "fn",
-    "func",
-    "function",
-    "solution",
-)  # common names of the parameter through which a test gets the function under test
+# Common names of the parameter through which a test gets the function under test, which is called `candidate` below.
+_CANDIDATES = ("candidate", "f", "fn", "func", "function", "solution")
 
 
 def nodes_of(tree: ast.AST) -> list[ast.AST]:
@@ -41,15 +35,15 @@ def nodes_of(tree: ast.AST) -> list[ast.AST]:
 
     `ast.walk` takes longer than parsing does, and most nodes of a suite are constants.
     """
-    found = [tree]
-    for node in found:  # the loop appends to this list
+    nodes = [tree]
+    for node in nodes:  # the loop appends to this list
         for name in _fields(type(node)):  # type: ignore[arg-type]  # all classes are hashable
             value = getattr(node, name, None)
             if type(value) is list:
-                found += [part for part in value if type(part) is not ast.Constant and isinstance(part, ast.AST)]
+                nodes += [part for part in value if type(part) is not ast.Constant and isinstance(part, ast.AST)]
             elif type(value) is not ast.Constant and isinstance(value, ast.AST):
-                found.append(value)
-    return found
+                nodes.append(value)
+    return nodes
 
 
 @functools.cache
@@ -175,20 +169,20 @@ def wrap_tests(tree: ast.Module, nodes: list[ast.AST]) -> int:
 def _asserting_names(tree: ast.Module) -> set[str]:
     """The names of the suite's functions and classes that assert."""
     defined = {node.name: node for node in tree.body if isinstance(node, _DEFINITIONS)}
-    found = {name for name, node in defined.items() if _holds_assertion(node, ())}
-    uses = {name: {n.id for n in nodes_of(defined[name]) if isinstance(n, ast.Name)} for name in defined.keys() - found}
-    while more := {name for name in uses.keys() - found if uses[name] & found}:
-        found |= more
-    return found
+    names = {name for name, node in defined.items() if _holds_assertion(node, ())}
+    uses = {name: {n.id for n in nodes_of(defined[name]) if isinstance(n, ast.Name)} for name in defined.keys() - names}
+    while more := {name for name in uses.keys() - names if uses[name] & names}:
+        names |= more
+    return names
 
 
 def _splittable_check(tree: ast.Module, nodes: list[ast.AST]) -> ast.FunctionDef | None:
-    found = [node for node in tree.body if isinstance(node, ast.FunctionDef) and node.name == CHECK]
+    definitions = [node for node in tree.body if isinstance(node, ast.FunctionDef) and node.name == CHECK]
     calls = sum(isinstance(node, ast.Expr) and _calls(node.value, {CHECK}) for node in tree.body)
-    if not found or not calls:
+    if not definitions or not calls:
         return None
     uses = sum(isinstance(node, ast.Name) and node.id == CHECK for node in nodes)
-    return found[-1] if uses == calls else None
+    return definitions[-1] if uses == calls else None
 
 
 def _holds_assertion(node: ast.AST, asserting: Container[str]) -> bool:
@@ -216,30 +210,30 @@ def _is_main_guard(statement: ast.stmt) -> bool:
 
 
 def _wrapped(statement: ast.stmt, number: int) -> ast.stmt:
-    at = {"lineno": statement.lineno, "col_offset": statement.col_offset}
-    failed = ast.ExceptHandler(None, None, _call(FAILED, number, at), **at)
-    return ast.Try([statement], [failed], [], _call(ENDED, number, at), **at)
+    position = {"lineno": statement.lineno, "col_offset": statement.col_offset}
+    failed = ast.ExceptHandler(None, None, _call(FAILED, number, position), **position)
+    return ast.Try([statement], [failed], [], _call(ENDED, number, position), **position)
 
 
-def _call(name: str, number: int, at: dict[str, int]) -> list[ast.stmt]:
-    call = ast.Call(ast.Name(name, ast.Load(), **at), [ast.Constant(number, None, **at)], [], **at)
-    return [ast.Expr(call, **at)]
+def _call(name: str, number: int, position: dict[str, int]) -> list[ast.stmt]:
+    call = ast.Call(ast.Name(name, ast.Load(), **position), [ast.Constant(number, None, **position)], [], **position)
+    return [ast.Expr(call, **position)]
 
 
 def bound_names(nodes: Iterable[ast.AST]) -> set[str]:
     """The names that code binds, except within functions and classes and by imports from ``solution``."""
-    found: set[str] = set()
+    names: set[str] = set()
     for node in nodes:
         if isinstance(node, _DEFINITIONS):
-            found.add(node.name)
+            names.add(node.name)
         elif isinstance(node, (ast.Import, ast.ImportFrom)):
             if getattr(node, "module", None) != SOLUTION_MODULE:
-                found |= {(alias.asname or alias.name).partition(".")[0] for alias in node.names}
+                names |= {(alias.asname or alias.name).partition(".")[0] for alias in node.names}
         elif isinstance(node, ast.Name) and isinstance(node.ctx, ast.Store):
-            found.add(node.id)
+            names.add(node.id)
         elif not isinstance(node, (ast.Lambda, ast.Assert)):  # assertions are most of a suite
-            found |= bound_names(ast.iter_child_nodes(node))
-    return found
+            names |= bound_names(ast.iter_child_nodes(node))
+    return names
 
 
 def starts_framework(node: ast.stmt) -> bool:

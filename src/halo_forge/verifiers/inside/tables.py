@@ -1,4 +1,4 @@
-"""Converts pandas tables to plain data for `wire` and back: each column with its type, and the labels.
+"""Converts pandas tables to plain data and back, so that `wire` can send them between the tests and a solution.
 
 Limits: `attrs`, unused categories and the order of categories are lost.
 """
@@ -45,6 +45,7 @@ def _column(values: Any) -> list[Any]:
 
 
 def _labels(index: Any) -> list[Any]:
+    """An index as its name, its frequency and its values. The frequency ``""`` marks a `MultiIndex`."""
     if index.nlevels > 1:
         return [list(index.names), "", list(index)]
     return [index.name, getattr(index, "freqstr", None), _column(index)]

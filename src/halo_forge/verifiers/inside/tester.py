@@ -1,6 +1,7 @@
-"""The suite's end of the connection, and stand-ins for the names of a solution.
+"""The tests' end of the connection to the solution, and the proxies (stand-ins) for the solution's names.
 
-It does not trust the candidate, and limits access to the suite's objects (`lending`).
+This runs in the sandbox, in the process of the tests, called the tester (see `judging`). It does not trust the
+solution's process, called the candidate, and limits its access to the tests' objects (`lending`).
 """
 
 from __future__ import annotations
@@ -103,14 +104,14 @@ class Tester(Peer):
         self.last_call = (None if kwargs or self._changed_arguments else args, value)
         return value
 
-    def read_answer(self, answer: dict[str, Any], given: list[Any]) -> Any:
+    def read_answer(self, answer: dict[str, Any], arguments: list[Any]) -> Any:
         """Return the value in a reply from the solution's process, or raise the exception that it reports.
 
         A malformed reply raises `OtherSideGone`, as if that process had ended.
         """
         self._changed_arguments = "changed" in answer
         try:
-            return super().read_answer(answer, given)
+            return super().read_answer(answer, arguments)
         except OtherSideGone:
             raise
         except BaseException as error:
@@ -206,10 +207,10 @@ class SolutionProxies:
 
         Reading plain data, or a built-in function or class, counts as use of the solution, which chose that value.
         """
-        asked = {} if entry_point is None or entry_point in self.kinds else {entry_point: self.get(entry_point)}
+        required = {} if entry_point is None or entry_point in self.kinds else {entry_point: self.get(entry_point)}
         wanted = self.kinds.keys() & {*names, entry_point}
         bases_first = sorted(wanted, key=lambda name: len(self.kinds[name]))  # exception classes need their bases first
-        created = {name: self._create(name) for name in bases_first} | asked
+        created = {name: self._create(name) for name in bases_first} | required
         self._tester.stand_ins |= created
         self._tester.was_used = any(
             type(value) is not Remote and type(self.kinds.get(name)) is not list for name, value in created.items()

@@ -1,7 +1,7 @@
-"""Decides which names of a problem's preamble and prompt belong to the tests, and not to the solution.
+"""Decides which definitions in a problem's preamble and prompt are the tests' own helpers, here called *tools*.
 
-The tester executes that code itself. So an answer that redefines ``is_same_list`` or ``ListNode`` changes them only in
-its own process. Names that the problem leaves unfinished are taken from the solution.
+In the sandbox, the tests' process executes that code itself. So an answer that redefines ``is_same_list`` or
+``ListNode`` changes them only in its own process. Names that the problem leaves unfinished are taken from the solution.
 """
 
 from __future__ import annotations
@@ -34,11 +34,11 @@ class Tools:
         """Take the definitions from the namespace in which the problem's code was executed."""
         self._module = namespace["__name__"]
         self._names = names
-        given = {name for name in namespace if not name.startswith("__")} - names.unfinished
-        # Then the tests must be testing names that the solution redefines.
-        if entry_point is None and names.free <= given:
-            given -= names.free
-        self.values = {name: namespace[name] for name in given}
+        defined = {name for name in namespace if not name.startswith("__")} - names.unfinished
+        # If the tests would take nothing from the solution, they must be testing names that it redefines.
+        if entry_point is None and names.free <= defined:
+            defined -= names.free
+        self.values = {name: namespace[name] for name in defined}
         self.own = {
             name: value
             for name, value in self.values.items()

@@ -1,4 +1,4 @@
-"""Runs a file of unittest test cases."""
+"""Runs a problem's unittest file in the sandbox, for `judging` and `in_process`, and reports to a `Record`."""
 
 from __future__ import annotations
 
@@ -27,12 +27,12 @@ def run_tests(module: ModuleType, record: Record) -> None:
     if loader.errors or total == 0:
         record.fail_suite(str(loader.errors[0]) if loader.errors else "there is no test in the file")
         return
-    result = _Result(record, total)
+    result = _CountingResult(record, total)
     tests.run(result)
     result.close()
 
 
-class _Result(unittest.TestResult):
+class _CountingResult(unittest.TestResult):
     """Counts tests as they end.
 
     A failed fixture of a class or of the module is recorded as a failure, but not counted as a test.
@@ -43,22 +43,22 @@ class _Result(unittest.TestResult):
         self._record = record
         self._total = total
         self._passed = 0
-        self._counts = self._fails = False
+        self._is_counted = self._has_failed = False  # of the current test
         record.count(0, total)
 
     def startTest(self, test: unittest.TestCase) -> None:
         super().startTest(test)
-        self._counts, self._fails = True, False
+        self._is_counted, self._has_failed = True, False
 
     def stopTest(self, test: unittest.TestCase) -> None:
         super().stopTest(test)
-        if not self._counts and not self._fails:
+        if not self._is_counted and not self._has_failed:
             self._total -= 1
-        self._passed += self._counts and not self._fails
+        self._passed += self._is_counted and not self._has_failed
         self._record.count(self._passed, max(self._total, 1))
 
     def addError(self, test: unittest.TestCase, err: ErrorInfo) -> None:
-        self._fails = True
+        self._has_failed = True
         if err[1] is not None:
             self._record.fail(err[1], _name(test))
 
@@ -71,19 +71,19 @@ class _Result(unittest.TestResult):
     def addSkip(self, test: unittest.TestCase, reason: str) -> None:
         error = sys.exc_info()[1]
         if error is not None and self._record.tester.is_from_solution(error):  # a failure even if the tests may skip
-            self._fails = True
+            self._has_failed = True
             self._record.fail_with("wrong_answer", f"{_name(test)}: the solution skipped it")
         else:
-            self._fails |= self._record.skip(_name(test))
-        self._counts = self._counts and isinstance(test, _SUBTEST)
+            self._has_failed |= self._record.skip(_name(test))
+        self._is_counted = self._is_counted and isinstance(test, _SUBTEST)
 
     def addExpectedFailure(self, test: unittest.TestCase, err: ErrorInfo) -> None:
-        self._counts = False
+        self._is_counted = False
         if self._record.tester.gone is not None:
             self.stop()
 
     def addUnexpectedSuccess(self, test: unittest.TestCase) -> None:
-        self._fails = True
+        self._has_failed = True
         self._record.fail_with("wrong_answer", f"{_name(test)}: passed, though it was expected to fail")
 
     def close(self) -> None:

@@ -1,4 +1,4 @@
-"""Runs the candidate's code in the zygote, so that it is faster in the forks.
+"""Warms up `candidate`, the code that runs a solution, in the prestarted Python (the zygote) before it forks.
 
 Python replaces the instructions of code that has run a few times by faster ones, in place (PEP 659). In a fork, this
 copies every affected page of the memory that it shares with the zygote, and the fork ends before that pays off. If the

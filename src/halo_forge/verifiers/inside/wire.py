@@ -1,10 +1,11 @@
-"""Converts Python values to plain JSON data and back, for messages between a solution's process and a suite's.
+"""Converts Python values to JSON data and back, for the messages between the tests and a solution (see `peer`).
 
-None, booleans, floats, strings, short integers and lists are sent as they are. Everything else is ``{tag: content}``
-with one tag. A value is encoded as the nearest built-in or well-known type among its bases, and its own methods are
-ignored: an object that overrides ``__eq__`` arrives without the override. An object without such a base is sent as a
-numbered reference. ``refer`` returns it or raises an exception: ``{"mine": n}`` if the sender holds the object,
-``{"yours": n}`` if the receiver does, ``{"copy": …}`` if both do (`copies`). ``resolve`` returns the object for these.
+None, booleans, floats, strings, short integers and lists are sent as they are. Everything else is ``{tag: content}``,
+such as ``{"tuple": [1, 2]}``. A value is encoded as the nearest built-in or well-known type among its bases, and its
+own methods are ignored: an object that overrides ``__eq__`` arrives without the override. An object without such a base
+is sent as a numbered reference. ``refer`` returns it or raises an exception: ``{"mine": n}`` if the sender holds the
+object, ``{"yours": n}`` if the receiver does, ``{"copy": …}`` if both do (`copies`). ``resolve`` returns the object for
+these.
 
 Only `decode` has to handle untrusted data. It creates only values of the types below, and raises some `Exception` on
 malformed data.
@@ -132,7 +133,7 @@ def _lazy_encoder(base: type) -> Callable[[Any, Refer], Any] | None:
     return encoder
 
 
-_ENCODERS: dict[type, Callable[[Any, Refer], Any]] = {
+_ENCODERS: dict[type, Callable[[Any, Refer], Any]] = {  # v is the value, and r is `refer`
     bool: lambda v, r: bool(v),
     int: _encode_int,
     float: lambda v, r: float.__float__(v),
@@ -217,7 +218,7 @@ def _decode_default(content: Any, resolve: Resolve) -> collections.defaultdict[A
     return collections.defaultdict(decode(factory, resolve), _decode_pairs(pairs, resolve))
 
 
-_DECODERS: dict[str, Callable[[Any, Resolve], Any]] = {
+_DECODERS: dict[str, Callable[[Any, Resolve], Any]] = {  # by tag; c is the content, and r is `resolve`
     "int": lambda c, r: int(c, 16),
     "tuple": lambda c, r: tuple(_decode_all(c, r)),
     "namedtuple": _decode_namedtuple,
