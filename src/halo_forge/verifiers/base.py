@@ -1,4 +1,4 @@
-"""The protocol of a verifier, and helpers that turn an execution into an outcome."""
+"""The protocol of a verifier, which judges the samples of some languages, and the helpers that all verifiers share."""
 
 from __future__ import annotations
 
@@ -30,6 +30,7 @@ _SIGNAL_NAMES = {
     25: "SIGXFSZ",
     31: "SIGSYS",
 }
+# What runtimes print when memory runs out
 _OUT_OF_MEMORY = (
     b"bad_alloc",
     b"MemoryError",
@@ -143,7 +144,7 @@ class JudgeContext:
             stack_mb: see `ResourceLimits`. The default is most of the memory, or 8 MB without a `source`.
         """
         limits = problem.limits.apply(self.limits)
-        has_threads = source is not None and any(word in source for word in _THREAD_HINTS)
+        has_threads = source is not None and any(hint in source for hint in _THREAD_HINTS)
         if stack_mb is None:
             stack_mb = _DEFAULT_STACK_MB if source is None else int(_STACK_SHARE * limits.memory_mb)
         expected = max((len(case.expected_output) for case in problem.cases), default=0)
@@ -219,7 +220,7 @@ def failure(execution: Execution, limits: ResourceLimits) -> tuple[Outcome, str]
 
     The output is searched only for a runtime's message that memory ran out.
     """
-    says_out_of_memory = any(word in execution.stderr for word in _OUT_OF_MEMORY)
+    says_out_of_memory = any(hint in execution.stderr for hint in _OUT_OF_MEMORY)
     # Such a message counts even if the report exceeds the output limit, as Go's does, because it lists all goroutines.
     is_long_report = (
         says_out_of_memory
@@ -235,7 +236,7 @@ def failure(execution: Execution, limits: ResourceLimits) -> tuple[Outcome, str]
     # Memory use does not count after a stack overflow, because Java needs several times the size of a deep stack to
     # unwind it.
     nearly_full = (execution.peak_rss_mb or 0.0) >= _NEARLY_FULL * limits.memory_mb
-    if says_out_of_memory or (nearly_full and not any(word in execution.stderr for word in _STACK_OVERFLOW)):
+    if says_out_of_memory or (nearly_full and not any(hint in execution.stderr for hint in _STACK_OVERFLOW)):
         return Outcome.MEMORY_LIMIT, f"out of memory ({limits.memory_mb} MB)\n{stderr}"
     if execution.signal is not None:
         name = _SIGNAL_NAMES.get(execution.signal, f"signal {execution.signal}")

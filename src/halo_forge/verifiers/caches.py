@@ -31,7 +31,7 @@ from halo_forge.sandbox.environment import speedups_enabled
 from halo_forge.types import Execution
 from halo_forge.verifiers.base import JudgeContext
 from halo_forge.verifiers.headers import PREFIX_HEADER, Headers, build_header, is_up_to_date, may_affect_linker
-from halo_forge.verifiers.joining import Names
+from halo_forge.verifiers.joining import SourceNames
 from halo_forge.verifiers.toolchain import NO_DIRECTORY, Toolchain
 
 KIND = "headers"  # the directory's name in the cache
@@ -70,10 +70,10 @@ class HeaderCache:
             return None
         if any(not re.fullmatch(headers.flags, flag) or may_affect_linker(os.fsencode(flag)) for flag in flags):
             return None
-        is_warm = not toolchain.warm.is_relative_to(NO_DIRECTORY)
+        has_precompiled = not toolchain.warm.is_relative_to(NO_DIRECTORY)
         expand, precompile, fast_args = (
-            tuple(toolchain.argv(arguments, Names(PREFIX_HEADER), template.limits))
-            for arguments in (headers.expand, headers.precompile, headers.fast_args if is_warm else ())
+            tuple(toolchain.argv(arguments, SourceNames(PREFIX_HEADER), template.limits))
+            for arguments in (headers.expand, headers.precompile, headers.fast_args if has_precompiled else ())
         )
         compiler = os.stat(toolchain.tools[spec.compiler])
         identity = (

@@ -32,17 +32,18 @@ from halo_forge.verifiers import safe_errors
 from halo_forge.verifiers.base import SIGKILL, JudgeContext, VerdictBuilder, failure, limit_message
 from halo_forge.verifiers.caches import HeaderCache, cached_files
 from halo_forge.verifiers.headers import PREFIX_HEADER, TO_RESULT, leading_includes, may_affect_linker, mentions_only
-from halo_forge.verifiers.joining import Names, Parts, Program, split_tests
+from halo_forge.verifiers.joining import Program, ProgramParts, SourceNames, split_tests
 from halo_forge.verifiers.output_comparison import run_cases
 from halo_forge.verifiers.special_judge import checker_of, judge_interactive
 from halo_forge.verifiers.toolchain import NO_DIRECTORY, CompiledLanguage, Toolchain, c_library
 
 _ARCHIVE = "made.tar"
+# Shell scripts that run the compiler, and copy what it made to the result descriptor: RESULT_FD PRODUCT COMPILER...
 _CALL = 'result=$1 made=$2; shift 2; test -x "$1" || exit 127; "$@" || exit'
 _RETURN_FILE = f'{_CALL}; test -f "$made" || exit 0; exec cat "$made" >"/proc/self/fd/$result"'
 _RETURN_DIRECTORY = f'{_CALL}; test -d "$made" || exit 0; exec tar -cf "/proc/self/fd/$result" "$made"'
 _UNPACK_AND_RUN = f'tar -xf {_ARCHIVE} && exec "$@"'
-_NOT_FOUND = 127
+_NOT_FOUND = 127  # a shell's exit status
 _WARNING = re.compile(rb"\bwarning\b", re.I)
 # Messages of compiler drivers when one of their processes was killed. A sample can make the compiler print the same
 # text (with a pragma), so a match is only a reason to check again, not a proof.
@@ -123,7 +124,7 @@ class CompiledVerifier:
         stdin: str | None = ""
         if has_tests:
             toolchain = toolchain.for_tests()
-            program = toolchain.spec.tests.join(Parts.of(problem, sample, code, marker))
+            program = toolchain.spec.tests.join(ProgramParts.of(problem, sample, code, marker))
         else:
             source = toolchain.spec.complete(problem.program_of(code, sample.form))
             program = Program(source, toolchain.spec.names_for(source))
@@ -163,7 +164,7 @@ class CompiledVerifier:
     def _errors_without_tests(self, toolchain: Toolchain, problem: Problem, sample: Sample, code: str) -> str:
         """The compiler's messages for the answer joined with empty tests, so that they can't quote the real tests."""
         closing = "}\n" if split_tests(str(problem.tests))[0] else ""
-        parts = replace(Parts.of(problem, sample, code, "unused"), tests=closing + toolchain.spec.tests.empty)
+        parts = replace(ProgramParts.of(problem, sample, code, "unused"), tests=closing + toolchain.spec.tests.empty)
         try:
             program = toolchain.spec.tests.join(parts)
             self.compile(toolchain, program.names, _files(program))
@@ -181,7 +182,7 @@ class CompiledVerifier:
             return ""
         if problem.hash not in self._test_errors:
             sample = Sample(problem.id, 0, stub, SampleForm.COMPLETION)
-            program = toolchain.spec.tests.join(Parts.of(problem, sample, stub, secrets.token_hex(16)))
+            program = toolchain.spec.tests.join(ProgramParts.of(problem, sample, stub, secrets.token_hex(16)))
             try:
                 self.compile(toolchain, program.names, _files(program))
                 self._test_errors[problem.hash] = ""
@@ -217,7 +218,7 @@ class CompiledVerifier:
         syntax correct. The function then returns that first run.
         """
         names, files, warned = program.names, _files(program), False
-        first: list[Execution] = []
+        first: list[Execution] = []  # the run that was made before compiling, until `run` has returned it
 
         def run(stdin: str) -> Execution:
             return first.pop() if first else self.context.run(run_command(toolchain, names, files, stdin, limits))
@@ -232,7 +233,9 @@ class CompiledVerifier:
         """The tools of a language that was prepared."""
         return self._toolchains[language]
 
-    def compile(self, toolchain: Toolchain, names: Names, files: dict[str, bytes]) -> tuple[dict[str, bytes], bool]:
+    def compile(
+        self, toolchain: Toolchain, names: SourceNames, files: dict[str, bytes]
+    ) -> tuple[dict[str, bytes], bool]:
         """The files needed to run the program, and whether the compiler warned.
 
         Raises:
@@ -259,7 +262,7 @@ class CompiledVerifier:
             raise CompileError(f"{spec.compiler} made no program of it\n{output}")
         return {_ARCHIVE if spec.product.endswith("/") else spec.product: execution.result}, warned
 
-    def _compile_fast(self, toolchain: Toolchain, names: Names, command: Command) -> Execution | None:
+    def _compile_fast(self, toolchain: Toolchain, names: SourceNames, command: Command) -> Execution | None:
         """Compile with precompiled headers, if available; ``None`` if that might change the result."""
         cache, source = self.header_cache(toolchain.spec.language), command.files[names.source]
         if cache is None or may_affect_linker(source):
@@ -291,12 +294,14 @@ class CompiledVerifier:
                 raise JudgeError(f"{spec.compiler}, or a part of it, is killed again and again, and not by halo-forge")
         return execution
 
-    def _compile_command(self, toolchain: Toolchain, names: Names, files: Mapping[str, bytes]) -> Command:
+    def _compile_command(self, toolchain: Toolchain, names: SourceNames, files: Mapping[str, bytes]) -> Command:
         spec = toolchain.spec
         limits = self.context.compile_limits(address_space=False)  # linkers have threads
         if spec.warm is not None and toolchain.warm.is_relative_to(NO_DIRECTORY):
             limits = replace(limits, cpu_s=limits.cpu_s + spec.warm.cpu_s_without)
-        script = _RETURN_DIRECTORY if spec.product.endswith("/") else _RETURN_FILE if spec.product else _CALL
+        script = _CALL
+        if spec.product:
+            script = _RETURN_DIRECTORY if spec.product.endswith("/") else _RETURN_FILE
         call = toolchain.argv(spec.compile, names, limits)
         return Command(
             argv=("/bin/sh", "-c", script, "compile", RESULT_FD, spec.product, *call),
@@ -315,7 +320,7 @@ def run_limits(context: JudgeContext, spec: CompiledLanguage, problem: Problem, 
 
 
 def run_command(
-    toolchain: Toolchain, names: Names, files: Mapping[str, bytes], stdin: str, limits: ResourceLimits
+    toolchain: Toolchain, names: SourceNames, files: Mapping[str, bytes], stdin: str, limits: ResourceLimits
 ) -> Command:
     """The command that runs a program with an input; `files` are those that `CompiledVerifier.compile` returned."""
     spec = toolchain.spec

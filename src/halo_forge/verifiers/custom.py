@@ -22,7 +22,7 @@ from halo_forge.verifiers.python.interpreter import Interpreter
 
 NAME = "custom"
 _SHELL = 'HALO_FORGE_RESULT="/proc/self/fd/$1" exec /bin/sh -c "$2"'
-_REJECTED = 1
+_REJECTED = 1  # exit statuses of the command
 _CANNOT_START = (126, 127)
 _FAILURES = frozenset(Outcome) - {Outcome.ACCEPTED, Outcome.JUDGE_ERROR}
 
@@ -97,7 +97,7 @@ def _command(
     path: str,
 ) -> Command:
     assert problem.custom is not None
-    about = {
+    description = {
         "id": problem.id,
         "prompt": problem.prompt,
         "language": problem.language.value,
@@ -107,7 +107,7 @@ def _command(
         **problem.custom.files,
         f"solution.{problem.language.info.extension}": code,
         "answer.txt": sample.text,
-        "problem.json": json.dumps(about),
+        "problem.json": json.dumps(description),
     }
     return Command(
         argv=("/bin/sh", "-c", _SHELL, NAME, RESULT_FD, problem.custom.command),

@@ -27,12 +27,13 @@ _CUT_OFF = "Your answer was cut off at the token limit, so keep the next one sho
 _ASK_FOR_CODE = "Fix it, and answer with the whole code in one code block."
 _ASK_FOR_EDITS = "Fix it. The files are now as your answers have left them, so give only what has to change."
 # Nonces and memory addresses differ from run to run. In the feedback, they would make the next answer differ too.
+# For example the ends of "tests_0123456789abcdef" and "<A object at 0x7f12>".
 _RANDOM_PARTS = re.compile(r"(?<=\w)_[0-9a-f]{16}(?![0-9a-f])| at 0x[0-9a-f]+(?=>)")
 
 
 def feedback(problem: Problem, sample: Sample, verdict: Verdict, kind: Feedback = Feedback.ERRORS) -> str:
     """The feedback message for a sample that failed, at most `MAX_BYTES` long."""
-    found = _full_details(problem, verdict) if kind is Feedback.FULL else verdict.errors or ""
+    errors = _full_details(problem, verdict) if kind is Feedback.FULL else verdict.errors or ""
     outcome = _OUTCOMES.get(verdict.outcome, "Your answer fails.")
     function = None if problem.work is None else problem.work.function_name
     if verdict.outcome is Outcome.NO_CODE and function is not None:  # the answer may contain other code
@@ -40,7 +41,7 @@ def feedback(problem: Problem, sample: Sample, verdict: Verdict, kind: Feedback 
     parts = (
         outcome,
         _CUT_OFF if sample.finish_reason is FinishReason.LENGTH else "",
-        "" if verdict.outcome is Outcome.NO_CODE else _shortened(_RANDOM_PARTS.sub("", found), _MAX_ERRORS),
+        "" if verdict.outcome is Outcome.NO_CODE else _shortened(_RANDOM_PARTS.sub("", errors), _MAX_ERRORS),
         _ASK_FOR_EDITS if problem.is_tree and function is None else _ASK_FOR_CODE,
     )
     return "\n\n".join(filter(None, parts))

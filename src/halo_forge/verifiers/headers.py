@@ -26,15 +26,15 @@ from halo_forge.sandbox.base import RESULT_FD, RESULT_PATH, Command
 from halo_forge.types import Execution
 
 PREFIX_HEADER = "block.h"
-TWICE = "twice.h"
+TWICE = "twice.h"  # a file that has the includes twice
 TO_RESULT = ("-o", RESULT_PATH)
 """Compiler arguments, to be appended to a command, that write the output straight to the command's result."""
 
 _PRECOMPILED = f"{PREFIX_HEADER}.gch"
 _RECORD = "read.json"
-_MAGIC = b"gpch"
+_MAGIC = b"gpch"  # the first bytes of a precompiled header of gcc
 _PREPROCESS_AND_LIST = 'result=$1; shift; "$@" -MD -MF read -o "/proc/self/fd/$result" && exec cat read'
-_SECOND, _END = b"halo_forge_second_time", b"halo_forge_end"
+_SECOND_MARK, _END_MARK = b"halo_forge_second_time", b"halo_forge_end"
 # stdio.h leaves this macro defined if stdarg.h was included before. It has no effect then, because stdarg.h has an
 # include guard.
 _IGNORED_MACRO = b"__need___va_list"
@@ -88,7 +88,7 @@ def build_header(
             raise JudgeError(lines[0] if lines else f"exit status {execution.exit_code}")
         return execution
 
-    twice = includes + _SECOND + b" __COUNTER__\n" + includes + _END + b" __COUNTER__\n"
+    twice = includes + _SECOND_MARK + b" __COUNTER__\n" + includes + _END_MARK + b" __COUNTER__\n"
     expanded = compile(("/bin/sh", "-c", _PREPROCESS_AND_LIST, "compile", RESULT_FD, *expand), {TWICE: twice})
     if not is_idempotent(expanded.result):
         raise JudgeError("including it again makes a difference")
@@ -112,8 +112,8 @@ def is_idempotent(expanded: bytes) -> bool:
 
     `expanded` is the preprocessor's output for `TWICE`, a file that includes them twice.
     """
-    first, second_mark, rest = expanded.partition(_SECOND + b" 0\n")
-    second, end_mark, _ = rest.partition(_END + b" 1\n")
+    first, second_mark, rest = expanded.partition(_SECOND_MARK + b" 0\n")
+    second, end_mark, _ = rest.partition(_END_MARK + b" 1\n")
     if not second_mark or not end_mark:
         return False  # a header uses __COUNTER__
     if not all(_MACRO.match(line) for line in second.splitlines() if line.strip()):
@@ -145,7 +145,8 @@ def is_up_to_date(directory: Path) -> bool:
         return False
 
 
-# Text that may define a symbol which affects the linker although nothing refers to it, or that may hide such text.
+# Text that may define a symbol which affects the linker although nothing refers to it, or that may hide such text:
+# asm, a section attribute, token pasting, or a word that is split over two lines.
 _AFFECTS_LINKER = re.compile(
     rb"asm|symver|(?:\b|__)section(?:__)?\b|\.gnu\.|##|%:%:|\?\?=|__CONCAT|__REDIRECT"
     rb"|[\w#%:?](?:(?:\\|\?\?/)[ \t\f\v\0]*\r?\n)+[\w#%:?=/]"
@@ -163,11 +164,12 @@ _PLAIN = rb"[^\n\\?\0\r]|\?(?!\?/)"
 _LINE_END = rb"\r?(?:\n|\Z)"
 _LINE_COMMENT = re.compile(rb"//(?:%b)*%b" % (_PLAIN, _LINE_END))
 _COMMENT = re.compile(rb"/\*(?:%b|\r?\n)*?\*/" % _PLAIN)
+# A line such as "#include <vector>  // why"
 _INCLUDE = re.compile(
     rb"#[ \t]*include[ \t]*<(\w[\w+./-]*)>[ \t]*(?:/\*(?:%b)*?\*/[ \t]*)?(?://(?:%b)*)?%b" % (_PLAIN, _PLAIN, _LINE_END)
 )
-# A line of a compiler's message that shows the source's text. A suggestion to add an include does not match, because
-# its position depends on which other includes the compiler had to read.
+# A line of a compiler's message that shows the source: "  3 | int x". A suggestion to add an include does not match,
+# because its position depends on which other includes the compiler had to read.
 _QUOTED_SOURCE = rb"[ ]*(?:\d+|\+\+\+(?! \|\+#include))? \|.*"
 _TERMINATED = rb"compilation terminated\."
 
@@ -180,14 +182,14 @@ def leading_includes(source: bytes) -> bytes:
         if space := _WHITE_SPACE.match(source, offset):
             at_line_start = at_line_start or b"\n" in space[0]
             offset = space.end()
-        if at_line_start and (found := _INCLUDE.match(source, offset)):
-            if b".." in found[1]:
+        if at_line_start and (match := _INCLUDE.match(source, offset)):
+            if b".." in match[1]:
                 break
-            names.append(found[1])
-        elif not (found := _LINE_COMMENT.match(source, offset) or _COMMENT.match(source, offset)):
+            names.append(match[1])
+        elif not (match := _LINE_COMMENT.match(source, offset) or _COMMENT.match(source, offset)):
             break
-        at_line_start = found[0].endswith(b"\n")
-        offset = found.end()
+        at_line_start = match[0].endswith(b"\n")
+        offset = match.end()
     return b"".join(b"#include <%s>\n" % name for name in names)
 
 

@@ -163,15 +163,15 @@ def _equal_numbers(equal: Equal, tolerance: Decimal, want: bytes, got: bytes) ->
     return True
 
 
-def _near(wanted: bytes, given: bytes, tolerance: Decimal) -> bool:
+def _near(expected: bytes, actual: bytes, tolerance: Decimal) -> bool:
     """Whether two numbers differ by at most `tolerance`, absolute or relative to the expected number."""
-    want = _value(wanted)
-    got = _value(given)
+    want = _value(expected)
+    got = _value(actual)
     if want == got or (want.is_nan() and got.is_nan()):
         return True
     if not tolerance or not (want.is_finite() and got.is_finite()):
         return False
-    if max(len(wanted), len(given)) > _MAX_NUMBER:
+    if max(len(expected), len(actual)) > _MAX_NUMBER:
         return False
     allowed = _EXACT_ARITHMETIC.multiply(tolerance, max(Decimal(1), want.copy_abs()))
     return _EXACT_ARITHMETIC.subtract(want, got).copy_abs() <= allowed

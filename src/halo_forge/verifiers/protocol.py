@@ -1,4 +1,4 @@
-"""Judges the program that another harness would find in an answer (`halo_forge.answers.protocols`)."""
+"""For ``--protocol``: extracts the program from an answer as another harness would, and has a verifier judge it."""
 
 from __future__ import annotations
 

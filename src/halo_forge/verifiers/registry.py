@@ -84,17 +84,17 @@ class PluginVerifier:
         by_program: the plug-in declares that its verdicts depend only on what `program_digest` covers.
     """
 
-    def __init__(self, point: EntryPoint, context: JudgeContext) -> None:
+    def __init__(self, entry_point: EntryPoint, context: JudgeContext) -> None:
         """Load the plug-in."""
-        self._point = point
-        with self._reported("cannot be loaded"):
-            self._inner: Verifier = point.load()(context)
+        self._entry_point = entry_point
+        with self._errors_reported("cannot be loaded"):
+            self._inner: Verifier = entry_point.load()(context)
             self.name = str(self._inner.name)
             self.languages = frozenset(Language(language) for language in self._inner.languages)
             self.by_program = bool(getattr(self._inner, "by_program", False))
 
     def prepare(self, languages: frozenset[Language]) -> Mapping[str, str]:
-        with self._reported("failed to get ready"):
+        with self._errors_reported("failed to get ready"):
             return {str(tool): str(version) for tool, version in self._inner.prepare(languages).items()}
 
     def verify(self, problem: Problem, sample: Sample) -> Verdict:
@@ -110,14 +110,14 @@ class PluginVerifier:
             raise JudgeError(f"verifier {self.name} gave a verdict that cannot be kept: {error}") from error
 
     @contextmanager
-    def _reported(self, what: str) -> Iterator[None]:
+    def _errors_reported(self, what: str) -> Iterator[None]:
         try:
             yield
         except HaloForgeError:
             raise
         except BaseException as error:
             raise ToolchainError(
-                f"verifier '{self._point.name}' of the plug-in {self._point.value} {what}: "
+                f"verifier '{self._entry_point.name}' of the plug-in {self._entry_point.value} {what}: "
                 f"{type(error).__name__}: {error}; fix or remove the package, or choose another --verifier"
             ) from error
 
@@ -195,4 +195,4 @@ def open_program_verifier(name: str, context: JudgeContext) -> Verifier:
 
 
 def _plugins() -> dict[str, EntryPoint]:
-    return {point.name: point for point in entry_points(group="halo_forge.verifiers")}
+    return {entry_point.name: entry_point for entry_point in entry_points(group="halo_forge.verifiers")}

@@ -109,8 +109,8 @@ def own_exception(output: str, known: str) -> str:
     message_text = output.rpartition(f"{name}: ")[2].partition("\n")[0] if name else ""
     # A string literal of the answer reveals nothing.
     if not message_text or not any(f"{quote}{message_text}{quote}" in known for quote in "\"'"):
-        found = [match for message in _messages() for match in message.finditer(output)]
-        last = max(found, key=lambda match: (match.end(), -match.start()), default=None)
+        matches = [match for message in _messages() for match in message.finditer(output)]
+        last = max(matches, key=lambda match: (match.end(), -match.start()), default=None)
         message_text = "" if last is None else _with_known_names(last, words)
     return ": ".join(filter(None, (name, message_text)))
 
@@ -121,7 +121,7 @@ def _messages() -> list[re.Pattern[str]]:
 
     Each NAME becomes a capturing group, and there are no other groups.
     """
-    plain = (re.sub(r"(?<!\\)\((?!\?)", "(?:", line) for line in _MESSAGES.splitlines())
+    plain = (re.sub(r"(?<!\\)\((?!\?)", "(?:", line) for line in _MESSAGES.splitlines())  # "(a|b)" -> "(?:a|b)"
     return [re.compile(re.sub(r"\bN\b", r"\\d", line).replace("NAME", r"(?<!\w)(\w++)")) for line in plain]
 
 
@@ -142,10 +142,10 @@ def crash(execution: Execution, known: str) -> str:
     stderr = execution.stderr.decode(errors="replace")
     own_lines = {line.strip() for line in known.splitlines() if _WORD.search(line)}
     quoted = [line.strip() for line in stderr[-_MAX_READ_CHARS:].splitlines() if line.strip() in own_lines]
-    found = own_exception(stderr, known)
-    if not found and execution.signal in _SIGNALS:
-        found = f"It was ended by {_SIGNALS[execution.signal]}."
-    return f"{found}\nin the line: {quoted[-1]}" if found and quoted else found
+    reason = own_exception(stderr, known)
+    if not reason and execution.signal in _SIGNALS:
+        reason = f"It was ended by {_SIGNALS[execution.signal]}."
+    return f"{reason}\nin the line: {quoted[-1]}" if reason and quoted else reason
 
 
 def hides_nothing(problem: Problem, case: Case) -> bool:
@@ -189,15 +189,16 @@ def of_suite(problem: Problem, answer: str, *, test: str, line: str, exception: 
         exception: what was raised there.
     """
     defined = set(re.findall(r"\b(?:def|class) +(\w+)", problem.tests or ""))
-    names = [name for name in re.split(r"\.|::", re.split(r"[\[( ]", test)[0]) if name in defined][-2:]
-    found = f"The test {'.'.join(names)} fails." if names else "A hidden test fails."
+    qualified_name = re.split(r"[\[( ]", test)[0]  # "TestAdd::test_zero[1-2]" without its parameters
+    names = [name for name in re.split(r"\.|::", qualified_name) if name in defined][-2:]
+    summary = f"The test {'.'.join(names)} fails." if names else "A hidden test fails."
     if problem.entry_point is not None:
         line = line.replace("assert candidate(", f"assert {problem.entry_point}(")
     if _is_shown(line, problem.prompt):
-        found = f"This test fails: {line}"
+        summary = f"This test fails: {line}"
     if exception.startswith(("AssertionError", "Failed")):
-        return found
-    return f"{found}\n{own_exception(exception, f'{problem.prompt} {problem.entry_point} {answer}')}"
+        return summary
+    return f"{summary}\n{own_exception(exception, f'{problem.prompt} {problem.entry_point} {answer}')}"
 
 
 def _is_shown(line: str, prompt: str) -> bool:

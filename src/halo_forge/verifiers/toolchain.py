@@ -21,7 +21,7 @@ from halo_forge.sandbox.base import ResourceLimits
 from halo_forge.sandbox.environment import PATH
 from halo_forge.types import Language
 from halo_forge.verifiers.headers import Headers
-from halo_forge.verifiers.joining import JoinedTests, Names
+from halo_forge.verifiers.joining import JoinedTests, SourceNames
 from halo_forge.verifiers.python.shipped import VISIBLE_INSIDE, install_prefix
 
 NO_DIRECTORY = Path("/nowhere")
@@ -72,7 +72,7 @@ class CompiledLanguage:
     all of those.
 
     Attributes:
-        names: the name of the source file, or a function that returns the `Names` that a source requires.
+        names: the name of the source file, or a function that returns the `SourceNames` that a source requires.
         tools: the programs that have to be installed. The toolchain is named after the first one.
         compile: the command that builds `product`, or only checks the source.
         product: the result of `compile` that is run: a file, a directory (ends with ``/``), or the source itself
@@ -100,7 +100,7 @@ class CompiledLanguage:
     """
 
     language: Language
-    names: str | Callable[[str], Names]
+    names: str | Callable[[str], SourceNames]
     tools: tuple[Tool, ...]
     compile: tuple[str, ...]
     self_test: str
@@ -141,8 +141,8 @@ class CompiledLanguage:
         """The toolchain with these compiler flags."""
         return replace(self, flags=flags) if self.with_flags is None else self.with_flags(self, flags)
 
-    def names_for(self, source: str) -> Names:
-        return Names(self.names) if isinstance(self.names, str) else self.names(source)
+    def names_for(self, source: str) -> SourceNames:
+        return SourceNames(self.names) if isinstance(self.names, str) else self.names(source)
 
 
 @dataclass(frozen=True, slots=True)
@@ -173,7 +173,7 @@ class Toolchain:
         spec, tests = self.spec, self.spec.tests
         return replace(self, spec=replace(spec, compile=tests.compile or spec.compile, run=tests.run or spec.run))
 
-    def argv(self, template: Iterable[str], names: Names, limits: ResourceLimits) -> list[str]:
+    def argv(self, template: Iterable[str], names: SourceNames, limits: ResourceLimits) -> list[str]:
         """A command with its placeholders replaced."""
         lists = {"{flags}": self.spec.flags, "{libraries}": self.spec.libraries}
         argv: list[str] = []
@@ -181,10 +181,10 @@ class Toolchain:
             argv += lists[text] if text in lists else [self._format(text, names, limits)]
         return argv
 
-    def env(self, env: Mapping[str, str], names: Names, limits: ResourceLimits) -> dict[str, str]:
+    def env(self, env: Mapping[str, str], names: SourceNames, limits: ResourceLimits) -> dict[str, str]:
         return {name: self._format(value, names, limits) for name, value in env.items()}
 
-    def _format(self, text: str, names: Names, limits: ResourceLimits) -> str:
+    def _format(self, text: str, names: SourceNames, limits: ResourceLimits) -> str:
         tools = {name: str(path) for name, path in self.tools.items()}
         heap_mb = max(_MIN_HEAP_MB, limits.memory_mb - self.spec.non_heap_mb)
         return text.format(**tools, source=names.source, main=names.main, heap_mb=heap_mb, warm=self.warm)

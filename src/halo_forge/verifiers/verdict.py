@@ -51,7 +51,7 @@ def _lacked_context(sample: Sample) -> bool:
 
 
 def _with_left_out_files(sample: Sample, verdict: Verdict) -> Verdict:
-    """The verdict, with the lines that name the files which an agent has changed in vain."""
+    """The verdict, with the lines that name the agent's changed files that were left out of judging."""
     if sample.episode is None or not sample.episode.left_out:
         return verdict
     return replace(verdict, detail="\n".join([verdict.detail, *sample.episode.left_out]).strip())

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from halo_forge.errors import JudgeError
-from halo_forge.verifiers.joining import Parts, rename_duplicates
+from halo_forge.verifiers.joining import ProgramParts, rename_duplicates
 from halo_forge.verifiers.joining.braces import C_FAMILY, CSHARP, GO, JAVA, JAVASCRIPT, RUST, Lexer
 from halo_forge.verifiers.joining.declarations import declarations
 from halo_forge.verifiers.languages import c, go, rust
@@ -53,7 +53,7 @@ def test_what_a_text_ends_in_is_not_whole() -> None:
 def test_blocks_around_a_function_are_closed_with_what_it_needs_of_them() -> None:
     prompt = "namespace N {\n class C {\n  int f() {\n"
     answer = "return g() + D.h(); }\n int g() { return 1; }\n int no() { return 2; }\n}\nclass D { }\nclass E { }\n}\n"
-    inner, outer = Parts(prompt, answer, True, "", "f", MARKER).complete_function(CSHARP)
+    inner, outer = ProgramParts(prompt, answer, True, "", "f", MARKER).complete_function(CSHARP)
     assert " ".join(inner.removeprefix(prompt).split()) == "return g() + D.h(); } int g() { return 1; }"
     assert " ".join(outer.split()) == "} class D { } }"
 
@@ -75,13 +75,13 @@ def test_names_in_strings_and_members_are_not_told_apart() -> None:
     ],
 )
 def test_a_completion_in_go_gets_the_imports_that_it_needs(answer: str, imports: str) -> None:
-    parts = Parts("package p\nfunc f() int {\n", answer, True, "func TestF(t *testing.T) {}", "f", MARKER)
+    parts = ProgramParts("package p\nfunc f() int {\n", answer, True, "func TestF(t *testing.T) {}", "f", MARKER)
     assert go.join(parts).source.startswith(f"package p\nimport ({imports}); ")
 
 
 def test_a_crate_that_the_tests_need_is_not_the_answers_fault() -> None:
     tests = "fn main() { let n: u8 = rand::random(); assert_eq!(f(n), n); }"
-    parts = Parts("use rand::Rng;\nfn f(n: u8) -> u8 {\n", "n }", True, tests, "f", MARKER)
+    parts = ProgramParts("use rand::Rng;\nfn f(n: u8) -> u8 {\n", "n }", True, tests, "f", MARKER)
     with pytest.raises(JudgeError, match="the tests need crates, which rustc alone has not: rand"):
         rust.join(parts, has_crates=False)
     assert "use rand::Rng;" in rust.join(replace(parts, answer="rand::random() }")).source

@@ -19,7 +19,7 @@ from halo_forge.types import Execution, Language, Limits
 from halo_forge.types.languages import NAMES
 from halo_forge.verifiers.base import JudgeContext
 from halo_forge.verifiers.caches import cached_files
-from halo_forge.verifiers.joining import Names
+from halo_forge.verifiers.joining import SourceNames
 from halo_forge.verifiers.languages import java, javascript
 from halo_forge.verifiers.python.shipped import install_prefix
 from halo_forge.verifiers.registry import TOOLCHAINS, compiles_only, default_judges
@@ -76,39 +76,39 @@ def test_what_can_not_be_run() -> None:
 @pytest.mark.parametrize(
     ("source", "names"),
     [
-        ("", Names("Main.java", "Main")),
-        ("class A {}", Names("A.java", "A")),
-        ("class A {} public class B { }", Names("B.java", "B")),
-        ("public class A {} class B { public static void main(String[] a) {} }", Names("A.java", "B")),
-        ("package x.y; class A { static void main(String... a) {} }", Names("A.java", "x.y.A")),
-        ("// public class No {}\n/* public class No {} */ public final class Yes {}", Names("Yes.java", "Yes")),
-        ('class A { String s = "} public class No {"; char c = \'{\'; } public enum E { X }', Names("E.java", "E")),
-        ('class A { String s = """\n } public class No { "" \\""" """; }\npublic record R() {}', Names("R.java", "R")),
-        ("public abstract sealed interface Shape permits A {} final class A {}", Names("Shape.java", "Shape")),
-        ("class Out { public static class In { public static void main(String[] a) {} } }", Names("Out.java", "Out")),
-        ("@Deprecated(since = \"public class No\") public class Größe {}", Names("Größe.java", "Größe")),
-        ("class A { Class<?> k = A.class; } class B { void main() {} }", Names("A.java", "B")),
+        ("", ("Main.java", "Main")),
+        ("class A {}", ("A.java", "A")),
+        ("class A {} public class B { }", ("B.java", "B")),
+        ("public class A {} class B { public static void main(String[] a) {} }", ("A.java", "B")),
+        ("package x.y; class A { static void main(String... a) {} }", ("A.java", "x.y.A")),
+        ("// public class No {}\n/* public class No {} */ public final class Yes {}", ("Yes.java", "Yes")),
+        ('class A { String s = "} public class No {"; char c = \'{\'; } public enum E { X }', ("E.java", "E")),
+        ('class A { String s = """\n } public class No { "" \\""" """; }\npublic record R() {}', ("R.java", "R")),
+        ("public abstract sealed interface Shape permits A {} final class A {}", ("Shape.java", "Shape")),
+        ("class Out { public static class In { public static void main(String[] a) {} } }", ("Out.java", "Out")),
+        ("@Deprecated(since = \"public class No\") public class Größe {}", ("Größe.java", "Größe")),
+        ("class A { Class<?> k = A.class; } class B { void main() {} }", ("A.java", "B")),
         (
             "class Test { static void main(String[] a) {} } public class Sum { static void main(String[] a) {} }",
-            Names("Sum.java", "Sum"),
+            ("Sum.java", "Sum"),
         ),
         (
             "class Test { static void main(String[] a) {} } class Main { static void main(String[] a) {} }",
-            Names("Test.java", "Main"),
+            ("Test.java", "Main"),
         ),
         (
             "class A { static void main(String[] a) {} } class B { static void main(String[] a) {} } public class C {}",
-            Names("C.java", "A"),
+            ("C.java", "A"),
         ),
     ],
 )  # fmt: skip
-def test_names_in_java(source: str, names: Names) -> None:
-    assert java.JAVA.names_for(source) == names
+def test_names_in_java(source: str, names: tuple[str, str]) -> None:
+    assert java.JAVA.names_for(source) == SourceNames(*names)
 
 
 @pytest.mark.parametrize("source", ["/*" * 100_000, '"' * 100_000, "public " * 50_000, "{" * 200_000, "'\\" * 50_000])
 def test_names_in_java_take_linear_time(source: str) -> None:
-    assert java.JAVA.names_for(source) == Names("Main.java", "Main")
+    assert java.JAVA.names_for(source) == SourceNames("Main.java", "Main")
 
 
 @pytest.mark.parametrize(

@@ -29,7 +29,7 @@ import hashlib
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
-from itertools import chain, pairwise
+from itertools import chain, filterfalse, pairwise
 
 from halo_forge.types import Problem, Sample, SampleForm
 from halo_forge.verifiers.joining.braces import Lexer
@@ -39,7 +39,7 @@ _IMPORT = re.compile(r"\s*(?:#\s*include|import|use|using)\b")
 
 
 @dataclass(frozen=True, slots=True)
-class Names:
+class SourceNames:
     """The name of a source file, and the name needed to start the program, such as a Java class."""
 
     source: str
@@ -51,12 +51,12 @@ class Program:
     """A source that is ready to be compiled, and the additional files that it needs, by name."""
 
     source: str
-    names: Names
+    names: SourceNames
     extra_files: Mapping[str, str] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True)
-class Parts:
+class ProgramParts:
     """The texts from which a program is joined: the problem's prompt and tests, and an answer.
 
     Attributes:
@@ -75,7 +75,7 @@ class Parts:
     marker: str
 
     @classmethod
-    def of(cls, problem: Problem, sample: Sample, code: str, marker: str) -> Parts:
+    def of(cls, problem: Problem, sample: Sample, code: str, marker: str) -> ProgramParts:
         """The parts of a problem and the code of a sample.
 
         Code that does not mention the entry point is taken as the rest of the prompt's function, provided that the
@@ -90,7 +90,7 @@ class Parts:
 
     @property
     def continued(self) -> str:
-        """`Problem.program_of` the answer, for a language that may have changed the prompt or the answer first."""
+        """The prompt, followed by the answer as its completion."""
         return self.prompt + self.answer
 
     def secret_name(self, name: str) -> str:
@@ -100,7 +100,7 @@ class Parts:
         """
         return f"{name}_{hashlib.sha256(self.marker.encode()).hexdigest()[:16]}"
 
-    def normalized(self, lexer: Lexer) -> Parts:
+    def normalized(self, lexer: Lexer) -> ProgramParts:
         """Turn prompt and completion into a complete answer if the prompt leaves no brace open."""
         if not self.is_completion or lexer.depth(self.prompt) > 0:
             return self
@@ -124,16 +124,17 @@ class Parts:
         for brace in lexer.braces(text):
             if brace.offset > end and not brace.opens and brace.depth == outer_blocks - len(ends):
                 ends.append(brace.offset)
-        ends = [*ends, *[len(text)] * (outer_blocks + 2)][: outer_blocks + 2]
-        found = [
-            [one for one in declarations(text[start + 1 : stop], lexer) if not is_main(one)]
-            for start, stop in pairwise(ends)
+        ends += [len(text)] * (outer_blocks + 2 - len(ends))  # blocks that are never closed end with the text
+        # For each block, from the innermost on, the declarations that follow the function.
+        following = [
+            list(filterfalse(is_main, declarations(text[start + 1 : stop], lexer)))
+            for start, stop in pairwise(ends[: outer_blocks + 2])
         ]
-        defined_by_tests = {name for one in declarations(tests, lexer) for name in one.names}
+        defined_by_tests = {name for declaration in declarations(tests, lexer) for name in declaration.names}
         used = identifiers(text[: end + 1], lexer) | (identifiers(tests, lexer) - defined_by_tests)
-        defined = {one.key for block in blocks for one in declarations(block, lexer)}
-        kept = dependencies(chain(*found), lexer, used, defined)
-        inner, *outer = ("".join(f"\n{one.text}" for one in block if one in kept) for block in found)
+        defined = {declaration.key for block in blocks for declaration in declarations(block, lexer)}
+        kept = dependencies(chain(*following), lexer, used, defined)
+        inner, *outer = ("".join(f"\n{item.text}" for item in block if item in kept) for block in following)
         return text[: end + 1] + inner, "".join(f"\n{lexer.class_end}{more}" for more in outer)
 
     def distinct_tests(self, answer: str, lexer: Lexer) -> str:
@@ -149,11 +150,11 @@ class Parts:
         if not blocks:
             return ""
         own = declarations(self.answer, lexer)
-        defined = {name for one in own for name in one.names}
+        defined = {name for declaration in own for name in declaration.names}
         *siblings, _ = declarations(blocks[-1], lexer)
-        candidates = [one for one in siblings if defined.isdisjoint(one.names) and _IMPORT.match(one.head) is None]
-        kept = dependencies(candidates, lexer, identifiers(self.answer, lexer), {one.key for one in own})
-        return "".join(f"{one.text}\n" for one in candidates if one in kept)
+        candidates = [item for item in siblings if defined.isdisjoint(item.names) and not _IMPORT.match(item.head)]
+        kept = dependencies(candidates, lexer, identifiers(self.answer, lexer), {item.key for item in own})
+        return "".join(f"{declaration.text}\n" for declaration in candidates if declaration in kept)
 
 
 @dataclass(frozen=True, slots=True)
@@ -168,7 +169,7 @@ class JoinedTests:
         empty: tests that do nothing, to compile an answer without the real ones.
     """
 
-    join: Callable[[Parts], Program]
+    join: Callable[[ProgramParts], Program]
     failed_assertion: re.Pattern[bytes]
     compile: tuple[str, ...] | None = None
     run: tuple[str, ...] | None = None
@@ -190,24 +191,21 @@ def split_tests(tests: str) -> tuple[bool, str]:
 
 def rename_duplicates(tests: str, answer: str, lexer: Lexer, rename: Callable[[str], str]) -> str:
     """The tests, with their functions and types renamed where the answer defines the same names."""
-    # Only functions and types with a body can't be defined twice.
-    in_tests, in_answer = (
-        {
-            name
-            for one in declarations(text, lexer)
-            for name in one.names
-            if "{" in one.text and not is_main(one) and (one.key == name or one.key.startswith(f"{name}("))
-        }
-        for text in (tests, answer)
-    )
+    in_tests, in_answer = _names_with_body(tests, lexer), _names_with_body(answer, lexer)
     if in_tests.isdisjoint(in_answer):
         return tests
     name = re.compile(rf"(?<![\w$.])(?:{'|'.join(map(re.escape, sorted(in_tests & in_answer)))})(?![\w$])")
     renamed, end = "", 0
-    for found in name.finditer(lexer.mask_literals(tests)):
-        renamed += tests[end : found.start()] + rename(found[0])
-        end = found.end()
+    for match in name.finditer(lexer.mask_literals(tests)):
+        renamed += tests[end : match.start()] + rename(match[0])
+        end = match.end()
     return renamed + tests[end:]
+
+
+def _names_with_body(text: str, lexer: Lexer) -> set[str]:
+    """The names of the functions and types that have a body, except ``main``. Only these can't be defined twice."""
+    with_body = (item for item in declarations(text, lexer) if "{" in item.text and not is_main(item))
+    return {name for item in with_body for name in item.names if item.key == name or item.key.startswith(f"{name}(")}
 
 
 def prompt_imports(prompt: str, answer: str, keywords: tuple[str, ...]) -> str:

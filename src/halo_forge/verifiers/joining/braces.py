@@ -58,10 +58,10 @@ class Lexer:
         """
 
         def mask(token: re.Match[str]) -> str:
-            found = token[0]
-            if token["brace"] or (keep_templates and "{" in found and not found.startswith(("//", "/*"))):
-                return found
-            return _VISIBLE.sub(" ", found)
+            literal = token[0]
+            if token["brace"] or (keep_templates and "{" in literal and not literal.startswith(("//", "/*"))):
+                return literal
+            return _VISIBLE.sub(" ", literal)
 
         return self._token.sub(mask, text)
 
@@ -96,8 +96,8 @@ class Lexer:
 
     def end_of_block(self, text: str, start: int, depth: int) -> int | None:
         """The position of the first closing brace from `start` on that leaves `depth` braces open, or ``None``."""
-        found = (b.offset for b in self.braces(text) if b.offset >= start and not b.opens and b.depth == depth)
-        return next(found, None)
+        offsets = (b.offset for b in self.braces(text) if b.offset >= start and not b.opens and b.depth == depth)
+        return next(offsets, None)
 
     def find_function(self, text: str, header: re.Pattern[str]) -> tuple[int, int, int] | None:
         """The positions of the start, the ``{`` and the ``}`` of the first function that matches `header`.
@@ -113,12 +113,13 @@ class Lexer:
 
     def remove_function(self, text: str, header: re.Pattern[str]) -> str:
         """`text` without the first function that matches `header`."""
-        found = self.find_function(text, header)
-        return text if found is None else text[: found[0]] + text[found[2] + 1 :]
+        span = self.find_function(text, header)
+        return text if span is None else text[: span[0]] + text[span[2] + 1 :]
 
 
-_RAW_STRING = r'\bR"([^()\\\s]{0,16})\(.*?(?:\)\1"|\Z)'
+_RAW_STRING = r'\bR"([^()\\\s]{0,16})\(.*?(?:\)\1"|\Z)'  # R"tag(text)tag"
 C_FAMILY = Lexer(_COMMENT, _RAW_STRING, _STRING, _NUMBER, _CHARACTER, type_before_name=True, class_end="};")
+# The patterns for Rust match raw strings such as r#"text"#, and characters, but not lifetimes such as 'a.
 RUST = Lexer(_COMMENT, r'\bb?r(#*)".*?(?:"\1|\Z)', _STRING, r"'(?:[^'\\\n]|\\[^\n]{1,9}?)'")
 # For code that is known to compile. In an answer, a quote that is never closed would hide all the rest.
 VALID_RUST = Lexer(_COMMENT, r'\bb?r(#*)".*?"\1', r'"(?:[^"\\]|\\.)*+"', r"'(?:[^'\\\n]|\\[^\n]{1,9}?)'")

@@ -10,11 +10,11 @@ import re
 from dataclasses import dataclass, replace
 
 from halo_forge.errors import JudgeError
-from halo_forge.verifiers.joining import Parts, prompt_imports, rename_duplicates, split_tests
+from halo_forge.verifiers.joining import ProgramParts, prompt_imports, rename_duplicates, split_tests
 from halo_forge.verifiers.joining.braces import Lexer
 from halo_forge.verifiers.joining.declarations import Declaration, remove_declarations
 
-# Both match a text that ends with the header of such a block. The group is the name of the block.
+# Both match a text that ends with the header of a block, such as "class A extends B ". The group is its name.
 _TYPE = re.compile(r".*\b(?:class|interface|enum|record|struct)\s+(\w+)[^{};]*\Z", re.S)
 _BLOCK = re.compile(r".*\b(?:class|interface|enum|record|struct|namespace)\s+([\w.]+)[^{};]*\Z", re.S)
 # A template for `str.format`. It matches a definition and not a call, because a body has to follow the parameters.
@@ -42,11 +42,11 @@ class ClassSyntax:
     test_mark: re.Pattern[str]
 
 
-def join_classes(parts: Parts, syntax: ClassSyntax) -> tuple[str, str, str]:
+def join_classes(parts: ProgramParts, syntax: ClassSyntax) -> tuple[str, str, str]:
     """The joined source with the tests' ``main`` renamed, the qualified name of that function, and its header."""
     lexer = syntax.lexer
     parts = parts.normalized(lexer)
-    definition = None  # matches that of the function under test
+    definition = None  # matches the definition of the function under test
     if parts.entry_point:
         definition = re.compile(_FUNCTION.format(name=re.escape(parts.entry_point)))
     if not parts.is_completion:
@@ -100,7 +100,7 @@ def _qualified_name(source: str, function: str, lexer: Lexer) -> str:
     return f"{qualified_class}.{function}"
 
 
-def _with_tests(parts: Parts, syntax: ClassSyntax, definition: re.Pattern[str] | None, tests: str) -> str:
+def _with_tests(parts: ProgramParts, syntax: ClassSyntax, definition: re.Pattern[str] | None, tests: str) -> str:
     lexer = syntax.lexer
     answer = parts.answer
     inside, outside = _inside_and_outside(tests, lexer)

@@ -1,7 +1,8 @@
 """Splits a source into declarations, and finds the names that each defines and the other declarations that it needs.
 
-This works line by line and without a grammar: a declaration ends at the end of a line where no bracket is open. When in
-doubt, an identifier counts as the use of a name, because an unnecessary declaration does less harm than a missing one.
+`joining` uses this to keep only the needed parts of an answer. It works line by line and without a grammar: a
+declaration ends at the end of a line where no bracket is open. When in doubt, an identifier counts as the use of a
+name, because an unnecessary declaration does less harm than a missing one.
 """
 
 from __future__ import annotations
@@ -15,31 +16,33 @@ from halo_forge.verifiers.joining.braces import Lexer
 INCLUDE = "#include"  # the name given to directives and `using namespace`, which define no name themselves
 _LONGEST_HEAD = 1000  # characters; anything longer is data
 _MAX_SPLIT_CHARS = 200_000  # characters; the text after them is not split
-_MARK = re.compile(r"[{}()\[\]\n]")
+_BRACKET_OR_NEWLINE = re.compile(r"[{}()\[\]\n]")
 _IDENTIFIER = re.compile(r"[^\W\d][\w$]*|\$[\w$]*")
-# The start of a line that continues the previous one.
+# The start of a line that continues the previous one: ".map(f)", "else {".
 _CONTINUATION = re.compile(r"\s*(?:[{.?:+*/%&|=,<>)-]|(?:else|catch|finally|while)\b)")
+# @Override, #[derive(Debug)], [Serializable]
 _ATTRIBUTES = re.compile(r"@[\w.]+(?:\s*\([^()]*\))?|#!?\[[^\]]*\]|\A\s*(?:\[+[^\]]*\]+\s*)+")
-_GENERIC = re.compile(r"<[^<>;(){}]*>")
+_GENERIC = re.compile(r"<[^<>;(){}]*>")  # <K, V>
 _KEYWORDS = (
     r"(?:(?:fn|func|function|class|struct|enum|union|interface|trait|type|mod|record|namespace|const|let|var|static"
     r"|macro_rules)\b[\s!*]*)+"
 )
-_KEYWORD = re.compile(rf"{_KEYWORDS}(?:(?:mut|ref)\s+)?([\w$]+)")
-_GROUP = re.compile(r"\s*(?:export\s+)?(?:const|let|var|type|static)\s*[({\[]")
-_IN_GROUP = re.compile(r"[\n({\[,;:]\s*([\w$]+)")
-_METHOD = re.compile(r"\bfunc\s*\(\s*(?:\w+\s+)?\**\s*(\w+)[^)]*\)\s*(\w+)")
-_USED = re.compile(r"(\w+)\s*(?=[,;}])")
-_CHANGED = re.compile(r"\s*([\w$]+)[\w$.\[\]]*\s*=(?!=)")
-# The head of a method in a JavaScript class, up to its body.
+_KEYWORD = re.compile(rf"{_KEYWORDS}(?:(?:mut|ref)\s+)?([\w$]+)")  # fn add, static mut COUNT
+_GROUP = re.compile(r"\s*(?:export\s+)?(?:const|let|var|type|static)\s*[({\[]")  # const ( in Go, const { in JavaScript
+_IN_GROUP = re.compile(r"[\n({\[,;:]\s*([\w$]+)")  # each name in such a group
+_METHOD = re.compile(r"\bfunc\s*\(\s*(?:\w+\s+)?\**\s*(\w+)[^)]*\)\s*(\w+)")  # func (s *Stack) Push
+_IMPORTED = re.compile(r"(\w+)\s*(?=[,;}])")  # HashMap and HashSet in "use std::collections::{HashMap, HashSet};"
+_ASSIGNMENT = re.compile(r"\s*([\w$]+)[\w$.\[\]]*\s*=(?!=)")  # table[0] = 1
+# The head of a method in a JavaScript class, up to its body: "static async load(path)".
 _MEMBER = re.compile(
     r"\s*(?:(?:static|async|public|private|protected|get|set)\s+)*[*#]?"
     r"(?!(?:if|for|while|switch|function|func|fn)\b)([\w$]+)\s*\([^{]*\)\s*(?::[^{=]*)?\Z"
 )
-_CALL_FIRST = re.compile(r"\s*(?:(?:if|for|while|switch|try|do)\b|[\w$.]+\s*\()")
+_CALL_FIRST = re.compile(r"\s*(?:(?:if|for|while|switch|try|do)\b|[\w$.]+\s*\()")  # a statement: if …, console.log(
+# The head of a type: "struct Node"
 _TYPE = re.compile(r"\b(?:class|struct|interface|enum|record|union|namespace|delegate)\s+(?:class\s+)?(\w+)")
-_QUALIFIED = re.compile(r"(\w+)\s*::\s*~?\w+\s*\Z")
-_VARIABLE = re.compile(r"(\w+)(?:\s*\[[^\]]*\])*\s*(?=[,;:]|\Z)")
+_QUALIFIED = re.compile(r"(\w+)\s*::\s*~?\w+\s*\Z")  # Stack::push
+_VARIABLE = re.compile(r"(\w+)(?:\s*\[[^\]]*\])*\s*(?=[,;:]|\Z)")  # a and b in "int a[3], b;"
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,7 +79,7 @@ def declarations(text: str, lexer: Lexer) -> list[Declaration]:
         code = masked[start:end]
         body = code.find("{")
         head = _ATTRIBUTES.sub(" ", code[: _LONGEST_HEAD if body < 0 else min(body, _LONGEST_HEAD)])
-        names, key = (_typed if lexer.type_before_name else _with_keyword)(head, code)
+        names, key = (_names_after_type if lexer.type_before_name else _names_after_keyword)(head, code)
         found.append(Declaration(start, text[start:end], head, frozenset(names), key, is_complete))
     return found
 
@@ -84,7 +87,7 @@ def declarations(text: str, lexer: Lexer) -> list[Declaration]:
 def _split(code: str, lexer: Lexer) -> Iterator[tuple[int, int, bool]]:
     """The start and the end of each declaration, and whether it is complete."""
     start = line_start = depth = 0
-    for mark in _MARK.finditer(code):
+    for mark in _BRACKET_OR_NEWLINE.finditer(code):
         if start > _MAX_SPLIT_CHARS:  # no useful answer is that long, so the rest is not split
             break
         if mark[0] != "\n":
@@ -112,7 +115,7 @@ def _split(code: str, lexer: Lexer) -> Iterator[tuple[int, int, bool]]:
         yield start, len(code), is_complete
 
 
-def dependencies(found: Iterable[Declaration], lexer: Lexer, used: set[str], defined: set[str]) -> set[Declaration]:
+def dependencies(offered: Iterable[Declaration], lexer: Lexer, used: set[str], defined: set[str]) -> set[Declaration]:
     """The declarations that the names in `used` refer to, directly or through other declarations.
 
     Args:
@@ -120,7 +123,7 @@ def dependencies(found: Iterable[Declaration], lexer: Lexer, used: set[str], def
     """
     by_name: dict[str, list[Declaration]] = {}
     defined = set(defined)
-    for declaration in found:
+    for declaration in offered:
         if declaration.is_complete and declaration.key not in defined:
             defined.add(declaration.key)
             for name in declaration.names:
@@ -144,12 +147,12 @@ def is_main(declaration: Declaration) -> bool:
 
 def remove_declarations(text: str, lexer: Lexer, is_removed: Callable[[Declaration], bool]) -> str:
     """`text` without the declarations for which `is_removed` is true. Line numbers do not change."""
-    for one in reversed([one for one in declarations(text, lexer) if is_removed(one)]):
-        text = text[: one.start] + "\n" * one.text.count("\n") + text[one.start + len(one.text) :]
+    for removed in reversed(list(filter(is_removed, declarations(text, lexer)))):
+        text = text[: removed.start] + "\n" * removed.text.count("\n") + text[removed.start + len(removed.text) :]
     return text
 
 
-def _with_keyword(head: str, text: str) -> tuple[set[str], str]:
+def _names_after_keyword(head: str, text: str) -> tuple[set[str], str]:
     """The names that a declaration defines, and a key that identifies it, for syntax such as ``fn name``."""
     if method := _METHOD.search(head):
         return {method[1]}, f"{method[1]}.{method[2]}"
@@ -157,24 +160,24 @@ def _with_keyword(head: str, text: str) -> tuple[set[str], str]:
         plain = _without_generics(head).partition(" where ")[0]
         return set(_IDENTIFIER.findall(plain)[-1:]), " ".join(head.split())
     if re.match(r"\s*(?:pub\s+)?use\b", head):
-        found = _USED.findall(text)
+        names = _IMPORTED.findall(text)
     elif _GROUP.match(text) and not _KEYWORD.search(head.partition("=")[0]):
         is_pattern = "(" not in head  # const { a, b } = …
-        found = _IN_GROUP.findall(text.partition("}")[0] if is_pattern else text)
+        names = _IN_GROUP.findall(text.partition("}")[0] if is_pattern else text)
     elif re.match(r"\s*(?:thread_local|lazy_static)\b", head):
-        found = re.findall(r"\bstatic\s+(?:ref\s+)?(\w+)", text)
+        names = re.findall(r"\bstatic\s+(?:ref\s+)?(\w+)", text)
     elif (member := _MEMBER.match(head)) and "{" in text and head.count("(") == head.count(")"):
         return {member[1]}, f".{member[1]}"
     elif (keyword := _KEYWORD.search(head)) and not _CALL_FIRST.match(head):
-        found = [keyword[1]]
-    elif changed := _CHANGED.match(head):
-        return {changed[1]}, head
+        names = [keyword[1]]
+    elif assignment := _ASSIGNMENT.match(head):
+        return {assignment[1]}, head
     else:
-        found = []
-    return set(found), " ".join(sorted(set(found)))
+        names = []
+    return set(names), " ".join(sorted(set(names)))
 
 
-def _typed(head: str, text: str) -> tuple[set[str], str]:
+def _names_after_type(head: str, text: str) -> tuple[set[str], str]:
     """The names that a declaration defines, and a key that identifies it, for syntax such as ``int name``."""
     if directive := re.match(r"\s*#\s*(\w+)\s*(\w*)", text):
         return ({directive[2]}, directive[2]) if directive[1] == "define" else ({INCLUDE}, text.strip())
@@ -185,19 +188,21 @@ def _typed(head: str, text: str) -> tuple[set[str], str]:
     if "operator" in before:
         return set(re.findall(r"(\w+)\s*&", parameters)), "".join(head.split())
     if bracket and "=" not in before:
-        kinds = ",".join("".join(_IDENTIFIER.findall(one)[:-1]) for one in parameters.rpartition(")")[0].split(","))
+        parameter_list = parameters.rpartition(")")[0].split(",")
+        types = ",".join("".join(_IDENTIFIER.findall(parameter)[:-1]) for parameter in parameter_list)
         name = (_IDENTIFIER.findall(before) or [""])[-1]
-        member_of, prototype_mark = _QUALIFIED.search(before), "" if "{" in text or "=>" in text else ";"
+        member_of = _QUALIFIED.search(before)
+        prototype_mark = "" if "{" in text or "=>" in text else ";"
         called = "".join(before.split()[-1:])
-        return {member_of[1] if member_of else name}, f"{called}({kinds}){prototype_mark}"
+        return {member_of[1] if member_of else name}, f"{called}({types}){prototype_mark}"  # "add(int,int)"
     kind = _TYPE.search(before)
     tail = text.rpartition("}")[2][:_LONGEST_HEAD] if "{" in text and "=" not in before else ""
-    found = set(_VARIABLE.findall(tail.partition(";")[0])) if tail.strip(" ;\n") else set()
+    names = set(_VARIABLE.findall(tail.partition(";")[0])) if tail.strip(" ;\n") else set()
     if kind is not None:
-        found.add(kind[1])
-    elif not found:
-        found.update(_VARIABLE.findall(before.partition("=")[0]))
-    return found, " ".join(sorted(found))
+        names.add(kind[1])
+    elif not names:
+        names.update(_VARIABLE.findall(before.partition("=")[0]))
+    return names, " ".join(sorted(names))
 
 
 def _without_generics(head: str) -> str:

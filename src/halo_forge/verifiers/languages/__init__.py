@@ -1,5 +1,5 @@
 """One module for each language, with its commands, its flags and a small program for the self-test.
 
-`TOOLCHAINS` in each module maps the names of the verifiers that judge the language to their descriptions. The first one
-is the default.
+`TOOLCHAINS` in each module maps a value of ``--verifier``, such as ``gcc``, to its `CompiledLanguage`. The first one is
+the default. `halo_forge.verifiers.registry` collects them.
 """

@@ -1,29 +1,30 @@
-"""Running Bash scripts. Here "compiled" means that the syntax is correct."""
+"""How Bash scripts are checked, joined with their tests, and run. Here "compiled" means that the syntax is correct."""
 
 import re
 from collections.abc import Iterator
 
 from halo_forge.errors import JudgeError
 from halo_forge.types import Language
-from halo_forge.verifiers.joining import JoinedTests, Names, Parts, Program, split_tests
+from halo_forge.verifiers.joining import JoinedTests, Program, ProgramParts, SourceNames, split_tests
 from halo_forge.verifiers.toolchain import CompiledLanguage, Tool
 
 _ANSWER, _TESTS = "answer.sh", "tests.sh"
-# A failed comparison whose status is not used fails the tests, because it can have no other purpose.
-_COUNT = """\
+# In tests, a bare comparison such as `[ "$a" = 1 ]` is meant as an assertion, so this trap exits if one fails.
+_FAIL_ON_COMPARISON = """\
 set -E
 trap 'case $BASH_COMMAND in
     "[ "*|"[[ "*|"test "*|"(("*[=\\!\\<\\>]=*|"diff "*|"cmp "*|"grep -q"*|false) exit 1 ;;
 esac' ERR
 """
 _NAME = re.compile(r"[\w.:-]+")
+# The first line of a function: "add() {" or "function add {"
 _FUNCTION = re.compile(r"^(?:function[ \t]+)?([\w.:-]++)[ \t]*+(?:\([ \t]*+\))?[ \t]*+\n?\{[^\n]*", re.M)
 # Each call runs the answer in a separate shell, so that its definitions (such as a function called `set`) do not affect
 # the tests that check its output.
 _CALL = """{name}() {{ bash -c '. ./{answer} "${{@:2}}" >/dev/null </dev/null; "$@"' answer {name} "$@"; }}\n"""
 
 
-def _complete_function(parts: Parts, *, closed_by_tests: bool) -> str:
+def _complete_function(parts: ProgramParts, *, closed_by_tests: bool) -> str:
     """Prompt and answer up to the end of the function, followed by the later functions that it calls."""
     body, brace, rest = parts.answer.partition("\n}")
     if not parts.prompt.rstrip().endswith("{") or not (brace or closed_by_tests):
@@ -40,22 +41,24 @@ def _complete_function(parts: Parts, *, closed_by_tests: bool) -> str:
 
 def _functions(text: str) -> Iterator[tuple[str, str]]:
     """The names and texts of functions that end on their first line or with a brace at the start of a line."""
-    found = _FUNCTION.search(text)
-    while found is not None:
-        end = found.end() if found[0].rstrip().endswith("}") else text.find("\n}", found.end()) + 2
-        if end < found.end():  # the closing brace is missing
+    header = _FUNCTION.search(text)
+    while header is not None:
+        end = header.end() if header[0].rstrip().endswith("}") else text.find("\n}", header.end()) + 2
+        if end < header.end():  # the closing brace is missing
             return
-        yield found[1], text[found.start() : end]
-        found = _FUNCTION.search(text, end)
+        yield header[1], text[header.start() : end]
+        header = _FUNCTION.search(text, end)
 
 
-def _join(parts: Parts) -> Program:
+def _join(parts: ProgramParts) -> Program:
     closed_by_tests, tests = split_tests(parts.tests)
     answer = _complete_function(parts, closed_by_tests=closed_by_tests) if parts.is_completion else parts.answer
     if parts.entry_point is None or not _NAME.fullmatch(parts.entry_point):
         raise JudgeError("tests for bash need an 'entry_point', the name of the function")
     call = _CALL.format(name=parts.entry_point, answer=_ANSWER)
-    return Program(answer, Names(_ANSWER), {_TESTS: f"{_COUNT}{call}{tests}\nprintf '%s\\n' {parts.marker}\n"})
+    return Program(
+        answer, SourceNames(_ANSWER), {_TESTS: f"{_FAIL_ON_COMPARISON}{call}{tests}\nprintf '%s\\n' {parts.marker}\n"}
+    )
 
 
 BASH = CompiledLanguage(

@@ -17,7 +17,7 @@ from functools import partial
 from halo_forge.errors import JudgeError
 from halo_forge.types import Language
 from halo_forge.verifiers.headers import PREFIX_HEADER, TWICE, Headers
-from halo_forge.verifiers.joining import JoinedTests, Names, Parts, Program, prompt_imports
+from halo_forge.verifiers.joining import JoinedTests, Program, ProgramParts, SourceNames, prompt_imports
 from halo_forge.verifiers.joining.braces import C_FAMILY
 from halo_forge.verifiers.joining.declarations import identifiers
 from halo_forge.verifiers.languages.c_flags import with_flags
@@ -26,8 +26,8 @@ from halo_forge.verifiers.toolchain import CompiledLanguage, PrecompileSpec, Too
 FAILED_ASSERTION = re.compile(rb"Assertion [`'].* failed")
 NO_TESTS = "int main(void) {}"
 _MAIN = re.compile(r"\bmain\s*\(([^)]*)\)\s*\{")
-_CONTINUED_LINE = re.compile(r"(?:\\|\?\?/)[ \t\f\v]*\r?\n")
-_DIRECTIVE = re.compile(r"#|%:|\?\?=")
+_CONTINUED_LINE = re.compile(r"(?:\\|\?\?/)[ \t\f\v]*\r?\n")  # ??/ is the trigraph for a backslash
+_DIRECTIVE = re.compile(r"#|%:|\?\?=")  # "#" with its digraph and trigraph
 _WHITESPACE = re.compile(r"[\s\0]*")
 _NAME = re.compile(r"\w+")
 # Print the marker only after the test function has returned, so that unwinding the stack does not print it.
@@ -41,7 +41,7 @@ int main(int count, char **words) {{
 """
 
 
-def join(parts: Parts, headers: Mapping[str, str], source_name: str) -> Program:
+def join(parts: ProgramParts, headers: Mapping[str, str], source_name: str) -> Program:
     """The complete program, whose ``main`` calls the renamed ``main`` of the tests.
 
     Args:
@@ -56,17 +56,18 @@ def join(parts: Parts, headers: Mapping[str, str], source_name: str) -> Program:
         answer += prompt_imports(parts.prompt, parts.answer, ("#include", "using ")) + parts.prompt_helpers(C_FAMILY)
         answer += f"#define main halo_forge_other_main\n{parts.answer}"
     tests = parts.distinct_tests(answer, C_FAMILY)
-    body = C_FAMILY.find_function(tests, _MAIN)
-    if body is None:
+    main = C_FAMILY.find_function(tests, _MAIN)
+    if main is None:
         raise JudgeError("the tests have no main function")
-    name, header = parts.secret_name("halo_forge_tests"), _MAIN.match(tests, body[0])
+    start, _, close = main
+    name, header = parts.secret_name("halo_forge_tests"), _MAIN.match(tests, start)
     arguments = "" if header is None or header[1].strip() in ("", "void") else "count, words"
-    renamed = name + tests[body[0] + len("main") : body[2]] + "\nreturn 0;\n" + tests[body[2] :]
+    renamed = name + tests[start + len("main") : close] + "\nreturn 0;\n" + tests[close:]
     end = _END.format(tests=name, arguments=arguments, marker=parts.marker)
     macros = dict.fromkeys(("main", "NDEBUG", "assert", *_macros(_CONTINUED_LINE.sub("", parts.answer))))
     undefined = "".join(f"#undef {macro}\n" for macro in macros)
-    source = f"{answer}\n{undefined}#include <assert.h>\n{tests[: body[0]]}{renamed}{end}"
-    return Program(source, Names(source_name))
+    source = f"{answer}\n{undefined}#include <assert.h>\n{tests[:start]}{renamed}{end}"
+    return Program(source, SourceNames(source_name))
 
 
 def _macros(text: str) -> Iterator[str]:
@@ -97,7 +98,7 @@ def _skip_whitespace(text: str, offset: int, ends: list[int]) -> int:
 
 
 _INCLUDED = re.compile(r"^[ \t]*#[ \t]*include[ \t]*<([^>\n]+)>", re.M)
-C_HEADERS = {
+C_HEADERS = {  # header -> the common names that it declares, for answers that forget an include
     "ctype.h": "isalnum isalpha isdigit islower ispunct isspace isupper tolower toupper",
     "limits.h": "CHAR_BIT INT_MAX INT_MIN LLONG_MAX LLONG_MIN LONG_MAX LONG_MIN UINT_MAX",
     "math.h": "ceil cos exp fabs floor fmod log log10 log2 pow round sin sqrt trunc",
@@ -157,6 +158,7 @@ KNOWN_FLAGS = (
 # The linker plugin is only needed for link-time optimisation, and loading it takes time.
 FAST_LINK = ("-fno-use-linker-plugin", "-B{warm}/")
 
+# Builds the directory that `fast_linking` describes. Arguments: COMPILER SOURCE OMITTED_LIBRARY...
 _PREPARE = """\
 fail='echo "$0" >&2; exit 1'  # a function that ends all would need braces, which are marks here
 compiler=$0 source=$1; shift; umask 022

@@ -1,6 +1,6 @@
 """Adapts a C or C++ toolchain to the user's ``--compile-flags``, so that they work as they do in a Makefile.
 
-Libraries follow the source, the sandbox shows the files that the flags name, and sanitizers get the room they need.
+Libraries follow the source, the sandbox shows the files that the flags name, and sanitizers get enough memory.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ _SANITIZER_ENV = {
 }
 
 
-def with_flags(spec: CompiledLanguage, given: tuple[str, ...]) -> CompiledLanguage:
+def with_flags(spec: CompiledLanguage, user_flags: tuple[str, ...]) -> CompiledLanguage:
     """The toolchain with the user's flags.
 
     Raises:
@@ -37,7 +37,7 @@ def with_flags(spec: CompiledLanguage, given: tuple[str, ...]) -> CompiledLangua
     libraries: list[str] = []
     header_paths: list[Path] = []
     library_paths: list[Path] = []
-    for option, value in _options(given):
+    for option, value in _options(user_flags):
         is_for_linker = option in _LINKER_OPTIONS or (not option and _is_library(value))
         names_path = option in (*_HEADER_OPTIONS, "-L") or (not option and is_for_linker)
         if names_path and (path := _host_path(value)) is not None:
@@ -45,8 +45,8 @@ def with_flags(spec: CompiledLanguage, given: tuple[str, ...]) -> CompiledLangua
             directory = path if path.is_dir() else path.parent
             refuse_home(path, directory)
             (library_paths if is_for_linker else header_paths).append(directory)
-        words = [option, value] if option == "-Xlinker" else [option + value]
-        (libraries if is_for_linker else flags).extend(words)
+        arguments = [option, value] if option == "-Xlinker" else [option + value]
+        (libraries if is_for_linker else flags).extend(arguments)
 
     sanitizers = {name for flag in flags if flag.startswith("-fsanitize=") for name in flag.split("=")[1].split(",")}
     run_env = dict(spec.run_env) | (_SANITIZER_ENV if sanitizers else {})
@@ -63,17 +63,17 @@ def with_flags(spec: CompiledLanguage, given: tuple[str, ...]) -> CompiledLangua
     )
 
 
-def _options(words: Sequence[str]) -> Iterator[tuple[str, str]]:
-    """Each flag as its option and its value, whether or not a space separates them. Other flags have no option."""
-    remaining = iter(words)
-    for word in remaining:
-        option = next((known for known in (*_HEADER_OPTIONS, *_LINKER_OPTIONS) if word.startswith(known)), "")
-        yield option, word.removeprefix(option) or (next(remaining, "") if option else "")
+def _options(arguments: Sequence[str]) -> Iterator[tuple[str, str]]:
+    """Each flag as option and value: ``-Idir`` and ``-I dir`` give ``("-I", "dir")``, ``-O2`` gives ``("", "-O2")``."""
+    remaining = iter(arguments)
+    for argument in remaining:
+        option = next((known for known in (*_HEADER_OPTIONS, *_LINKER_OPTIONS) if argument.startswith(known)), "")
+        yield option, argument.removeprefix(option) or (next(remaining, "") if option else "")
 
 
-def _is_library(word: str) -> bool:
-    """Whether a word is a file for the linker, such as ``libz.so.1``."""
-    return not word.startswith("-") and not _LIBRARY_EXTENSIONS.isdisjoint(Path(word).suffixes)
+def _is_library(argument: str) -> bool:
+    """Whether an argument is a file for the linker, such as ``libz.so.1``."""
+    return not argument.startswith("-") and not _LIBRARY_EXTENSIONS.isdisjoint(Path(argument).suffixes)
 
 
 def _host_path(name: str) -> Path | None:

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from halo_forge.errors import ToolchainError
 from halo_forge.types import Language
-from halo_forge.verifiers.joining import JoinedTests, Names, Parts, Program
+from halo_forge.verifiers.joining import JoinedTests, Program, ProgramParts, SourceNames
 from halo_forge.verifiers.joining.braces import CSHARP
 from halo_forge.verifiers.joining.classes import ClassSyntax, join_classes
 from halo_forge.verifiers.joining.libraries import compare_net_objects
@@ -20,13 +20,13 @@ _SYNTAX = ClassSyntax(
     main=re.compile(r"(?:\b(?:public|private|internal|static)\s+)*\b(?:void|int)\s+(Main)\s*\([^)]*\)\s*\{"),
     import_keywords=("using ",),
     import_line=re.compile(r"^[ \t]*using\s+(?:static\s+)?[\w.]+(?:\s*=\s*[\w.<>, ]+)?\s*;", re.M),
-    test_mark=re.compile(
+    test_mark=re.compile(  # "[Test]", "using Xunit"
         r"\[\s*(?:Test|TestCase|TestFixture|Fact|Theory|TestMethod|TestClass)\b"
         r"|\busing\s+(?:NUnit|Xunit|Microsoft\.VisualStudio\.TestTools)\b"
     ),
 )
-# The tests call halo-forge's own assertions instead of these, because programs that are not compiled for debugging omit
-# them, and because an answer can change their effect (through listeners).
+# Calls such as "Debug.Assert(". They are replaced by halo-forge's own assertions, because programs that are not
+# compiled for debugging omit them, and because an answer can change their effect (through listeners).
 _ASSERTION = re.compile(
     r"(?<![\w.])(?:System\.Diagnostics\.)?(?:(?:Debug|Trace)\s*\.\s*(Assert|Fail)|(?:Contracts\.)?Contract\s*\.\s*(Assert))\s*\("
 )
@@ -44,7 +44,7 @@ public static class HaloForgeEnd {{
     }}
 }}
 """
-# MultiPL-E's tests call Equals with a new collection. That compares references, so no answer could pass. It also fails
+# MultiPL-E's tests have "F(x).Equals(new List<…". That compares references, so no answer could pass. It also fails
 # for a correct null result, and for a tuple that contains a collection or a nullable number.
 _EQUALS_NEW = re.compile(r"\)\.Equals\((?=\(*+(?:new (?:List|Dictionary)<|Tuple\.Create\(|(?:object\)\(*+)?null\b))")
 _COMPARES_COLLECTION = re.compile(r"\)\.Equals\((?:\(*+Tuple\.Create\([^\n]*?|\(*+)new (?:List|Dictionary)<")
@@ -85,7 +85,7 @@ def compares_references(tests: str) -> bool:
     return _COMPARES_COLLECTION.search(tests) is not None
 
 
-def _join(parts: Parts) -> Program:
+def _join(parts: ProgramParts) -> Program:
     tests = _ASSERTION.sub(
         lambda found: f"global::HaloForgeEnd.{'Fail' if found[1] == 'Fail' else 'Check'}(", parts.tests
     )
@@ -98,7 +98,7 @@ def _join(parts: Parts) -> Program:
     end = _END.format(call=call, marker=parts.marker)
     if comparisons:
         end += _SAME_CONTENT.format(same=same)
-    return Program(source + end + compare_net_objects(source), Names("main.cs"))
+    return Program(source + end + compare_net_objects(source), SourceNames("main.cs"))
 
 
 def _roslyn(csc: Path) -> Path:

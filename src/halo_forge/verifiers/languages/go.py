@@ -11,7 +11,7 @@ from collections.abc import Iterable
 
 from halo_forge.errors import JudgeError
 from halo_forge.types import Language
-from halo_forge.verifiers.joining import JoinedTests, Names, Parts, Program, rename_duplicates, split_tests
+from halo_forge.verifiers.joining import JoinedTests, Program, ProgramParts, SourceNames, rename_duplicates, split_tests
 from halo_forge.verifiers.joining.braces import GO as LEXER
 from halo_forge.verifiers.joining.declarations import is_main, remove_declarations
 from halo_forge.verifiers.joining.libraries import testify
@@ -66,12 +66,14 @@ _PACKAGES = (
     "unsafe",
 )
 _PACKAGE = re.compile(r"^[ \t]*package[ \t]+(\w+)[ \t;]*$", re.M)
+# An import declaration, with one package or a list in brackets
 _IMPORTS = re.compile(r'^[ \t]*import\s*(?:\(([^)]*)\)|((?:[\w.]+[ \t]+)?"[^"\n]+"))[ \t]*;?', re.M)
-_SPEC = re.compile(r'(?:[\w.]+[ \t]+)?"[^"\n]+"')
-_TEST = re.compile(r"\bfunc\s+(Test\w*)\s*\(\s*(\w+)\s+\*testing\.T\s*\)\s*\{")
+_SPEC = re.compile(r'(?:[\w.]+[ \t]+)?"[^"\n]+"')  # one package of it: "fmt", or m "math"
+_TEST = re.compile(r"\bfunc\s+(Test\w*)\s*\(\s*(\w+)\s+\*testing\.T\s*\)\s*\{")  # func TestAdd(t *testing.T) {
 _MAIN = re.compile(r"\bfunc\s+main\s*\(\s*\)\s*\{")
+# The head of a test, a benchmark, a fuzz target or an example
 _OWN_TEST = re.compile(r"\s*func\s+(?:(?:Test|Benchmark|Fuzz)\w*\s*\([^)]*\btesting\.[TBMF]\b|Example\w*\s*\(\s*\))")
-_SELECTOR = re.compile(r"(?<![\w.)\]])(\w+)\s*\.\s*[A-Z]")
+_SELECTOR = re.compile(r"(?<![\w.)\]])(\w+)\s*\.\s*[A-Z]")  # "strings" in strings.Split
 # Prints the marker after every test has passed and returned. A panic or `runtime.Goexit` never reaches this code.
 _END = """
 var {remaining} = {tests}
@@ -87,7 +89,7 @@ func {end}(t *haloForgeTesting.T) {{
 """
 
 
-def join(parts: Parts) -> Program:
+def join(parts: ProgramParts) -> Program:
     """Join an answer and its tests into a Go package of two files, plus replacements for libraries that they import."""
     parts = parts.normalized(LEXER)
     _, tests = split_tests(parts.tests)
@@ -96,7 +98,7 @@ def join(parts: Parts) -> Program:
     else:
         source = parts.prompt_helpers(LEXER) + parts.answer
     answer = remove_declarations(
-        _without_imports(source), LEXER, lambda one: is_main(one) or _OWN_TEST.match(one.head) is not None
+        _without_imports(source), LEXER, lambda item: is_main(item) or _OWN_TEST.match(item.head) is not None
     )
     called_tests = _call_tests(rename_duplicates(_without_imports(tests), answer, LEXER, parts.secret_name), parts)
     clause = next(filter(None, map(_PACKAGE.search, (tests, parts.prompt, source))), None)
@@ -105,17 +107,17 @@ def join(parts: Parts) -> Program:
     own = _imports(source)
     # Keep an unused import, which is a compile error in Go, unless the prompt or the tests have the same import.
     used = _packages_used(source)
-    unused = [] if parts.is_completion else [one for one in own if one not in offered and _name(one) not in used]
+    unused = [] if parts.is_completion else [spec for spec in own if spec not in offered and _name(spec) not in used]
     standard = () if own and not parts.is_completion else _PACKAGES
     always = ('haloForgeOS "os"', 'haloForgeTesting "testing"')
     files = {
         _SOLUTION: package + _import([*own, *offered], answer, unused, standard) + answer,
         _TESTS: package + _import(offered, called_tests, always, _PACKAGES) + called_tests,
     }
-    return Program(files[_SOLUTION], Names(_SOLUTION), {_TESTS: files[_TESTS]} | testify(files))
+    return Program(files[_SOLUTION], SourceNames(_SOLUTION), {_TESTS: files[_TESTS]} | testify(files))
 
 
-def _call_tests(tests: str, parts: Parts) -> str:
+def _call_tests(tests: str, parts: ProgramParts) -> str:
     """Rewrite Go tests so that they print the secret marker that shows that all of them ran to their end.
 
     Each test is renamed, and called by a wrapper with its old name.
@@ -137,16 +139,16 @@ def _call_tests(tests: str, parts: Parts) -> str:
 def _import(specs: Iterable[str], body: str, always: Iterable[str], standard: Iterable[str]) -> str:
     """The import declaration of a file: the `specs` and `standard` packages that it uses, and `always`."""
     code, used = LEXER.mask_literals(body), _packages_used(body)
-    found = {}
+    by_name = {}
     for spec in reversed([*specs]):
         if (name := _name(spec)) in used:
-            found[spec if name in ("_", ".") else name] = spec  # no two other imports of a file may share a name
+            by_name[spec if name in ("_", ".") else name] = spec  # no two other imports of a file may share a name
     for name in sorted(used):
         path = next((path for path in standard if path.rpartition("/")[2] == name), None)
         # A name that also occurs without a selector is a variable, because a variable has to be declared.
-        if path is not None and name not in found and not re.search(rf"(?<![\w.]){name}\b(?!\s*\.)", code):
-            found[name] = f'"{path}"'
-    return f"import ({'; '.join([*found.values(), *always])}); "
+        if path is not None and name not in by_name and not re.search(rf"(?<![\w.]){name}\b(?!\s*\.)", code):
+            by_name[name] = f'"{path}"'
+    return f"import ({'; '.join([*by_name.values(), *always])}); "
 
 
 def _imports(text: str) -> list[str]:

@@ -8,7 +8,7 @@ import re
 from dataclasses import replace
 
 from halo_forge.types import Language
-from halo_forge.verifiers.joining import JoinedTests, Names, Parts, Program
+from halo_forge.verifiers.joining import JoinedTests, Program, ProgramParts, SourceNames
 from halo_forge.verifiers.joining.braces import JAVA as LEXER
 from halo_forge.verifiers.joining.classes import ClassSyntax, join_classes
 from halo_forge.verifiers.joining.libraries import javatuples
@@ -27,10 +27,10 @@ _TOKEN = re.compile(
 )
 
 
-def names_of(source: str) -> Names:
+def names_of(source: str) -> SourceNames:
     """The file that javac wants for a source, and the class that starts it."""
     package = public = first = current = ""
-    starts: list[str] = []  # the classes with a main
+    with_main: list[str] = []
     depth = 0
     for token in _TOKEN.finditer(source):
         if token["brace"]:
@@ -42,9 +42,9 @@ def names_of(source: str) -> Names:
             first = first or current
             public = public or (current if token["public"] else "")
         elif token["main"] and depth == 1:
-            starts.append(current)
-    started = next((name for name in (public, "Main", *starts) if name in starts), public or first or "Main")
-    return Names(f"{public or first or 'Main'}.java", f"{package}{started}")
+            with_main.append(current)
+    main_class = next((name for name in (public, "Main", *with_main) if name in with_main), public or first or "Main")
+    return SourceNames(f"{public or first or 'Main'}.java", f"{package}{main_class}")
 
 
 _FEW_THREADS = ("-XX:+UseSerialGC", "-XX:ActiveProcessorCount=1", "-XX:-UsePerfData", "-Xshare:auto")
@@ -81,14 +81,15 @@ _SYNTAX = ClassSyntax(
     main=re.compile(r"(?:\b(?:public|static|final)\s+)*\bvoid\s+(main)\s*\([^)]*\)\s*(?:throws\s+[\w.,\s]+)?\{"),
     import_keywords=("import ",),
     import_line=re.compile(r"^[ \t]*import\s+[\w.*\s]+;", re.M),
-    test_mark=re.compile(
+    test_mark=re.compile(  # "@Test", "import org.junit"
         r"@(?:\w+\.)*(?:Test|ParameterizedTest)\b|\bimport\s+(?:static\s+)?(?:org\.junit|org\.testng|org\.hamcrest)\b"
     ),
 )
 # Removed everywhere, so that all classes are in the default package.
 _PACKAGE = re.compile(r"^[ \t]*package[ \t]+[\w.]+[ \t]*;", re.M)
-# Removed from the tests, because a file can have only one public class and the answer may have one.
+# The "public" of a top-level class. It is removed from the tests, because a file can have only one public class.
 _PUBLIC = re.compile(r"^public\s+(?=(?:(?:final|abstract|strictfp)\s+)*(?:class|interface|enum|record)\b)", re.M)
+# "final class Main"
 _TEST_CLASS = re.compile(r"^(?:(?:final|abstract|strictfp)\s+)*(?:class|enum|record)\s+(\w+)", re.M)
 # A class checks whether assertions are enabled only when it is initialised. The test classes are therefore initialised
 # first, before the answer can disable assertions.
@@ -107,7 +108,7 @@ class HaloForgeEnd {{
 """
 
 
-def _join(parts: Parts) -> Program:
+def _join(parts: ProgramParts) -> Program:
     prompt, answer, tests = (_PACKAGE.sub("", text, count=1) for text in (parts.prompt, parts.answer, parts.tests))
     tests = _PUBLIC.sub("", tests)
     source, main, _ = join_classes(replace(parts, prompt=prompt, answer=answer, tests=tests), _SYNTAX)
@@ -116,7 +117,7 @@ def _join(parts: Parts) -> Program:
         secret = parts.secret_name(name)  # the class was renamed if the answer has a class of the same name
         begin += f" begin({secret if f'class {secret}' in source else name}.class);"
     end = _END.format(begin=begin.strip(), main=main, marker=parts.marker)
-    return Program(source + end, Names(names_of(source).source, "HaloForgeEnd"), javatuples(source))
+    return Program(source + end, SourceNames(names_of(source).source, "HaloForgeEnd"), javatuples(source))
 
 
 JAVA = CompiledLanguage(

@@ -9,25 +9,25 @@ import re
 from dataclasses import replace
 
 from halo_forge.types import Language
-from halo_forge.verifiers.joining import JoinedTests, Names, Parts, Program, split_tests
+from halo_forge.verifiers.joining import JoinedTests, Program, ProgramParts, SourceNames, split_tests
 from halo_forge.verifiers.joining.braces import JAVASCRIPT as LEXER
 from halo_forge.verifiers.joining.declarations import Declaration, declarations, identifiers, remove_declarations
 from halo_forge.verifiers.toolchain import CompiledLanguage, Tool
 
 FAILED_ASSERTION = re.compile(rb"AssertionError|ERR_ASSERTION")
-_EXPORT = re.compile(
+_EXPORT = re.compile(  # "export " before a declaration, or a whole line such as "export { f };"
     r"^export\s+(?:default\s+)?(?=async\b|function\b|class\b|const\b|let\b|var\b)"
     r"|^export\s*(?:default\s+[\w$.]+|\{[^}]{0,999}\})[ \t]*;?[ \t]*$",
     re.M,
 )
-_IMPORT = re.compile(
+_IMPORT = re.compile(  # import what, { some } from "module"
     r"^[ \t]*+import\s++(?:(?:\*\s*+as\s++)?(?P<what>[\w$]+))?+\s*+,?+\s*+(?P<some>\{[^}]{0,999}\})?+"
     r"\s*+(?:\bfrom\s*+|=\s*+require\(\s*+)?(?P<module>'[^'\n]+'|\"[^\"\n]+\")(?:[ \t]*+\))?",
     re.M,
 )
-_CALLED = re.compile(r"(?<![\w$.])([\w$]+)\s*\(")
+_CALLED = re.compile(r"(?<![\w$.])([\w$]+)\s*\(")  # "f(", but not "a.f("
 _EXIT = re.compile(r"\s*process\s*\.\s*exit\b")
-# A declaration whose code does not run until it is called.
+# A declaration whose code does not run until it is called: "function f", "class A", "const f = (x) =>".
 _IS_FUNCTION = re.compile(
     r"\A\s*(?:(?:export|default|declare|abstract|async)\s+)*(?:function|class|interface|type|enum|namespace)\b"
     r"|=\s*(?:async\s*)?(?:function\b|class\b|[\w$]+\s*=>|\([^()]*(?:\([^()]*\)[^()]*)*\)\s*(?::[^=]*)?=>)"
@@ -57,7 +57,7 @@ load(process.argv[1]);
 """
 
 
-def join_script(parts: Parts, declaration: str = "") -> tuple[str, str]:
+def join_script(parts: ProgramParts, declaration: str = "") -> tuple[str, str]:
     """The complete script, with the tests in a separate block so that their names do not clash with the answer's.
 
     The tests' ``require`` is copied to a constant, because ``eval`` can hide a global variable. The constant is on the
@@ -81,18 +81,18 @@ def join_script(parts: Parts, declaration: str = "") -> tuple[str, str]:
     return f"{begin}{answer}\n{{ const require = {require}, console = require('console');\n{tests}\n;{end}\n}}\n", name
 
 
-def _without_examples(answer: str, parts: Parts) -> str:
+def _without_examples(answer: str, parts: ProgramParts) -> str:
     """An answer without its top-level statements that call the tested function or ``process.exit``.
 
     They correspond to a ``main`` in other languages: examples and tests, which may fail although the function is right.
     """
-    found = declarations(answer, LEXER)
+    statements = declarations(answer, LEXER)
     names = {parts.entry_point} if parts.entry_point else identifiers(parts.tests, LEXER)
-    tested = {name for one in found for name in one.names & names}
+    tested = {name for statement in statements for name in statement.names & names}
     callers: dict[str, set[str]] = {}
-    for one in found:
-        for called in _calls(one) if _IS_FUNCTION.search(one.head) else ():
-            callers.setdefault(called, set()).update(one.names)
+    for statement in statements:
+        for called in _calls(statement) if _IS_FUNCTION.search(statement.head) else ():
+            callers.setdefault(called, set()).update(statement.names)
     call_tested, pending = set(tested), list(tested)  # directly or through other functions
     while pending:
         new = callers.pop(pending.pop(), set()) - call_tested
@@ -101,13 +101,13 @@ def _without_examples(answer: str, parts: Parts) -> str:
 
     results: set[str] = set()  # variables that hold results of such calls
 
-    def is_example(one: Declaration) -> bool:
-        if _IS_FUNCTION.search(one.head) or one.names & tested:
+    def is_example(item: Declaration) -> bool:
+        if _IS_FUNCTION.search(item.head) or item.names & tested:
             return False
-        calls = not call_tested.isdisjoint(_calls(one)) or not results.isdisjoint(identifiers(one.text, LEXER))
+        calls = not call_tested.isdisjoint(_calls(item)) or not results.isdisjoint(identifiers(item.text, LEXER))
         if calls:
-            results.update(one.names)
-        return calls or _EXIT.match(one.head) is not None
+            results.update(item.names)
+        return calls or _EXIT.match(item.head) is not None
 
     return remove_declarations(answer, LEXER, is_example)
 
@@ -119,22 +119,22 @@ def _calls(declaration: Declaration) -> set[str]:
 def use_require(source: str) -> str:
     """`source` with ``require`` instead of ``import``, which is only allowed at the top level of a module."""
 
-    def require(found: re.Match[str]) -> str:
-        some = re.sub(r"\s+as\s+", ": ", found["some"] or "")
-        names = ", ".join(f"{what} = require({found['module']})" for what in (found["what"], some) if what)
-        return f"const {names}" if names else f"require({found['module']})"
+    def require(match: re.Match[str]) -> str:
+        some = re.sub(r"\s+as\s+", ": ", match["some"] or "")
+        names = ", ".join(f"{what} = require({match['module']})" for what in (match["what"], some) if what)
+        return f"const {names}" if names else f"require({match['module']})"
 
     return _IMPORT.sub(require, source)
 
 
 NODE_RUN = ("--max-old-space-size={heap_mb}", "--stack-size=65536", "--v8-pool-size=1", "--single-threaded-gc")
 _ENV = {"UV_THREADPOOL_SIZE": "1", "NO_COLOR": "1"}
-_MODULE = re.compile(r"^(?:import\b[^(\n]*[\"'{*\w]|export\b)", re.M)
+_MODULE = re.compile(r"^(?:import\b[^(\n]*[\"'{*\w]|export\b)", re.M)  # an import or export statement
 
 
-def _names(source: str) -> Names:
+def _names(source: str) -> SourceNames:
     """The file name, whose extension alone tells node whether the source is an ECMAScript module."""
-    return Names("main.mjs" if _MODULE.search(source) else "main.js")
+    return SourceNames("main.mjs" if _MODULE.search(source) else "main.js")
 
 
 def run_tests(script: str) -> tuple[str, ...]:
@@ -142,9 +142,9 @@ def run_tests(script: str) -> tuple[str, ...]:
     return "{node}", *NODE_RUN, "-e", _START, "{main}", script
 
 
-def _join(parts: Parts) -> Program:
+def _join(parts: ProgramParts) -> Program:
     script, name = join_script(replace(parts, answer=use_require(parts.answer)))
-    return Program(script, Names("main.js", name))
+    return Program(script, SourceNames("main.js", name))
 
 
 NODE = CompiledLanguage(

@@ -1,16 +1,17 @@
-"""Running PHP. Here "compiled" means that the syntax is correct."""
+"""How PHP programs are checked, joined with their tests, and run. Here "compiled" means that the syntax is correct."""
 
 import re
 from dataclasses import replace
 
 from halo_forge.types import Language
-from halo_forge.verifiers.joining import JoinedTests, Names, Parts, Program
+from halo_forge.verifiers.joining import JoinedTests, Program, ProgramParts, SourceNames
 from halo_forge.verifiers.joining.braces import Lexer
 from halo_forge.verifiers.toolchain import CompiledLanguage, Tool
 
+# The patterns match comments, and strings in double and single quotes.
 _LEXER = Lexer(r"(?:#(?!\[)|//)[^\n]*|/\*.*?(?:\*/|\Z)", r'"(?:[^"\\]|\\.)*"?', r"'(?:[^'\\]|\\.)*'?")
-_OPENS = re.compile(r"<\?(?:php\b|=)")
-_TAG = re.compile(r"\A\s*<\?php\b|\?>\s*\Z")
+_OPENS = re.compile(r"<\?(?:php\b|=)")  # <?php or <?=
+_TAG = re.compile(r"\A\s*<\?php\b|\?>\s*\Z")  # <?php at the start of a text, or ?> at its end
 _TO_STDERR = ("-d", "display_errors=stderr", "-d", "log_errors=0")  # warnings are not the program's output
 
 
@@ -19,7 +20,7 @@ def _complete(source: str) -> str:
     return source if _OPENS.search(source) else f"<?php {source}"
 
 
-def _join(parts: Parts) -> Program:
+def _join(parts: ProgramParts) -> Program:
     prompt, answer, tests = (_TAG.sub("", text) for text in (parts.prompt, parts.answer, parts.tests))
     parts = replace(parts, prompt=prompt, answer=answer, tests=tests).normalized(_LEXER)
     if parts.is_completion:
@@ -27,7 +28,7 @@ def _join(parts: Parts) -> Program:
     else:
         answer = parts.prompt_helpers(_LEXER) + parts.answer
     tests = parts.distinct_tests(answer, _LEXER)
-    return Program(f"<?php {answer}\n{tests}\necho '{parts.marker}';\n", Names("main.php"))
+    return Program(f"<?php {answer}\n{tests}\necho '{parts.marker}';\n", SourceNames("main.php"))
 
 
 PHP = CompiledLanguage(

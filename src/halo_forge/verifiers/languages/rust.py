@@ -14,7 +14,7 @@ from pathlib import Path
 
 from halo_forge.errors import JudgeError, ToolchainError
 from halo_forge.types import Language
-from halo_forge.verifiers.joining import JoinedTests, Names, Parts, Program, prompt_imports
+from halo_forge.verifiers.joining import JoinedTests, Program, ProgramParts, SourceNames, prompt_imports
 from halo_forge.verifiers.joining.braces import RUST
 from halo_forge.verifiers.joining.declarations import declarations, identifiers
 from halo_forge.verifiers.toolchain import CompiledLanguage, Tool
@@ -24,9 +24,9 @@ _MAIN = re.compile(r"(?:\bpub\s+)?\bfn\s+main\s*\(\s*\)[^{;]*\{")
 _ASSERTION = re.compile(r"(?<![\w:])(?:debug_)?(assert(?:_eq|_ne)?)\s*!")
 # A function with its attributes, which may include #[test].
 _TEST = re.compile(r"((?:#\[[^\]]*\]\s*(?://[^\n]*\n\s*)*)+)(?:pub\s+)?fn\s+(\w+)\s*\(\s*\)([^{;]*)\{")
-_MODULE = re.compile(r"\s*(?:pub\s+)?mod\s+(\w+)")
-_USE = re.compile(r"^use\s+(?:::)?(\w+)([^;]{0,499});", re.M)
-_PATH = re.compile(r"\b(\w+)\s*::")
+_MODULE = re.compile(r"\s*(?:pub\s+)?mod\s+(\w+)")  # "mod tests"
+_USE = re.compile(r"^use\s+(?:::)?(\w+)([^;]{0,499});", re.M)  # "use rand::Rng;": the crate, and the rest
+_PATH = re.compile(r"\b(\w+)\s*::")  # "regex" in regex::Regex
 _STANDARD_CRATES = ("std", "core", "alloc", "crate", "self", "super")
 # Print the marker only after the tests have returned, so that a panic does not print it. The standard library gets a
 # secret name, which the answer can't redefine.
@@ -36,36 +36,37 @@ fn main() {result} {{ let ended = {tests}(); {std}::println!("{marker}"); ended 
 """
 
 
-def join(parts: Parts, *, has_crates: bool = True) -> Program:
+def join(parts: ProgramParts, *, has_crates: bool = True) -> Program:
     """The complete program, whose ``main`` calls the ``main`` of the tests, or else each ``#[test]`` function.
 
     Args:
         has_crates: whether crates other than the standard ones are available.
     """
-    crates = {found[1] for found in _USE.finditer(parts.prompt)}.difference(_STANDARD_CRATES)
+    crates = {match[1] for match in _USE.finditer(parts.prompt)}.difference(_STANDARD_CRATES)
     needed = crates.intersection(_PATH.findall(RUST.mask_literals(parts.tests)))
     if needed and not has_crates:
         raise JudgeError(f"the tests need crates, which rustc alone has not: {', '.join(sorted(needed))}")
     parts = parts.normalized(RUST)
     answer = _answer(parts)
     tests = _with_main(parts.distinct_tests(answer, RUST))
-    body = RUST.find_function(tests, _MAIN)
-    if body is None:
+    main = RUST.find_function(tests, _MAIN)
+    if main is None:
         raise JudgeError("the tests have no main function, and no #[test]")
+    start, brace, _ = main
     name, std = parts.secret_name("halo_forge_tests"), parts.secret_name("halo_forge_std")
-    result = "".join(tests[body[0] : body[1]].partition("->")[1:])
-    tests = f"{tests[: body[0]]}fn {name}() {result}{tests[body[1] :]}"
+    result = "".join(tests[start:brace].partition("->")[1:])  # "-> Result<…>", if main has a return type
+    tests = f"{tests[:start]}fn {name}() {result}{tests[brace:]}"
     tests = _ASSERTION.sub(rf"{std}::\1!", tests)  # not the answer's macro of that name
     end = _END.format(marker=parts.marker, tests=name, std=std, result=result)
-    return Program(f"{answer}\n{tests}{end}", Names("main.rs"))
+    return Program(f"{answer}\n{tests}{end}", SourceNames("main.rs"))
 
 
 def _with_main(tests: str) -> str:
     """The tests with an added ``main`` that calls each ``#[test]`` function, if there are any."""
     calls = []
-    for one in declarations(tests, RUST):
-        module = _MODULE.match(one.head)
-        for attributes, function, result in _TEST.findall(one.text):
+    for declaration in declarations(tests, RUST):
+        module = _MODULE.match(declaration.head)
+        for attributes, function, result in _TEST.findall(declaration.text):
             name = function if module is None else f"{module[1]}::{function}"
             if "#[test]" not in attributes:
                 continue
@@ -76,11 +77,11 @@ def _with_main(tests: str) -> str:
     if not calls:
         return tests
     tests = tests.replace("#[cfg(test)]", "")
-    tests = _TEST.sub(lambda found: f"pub fn {found[2]}(){found[3]}{{" if "#[test]" in found[1] else found[0], tests)
+    tests = _TEST.sub(lambda match: f"pub fn {match[2]}(){match[3]}{{" if "#[test]" in match[1] else match[0], tests)
     return f"{tests}\nfn main() {{ {' '.join(calls)} }}\n"
 
 
-def _answer(parts: Parts) -> str:
+def _answer(parts: ProgramParts) -> str:
     prompt = _without_unused_crates(parts.prompt, parts.continued, parts.prompt)
     if parts.is_completion:
         return RUST.remove_function("".join(replace(parts, prompt=prompt).complete_function(RUST)), _MAIN)
@@ -96,9 +97,9 @@ def _without_unused_crates(text: str, program: str, prompt: str) -> str:
     """`text` without the prompt's imports from crates that `program` never uses, which may not be installed."""
     used = identifiers(_USE.sub("", program), RUST)
 
-    def keep(found: re.Match[str]) -> str:
-        is_used = not used.isdisjoint((found[1], *re.findall(r"\w+", found[2])))
-        return found[0] if is_used or found[1] in _STANDARD_CRATES or found[0] not in prompt else ""
+    def keep(match: re.Match[str]) -> str:
+        is_used = not used.isdisjoint((match[1], *re.findall(r"\w+", match[2])))
+        return match[0] if is_used or match[1] in _STANDARD_CRATES or match[0] not in prompt else ""
 
     return _USE.sub(keep, text)
 
@@ -122,19 +123,19 @@ export RUSTFLAGS="--cap-lints=allow -C linker=$cc"
 """
 
 
-def _resolve_rustup(found: Path) -> Path:
+def _resolve_rustup(on_path: Path) -> Path:
     """The real path of a tool, because PATH often has rustup's launcher, which needs the user's home directory."""
     sysroot = subprocess.run(
-        [found.with_name("rustc"), "--print", "sysroot"],
+        [on_path.with_name("rustc"), "--print", "sysroot"],
         capture_output=True,
         text=True,
         timeout=60,
         check=False,
         env=os.environ | {"RUST_BACKTRACE": "0"},
     )
-    tool = Path(sysroot.stdout.strip(), "bin", found.name)
+    tool = Path(sysroot.stdout.strip(), "bin", on_path.name)
     if sysroot.returncode != 0 or not tool.is_file():
-        raise ToolchainError(f"{found} does not work: {sysroot.stderr.strip() or 'it has no toolchain'}")
+        raise ToolchainError(f"{on_path} does not work: {sysroot.stderr.strip() or 'it has no toolchain'}")
     return tool
 
 

@@ -5,7 +5,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from halo_forge.types import Language
-from halo_forge.verifiers.joining import JoinedTests, Names, Parts, Program
+from halo_forge.verifiers.joining import JoinedTests, Program, ProgramParts, SourceNames
 from halo_forge.verifiers.languages.javascript import FAILED_ASSERTION, NODE, NODE_RUN, join_script, run_tests
 from halo_forge.verifiers.toolchain import CompiledLanguage, Tool
 
@@ -14,10 +14,10 @@ from halo_forge.verifiers.toolchain import CompiledLanguage, Tool
 _REQUIRE = re.compile(r"^[ \t]*declare\s+(?:var|const|let|function)\s+require\b[^\n]*$", re.M)
 
 
-def _join(parts: Parts) -> Program:
+def _join(parts: ProgramParts) -> Program:
     parts = replace(parts, tests=_REQUIRE.sub("", parts.tests), answer=_REQUIRE.sub("", parts.answer))
     script, name = join_script(parts, "declare const {name}: any; ")
-    return Program(script, Names("main.ts", name))
+    return Program(script, SourceNames("main.ts", name))
 
 
 TSC = CompiledLanguage(

@@ -28,7 +28,7 @@ _MAX_INPUT_BYTES = 4 * 1024 * 1024  # of a batch; forks have them in their memor
 _MAX_BATCH_S = 1.0
 _SHARE_OF_LIMIT = 0.5  # of the time and memory limits; a run that uses more is repeated alone
 _SIGNALLED = 128  # the exit code of a killed process is this plus the signal
-# Programs with these words could notice their parent, the limit on processes, or a port that an earlier run has used.
+# Programs that mention these could notice their parent, the limit on processes, or a port that an earlier run has used.
 _NEVER_BATCHED = ("getppid", "getpgid", "getsid", "kill", "fork", "socket", "subprocess", "multiprocessing", "/proc")
 
 
@@ -45,14 +45,14 @@ class BatchedCases:
     ) -> None:
         """Prepare to run the program `source` on the problem's cases, in batches where possible.
 
-        `run_command` runs a batch, given `command` in the mode ``batch``. `run_alone` runs a single case.
+        `run_command` runs a batch, which is `command` with the inputs as payload. `run_alone` runs a single case.
         """
         self._cases = problem.cases
         self._command = replace(command, argv=(*command.argv, PAYLOAD_FD))
         self._run_command, self._run_alone = run_command, run_alone
         self._size = _FIRST_SIZE if problem.stop_at_first_failure else _MAX_CASES
         self._is_enabled = speedups_enabled() and not any(
-            word in f"{problem.preamble}{source}" for word in _NEVER_BATCHED
+            name in f"{problem.preamble}{source}" for name in _NEVER_BATCHED
         )
         # The first case shows whether the program parses and the preamble works. What a program prints for an example
         # may be shown to the model, so it must not find the other inputs in its memory.
@@ -61,7 +61,7 @@ class BatchedCases:
             for number, case in enumerate(self._cases, 1)
             if problem.wants_errors and hides_nothing(problem, case)
         )
-        self._last_alone = max(shown, default=1)
+        self._last_alone = max(shown, default=1)  # the cases up to this number are not batched
         self._done = 0
         self._results: deque[Execution] = deque()
 
@@ -98,22 +98,22 @@ class BatchedCases:
 
 def _read_runs(result: bytes, max_runs: int) -> Iterator[Execution]:
     """The runs whose results in a batch's report are complete."""
-    at = len(PARSED)
+    offset = len(PARSED)
     for _ in range(max_runs if result.startswith(PARSED) else 0):
         try:
-            code, cpu_s, wall_s, peak_kb, out_bytes, err_bytes = HEADER.unpack_from(result, at)
+            code, cpu_s, wall_s, peak_kb, out_bytes, err_bytes = HEADER.unpack_from(result, offset)
         except struct.error:
             return
-        start = at + HEADER.size
-        at = start + out_bytes + err_bytes
-        if at > len(result):
+        start = offset + HEADER.size
+        offset = start + out_bytes + err_bytes
+        if offset > len(result):
             return
         code = code if code >= 0 else _SIGNALLED - code
         yield Execution(
             exit_code=code,
             signal=code - _SIGNALLED if 0 < code - _SIGNALLED <= signal.SIGRTMAX else None,
             stdout=result[start : start + out_bytes],
-            stderr=result[start + out_bytes : at],
+            stderr=result[start + out_bytes : offset],
             cpu_s=cpu_s,
             wall_s=wall_s,
             peak_rss_mb=peak_kb / 1024,

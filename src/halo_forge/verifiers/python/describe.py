@@ -1,8 +1,9 @@
-"""Describes a Python environment and compiles programs for it. The environment's own interpreter runs this file.
+"""A script that describes the Python environment of ``--python``, and compiles the sandbox's programs for it.
 
-Reads sources from standard input, as a JSON object by path, and prints a JSON object: the version and paths of Python,
-the installed packages, and the bytecode. A Python that is too old prints only its name and version, for the error
-message. So this file imports nothing from halo-forge, and uses no syntax that is newer than Python 3.7.
+`interpreter.find_interpreter` runs it with that environment's own Python. It reads sources from standard input, as a
+JSON object by path, and prints a JSON object: the version and paths of Python, the installed packages, and the
+bytecode. A Python that is too old prints only its name and version, for the error message. So this file imports nothing
+from halo-forge, and uses no syntax that is newer than Python 3.7.
 """
 
 from __future__ import annotations
@@ -31,9 +32,9 @@ def _describe(sources: Mapping[str, str]) -> dict[str, Any]:
     standard = set(sys.path)
     site.main()  # adds the directories of installed packages, and runs their .pth files
     packages: dict[str, str] = {}
-    for found in distributions():
-        name = re.sub("[-_.]+", "-", found.metadata["Name"] or "").lower()
-        packages.setdefault(name, found.version)
+    for distribution in distributions():
+        name = re.sub("[-_.]+", "-", distribution.metadata["Name"] or "").lower()
+        packages.setdefault(name, distribution.version)
     return {
         "executable": sys.executable,
         "prefixes": [sys.prefix, sys.base_prefix, sys.base_exec_prefix],

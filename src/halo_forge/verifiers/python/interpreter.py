@@ -110,7 +110,7 @@ def find_interpreter(typed: str, title: str | None = None) -> Interpreter:
     if not os.access(python, os.X_OK) or not python.name.startswith("python"):  # never start anything else
         raise ToolchainError(f"{option}: there is no Python ({python}); name an environment (python3 -m venv ENV)")
     try:
-        found = subprocess.run(
+        completed = subprocess.run(
             [python, "-I", "-S", "-B", describe.__file__],
             input=json.dumps(sources()),
             capture_output=True,
@@ -118,7 +118,7 @@ def find_interpreter(typed: str, title: str | None = None) -> Interpreter:
             timeout=_TIMEOUT_S,
             check=True,
         )
-        description = json.loads(found.stdout)
+        description = json.loads(completed.stdout)
         implementation, version = description["implementation"], description["version"]
     except subprocess.CalledProcessError as error:
         reason = last_line(error.stderr.encode()) or f"exit status {error.returncode}"
@@ -170,15 +170,15 @@ def _read_only(executable: Path, prefixes: Iterable[str], directories: Iterable[
 
 def _links(path: Path) -> Iterator[Path]:
     """The symbolic links that are followed to open an existing file."""
-    at, rest = Path("/"), list(path.parts[1:])
-    while rest:
-        name = rest.pop(0)
+    current, names = Path("/"), list(path.parts[1:])
+    while names:
+        name = names.pop(0)
         if name == "..":
-            at = at.parent
-        elif (at / name).is_symlink():
-            yield at / name
-            target = (at / name).readlink()
-            rest = [*target.parts[target.is_absolute() :], *rest]
-            at = Path("/") if target.is_absolute() else at
+            current = current.parent
+        elif (current / name).is_symlink():
+            yield current / name
+            target = (current / name).readlink()
+            names = [*target.parts[target.is_absolute() :], *names]
+            current = Path("/") if target.is_absolute() else current
         else:
-            at /= name
+            current /= name

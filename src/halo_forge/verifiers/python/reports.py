@@ -1,4 +1,4 @@
-"""Reads the report of a Python suite's tester (`inside.record`), and turns it into a verdict."""
+"""Reads the report that the tests' process (the tester) wrote in the sandbox, and turns it into a verdict."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from halo_forge.sandbox.base import ResourceLimits
 from halo_forge.types import Execution, JSONObject, KilledBy, Outcome, Verdict
 from halo_forge.verifiers.base import SIGKILL, SIGXCPU, VerdictBuilder, failure
 
-_FAILURES = (Outcome.WRONG_ANSWER, Outcome.RUNTIME_ERROR, Outcome.MEMORY_LIMIT)  # accepted without the nonce
+_FAILURES = (Outcome.WRONG_ANSWER, Outcome.RUNTIME_ERROR, Outcome.MEMORY_LIMIT)  # no one gains by forging these
 
 
 def read_report(result: bytes, nonce: str | None) -> JSONObject:
@@ -29,7 +29,7 @@ def read_report(result: bytes, nonce: str | None) -> JSONObject:
             report |= json.loads(line)
         if report.get("word") == nonce:
             break
-    else:
+    else:  # the tester did not finish, so only a failure is believed
         if report.get("outcome") not in _FAILURES:
             report.pop("outcome", None)
         report |= {"by_end": False, "signal": None, "detail": str(report.get("detail", ""))}
@@ -37,6 +37,7 @@ def read_report(result: bytes, nonce: str | None) -> JSONObject:
 
 
 def suite_verdict(execution: Execution, report: JSONObject, limits: ResourceLimits, builder: VerdictBuilder) -> Verdict:
+    """The verdict on a run of a suite; `inside.record` writes the keys of `report`."""
     if report.get("outcome") == Outcome.JUDGE_ERROR:
         raise JudgeError(report["detail"])
     if report.get("parsed") is not True:

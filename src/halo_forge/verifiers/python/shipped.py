@@ -85,7 +85,7 @@ START_ZYGOTE = (  # defines the same global names as START
     "words = sys.modules['zygote.forking']"
     f".wait_for_job(int(sys.argv.pop())); entry(words[0])(words)"
 )
-"""The code for ``python -c`` that starts the zygote.
+"""The code for ``python -c`` that starts the zygote, the prestarted Python that is forked for each sample.
 
 Its arguments are the names of further modules of the package to load, and the number of its control socket.
 """
@@ -99,12 +99,12 @@ def archive() -> bytes:
 
 def sources() -> dict[str, str]:
     """The source of halo-forge's programs for the sandbox, by path, to be compiled by another version of Python."""
-    found = {}
+    by_path = {}
     for package, modules in ((f"halo_forge.verifiers.{_PACKAGE}", _MODULES), (ZYGOTE_PACKAGE, ZYGOTE)):
         for name in modules:
             content = resources.files(package).joinpath(f"{name}.py").read_text(encoding="utf-8")
-            found[f"{package.rpartition('.')[2]}/{name}.py"] = content
-    return found
+            by_path[f"{package.rpartition('.')[2]}/{name}.py"] = content
+    return by_path
 
 
 @functools.cache

@@ -1,6 +1,6 @@
-"""Analyses and compiles a Python suite outside the sandbox, once for all samples of a problem.
+"""Analyses and compiles a problem's Python tests (its suite) on the host, once for all samples of the problem.
 
-No code of the suite is executed here.
+No code of the suite is executed here. That is left to the tester, the sandboxed process in `inside.judging`.
 """
 
 from __future__ import annotations
@@ -31,9 +31,9 @@ MAY_NEED_ONE_PROCESS = frozenset({Outcome.WRONG_ANSWER, Outcome.RUNTIME_ERROR, O
 warnings.filterwarnings("ignore", category=SyntaxWarning, module="^/tests$")
 warnings.filterwarnings("ignore", category=SyntaxWarning, module="^(prompt|preamble)$")
 
-_DEFINES_TESTS = re.compile(r"^\s*(async +)?def +test", re.MULTILINE)
-_PYTEST_FIXTURES = re.compile(r"^def (setup|teardown)_(function|module)\b", re.MULTILINE)
-_SHARES_PROCESS = re.compile(
+_DEFINES_TESTS = re.compile(r"^\s*(async +)?def +test", re.MULTILINE)  # "def test_add"
+_PYTEST_FIXTURES = re.compile(r"^def (setup|teardown)_(function|module)\b", re.MULTILINE)  # "def setup_module"
+_SHARES_PROCESS = re.compile(  # calls such as "patch(", fixtures such as "capsys", assignments such as "sys.stdin ="
     r"\b(patch(\.\w+)?|seed|chdir|putenv|redirect_std\w+|assertLogs|assertWarns\w*|warns|catch_warnings|gcf|gca"
     r"|addHandler|signature|getsource|setlocale|getcontext)\("
     r"|\b(monkeypatch|mocker|capsys|capfd|caplog|recwarn|await|asyncio)\b"
@@ -80,6 +80,8 @@ def _shared_state_uses(tests: str) -> tuple[str, ...]:
 
 
 class _InspectedSuite(AssertionSuite):
+    """A suite that is compiled on the host, and notes whether it is free of lasting side effects."""
+
     def __init__(self, payload: JSONObject, directories: tuple[str, ...]) -> None:
         self.is_repeatable = True
         self._directories = directories

@@ -52,7 +52,7 @@ from halo_forge.verifiers.python.suites import (
 )
 from halo_forge.verifiers.special_judge import checker_of, judge_interactive
 
-_IN_PREAMBLE = b"started preamble"
+_IN_PREAMBLE = b"started preamble"  # the result of a run that ended in the problem's preamble
 _PREAMBLE = "preamble.py"
 _MAX_WAITING_S = 60.0
 _NO_FILES: Mapping[str, bytes] = MappingProxyType({})
@@ -187,7 +187,7 @@ class PythonVerifier:
         nonce = secrets.token_hex(16) if problem.in_process else None
         payload = {**suite_fields(*parts), "code": code, "form": form, "framework": framework, "word": nonce}
         payload["stop_at_first_failure"] = problem.stop_at_first_failure
-        modules = self._pytest() if framework is Framework.PYTEST else suite
+        attachment = self._pytest() if framework is Framework.PYTEST else suite
         limits = self._limits(problem, f"{code}{problem.tests}")
         if problem.in_process:
             # Suites with threads and sockets often wait forever for a wrong answer, and some have limits of minutes.
@@ -196,7 +196,7 @@ class PythonVerifier:
         command = self._command(
             ("in-process" if problem.in_process else "suite", PAYLOAD_FD, RESULT_FD),
             limits,
-            payload=json.dumps(payload).encode() + b"\n" + modules,
+            payload=json.dumps(payload).encode() + b"\n" + attachment,
             zygote=self._zygote if is_forked else None,
         )
         execution = self._run(replace(command, uses_server=True) if is_forked and is_repeatable else command)

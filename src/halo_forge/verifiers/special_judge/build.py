@@ -33,7 +33,7 @@ _BUILD_AND_PACK = 'result=$1 made=$2; shift 2; "$@" >&2 && exec tar -cf "$result
 _ARCHIVE = "made.tar"
 _CALLER = "call_function.py"
 _TIME_FACTOR = 3  # times the limit for compiling an answer; testlib.h alone takes a third of that limit
-_IN_MEMORY, _CACHE_BYTES = 256, 1 << 30
+_IN_MEMORY, _CACHE_BYTES = 256, 1 << 30  # number of builds kept in memory, and size of the cache on disk
 
 
 class _BuildError(JudgeError):
@@ -41,7 +41,7 @@ class _BuildError(JudgeError):
 
 
 @dataclass(slots=True)
-class _Built:
+class _CachedBuild:
     """The outcome of one build. Other threads wait for the one that holds the lock."""
 
     lock: threading.Lock = field(default_factory=threading.Lock)
@@ -54,8 +54,8 @@ _builds = itertools.count()
 
 
 @functools.lru_cache(_IN_MEMORY)
-def _built(digest: str) -> _Built:
-    return _Built()
+def _cached_build(digest: str) -> _CachedBuild:
+    return _CachedBuild()
 
 
 def check_tools(checker: Checker) -> None:
@@ -142,7 +142,7 @@ def _build(context: JudgeContext, compiler: Command, product: str, versions: str
     sources = {name: hashlib.sha256(content).hexdigest() for name, content in compiler.files.items()}
     digest = json.dumps([compiler.argv, sources, versions], sort_keys=True)
     with _lookup_lock:
-        built = _built(digest)
+        built = _cached_build(digest)
     with built.lock:
         if built.files is None and built.error is None:
             try:

@@ -11,7 +11,7 @@ import runpy
 import sys
 
 # The HardTests judge imports sys and json for this function, and accepts any true value.
-_OF_HARDTESTS = "output_judging_function"
+_HARDTESTS_FUNCTION = "output_judging_function"
 
 
 def main() -> int:
@@ -32,7 +32,7 @@ def main() -> int:
     except EOFError:  # raised by input()
         sys.stderr.write("the program ended before the dialogue did")
         return 43
-    if name == _OF_HARDTESTS and not isinstance(is_right, tuple):  # (False, reason) would count as true
+    if name == _HARDTESTS_FUNCTION and not isinstance(is_right, tuple):  # (False, reason) would count as true
         is_right = bool(is_right)
     if is_right is None or isinstance(is_right, (str, tuple, list, dict)):
         raise TypeError(f"{name} returned {is_right!r:.80}, and not True or False")

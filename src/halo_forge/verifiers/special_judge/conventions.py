@@ -1,7 +1,7 @@
 """Calls a checker or an interactor as its convention says, and reads its verdict.
 
-Sources: the ICPC problem package format (legacy and 2025-09), testlib.h, and the checkers of open-r1/codeforces.
-Anything less than full points is a wrong answer.
+A convention fixes the arguments and the exit statuses. Sources: the ICPC (Kattis) problem package format (legacy and
+2025-09), testlib.h, and the checkers of open-r1/codeforces. Anything less than full points is a wrong answer.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ _WITH_FEEDBACK = (
 _WITH_OUTFILE = 'result=$1; shift; "$@"; status=$?; if [ -f outfile ]; then cat outfile >"$result"; fi; exit $status'
 _TESTLIB_WRONG = (1, 2, 4, 8)  # wrong answer, presentation error, output left over, early end of file
 _TESTLIB_POINTS = 7
-_POINTS = re.compile(r"(?:points )?(\d+(?:\.\d+)?)")
+_POINTS = re.compile(r"(?:points )?(\d+(?:\.\d+)?)")  # "points 12.5 …", the start of testlib's message
 _CRASH = re.compile(rb"Traceback \(most recent call last\)|Exception in thread|  File \"")  # these exit with 1 too
 _NUMBER = re.compile(r"[+-]?(?:\d+\.?\d*|\.\d+)(?:[eE][+-]?\d+)?")
 _OPEN_R1_FULL_POINTS = (1, 100)  # its checkers use both scales

@@ -1,4 +1,4 @@
-"""Runs a program and an interactor at the same time, in two sandboxes, with crossed pipes between them.
+"""Runs the answer and the interactor in two sandboxes, each reading what the other writes.
 
 The order of verdicts is that of problemtools, the reference implementation of the ICPC problem package format.
 """
@@ -97,15 +97,15 @@ def _run_both(context: JudgeContext, program: Command, interactor: Command) -> D
     """
     with ExitStack() as stack:
         to_program, to_interactor = (_Pipe(stack) for _ in range(2))
-        first = threading.Lock()
+        first = threading.Lock()  # the side that ends first gets it
 
-        def run(command: Command, reads: _Pipe, writes: _Pipe) -> tuple[Execution, bool]:
+        def run(command: Command, incoming: _Pipe, outgoing: _Pipe) -> tuple[Execution, bool]:
             try:
-                execution = context.run(replace(command, streams=(reads.out.fileno(), writes.into.fileno())))
+                execution = context.run(replace(command, streams=(incoming.reader.fileno(), outgoing.writer.fileno())))
                 return execution, first.acquire(blocking=False)
             finally:
-                writes.into.close()
-                while reads.out.read(_CHUNK):
+                outgoing.writer.close()
+                while incoming.reader.read(_CHUNK):
                     pass
 
         with ThreadPoolExecutor(1, "interactor") as thread:
@@ -118,6 +118,6 @@ class _Pipe:
     """A pipe that is closed with `stack`."""
 
     def __init__(self, stack: ExitStack) -> None:
-        out, into = os.pipe()
-        self.out = stack.enter_context(os.fdopen(out, "rb", buffering=0))
-        self.into = stack.enter_context(os.fdopen(into, "wb", buffering=0))
+        reader, writer = os.pipe()
+        self.reader = stack.enter_context(os.fdopen(reader, "rb", buffering=0))
+        self.writer = stack.enter_context(os.fdopen(writer, "wb", buffering=0))
