@@ -199,6 +199,12 @@ def fast_linking(compiler: str, source: str, *omitted: str) -> PrecompileSpec:
     )
 
 
+def with_compiler(gcc: CompiledLanguage, compiler: Tool, *arguments: str) -> CompiledLanguage:
+    """The toolchain `gcc` with another compiler, which gets `arguments` after the flags and none of gcc's speed-ups."""
+    command = (f"{{{compiler.name}}}", ONLINE_JUDGE, "{flags}", *arguments)
+    return replace(gcc, tools=(compiler,), compile=command, headers=None, warm=None)
+
+
 ONLINE_JUDGE = "-DONLINE_JUDGE"  # as on contest judges; without it, many archived programs read their input from a file
 _SELF_TEST = '#include <stdio.h>\nint main(void) { puts("ready"); return 0; }\n'
 
@@ -222,30 +228,9 @@ GCC = CompiledLanguage(
     self_test=_SELF_TEST,
     tests=JoinedTests(partial(join, headers=C_HEADERS, source_name="main.c"), FAILED_ASSERTION, empty=NO_TESTS),
 )
-CLANG = replace(
-    GCC,
-    tools=(Tool("clang", "apt install clang"),),
-    compile=("{clang}", ONLINE_JUDGE, "{flags}", "-o", "program", "{source}", "{libraries}", "-lm"),
-    headers=None,
-    warm=None,
-)
-MINGW = replace(
-    GCC,
-    tools=(Tool("x86_64-w64-mingw32-gcc", "apt install gcc-mingw-w64-x86-64"),),
-    compile=(
-        "{x86_64-w64-mingw32-gcc}",
-        ONLINE_JUDGE,
-        "{flags}",
-        "-o",
-        "program.exe",
-        "{source}",
-        "{libraries}",
-        "-lm",
-    ),
-    headers=None,
-    warm=None,
-    product="",
-    run=(),
-)
+CLANG = with_compiler(GCC, Tool("clang", "apt install clang"), "-o", "program", "{source}", "{libraries}", "-lm")
+_MINGW_GCC = Tool("x86_64-w64-mingw32-gcc", "apt install gcc-mingw-w64-x86-64")
+_MINGW_ARGUMENTS = ("-o", "program.exe", "{source}", "{libraries}", "-lm")
+MINGW = replace(with_compiler(GCC, _MINGW_GCC, *_MINGW_ARGUMENTS), product="", run=())  # it only compiles
 
 TOOLCHAINS = {"gcc": GCC, "clang": CLANG, "mingw": MINGW}

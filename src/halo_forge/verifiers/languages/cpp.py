@@ -30,30 +30,10 @@ GCC = CompiledLanguage(
         partial(c.join, headers=c.CPP_HEADERS, source_name="main.cpp"), c.FAILED_ASSERTION, empty=c.NO_TESTS
     ),
 )
-CLANG = replace(
-    GCC,
-    tools=(Tool("clang++", "apt install clang"),),
-    compile=("{clang++}", c.ONLINE_JUDGE, "{flags}", "-o", "program", "{source}", "{libraries}", "-pthread"),
-    headers=None,
-    warm=None,
-)
-MINGW = replace(
-    GCC,
-    tools=(Tool("x86_64-w64-mingw32-g++", "apt install g++-mingw-w64-x86-64"),),
-    compile=(
-        "{x86_64-w64-mingw32-g++}",
-        c.ONLINE_JUDGE,
-        "{flags}",
-        "-static",
-        "-o",
-        "program.exe",
-        "{source}",
-        "{libraries}",
-    ),
-    headers=None,
-    warm=None,
-    product="",
-    run=(),
-)
+_CLANG = Tool("clang++", "apt install clang")
+CLANG = c.with_compiler(GCC, _CLANG, "-o", "program", "{source}", "{libraries}", "-pthread")
+_MINGW_GCC = Tool("x86_64-w64-mingw32-g++", "apt install g++-mingw-w64-x86-64")
+_MINGW_ARGUMENTS = ("-static", "-o", "program.exe", "{source}", "{libraries}")
+MINGW = replace(c.with_compiler(GCC, _MINGW_GCC, *_MINGW_ARGUMENTS), product="", run=())  # it only compiles
 
 TOOLCHAINS = {"gcc": GCC, "clang": CLANG, "mingw": MINGW}
