@@ -20,7 +20,7 @@ from importlib.util import MAGIC_NUMBER
 from pathlib import Path
 
 from halo_forge.errors import ToolchainError, last_line, quote_path
-from halo_forge.sandbox.base import CONTROL_FD, Command, ResourceLimits, Zygote
+from halo_forge.sandbox.base import CONTROL_FD, Command, Zygote
 from halo_forge.sandbox.environment import PATH
 from halo_forge.sandbox.zygote.archive import zipped
 from halo_forge.verifiers.python import describe
@@ -30,6 +30,7 @@ from halo_forge.verifiers.python.shipped import (
     START,
     START_ZYGOTE,
     VISIBLE_INSIDE,
+    ZYGOTE_LIMITS,
     archive,
     install_prefix,
     refuse_home,
@@ -37,7 +38,6 @@ from halo_forge.verifiers.python.shipped import (
 )
 
 _TIMEOUT_S = 120
-_LIMITS = ResourceLimits(cpu_s=60, memory_mb=1024, output_bytes=65536, file_mb=1, tmp_mb=1, processes=16)
 _ENV = {"PYTHONHASHSEED": "0"}
 # Numerical libraries start a thread for each CPU, and each thread reserves part of the program's limited memory.
 _ONE_THREAD = dict.fromkeys(("OPENBLAS_NUM_THREADS", "OMP_NUM_THREADS", "MKL_NUM_THREADS", "NUMEXPR_NUM_THREADS"), "1")
@@ -82,7 +82,7 @@ class Interpreter:
         python = (str(self.executable), "-s", "-c")  # import nothing from the user's home
         start = Command(
             argv=(*python, START_ZYGOTE, *modules, CONTROL_FD),
-            limits=_LIMITS,
+            limits=ZYGOTE_LIMITS,
             files={ARCHIVE: self.archive},
             read_only=self.read_only,
             env={**self.env, BIND_NOW: "1"},

@@ -10,7 +10,7 @@ from halo_forge.sandbox.base import ResourceLimits
 from halo_forge.types import Execution, JSONObject, KilledBy, Outcome, Verdict
 from halo_forge.verifiers.base import SIGKILL, SIGXCPU, VerdictBuilder, failure
 
-_FAILURES = (Outcome.WRONG_ANSWER, Outcome.RUNTIME_ERROR, Outcome.MEMORY_LIMIT)  # no one gains by forging these
+_FAILURES = (Outcome.WRONG_ANSWER, Outcome.RUNTIME_ERROR, Outcome.MEMORY_LIMIT)  # believed even without the nonce
 
 
 def read_report(result: bytes, nonce: str | None) -> JSONObject:

@@ -11,6 +11,7 @@ import functools
 import importlib.util
 import marshal
 import os
+import pkgutil
 import sys
 from collections.abc import Iterator
 from importlib import resources
@@ -20,45 +21,10 @@ from pathlib import Path, PurePath
 from halo_forge.errors import ToolchainError
 from halo_forge.sandbox.base import CONTROL_FD, WORKDIR, Command, ResourceLimits, Zygote
 from halo_forge.sandbox.zygote.archive import ZYGOTE, ZYGOTE_PACKAGE, bytecode, zipped
+from halo_forge.verifiers import inside
 
 VISIBLE_INSIDE = Path("/usr")  # in the sandbox
 _PACKAGE = "inside"
-_MODULES = (
-    "__init__",
-    "batch",
-    "candidate",
-    "copies",
-    "entry",
-    "exceptions",
-    "exiting",
-    "in_process",
-    "judging",
-    "lending",
-    "names",
-    "outline",
-    "packages",
-    "peer",
-    "preload",
-    "pytest_suite",
-    "record",
-    "remote",
-    "repository",
-    "repository_peers",
-    "repository_tests",
-    "returned",
-    "serving",
-    "source",
-    "splicing",
-    "statements",
-    "suite",
-    "syntax",
-    "tables",
-    "tester",
-    "tools",
-    "unittest_suite",
-    "warmup",
-    "wire",
-)
 _PYTEST_PACKAGES = ("pytest", "_pytest", "py", "pluggy", "iniconfig", "packaging", "pygments")
 # Leave out most lexers of pygments, because test files are written in Python.
 _LEXERS, _NEEDED_LEXERS = PurePath("pygments", "lexers"), ("__init__", "_mapping", "diff", "python")
@@ -91,16 +57,20 @@ Its arguments are the names of further modules of the package to load, and the n
 """
 
 
+def _inside_modules() -> list[str]:
+    return ["__init__", *(module.name for module in pkgutil.iter_modules(inside.__path__))]
+
+
 @functools.cache
 def archive() -> bytes:
     """The programs that run in the sandbox, as a zip file of bytecode for the Python that runs halo-forge."""
-    return zipped(bytecode(f"halo_forge.verifiers.{_PACKAGE}", _MODULES) | bytecode(ZYGOTE_PACKAGE, ZYGOTE))
+    return zipped(bytecode(inside.__name__, _inside_modules()) | bytecode(ZYGOTE_PACKAGE, ZYGOTE))
 
 
 def sources() -> dict[str, str]:
     """The source of halo-forge's programs for the sandbox, by path, to be compiled by another version of Python."""
     by_path = {}
-    for package, modules in ((f"halo_forge.verifiers.{_PACKAGE}", _MODULES), (ZYGOTE_PACKAGE, ZYGOTE)):
+    for package, modules in ((inside.__name__, _inside_modules()), (ZYGOTE_PACKAGE, ZYGOTE)):
         for name in modules:
             content = resources.files(package).joinpath(f"{name}.py").read_text(encoding="utf-8")
             by_path[f"{package.rpartition('.')[2]}/{name}.py"] = content
@@ -144,7 +114,7 @@ _START = (
     f"import sys, gc; gc.disable(); sys.path.insert(0, '{_ARCHIVE}'); from zygote.forking import run_programs; "
     "del sys.path[0]; run_programs(int(sys.argv[1]))"
 )
-_LIMITS = ResourceLimits(cpu_s=60, memory_mb=1024, output_bytes=65536, file_mb=1, tmp_mb=1, processes=16)
+ZYGOTE_LIMITS = ResourceLimits(cpu_s=60, memory_mb=1024, output_bytes=65536, file_mb=1, tmp_mb=1, processes=16)
 
 
 @functools.cache  # unbounded: evicting an entry would leave its processes waiting and restart its count of uses
@@ -155,14 +125,14 @@ def executor(read_only: tuple[Path, ...], hidden: tuple[Path, ...] = ()) -> Zygo
         prefixes = install_prefix(interpreter)
     except ToolchainError:
         return None
-    inside, mounted, env = interpreter, {}, {BIND_NOW: "1"}
+    in_sandbox, mounted, env = interpreter, {}, {BIND_NOW: "1"}
     for prefix in prefixes:  # mounted where forks have an empty directory, so that programs do not see this Python
         mounted[_HOME] = prefix
-        inside = Path(WORKDIR, _HOME, interpreter.relative_to(prefix))
+        in_sandbox = Path(WORKDIR, _HOME, interpreter.relative_to(prefix))
         env["LD_LIBRARY_PATH"] = f"{WORKDIR}/{_HOME}/lib"
     start = Command(
-        argv=(str(inside), "-I", "-S", "-c", _START, CONTROL_FD),
-        limits=_LIMITS,
+        argv=(str(in_sandbox), "-I", "-S", "-c", _START, CONTROL_FD),
+        limits=ZYGOTE_LIMITS,
         files={_ARCHIVE: zipped(bytecode(ZYGOTE_PACKAGE, ZYGOTE))},
         read_only=read_only,
         hidden=hidden,
