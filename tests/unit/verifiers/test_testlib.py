@@ -62,5 +62,5 @@ def test_a_checker_is_compiled_with_it_once(served: Path, monkeypatch: pytest.Mo
     verifier = judges.verifier(Language.PYTHON, Limits())
     assert verifier.verify(PROBLEM, Sample("p", 0, "pass")).outcome is Outcome.ACCEPTED
     monkeypatch.delattr(build, "_BUILD_AND_PACK")  # so that compiling again fails
-    build._built.cache_clear()  # as in a later run
+    build._cached_build.cache_clear()  # as in a later run
     assert verifier.verify(PROBLEM, Sample("p", 0, "pass")).outcome is Outcome.ACCEPTED

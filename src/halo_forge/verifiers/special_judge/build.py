@@ -60,7 +60,7 @@ def _cached_build(digest: str) -> _CachedBuild:
 
 def check_tools(checker: Checker) -> None:
     """Raise ToolchainError if the compiler or the header that a checker needs is missing."""
-    if (language := _language(checker)) not in (None, Language.PYTHON):
+    if (language := _language_of(checker.main)) not in (None, Language.PYTHON):
         _toolchain(language)
     if _lacks_testlib(checker):
         testlib.header()
@@ -82,7 +82,7 @@ def _start_command(context: JudgeContext, checker: Checker, limits: ResourceLimi
     files = {name: text.encode("utf-8", "replace") for name, text in checker.files.items()}
     if _lacks_testlib(checker):
         files[testlib.NAME] = testlib.header()
-    language = _language(checker)
+    language = _language_of(checker.main)
     if language is Language.PYTHON:
         python = context.interpreter
         program: tuple[str, ...] = (checker.main,)
@@ -118,12 +118,8 @@ def _start_command(context: JudgeContext, checker: Checker, limits: ResourceLimi
     return Command(argv, limits, files, read_only=toolchain.read_only, env=toolchain.env(spec.run_env, names, limits))
 
 
-def _language(checker: Checker) -> Language | None:
-    """The language of a checker's main file; ``None`` for a script that is executed directly."""
-    return _language_of(checker.main)
-
-
 def _language_of(name: str) -> Language | None:
+    """The language of a file by its extension; ``None`` for data, and for a script that is executed directly."""
     return ENDINGS.get(name.rpartition(".")[2]) if "." in name else None
 
 
