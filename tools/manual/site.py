@@ -7,6 +7,7 @@ temporary directory first, in the same layout and with the files that they link 
 from __future__ import annotations
 
 import logging
+import re
 import shutil
 import tempfile
 from pathlib import Path
@@ -18,6 +19,8 @@ from mkdocs.config import load_config
 from tools.manual import links
 
 ROOT = Path(__file__).parents[2]
+# "```sh setup": the marks after the language are for the guide's tests, and MkDocs would not see a fence at all.
+_FENCE_WITH_MARKS = re.compile(r"^(```+\w+) .*", re.MULTILINE)
 
 
 def navigation() -> list[Any]:
@@ -43,7 +46,10 @@ def stage(directory: Path) -> None:
         for file in (page, *links.targets(page)):
             copy = directory / file.relative_to(ROOT)
             copy.parent.mkdir(parents=True, exist_ok=True)
-            shutil.copyfile(file, copy)  # fails for a link to a folder, which a site can't show
+            if file.suffix == ".md":
+                copy.write_text(_FENCE_WITH_MARKS.sub(r"\1", file.read_text(encoding="utf-8")), encoding="utf-8")
+            else:
+                shutil.copyfile(file, copy)  # fails for a link to a folder, which a site can't show
 
 
 def main() -> None:

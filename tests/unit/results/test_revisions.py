@@ -54,7 +54,7 @@ def test_the_command_has_the_settings_that_decide_verdicts(stored: str) -> None:
     old = result(0, path=stored, verifier="gcc", limits=limits, compile_flags=["-O2", "-w"], packages={"numpy": "2"})
     assert how_to_judge_again(old, [old]) == (
         "to judge it again, run `halo-forge benchmark score 'my run.samples.jsonl' --prompts SET --verifier gcc "
-        "--time-limit 2.0 '--compile-flags=-O2 -w' --python ENV --output 'my run-rejudged.json'`"
+        "'--compile-flags=-O2 -w' --time-limit 2.0 --python ENV --output 'my run-rejudged.json'`"
     )
 
 

@@ -73,7 +73,7 @@ class ForkedProcess:
         """Have the zygote fork the job, with these descriptors as stdin, stdout and stderr."""
         self._stack = stack
         command, kind = self._command, self._kind
-        files = {name: files_fd for name, files_fd in command.files.items() if name not in kind.start.files}
+        files = {name: content for name, content in command.files.items() if name not in kind.start.files}
         argument_fds = list(self._fds.inherited)
         if command.uses_server:  # the arguments then name two pipes
             argv = [*kind.client, str(FIRST_NAMED), str(FIRST_NAMED + 1)]
