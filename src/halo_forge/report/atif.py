@@ -6,14 +6,14 @@ A command of the format ``text`` becomes a tool call too, so that viewers show b
 from __future__ import annotations
 
 from collections.abc import Iterator
-from pathlib import Path
 
 from halo_forge._util.privacy import without_home
 from halo_forge.errors import ResultFileError, quote_path
 from halo_forge.report.agent_text import is_agent
+from halo_forge.results.companion_files import files_of_result
 from halo_forge.results.schema import Result
 from halo_forge.solvers.conversation import tools_of
-from halo_forge.store import JudgedSample, RunFiles, Scope, read_samples_file
+from halo_forge.store import JudgedSample, Scope, read_samples_file
 from halo_forge.types import JSONObject, Prices
 from halo_forge.types.episode import Step
 from halo_forge.version import __version__
@@ -25,7 +25,7 @@ def episodes_of(result: Result) -> Iterator[JudgedSample]:
     Raises:
         ResultFileError: the result is not an agent's, or its samples are missing.
     """
-    samples = RunFiles.of(Path(result.path.removesuffix(".samples.jsonl"))).samples
+    samples = files_of_result(result).samples
     if result.agent is None and result.unfinished is not None and is_agent(result):
         return iter(())
     if result.agent is None:

@@ -9,8 +9,9 @@ from collections.abc import Iterator
 from dataclasses import asdict
 
 from halo_forge._util.privacy import without_home
+from halo_forge.comparison import Leaderboard
 from halo_forge.comparison.types import Comparison, Pair, Row
-from halo_forge.report.comparison_text import against_baseline, comparison_table, headline, sentence, verdict
+from halo_forge.report.comparison_text import against_baseline, comparison_table, sentence, verdict
 from halo_forge.report.gate_text import gate_sentence
 from halo_forge.report.resource_text import amounts, pareto_fronts
 from halo_forge.report.table_formats import csv_text, latex_text, markdown_text
@@ -21,50 +22,55 @@ from halo_forge.types import Estimate, JSONObject
 def to_json(comparison: Comparison) -> JSONObject:
     """The complete comparison as JSON."""
     tested = sum(pair.p_value is not None for pair in comparison.pairs)
-    trade_offs = comparison.trade_offs
+    pairs = [_pair(pair, tested) for pair in comparison.pairs]
+    by_category = {}
+    for category in comparison.categories:
+        rates = {name: rate_as_json(estimate) for name, estimate in category.pass_at_k.items()}
+        by_category[category.name] = {"problems": category.problems, "pass_at_k": rates}
+    return json_document(comparison, [_row(row) for row in comparison.rows], pairs=pairs, by_category=by_category)
+
+
+def json_document(compared: Comparison | Leaderboard, models: list[JSONObject], **details: object) -> JSONObject:
+    """The keys that a comparison and a leaderboard share, with the `models` and the `details` of either."""
+    trade_offs = compared.trade_offs
     document = {
         "kind": COMPARISON,
-        "headline": headline(comparison),
-        "k": comparison.k,
-        "tries": comparison.tries,
-        "baseline": comparison.baseline,
-        "gate": _gate(comparison),
-        "models": [_row(row) | dict(amounts(trade_offs, row.result.name)) for row in comparison.rows],
+        "headline": compared.headline,
+        "k": compared.k,
+        "tries": compared.tries,
+        "baseline": compared.baseline,
+        "gate": _gate(compared),
+        "models": [model | amounts(trade_offs, model["name"]) for model in models],
         "unbeaten": pareto_fronts(trade_offs),
-        "pairs": [_pair(pair, tested) for pair in comparison.pairs],
-        "by_category": {
-            category.name: {
-                "problems": category.problems,
-                "pass_at_k": {name: rate_as_json(estimate) for name, estimate in category.pass_at_k.items()},
-            }
-            for category in comparison.categories
-        },
-        "forced": list(comparison.forced),
-        "notes": list(comparison.remarks),
+        **details,
+        "forced": list(compared.forced),
+        "notes": list(compared.remarks),
     }
     return without_home(document)
 
 
-def _gate(comparison: Comparison) -> JSONObject | None:
-    if (gate := comparison.gate) is None:
+def _gate(compared: Comparison | Leaderboard) -> JSONObject | None:
+    if (gate := compared.gate) is None:
         return None
-    return {
+    fields: JSONObject = {
         "require": gate.rule.require,
         "margin_points": gate.rule.margin_points,
         "outcome": gate.outcome,
-        "models": [
-            {
-                "name": one.name,
-                "outcome": one.outcome,
-                "difference": one.difference,
-                "interval": _bounds(one.low, one.high),
-                "more_problems": one.more_problems,
-                "samples_needed": one.samples_needed,
-                "sentence": gate_sentence(comparison, comparison.baseline, gate.rule, one),
-            }
-            for one in gate.candidates
-        ],
     }
+    if isinstance(compared, Comparison):  # a leaderboard lists the models under each of its benchmarks
+        fields["models"] = [
+            {
+                "name": model.name,
+                "outcome": model.outcome,
+                "difference": model.difference,
+                "interval": _bounds(model.low, model.high),
+                "more_problems": model.more_problems,
+                "samples_needed": model.samples_needed,
+                "sentence": gate_sentence(compared, compared.baseline, gate.rule, model),
+            }
+            for model in gate.candidates
+        ]
+    return fields
 
 
 def _row(row: Row) -> JSONObject:
@@ -132,24 +138,26 @@ def _bounds(low: float | None, high: float | None) -> list[float] | None:
 
 def to_csv(comparison: Comparison) -> str:
     """One line for each result, with unrounded fractions. Unknown values are empty."""
-    found = comparison.trade_offs
-    return csv_text([dict([*_numbers(comparison, row), *amounts(found, row.result.name)]) for row in comparison.rows])
+    trade_offs = comparison.trade_offs
+    return csv_text([dict(_numbers(comparison, row)) | amounts(trade_offs, row.result.name) for row in comparison.rows])
 
 
 def to_markdown(comparison: Comparison) -> str:
     """The outcome of the gate and the table, or else the table and the verdict."""
-    return markdown_text(comparison, [comparison_table(comparison)], _verdicts(comparison))
+    return markdown_text(comparison, [comparison_table(comparison)], verdict_lines(comparison))
 
 
 def to_latex(comparison: Comparison) -> str:
     """A tabular for the booktabs package. The verdict is in comments above it."""
-    return latex_text(comparison, [comparison_table(comparison)], _verdicts(comparison))
+    return latex_text(comparison, [comparison_table(comparison)], verdict_lines(comparison))
 
 
-def _verdicts(comparison: Comparison) -> list[str]:
-    if comparison.gate is not None:  # its own sentences are the finding
+def verdict_lines(compared: Comparison | Leaderboard) -> list[str]:
+    """The headline and, for one benchmark, each difference from the baseline. A gate's sentences replace them."""
+    if compared.gate is not None:
         return []
-    return [headline(comparison), *(line for _, line in against_baseline(comparison))]
+    differences = against_baseline(compared) if isinstance(compared, Comparison) else []
+    return [compared.headline, *(line for _, line in differences)]
 
 
 def _numbers(comparison: Comparison, row: Row) -> Iterator[tuple[str, object]]:

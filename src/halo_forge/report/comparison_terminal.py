@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 
 from rich.console import Console, Group, RenderableType
@@ -22,16 +22,16 @@ from halo_forge.report.comparison_text import (
     best_first,
     comparison_table,
     endings_table,
-    format_points,
     headline,
     rate_cell,
     rerun_sentence,
     sides,
 )
 from halo_forge.report.comparison_text import Table as CellTable
-from halo_forge.report.gate_text import gate_lines, worst_first
+from halo_forge.report.gate_text import WORST_FIRST, gate_lines
+from halo_forge.report.numbers import format_points
 from halo_forge.report.resource_text import resource_legend, resource_table
-from halo_forge.report.terminal import plain_table
+from halo_forge.report.terminal import number_table
 
 _MOST_IN_CATEGORIES = 4  # maximum number of results side by side
 _WIDEST_NAME = 32
@@ -42,29 +42,34 @@ _UNBOUNDED = 10_000  # columns
 
 def render(comparison: Comparison, console: Console) -> RenderableType:
     """The complete output, top to bottom. The width of `console` decides whether the table has to be split."""
-    tables = fitted_tables(comparison_table(comparison), console)
-    findings = gate_texts(comparison) or [Text(headline(comparison), "bold")]
-    parts: list[RenderableType] = [*findings, Text(), *tables]
-    if endings := endings_table(comparison):
-        parts += [Text(), *fitted_tables(endings, console)]
-    if caveats := compared_lines(comparison, has_endings=True):
-        parts += [Text(), *caveats]
-    if comparison.gate is None and (sentences := list(_sentences(comparison))):
-        parts += [Text(), *map(Text, sentences)]
-    if (foremost := _foremost(comparison)) is not None:
-        parts += [Text(), *(Text(line) for line in sides(foremost))]
-    parts += resource_lines(comparison, console)
-    if comparison.categories:
-        parts += [Text(), _categories(comparison)]
-    parts += [Text(), *_warnings(comparison)] if comparison.remarks or comparison.forced else []
+    pair = _foremost(comparison)
+    return paragraphs(
+        gate_texts(comparison) or [Text(headline(comparison), "bold")],
+        fitted_tables(comparison_table(comparison), console),
+        fitted_tables(endings_table(comparison), console),
+        compared_lines(comparison, has_endings=True),
+        map(Text, _sentences(comparison)) if comparison.gate is None else [],
+        [] if pair is None else map(Text, sides(pair)),
+        resource_lines(comparison, console),
+        [_categories(comparison)] if comparison.categories else [],
+        _warnings(comparison),
+    )
+
+
+def paragraphs(first: Iterable[RenderableType], *others: Iterable[RenderableType]) -> Group:
+    """Blocks of output with an empty line between them. Empty blocks are skipped."""
+    parts = list(first)
+    for block in others:
+        if lines := list(block):
+            parts += [Text(), *lines]
     return Group(*parts)
 
 
 def resource_lines(compared: Comparison | Leaderboard, console: Console) -> list[RenderableType]:
-    """An empty line and the table of size, memory, speed, energy and cost; nothing if all are unknown."""
+    """The table of size, memory, speed, energy and cost; nothing if all are unknown."""
     if not (table := resource_table(compared)):
         return []
-    return [Text(), *fitted_tables(table, console), *(Text(line, "dim") for line in resource_legend(compared))]
+    return [*fitted_tables(table, console), *(Text(line, "dim") for line in resource_legend(compared))]
 
 
 def gate_texts(comparison: Comparison | Leaderboard) -> list[Text]:
@@ -76,6 +81,8 @@ def gate_texts(comparison: Comparison | Leaderboard) -> list[Text]:
 
 def fitted_tables(rows: CellTable, console: Console) -> list[Table]:
     """One table, or several if the window is too narrow. Each has the first column and as many others as fit."""
+    if not rows:
+        return []
     names, *titles = rows[0]
     unbounded = console.options.update(width=_UNBOUNDED)
     tables: list[Table] = []
@@ -90,11 +97,10 @@ def fitted_tables(rows: CellTable, console: Console) -> list[Table]:
 
 
 def _table(rows: CellTable, titles: Sequence[str]) -> Table:
-    table = plain_table(*titles)
+    table = number_table(*titles)
     table.columns[0].max_width = _WIDEST_NAME
     table.columns[0].overflow = "fold"
     for column in table.columns[1:]:
-        column.justify = "right"
         column.no_wrap = True
     for row in rows:
         name, *others = (row[title] for title in titles)
@@ -123,7 +129,8 @@ def _foremost(comparison: Comparison) -> Pair | None:
     """
     names = [row.result.name for row in best_first(comparison)]
     if comparison.gate is not None:
-        names = [one.name for one in worst_first(comparison.gate)]
+        models = sorted(comparison.gate.candidates, key=lambda model: WORST_FIRST.index(model.outcome))
+        names = [model.name for model in models]
     return next((pair for name in names if (pair := comparison.against_baseline(name)) and pair.problems), None)
 
 
@@ -143,11 +150,9 @@ def _categories(comparison: Comparison) -> Table:
     if len(names) > _MOST_IN_CATEGORIES:  # the baseline and the best of the others, because more would not fit
         pair = _foremost(comparison)
         shown = [best_first(comparison)[0].result.name] if pair is None else [pair.b, pair.a]
-    table = plain_table("category", "problems", *(f"{name}, {comparison.measure()}" for name in shown))
+    table = number_table("category", "problems", *(f"{name}, {comparison.measure()}" for name in shown))
     if len(shown) == 2:
-        table.add_column("difference (not tested)")
-    for column in table.columns[1:]:
-        column.justify = "right"
+        table.add_column("difference (not tested)", justify="right")
     for category in comparison.categories:
         rates = [category.pass_at_k[name] for name in shown]
         cells: list[Text | str] = [_cell(rate_cell(rate)) for rate in rates]

@@ -10,11 +10,21 @@ from collections.abc import Container, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TypeVar
 
-from halo_forge.comparison.types import Change, Comparison, Pair, Row
+from halo_forge.comparison.types import Comparison, Pair, Row
 from halo_forge.errors import pluralise
 from halo_forge.report.agent_text import is_agent
-from halo_forge.report.numbers import format_bound, format_count, format_significant, rounded_up
-from halo_forge.report.terminal import format_interval, format_percent, format_seconds
+from halo_forge.report.numbers import (
+    format_bound,
+    format_bounds,
+    format_count,
+    format_interval,
+    format_p,
+    format_percent,
+    format_seconds,
+    format_significant,
+    rounded_up,
+)
+from halo_forge.report.numbers import format_points as format_points
 from halo_forge.results.schema import EndingCount
 from halo_forge.results.tries import first_try
 from halo_forge.types import Estimate
@@ -22,21 +32,8 @@ from halo_forge.types.episode import Ending
 
 DISTINGUISHABLE, NOT_DISTINGUISHABLE = "Distinguishable.", "Not distinguishable."
 _LEVEL = 0.05
-_SMALLEST_P = 0.0001
 _SHOWN_CHANGES = 6
 _NORMAL = 1.96
-
-
-def format_points(value: float) -> str:
-    """A difference of rates in percentage points: ``+3.1``."""
-    return f"{round(100 * value, 1) + 0.0:+.1f}"
-
-
-def format_p(p: float) -> str:
-    """Format a p-value with two significant digits, or three near 0.05. Tiny values become ``<0.0001``."""
-    if p < _SMALLEST_P:
-        return f"<{_SMALLEST_P}"
-    return f"{p:.3g}" if 0.0445 < p < 0.0555 else f"{p:.2g}"
 
 
 def verdict(pair: Pair) -> str | None:
@@ -103,12 +100,11 @@ def against_baseline(comparison: Comparison) -> list[tuple[Pair, str]]:
 
 def rerun_sentence(pair: Pair) -> str:
     """Text that says how far the difference between two results would move with new samples of the same problems."""
+    text = "The interval is for new problems of this kind."
     if pair.rerun_se is None:
-        return "The interval is for new problems of this kind."
-    return (
-        "The interval is for new problems of this kind. With the same problems and new samples, "
-        f"the difference would move by ±{100 * _NORMAL * pair.rerun_se:.1f} pts (95%)."
-    )
+        return text
+    points = 100 * _NORMAL * pair.rerun_se
+    return f"{text} With the same problems and new samples, the difference would move by ±{points:.1f} pts (95%)."
 
 
 def sides(pair: Pair) -> Iterator[str]:
@@ -121,15 +117,13 @@ def sides(pair: Pair) -> Iterator[str]:
     )
     for who, other, changes in ((pair.a, pair.b, pair.gained), (pair.b, pair.a, pair.lost)):
         if changes:
-            listed = [f"{change.problem} {_most_passed(change)}" for change in changes[:_SHOWN_CHANGES]]
+            listed = []
+            for change in changes[:_SHOWN_CHANGES]:
+                passed, samples = max((change.a_passed, change.a_samples), (change.b_passed, change.b_samples))
+                listed.append(f"{change.problem} {passed}/{samples}")
             if len(changes) > _SHOWN_CHANGES:
                 listed.append(f"and {len(changes) - _SHOWN_CHANGES} more")
             yield f"solved by {who}, never by {other}: {len(changes)} ({', '.join(listed)})"
-
-
-def _most_passed(change: Change) -> str:
-    passed, samples = max((change.a_passed, change.a_samples), (change.b_passed, change.b_samples))
-    return f"{passed}/{samples}"
 
 
 def _of_one(comparison: Comparison, row: Row) -> str:
@@ -221,22 +215,13 @@ def comparison_table(comparison: Comparison) -> Table:
     p_title = "p (Holm)" if len(comparison.pairs) > 1 else "p"
     table = []
     for row in comparison.rows:
-        pair = comparison.against_baseline(row.result.name)
-        difference = Cell("baseline" if row.result.name == comparison.baseline else UNKNOWN)
-        if pair is not None and pair.difference is not None:
-            bounds = ""
-            if pair.low is not None and pair.high is not None:
-                bounds = f"{format_bound(pair.low)} to {format_bound(pair.high)}"
-            difference = Cell(f"{format_points(pair.difference)} pts", bounds, tone_of(pair))
-        p = "" if pair is None else UNKNOWN if pair.p_holm is None else format_p(pair.p_holm)
-        first, *further = ({comparison.measure(k): pass_at_k_cell(row, k)} for k in comparison.ks)
-        cells = {"model": Cell(row.result.name), **first}
+        first_k, *other_ks = comparison.ks
+        cells = {"model": Cell(row.result.name), comparison.measure(first_k): pass_at_k_cell(row, first_k)}
         if has_totals_only:
             cells["first sample passes"] = rate_cell(row.pass_rate)
-        if comparison.gate is None and any(one.p_holm is not None for one in comparison.pairs):
-            cells |= {"difference": difference, p_title: Cell(p)}
-        for rate in further:
-            cells |= rate
+        if comparison.gate is None and any(pair.p_holm is not None for pair in comparison.pairs):
+            cells["difference"], cells[p_title] = _difference_and_p(comparison, row.result.name)
+        cells |= {comparison.measure(k): pass_at_k_cell(row, k) for k in other_ks}
         cells |= {name: rate_cell(estimate) for name, estimate in row.metrics.items()}
         if has_official_rates:
             cells["official rate"] = _official_rate(row)
@@ -253,6 +238,20 @@ def comparison_table(comparison: Comparison) -> Table:
         table.append(cells)
     explained = {title for cells in table for title, cell in cells.items() if cell.below}  # such as an unreachable --k
     return without_empty_columns(table, keep={comparison.measure(), *explained})
+
+
+def _difference_and_p(comparison: Comparison, name: str) -> tuple[Cell, Cell]:
+    """The cells that compare a result with the baseline. Only a significant difference is coloured."""
+    pair = comparison.against_baseline(name)
+    no_difference = Cell("baseline" if name == comparison.baseline else UNKNOWN)
+    if pair is None:
+        return no_difference, Cell("")
+    p = Cell(UNKNOWN if pair.p_holm is None else format_p(pair.p_holm))
+    if pair.difference is None:
+        return no_difference, p
+    bounds = "" if pair.low is None or pair.high is None else format_bounds(pair.low, pair.high)
+    tone = str(pair.direction) if pair.distinguishable else ""
+    return Cell(f"{format_points(pair.difference)} pts", bounds, tone), p
 
 
 def without_empty_columns(table: Sequence[Mapping[str, _Value]], keep: Container[str] = ()) -> list[dict[str, _Value]]:
@@ -286,11 +285,6 @@ def _official_rate(row: Row) -> Cell:
     if official is None or official.official_rate is None:
         return Cell(UNKNOWN)
     return Cell(f"{official.official_rate:.1%}", f"{official.resolved} of {official.asked}")
-
-
-def tone_of(pair: Pair) -> str:
-    """The highlight of a pair's cell: ``better`` or ``worse``, or empty if the difference is not significant."""
-    return str(pair.direction) if pair.distinguishable else ""
 
 
 def pass_at_k_cell(row: Row, k: int) -> Cell:

@@ -10,15 +10,14 @@ from rich.text import Text
 from halo_forge._util.privacy import without_home
 from halo_forge.comparison.decision import Decision
 from halo_forge.comparison.gate import GateOutcome
-from halo_forge.comparison.interim import Conclusion, Evidence
+from halo_forge.comparison.interim import Conclusion
 from halo_forge.errors import pluralise
 from halo_forge.report import comparison_formats
 from halo_forge.report.caveat_text import CaveatLine, Severity, compared_lines
-from halo_forge.report.comparison_text import format_points
 from halo_forge.report.escaping import for_markdown
 from halo_forge.report.gate_text import claims
-from halo_forge.report.numbers import format_bound, format_significant, rounded_up
-from halo_forge.report.terminal import format_percent, plain_table
+from halo_forge.report.numbers import format_bounds, format_percent, format_points, format_significant, rounded_up
+from halo_forge.report.terminal import plain_table
 from halo_forge.types import JSONObject
 
 _COLUMNS = ("look", "problems", "samples each", "difference", "interval", "level")
@@ -29,7 +28,7 @@ def headline(decision: Decision) -> str:
     last = decision.looks[-1]
     measure = decision.comparison.measure()
     difference = format_points(last.difference)
-    return f"{_claim(decision)}: {difference} pts at {measure}, {_interval(last)}."
+    return f"{_claim(decision)}: {difference} pts at {measure}, {format_bounds(last.low, last.high)}."
 
 
 def _claim(decision: Decision) -> str:
@@ -46,10 +45,6 @@ def _claim(decision: Decision) -> str:
     if decision.finding is Conclusion.UNDECIDED:
         return f"Undecided whether {candidate} is better or worse than {baseline}"
     return f"{candidate} is {decision.finding} than {baseline}"
-
-
-def _interval(evidence: Evidence) -> str:
-    return f"{format_bound(evidence.low)} to {format_bound(evidence.high)}"
 
 
 def _sentences(decision: Decision) -> list[str]:
@@ -90,7 +85,7 @@ def _rows(decision: Decision) -> list[tuple[str, ...]]:
             str(one.look.problems),
             str(one.look.samples),
             f"{format_points(one.difference)} pts",
-            _interval(one),
+            format_bounds(one.low, one.high),
             f"{format_significant(100 * one.look.alpha, 2)}%",
         )
         for number, one in enumerate(decision.looks, 1)
@@ -139,7 +134,5 @@ def to_json(decision: Decision) -> JSONObject:
         "planned": [asdict(look) for look in decision.planned],
         "more_problems": decision.more_problems,
     }
-    return comparison_formats.to_json(decision.comparison) | {
-        "headline": without_home(headline(decision)),
-        "decision": own,
-    }
+    document = comparison_formats.to_json(decision.comparison)
+    return document | {"headline": without_home(headline(decision)), "decision": own}

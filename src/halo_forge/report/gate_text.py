@@ -3,18 +3,12 @@
 from __future__ import annotations
 
 from halo_forge.comparison.board import Leaderboard
-from halo_forge.comparison.gate import Candidate, Gate, GateOutcome, Requirement, Rule
+from halo_forge.comparison.gate import Candidate, GateOutcome, Requirement, Rule
 from halo_forge.comparison.types import Comparison
 from halo_forge.errors import pluralise
-from halo_forge.report.comparison_text import format_points
-from halo_forge.report.numbers import format_bound, rounded_up
+from halo_forge.report.numbers import format_bound, format_points, rounded_up
 
-_WORST_FIRST = (GateOutcome.FAILED, GateOutcome.UNDECIDED, GateOutcome.PASSED)
-
-
-def worst_first(gate: Gate) -> list[Candidate]:
-    """The gate's models, starting with one whose outcome is that of the whole gate."""
-    return sorted(gate.candidates, key=lambda one: _WORST_FIRST.index(one.outcome))
+WORST_FIRST = (GateOutcome.FAILED, GateOutcome.UNDECIDED, GateOutcome.PASSED)
 
 
 def gate_lines(comparison: Comparison | Leaderboard) -> list[tuple[GateOutcome, str]]:
@@ -29,7 +23,7 @@ def gate_lines(comparison: Comparison | Leaderboard) -> list[tuple[GateOutcome, 
         if part.gate is not None
         for one in part.gate.candidates
     ]
-    return sorted(lines, key=lambda line: _WORST_FIRST.index(line[0]))
+    return sorted(lines, key=lambda line: WORST_FIRST.index(line[0]))
 
 
 def gate_sentence(comparison: Comparison, baseline: str, rule: Rule, candidate: Candidate) -> str:

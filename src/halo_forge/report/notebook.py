@@ -10,9 +10,9 @@ from halo_forge.errors import pluralise
 from halo_forge.report.agent_text import is_agent
 from halo_forge.report.caveat_text import lines_of
 from halo_forge.report.console import TextConsole
+from halo_forge.report.numbers import format_interval, format_percent
 from halo_forge.report.plan_text import brief_lines
 from halo_forge.report.progress import Display, line_of
-from halo_forge.report.terminal import format_interval, format_percent
 from halo_forge.results.caveats import caveats_of
 from halo_forge.results.schema import Result
 from halo_forge.types.events import Counted, Done, Event, Note, Phase, Planned, Progress, Waiting

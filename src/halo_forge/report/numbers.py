@@ -5,6 +5,10 @@ from __future__ import annotations
 from decimal import Decimal
 from math import ceil, floor, log10
 
+from halo_forge.types import Estimate
+
+NO_ESTIMATE = Estimate(None, None, None, 0, 0)  # stands in for a rate that a result lacks; it is shown as n/a
+_SMALLEST_P = 0.0001
 _SHORTENED_FROM = 10_000
 _UNITS = ((10**9, "B"), (10**6, "M"), (10**3, "k"))
 
@@ -20,6 +24,11 @@ def format_bound(value: float) -> str:
     return f"{points:+.1f}" if points else "0.0"
 
 
+def format_bounds(low: float, high: float) -> str:
+    """The interval of a difference in percentage points: ``-1.2 to +4.5``."""
+    return f"{format_bound(low)} to {format_bound(high)}"
+
+
 def rounded_up(number: int) -> int:
     """Round a positive number up to two significant digits."""
     unit = int(10 ** max(0, floor(log10(number)) - 1))
@@ -33,3 +42,43 @@ def format_count(count: int) -> str:
     rounded = float(f"{count:.3g}")  # first, so that 999,999 becomes 1M
     unit, name = next((unit, name) for unit, name in _UNITS if rounded >= unit)
     return f"{format_significant(rounded / unit)}{name}"
+
+
+def format_percent(estimate: Estimate) -> str:
+    """A rate as a percentage, such as ``43.1%``; ``n/a`` if it is undefined."""
+    return "n/a" if estimate.value is None else f"{100 * estimate.value:.1f}%"
+
+
+def format_interval(estimate: Estimate) -> str:
+    """A rate's interval, such as ``24.6% to 38.7%``; ``n/a`` if it has none, and empty if the rate is undefined."""
+    if estimate.low is None or estimate.high is None:
+        return "n/a" if estimate.value is not None else ""
+    return f"{100 * estimate.low:.1f}% to {100 * estimate.high:.1f}%"
+
+
+def format_seconds(seconds: float) -> str:
+    """A duration as text, such as ``8.2 s``, ``3 min 05 s`` or ``2 h 10 min``."""
+    if seconds < 60:
+        return f"{seconds:.1f} s"
+    minutes, rest = divmod(round(seconds), 60)
+    if minutes < 60:
+        return f"{minutes} min {rest:02d} s"
+    hours, minutes = divmod(minutes, 60)
+    return f"{hours} h {minutes:02d} min"
+
+
+def format_points(value: float) -> str:
+    """A difference of rates in percentage points: ``+3.1``."""
+    return f"{round(100 * value, 1) + 0.0:+.1f}"
+
+
+def format_p(p: float) -> str:
+    """Format a p-value with two significant digits, or three near 0.05. Tiny values become ``<0.0001``."""
+    if p < _SMALLEST_P:
+        return f"<{_SMALLEST_P}"
+    return f"{p:.3g}" if 0.0445 < p < 0.0555 else f"{p:.2g}"
+
+
+def format_dollars(amount: float, digits: int = 4, cents_from: float = 100) -> str:
+    """A cost such as ``$0.01234``, with this many significant digits; from `cents_from` up, in cents."""
+    return f"${format_significant(amount, digits)}" if 0 < amount < cents_from else f"${amount:,.2f}"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import asdict
+from functools import partial
 from pathlib import Path
 
 from halo_forge._util.cache import free_bytes
@@ -11,12 +12,13 @@ from halo_forge._util.privacy import without_home
 from halo_forge._util.text import format_bytes
 from halo_forge.errors import pluralise
 from halo_forge.report.escaping import printable
-from halo_forge.report.numbers import format_significant
+from halo_forge.report.numbers import format_dollars, format_significant
 from halo_forge.types import JSONObject
 from halo_forge.types.plan import DryRun, EnginePlan, EpisodePlan, Precision, RunPlan, Typical, total
 
 _UNKNOWN = "not known"
 _LABEL_WIDTH = 12
+_dollars = partial(format_dollars, digits=2, cents_from=0.1)  # a plan is only an estimate
 _Row = tuple[str, str]
 
 
@@ -127,10 +129,6 @@ def _typical(typical: Typical) -> str:
     out, into = format_significant(typical.completion_tokens, 1), format_significant(typical.prompt_tokens, 1)
     cost = "" if typical.cost is None else f", {_dollars(float(f'{typical.cost:.1g}'))} without a prompt cache"
     return f"{out} tokens out and {into} in{cost} (a rough estimate)"
-
-
-def _dollars(amount: float) -> str:
-    return f"${format_significant(amount, 2)}" if 0 < amount < 0.1 else f"${amount:,.2f}"
 
 
 def _engine(engine: EnginePlan) -> str:

@@ -15,9 +15,10 @@ from rich.table import Table
 from rich.text import Text
 
 from halo_forge.errors import pluralise
+from halo_forge.report.numbers import format_interval, format_percent, format_seconds
 from halo_forge.report.plan_text import brief_lines
 from halo_forge.report.samples_terminal import playing_lines
-from halo_forge.report.terminal import OUTCOME_STYLES, format_interval, format_percent, format_seconds
+from halo_forge.report.terminal import OUTCOME_STYLES
 from halo_forge.results.schema import Result
 from halo_forge.types.events import Counted, Done, Event, Finished, Note, Phase, Planned, Progress, Waiting, with_clock
 

@@ -3,27 +3,24 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from dataclasses import dataclass
-from functools import partial
-from typing import TYPE_CHECKING
 
+from rich.console import Console, ConsoleOptions, RenderableType
 from rich.text import Text
 
 from halo_forge.errors import pluralise
 from halo_forge.report.caveat_text import CaveatLine, Severity, named_lines
 from halo_forge.report.comparison_terminal import fitted_tables
-from halo_forge.report.comparison_text import (
-    UNKNOWN,
-    Cell,
-    Table,
-    energy_cell,
+from halo_forge.report.comparison_text import UNKNOWN, Cell, Table, energy_cell, rate_cell
+from halo_forge.report.numbers import (
+    format_bounds,
     format_p,
+    format_percent,
     format_points,
-    rate_cell,
+    format_seconds,
+    format_significant,
 )
-from halo_forge.report.numbers import format_bound, format_significant
-from halo_forge.report.terminal import format_percent, format_seconds
 from halo_forge.results.raft_run import (
     BASELINE,
     BETTER,
@@ -34,13 +31,14 @@ from halo_forge.results.raft_run import (
     Dropped,
     PairedDifference,
     RaftRun,
-    SampleFigures,
     TeacherCost,
     read_run,
 )
-from halo_forge.types import Estimate, JSONObject
+from halo_forge.types import JSONObject
 
 FEW = 30  # test problems; with fewer, hardly any gain can be distinguished from chance
+NONE = "-"  # for a value that does not apply, as opposed to one that is unknown
+_VERDICT_STYLES = {BETTER: "green", WORSE: "red"}
 
 
 def headline(run: RaftRun) -> str:
@@ -89,7 +87,7 @@ def difference_in_words(found: PairedDifference) -> str:
     """A difference as text, such as ``pass@1 +12.3 points (+4.1 to +20.5): better``."""
     bounds = "no interval"
     if found.low is not None and found.high is not None:
-        bounds = f"{format_bound(found.low)} to {format_bound(found.high)}"
+        bounds = format_bounds(found.low, found.high)
         if found.verdict == UNDECIDED and (found.low > 0 or found.high < 0):  # as earlier releases stored it
             bounds += f", but p = {format_p(found.p_value)}"
     return f"{measure_in_words(found.measure)} {format_points(found.value)} points ({bounds}): {found.verdict}"
@@ -158,9 +156,8 @@ def _choice(run: RaftRun) -> str:
 
 
 def _too_long(cycle: Cycle) -> str:
-    count = cycle.dropped.get(Dropped.TOO_LONG, 0)
-    were = "was" if count == 1 else "were"
-    return f"{pluralise(count, 'episode')} {were} too long to train on in {cycle.name}, which kept {cycle.kept}."
+    subject = pluralise(cycle.dropped.get(Dropped.TOO_LONG, 0), "episode was", "episodes were")
+    return f"{subject} too long to train on in {cycle.name}, which kept {cycle.kept}."
 
 
 def _about_tests(run: RaftRun) -> Iterator[str]:
@@ -181,13 +178,13 @@ def _about_tests(run: RaftRun) -> Iterator[str]:
     )
 
 
-NONE = "-"  # for a value that does not apply, as opposed to one that is unknown
-
-
 def cycle_table(run: RaftRun) -> Table:
     """A row for each cycle and one for the sham."""
-    has_dev = any(row.dev is not None for row in run.trainings)
-    return [_cycle_cells(run, row) | ({"dev pass@1": _dev(row)} if has_dev else {}) for row in run.trainings]
+    table = [_cycle_cells(run, cycle) for cycle in run.trainings]
+    if any(cycle.dev is not None for cycle in run.trainings):
+        for cells, cycle in zip(table, run.trainings, strict=True):
+            cells["dev pass@1"] = Cell(NONE) if cycle.dev is None else rate_cell(cycle.dev.pass_at_1)
+    return table
 
 
 def _cycle_cells(run: RaftRun, row: Cycle) -> dict[str, Cell]:
@@ -196,15 +193,13 @@ def _cycle_cells(run: RaftRun, row: Cycle) -> dict[str, Cell]:
     if drawn is not None:
         total = UNKNOWN if drawn.seconds is None else format_seconds(drawn.seconds + training.seconds)
         time = Cell(total, f"training {time.value}")
+    later_tries = f", {row.repaired} later tries" if row.repaired else ""
     return {
         "cycle": Cell(str(row.cycle or row.name), "chosen" if row.cycle == run.chosen_cycle else ""),
         "generated": Cell(NONE if drawn is None else str(drawn.generated)),
         "pass rate": Cell(NONE if drawn is None else format_percent(drawn.pass_at_1)),
         "compile rate": Cell(NONE if drawn is None else format_percent(drawn.compile_rate)),
-        "kept": Cell(
-            str(row.kept),
-            pluralise(row.problems, "problem") + (f", {row.repaired} later tries" if row.repaired else ""),
-        ),
+        "kept": Cell(str(row.kept), pluralise(row.problems, "problem") + later_tries),
         "loss": Cell(f"{training.loss_start:.3f} → {training.loss_end:.3f}"),
         "gradient norm": Cell(f"{training.grad_norm_median:.3g}", f"max {training.grad_norm_max:.3g}"),
         "steps": Cell(str(training.steps)),
@@ -213,39 +208,22 @@ def _cycle_cells(run: RaftRun, row: Cycle) -> dict[str, Cell]:
     }
 
 
-def _dev(row: Cycle) -> Cell:
-    return Cell(NONE) if row.dev is None else rate_cell(row.dev.pass_at_1)
-
-
 def measure_table(run: RaftRun) -> Table:
     """A row for each measure and a column for each tested model; empty if nothing was tested."""
     k = largest_k(run)
-    measures: dict[str, Callable[[SampleFigures], Estimate]] = {
-        "compile rate": lambda test: test.compile_rate,
-        "pass@1": lambda test: test.pass_at_1,
-        f"pass@{k}": lambda test: test.pass_at_k[k],
-        **{
-            f"pass after {tries} tries": partial(_after_tries, tries)
-            for test in run.tests.values()
-            for tries in test.pass_after_tries
-        },
-        "strict pass@1": lambda test: test.strict_pass_at_1,
-        **({"format rate": _format_rate} if run.is_agent else {}),
-    }
-    return [
-        {"test problems": Cell(name), **{model: rate_cell(measure(test)) for model, test in run.tests.items()}}
-        for name, measure in (measures.items() if run.tests else ())
-    ]
-
-
-def _after_tries(tries: int, test: SampleFigures) -> Estimate:
-    return test.pass_after_tries[tries]
-
-
-def _format_rate(test: SampleFigures) -> Estimate:
-    if test.format_rate is None:
-        raise KeyError("format_rate")
-    return test.format_rate
+    all_tries = [tries for test in run.tests.values() for tries in test.pass_after_tries]
+    rows: dict[str, dict[str, Cell]] = {}
+    for model, test in run.tests.items():
+        rates = {"compile rate": test.compile_rate, "pass@1": test.pass_at_1, f"pass@{k}": test.pass_at_k[k]}
+        rates |= {f"pass after {tries} tries": test.pass_after_tries[tries] for tries in all_tries}
+        rates["strict pass@1"] = test.strict_pass_at_1
+        if run.is_agent:
+            if test.format_rate is None:
+                raise KeyError("format_rate")  # callers report this as a damaged summary
+            rates["format rate"] = test.format_rate
+        for measure, rate in rates.items():
+            rows.setdefault(measure, {"test problems": Cell(measure)})[model] = rate_cell(rate)
+    return list(rows.values())
 
 
 def largest_k(run: RaftRun) -> int:
@@ -266,12 +244,6 @@ def dropped_table(run: RaftRun) -> list[dict[str, str]]:
     ]
 
 
-if TYPE_CHECKING:
-    from rich.console import Console, ConsoleOptions, RenderableType
-
-_VERDICT_STYLES = {BETTER: "green", WORSE: "red"}
-
-
 def render(summary: JSONObject) -> RenderableType:
     """Render a summary of `halo_forge.training.summary`. Tables are split if the window is too narrow."""
     return _RunView(read_run(summary))
@@ -286,7 +258,7 @@ class _RunView:
         yield Text(first_line(run), "bold")
         yield Text(headline(run))
         for rows in (cycle_table(run), measure_table(run)):
-            for table in fitted_tables(rows, console) if rows else ():
+            for table in fitted_tables(rows, console):
                 yield Text()
                 yield table
         if lines := list(warning_lines(run)):

@@ -2,16 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 
 from halo_forge.comparison import Comparison, Leaderboard
 from halo_forge.comparison.resources import RESOURCES, Resource, TradeOff
 from halo_forge.report.comparison_text import UNKNOWN, Cell, Table
-from halo_forge.report.numbers import format_significant
-from halo_forge.report.terminal import format_percent
+from halo_forge.report.numbers import format_percent, format_significant
 from halo_forge.types import JSONObject
-
-UNBEATEN = "* no other model beats this one in both the score and this column"
 
 
 def score_title(compared: Comparison | Leaderboard) -> str:
@@ -61,13 +58,13 @@ def resource_cells(found: Sequence[TradeOff], name: str) -> dict[str, Cell]:
 
 def resource_legend(compared: Comparison | Leaderboard) -> list[str]:
     """The line that explains the resource table's mark for Pareto-optimal models; empty if no resource is shown."""
-    return [UNBEATEN] if shown_trade_offs(compared) else []
+    return ["* no other model beats this one in both the score and this column"] if shown_trade_offs(compared) else []
 
 
-def amounts(found: Sequence[TradeOff], name: str) -> Iterator[tuple[str, float | None]]:
+def amounts(found: Sequence[TradeOff], name: str) -> dict[str, float | None]:
     """A model's amount of every resource, unrounded, by key."""
     known = {one.resource.key: one.points[name].amount for one in found if name in one.points}
-    return ((resource.key, known.get(resource.key)) for resource in RESOURCES)
+    return {resource.key: known.get(resource.key) for resource in RESOURCES}
 
 
 def pareto_fronts(found: Sequence[TradeOff]) -> JSONObject:

@@ -12,8 +12,8 @@ from halo_forge.errors import pluralise
 from halo_forge.report.agent_text import ASIDE_TITLES, episode_warnings
 from halo_forge.report.escaping import printable
 from halo_forge.report.fact_text import FACT_WORDS
-from halo_forge.report.numbers import format_count
-from halo_forge.report.terminal import OUTCOME_STYLES, format_seconds, plain_table
+from halo_forge.report.numbers import format_count, format_seconds
+from halo_forge.report.terminal import OUTCOME_STYLES, plain_table
 from halo_forge.report.transcript import (
     changed_nothing,
     detail_of,
@@ -24,7 +24,8 @@ from halo_forge.report.transcript import (
 )
 from halo_forge.results.failure_facts import Fact
 from halo_forge.results.inspecting import Overview, ProblemSamples
-from halo_forge.results.schema import Result, RunState
+from halo_forge.results.schema import Result
+from halo_forge.results.unfinished import is_running
 from halo_forge.store import JudgedSample
 from halo_forge.types import FinishReason, Outcome, Sample
 from halo_forge.types.episode import AgentFormat, Call, EpisodeProgress, Step
@@ -63,7 +64,7 @@ def _episode_name(episode: EpisodeProgress) -> str:
 def overview_parts(result: Result, overview: Overview, width: int) -> Iterator[RenderableType]:
     """The episodes that have not ended, and the ids of some failures of each kind."""
     if overview.playing:
-        state = "being played" if _is_running(result) else "interrupted"
+        state = "being played" if is_running(result) else "interrupted"
         yield Text(f"\n{pluralise(len(overview.playing), 'episode')} {state}", "dim")
         yield from playing_lines(overview.playing, width, _LISTED_EPISODES)
     if not overview.failed:
@@ -79,10 +80,6 @@ def overview_parts(result: Result, overview: Overview, width: int) -> Iterator[R
         table.add_row(Text(outcome.value, OUTCOME_STYLES[outcome]), *endings, str(len(problems)), listed)
     yield Text()
     yield table
-
-
-def _is_running(result: Result) -> bool:
-    return result.unfinished is not None and result.unfinished.state is RunState.RUNNING
 
 
 class ProblemView:
@@ -113,10 +110,10 @@ class ProblemView:
             yield Text("not judged yet", "bold")
             yield from self._sample(sample)
         for index, steps in problem.playing.items():
-            state = "being played" if _is_running(result) else "interrupted"
+            state = "being played" if is_running(result) else "interrupted"
             yield Text(f"\n── episode {index}: {state}, {pluralise(len(steps), 'step')} so far", "bold")
             form = AgentFormat.TEXT if result.setting("sampling", "agent", "format") == "text" else AgentFormat.TOOLS
-            yield from self._steps(steps, form, "still running" if _is_running(result) else "interrupted")
+            yield from self._steps(steps, form, "still running" if is_running(result) else "interrupted")
         if not (problem.judged or problem.waiting or problem.playing):
             yield Text("\nThe run has no reply of the model for this problem yet.")
 

@@ -14,7 +14,8 @@ from halo_forge.metrics import Metric, mean_pass_at_k
 from halo_forge.report.agent_text import ENDING_MEANINGS, effort_lines, is_agent
 from halo_forge.report.caveat_text import CaveatLine, Severity, ending_of, lines_of
 from halo_forge.report.fact_text import fact_lines
-from halo_forge.report.numbers import format_significant
+from halo_forge.report.numbers import format_dollars, format_interval, format_percent, format_significant
+from halo_forge.report.numbers import format_seconds as format_seconds
 from halo_forge.report.tries_text import gain_lines
 from halo_forge.results.answer_faults import AnswerFault
 from halo_forge.results.caveats import caveats_of, step_limit_advice
@@ -190,9 +191,7 @@ def _without_empty(table: Table, *titles: str) -> Table:
 
 
 def _tries(result: Result) -> Iterator[RenderableType]:
-    table = plain_table("try", "samples", "passed", "pass so far", _INTERVAL, "tokens in", "tokens out")
-    for column in table.columns[1:]:
-        column.justify = "right"
+    table = number_table("try", "samples", "passed", "pass so far", _INTERVAL, "tokens in", "tokens out")
     for number, one in result.all_tries.items():
         rate = result.rates[f"pass_after_{number}"]
         counts = map(str, (number, one.samples, one.passed))
@@ -234,12 +233,9 @@ def _rate(name: str, k: int, estimate: Estimate, description: str) -> tuple[Text
 def _categories(result: Result) -> Table:
     counts: dict[str, list[tuple[int, int]]] = {}
     for problem in (result.problems or {}).values():
-        counts.setdefault(UNCATEGORIZED if problem.category is None else problem.category, []).append(
-            (problem.n, problem.c)
-        )
-    table = plain_table("category", "problems", "pass@1", "solved")
-    for column in table.columns[1:]:
-        column.justify = "right"
+        category = UNCATEGORIZED if problem.category is None else problem.category
+        counts.setdefault(category, []).append((problem.n, problem.c))
+    table = number_table("category", "problems", "pass@1", "solved")
     for name, count in result.by_category.items():
         rate = format_percent(mean_pass_at_k(counts.get(name, []), 1))
         table.add_row(name, str(count.total), rate, str(count.solved) if _has_several_samples(result) else "")
@@ -276,7 +272,7 @@ def _facts(result: Result) -> Iterator[Text]:
             yield Text(f"--stop-after-code would have saved about {share:.0%} of the tokens, and changed {other}")
     if result.cost is not None:
         later = [one.cost for one in result.later_tries.values() if one.cost is not None]
-        more = f", and {_dollars(sum(later))} for the later tries" if later else ""
+        more = f", and {format_dollars(sum(later))} for the later tries" if later else ""
         yield Text(f"cost: {about}{_cost(result.cost)}{more}")
     if repeats := result.samples.repeats:
         yield Text(f"judged once: {pluralise(repeats, 'sample')} repeated a program, and got its verdict")
@@ -300,13 +296,8 @@ def _facts(result: Result) -> Iterator[Text]:
 def _cost(cost: Cost) -> str:
     if cost.total is None:
         return "not known, because tokens were not counted"
-    each = "no problem was solved" if cost.per_solved is None else f"{_dollars(cost.per_solved)} a solved problem"
-    return f"{_dollars(cost.total)} ({each})"
-
-
-def _dollars(amount: float) -> str:
-    """Four significant digits, or cents from $100 up."""
-    return f"${amount:,.2f}" if amount >= 100 or amount == 0 else f"${format_significant(amount, 4)}"
+    each = "no problem was solved" if cost.per_solved is None else f"{format_dollars(cost.per_solved)} a solved problem"
+    return f"{format_dollars(cost.total)} ({each})"
 
 
 def plain_table(*columns: str) -> Table:
@@ -314,27 +305,12 @@ def plain_table(*columns: str) -> Table:
     return Table(*columns, box=None, pad_edge=False, padding=(0, 3, 0, 0), header_style="dim")
 
 
-def format_percent(estimate: Estimate) -> str:
-    """A rate as a percentage, such as ``43.1%``; ``n/a`` if it is undefined."""
-    return "n/a" if estimate.value is None else f"{100 * estimate.value:.1f}%"
-
-
-def format_interval(estimate: Estimate) -> str:
-    """A rate's interval, such as ``24.6% to 38.7%``; ``n/a`` if it has none, and empty if the rate is undefined."""
-    if estimate.low is None or estimate.high is None:
-        return "n/a" if estimate.value is not None else ""
-    return f"{100 * estimate.low:.1f}% to {100 * estimate.high:.1f}%"
-
-
-def format_seconds(seconds: float) -> str:
-    """A duration as text, such as ``8.2 s``, ``3 min 05 s`` or ``2 h 10 min``."""
-    if seconds < 60:
-        return f"{seconds:.1f} s"
-    minutes, rest = divmod(round(seconds), 60)
-    if minutes < 60:
-        return f"{minutes} min {rest:02d} s"
-    hours, minutes = divmod(minutes, 60)
-    return f"{hours} h {minutes:02d} min"
+def number_table(*columns: str) -> Table:
+    """A `plain_table` with names in its first column, and right-aligned numbers in all others."""
+    table = plain_table(*columns)
+    for column in table.columns[1:]:
+        column.justify = "right"
+    return table
 
 
 def hardware_in_words(hardware: Hardware) -> Iterator[Text]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from halo_forge.report.numbers import format_bound
+from halo_forge.report.numbers import format_bounds, format_points
 from halo_forge.results.schema import FeedbackGain, MeanTokens, Result
 
 
@@ -30,7 +30,7 @@ def gain_lines(result: Result) -> Iterator[str]:
 
 
 def _verdict(tries: int, gain: FeedbackGain, after: float) -> str:
-    numbers = f"{_points(gain.difference)} pts"
+    numbers = f"{format_points(gain.difference)} pts"
     rates = f"{after:.1%} pass after {tries} tries, and pass@{tries} is {gain.pass_at_k:.1%}"
     if gain.interval is None:
         return f"Feedback against asking again: {numbers}. {rates}."
@@ -38,11 +38,7 @@ def _verdict(tries: int, gain: FeedbackGain, after: float) -> str:
     claim = "The data does not show whether feedback helps more than asking again"
     if low > 0 or high < 0:
         claim = f"Feedback helps {'more' if low > 0 else 'less'} than asking again"
-    return f"{claim}: {numbers} ({format_bound(low)} to {format_bound(high)}). {rates}."
-
-
-def _points(value: float) -> str:
-    return f"{round(100 * value, 1) + 0.0:+.1f}"
+    return f"{claim}: {numbers} ({format_bounds(low, high)}). {rates}."
 
 
 def _tokens(tokens: MeanTokens) -> str | None:

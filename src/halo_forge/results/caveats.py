@@ -6,7 +6,7 @@ found while problems are read come with the problem set. Counts over samples com
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence, Sized
 from dataclasses import dataclass, field, replace
 
 from halo_forge.errors import pluralise, quote
@@ -15,7 +15,7 @@ from halo_forge.problems.base import ProblemSet
 from halo_forge.problems.projects.commits import SHOWS_TESTS
 from halo_forge.results import answer_faults
 from halo_forge.results.answer_faults import AnswerFault
-from halo_forge.results.revisions import mixed_revisions
+from halo_forge.results.revisions import MIXED_REVISIONS, judges_in_words, rejudging_option
 from halo_forge.results.schema import Result, RunState
 from halo_forge.results.swe_bench import has_official_image
 from halo_forge.results.symptoms import Affected, Symptoms, most_first
@@ -43,6 +43,10 @@ class _JudgedRun:
             judged = sum(later.samples for later in self.result.later_tries.values())
             return f"{found.samples} of {pluralise(judged, 'later try', 'later tries')}"
         return f"{found.samples} of {pluralise(self.result.samples.total, 'sample')}"
+
+    def problem_share(self, affected: Sized) -> str:
+        """How many of all judged problems are affected, as text: ``2 of 8 problems``."""
+        return f"{len(affected)} of {pluralise(self.result.total or 0, 'problem')}"
 
     def frequent_faults(self) -> list[tuple[AnswerFault, Affected]]:
         """The faults that so many answers have that the set-up is the likely cause, the most frequent first."""
@@ -130,7 +134,9 @@ def _not_judged(run: _JudgedRun) -> Iterator[Caveat]:
 
 def _mixed_revisions(run: _JudgedRun) -> Iterator[Caveat]:
     if len(run.result.judge_revisions) > 1:
-        yield mixed_revisions(run.result)
+        what = f"the verdicts come from {judges_in_words(run.result)}, which may judge the same answer differently"
+        advice = f"repeat the command that judged them with {rejudging_option(run.result)}"
+        yield Caveat(MIXED_REVISIONS, what, advice, run.result.total, run.result.samples.total)
 
 
 def _worst_case(run: _JudgedRun) -> str:
@@ -210,20 +216,18 @@ def _no_tests(run: _JudgedRun) -> Iterator[Caveat]:
     """Warn if only some problems lack tests. If all do, the table already says that only compiling was judged."""
     bare = [problem for problem in run.problems if problem.test_style is TestStyle.COMPILE]
     if bare and run.result.judged_by == "mixed":
-        what = (
-            f"{len(bare)} of {pluralise(len(run.problems), 'problem')} {'has' if len(bare) == 1 else 'have'} no tests "
-            f"({_ids([problem.id for problem in bare])}), so every answer that compiles passes there"
-        )
+        verb = "has" if len(bare) == 1 else "have"
+        ids = _ids([problem.id for problem in bare])
+        what = f"{run.problem_share(bare)} {verb} no tests ({ids}), so every answer that compiles passes there"
         yield run.on_problems("no_tests", bare, what, "add tests, or choose the other problems with --only")
 
 
 def _idle_tests(run: _JudgedRun) -> Iterator[Caveat]:
     if idle := [p for p in run.problems if p.language is Language.PYTHON and has_idle_test(p.tests or "")]:
-        what = (
-            f"{len(idle)} of {pluralise(len(run.problems), 'problem')} {'has' if len(idle) == 1 else 'have'} a test "
-            f"that cannot fail ({_ids([problem.id for problem in idle])}): a comparison without assert, "
-            "or assert (…, …)"
-        )
+        verb = "has" if len(idle) == 1 else "have"
+        ids = _ids([problem.id for problem in idle])
+        what = f"{run.problem_share(idle)} {verb} a test that cannot fail ({ids}): "
+        what += "a comparison without assert, or assert (…, …)"
         yield run.on_problems("idle_tests", idle, what, "write it as: assert f(1) == 2, 'message'")
 
 
@@ -249,7 +253,7 @@ def _visible_tests(run: _JudgedRun) -> Iterator[Caveat]:
 def _in_process(run: _JudgedRun) -> Iterator[Caveat]:
     if shared := [problem for problem in run.problems if problem.shares_process]:
         what = (
-            f"the tests of {len(shared)} of {pluralise(len(run.problems), 'problem')} ran in the answer's own process, "
+            f"the tests of {run.problem_share(shared)} ran in the answer's own process, "
             "so a cheating answer could forge a pass"
         )
         yield run.on_problems("in_process", shared, what, "read some answers if the model was trained against a judge")
@@ -266,20 +270,15 @@ def _needs_one_process(run: _JudgedRun) -> Iterator[Caveat]:
 
 def _prompt_too_long(run: _JudgedRun) -> Iterator[Caveat]:
     if (found := run.symptoms.prompt_too_long).samples:
-        what = (
-            f"the prompt did not fit the model's context for {len(found.problems)} of "
-            f"{pluralise(run.result.total or 0, 'problem')} ({_ids(sorted(found.problems))}), which counts as a failure"
-        )
+        problems = f"{run.problem_share(found.problems)} ({_ids(sorted(found.problems))})"
+        what = f"the prompt did not fit the model's context for {problems}, which counts as a failure"
         yield _on_samples("prompt_too_long", found, what, "give the model a longer context, or shorten the prompts")
 
 
 def _prompt_cut(run: _JudgedRun) -> Iterator[Caveat]:
     if (found := run.symptoms.anomalies.get(Anomaly.PROMPT_CUT)) is not None:
-        what = (
-            f"the server cut the prompt to fit its context for {len(found.problems)} of "
-            f"{pluralise(run.result.total or 0, 'problem')} ({_ids(sorted(found.problems))}), "
-            "so the model saw only a part"
-        )
+        problems = f"{run.problem_share(found.problems)} ({_ids(sorted(found.problems))})"
+        what = f"the server cut the prompt to fit its context for {problems}, so the model saw only a part"
         yield _on_samples("prompt_cut", found, what, "give the server a longer context, and start over with --fresh")
 
 
@@ -442,7 +441,7 @@ def _compared_by_content(run: _JudgedRun) -> Iterator[Caveat]:
     changed = [problem for problem in of_csharp if compares_references(problem.tests or "")]
     if changed:
         what = (
-            f"the C# tests of {len(changed)} of {pluralise(len(run.problems), 'problem')} compare collections by "
+            f"the C# tests of {run.problem_share(changed)} compare collections by "
             "reference, so that no answer passes in MultiPL-E's original harness; here their content is compared"
         )
         yield run.on_problems("compared_by_content", changed, what, "expect a higher score than published ones")

@@ -1,8 +1,6 @@
 """Reads the samples and problems that are stored beside a result file.
 
 Missing files are not an error, because often only the result was copied from another machine. They are listed as gaps.
-
-The classes are plain frozen data, as in `halo_forge.types`.
 """
 
 from __future__ import annotations
@@ -65,15 +63,19 @@ class ResultEvidence:
 Evidence = ResultEvidence  # the released name
 
 
-_SAMPLES = ".samples.jsonl"
 _LONGEST_TEXT = 64_000  # characters of an answer; nobody reads more
+
+
+def files_of_result(result: Result) -> RunFiles:
+    """The files of the run, whether `result` was read from its result file or from its file of samples."""
+    return RunFiles.of(Path(result.path.removesuffix(".samples.jsonl")))
 
 
 def evidence_of(result: Result) -> ResultEvidence:
     """The samples and problems that are stored beside `result`."""
     result = first_try(result)
     try:
-        files = RunFiles.of(Path(result.path.removesuffix(_SAMPLES)))
+        files = files_of_result(result)
     except HaloForgeError:
         return ResultEvidence(gaps=(f"{quote_path(result.path)} is not the result of a run, so it has no samples.",))
     gaps: list[str] = []
@@ -90,7 +92,19 @@ def evidence_of(result: Result) -> ResultEvidence:
 
 def stored_problems(files: RunFiles, gaps: list[str]) -> dict[str, StoredProblem]:
     """The problems that a run has stored, by id. A sentence is added to `gaps` if some are missing."""
-    return {problem.id: problem for problem in _read_problems(files, gaps)}
+    if not files.problems.exists():
+        gaps.append(no_prompts(files))
+        return {}
+    problems = {}
+    source = Source(str(files.problems), ResultFileError)
+    try:
+        with open_file(source.name, source) as stream:
+            for record in read_records(stream, source):
+                problem = parse_stored(record.data)
+                problems[problem.id] = problem
+    except (ResultFileError, ValueError) as error:
+        gaps.append(f"Not all prompts: {error}.")
+    return problems
 
 
 def scope_of(result: Result, stored_problems: Iterable[str]) -> Scope | None:
@@ -103,7 +117,7 @@ def scope_of(result: Result, stored_problems: Iterable[str]) -> Scope | None:
 def stored_outlines(result: Result) -> Iterator[tuple[EpisodeOutline, Verdict]]:
     """The outline and the verdict of each episode that is stored beside `result`. No transcript is kept in memory."""
     with suppress(HaloForgeError):  # often only the result was copied
-        files = RunFiles.of(Path(result.path.removesuffix(_SAMPLES)))
+        files = files_of_result(result)
         problems = stored_problems(files, [])
         scope = scope_of(result, ())
         for judged in () if scope is None else scope.of(read_samples_file(files.samples)):
@@ -165,9 +179,8 @@ def _answers(
     answers: dict[SampleKey, StoredAnswer] = {}
     try:
         first = read_samples_file(files.samples)
-        for number, judged in read_tries(
-            files, result.feedback, result.most_tries, first if scope is None else scope.of(first)
-        ):
+        in_scope = first if scope is None else scope.of(first)
+        for number, judged in read_tries(files, result.feedback, result.most_tries, in_scope):
             sample = judged.sample
             outline = outline_of(sample, judged.verdict, problems.get(sample.problem_id))
             shortened = replace(sample, text=truncate(sample.text, _LONGEST_TEXT))
@@ -191,17 +204,3 @@ def _unjudged(files: RunFiles, result: Result, problems: Mapping[str, StoredProb
     for key in (*watch.store.playing, *watch.store.waiting):
         if (episode := read_unjudged(watch.store, key, progress.state, problems.get(key[0]))) is not None:
             yield episode
-
-
-def _read_problems(files: RunFiles, gaps: list[str]) -> Iterator[StoredProblem]:
-    path = files.problems
-    if not path.exists():
-        gaps.append(no_prompts(files))
-        return
-    source = Source(str(path), ResultFileError)
-    try:
-        with open_file(str(path), source) as stream:
-            for record in read_records(stream, source):
-                yield parse_stored(record.data)
-    except (ResultFileError, ValueError) as error:
-        gaps.append(f"Not all prompts: {error}.")

@@ -4,11 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import dataclass, field
-from pathlib import Path
 from typing import NamedTuple
 
 from halo_forge.errors import ResultFileError, UserError, closest, quote, quote_path
-from halo_forge.results.companion_files import stored_problems
+from halo_forge.results.companion_files import files_of_result, stored_problems
 from halo_forge.results.failure_facts import Fact, outline_of
 from halo_forge.results.schema import Result
 from halo_forge.results.unfinished import Restart, RunWatch
@@ -65,7 +64,7 @@ def overview_of_unfinished(files: RunFiles) -> tuple[Result, Overview]:
 
 def overview_of(result: Result) -> Overview:
     """The overview of a result file. It is empty if the samples are not beside the file."""
-    overview, files = Overview(), _files(result)
+    overview, files = Overview(), files_of_result(result)
     problems = {*(result.problems or ()), *stored_problems(files, [])}
     follower = StoreFollower(files, Scope(problems, result.setting("samples")).has)
     try:
@@ -100,7 +99,7 @@ def samples_of(result: Result, problem_id: str) -> ProblemSamples:
     Raises:
         UserError: the run has no such problem, or its samples are not beside the result.
     """
-    files = _files(result)
+    files = files_of_result(result)
     if result.unfinished is None and not files.samples.exists():
         raise ResultFileError(f"--show: the samples of {quote_path(result.path)} are not beside it; copy all its files")
     problems = stored_problems(files, [])
@@ -133,7 +132,3 @@ def _no_such_problem(result: Result, problem_id: str, known: list[str]) -> UserE
     elif known:
         advice = f"its ids look like {quote(known[0])}"
     return UserError(f"--show {quote(problem_id)}: {quote_path(result.path)} has no such problem; {advice}")
-
-
-def _files(result: Result) -> RunFiles:
-    return RunFiles.of(Path(result.path.removesuffix(".samples.jsonl")))

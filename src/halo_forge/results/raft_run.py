@@ -183,6 +183,11 @@ class RaftRun:
         return bool(self.plan.get("settings", {}).get("agent"))
 
     @property
+    def plan_without_ids(self) -> JSONObject:
+        """The settings without the long lists of problem ids, which have files of their own."""
+        return {name: value for name, value in self.plan.items() if name not in ("train", "dev", "test")}
+
+    @property
     def trainings(self) -> tuple[Cycle, ...]:
         """The cycles, followed by the sham."""
         return self.cycles if self.sham is None else (*self.cycles, self.sham)

@@ -2,6 +2,8 @@
 
 - A result file: one JSON object as halo-forge writes it (docs/reference/results.md), or with its totals only.
 - A file with a line for each sample: human-eval's ``NAME_results.jsonl``, or a run's samples.
+
+If the content is invalid, the readers raise the kind of `UserError` that their `Source` names.
 """
 
 from __future__ import annotations
@@ -41,11 +43,7 @@ def looks_like_result(raw: bytes) -> bool:
 
 
 def parse_object(text: str, source: Source) -> JSONObject:
-    """Parse the text of a file as a JSON object.
-
-    Raises:
-        UserError: of the type that `source` sets; the text is not a JSON object.
-    """
+    """Parse the text of a file, which has to be a JSON object."""
     try:
         data = json.loads(text.removeprefix("\ufeff"))
     except (ValueError, RecursionError) as fault:
@@ -59,11 +57,7 @@ def parse_object(text: str, source: Source) -> JSONObject:
 
 
 def read_result(data: JSONObject, source: Source) -> Result:
-    """Convert a JSON object to a result.
-
-    Raises:
-        UserError: of the type that `source` sets; the object is not a result, or one of its keys is wrong.
-    """
+    """Validate a JSON object as a result."""
     if _RESULT_KEY not in data:
         raise source.bad(f"not a result: it has no {quote(_RESULT_KEY)}; name a file that benchmark run or score wrote")
     try:
@@ -84,11 +78,7 @@ class _LineCounts:
 
 
 def read_sample_lines(stream: ByteStream, source: Source) -> Result:
-    """Compute a result from a file that has one line per judged sample.
-
-    Raises:
-        UserError: of the type that `source` sets; a line is not a judged sample, or no sample was judged.
-    """
+    """Compute a result from a file that has one line per judged sample. It needs at least one verdict."""
     tallies: dict[str, _LineCounts] = {}
     tokens: int | None = 0
     unscored = 0

@@ -57,13 +57,6 @@ def rejudging_option(result: Result) -> str:
     return "--rejudge" if "sampling" in result.run else "--fresh"
 
 
-def mixed_revisions(result: Result) -> Caveat:
-    """The caveat of a result whose verdicts come from several revisions."""
-    what = f"the verdicts come from {judges_in_words(result)}, which may judge the same answer differently"
-    advice = f"repeat the command that judged them with {rejudging_option(result)}"
-    return Caveat(MIXED_REVISIONS, what, advice, result.total, result.samples.total)
-
-
 def other_revision(result: Result, compared: Sequence[Result]) -> Caveat | None:
     """The caveat of `result` among all `compared` ones, if it has to be judged again for a fair comparison.
 

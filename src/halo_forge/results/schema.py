@@ -11,7 +11,7 @@ here. To add a key, add a field here.
 from __future__ import annotations
 
 import math
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from enum import StrEnum
 from pkgutil import resolve_name
@@ -108,6 +108,11 @@ class ProblemCount(_ResultModel):
         if max(self.c, self.compiled or 0) > self.n:
             raise PydanticCustomError("counts", "counts more samples that passed or compiled than were judged")
         return self
+
+
+def group_names(problems: Mapping[str, ProblemCount], names: Iterable[str]) -> list[str]:
+    """The group of each of the named problems. A problem without a group is a group of its own."""
+    return [problems[name].group or name for name in names]
 
 
 class CategoryCount(_ResultModel):
@@ -488,7 +493,7 @@ class Result(_ResultModel):
         """The group of each of these problems, for the intervals of a rate; ``None`` if each counts by itself."""
         if self.intervals.groups is None or self.problems is None:
             return None
-        return [self.problems[name].group or name for name in names]
+        return group_names(self.problems, names)
 
     @property
     def most_tries(self) -> int:

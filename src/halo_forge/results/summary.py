@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import statistics
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
@@ -12,13 +13,14 @@ from halo_forge.problems.base import ProblemSet
 from halo_forge.results.after_code import AfterCodeTally, could_stop_after_code
 from halo_forge.results.caveats import find_caveats
 from halo_forge.results.common_failure import FailureReasons
-from halo_forge.results.episodes import EpisodeTally
 from halo_forge.results.hardware.figures import summarize_hardware
 from halo_forge.results.hardware.session import Session
 from halo_forge.results.judging_time import JudgingTime
 from halo_forge.results.schema import (
+    AgentCount,
     CategoryCount,
     Cost,
+    EndingCount,
     Intervals,
     ProblemCount,
     Result,
@@ -26,21 +28,14 @@ from halo_forge.results.schema import (
     SweBenchCount,
     Timing,
     TokenCount,
+    group_names,
 )
 from halo_forge.results.swe_bench import instance_ids
 from halo_forge.results.symptoms import Symptoms, most_first
 from halo_forge.store import JudgedSample, Times, phase_spans
 from halo_forge.store.pending import ProblemFacts
-from halo_forge.types import (
-    UNCATEGORIZED,
-    Anomaly,
-    FinishReason,
-    JSONObject,
-    Outcome,
-    Prices,
-    Problem,
-    Verdict,
-)
+from halo_forge.types import UNCATEGORIZED, Anomaly, FinishReason, JSONObject, Outcome, Prices, Problem, Verdict
+from halo_forge.types.episode import Ending, Episode
 from halo_forge.types.usage import NO_TOKENS, Usage
 
 
@@ -65,6 +60,16 @@ class _Tally:
         self.repeats += verdict.same_as is not None
         if self.first_index is None or verdict.index < self.first_index:
             self.first_index, self.first_passed = verdict.index, verdict.passed
+
+    def count(self, problem: ProblemFacts) -> ProblemCount:
+        return ProblemCount(
+            n=self.n,
+            c=self.passed,
+            hash=problem.hash,
+            compiled=self.compiled,
+            category=problem.category,
+            group=problem.group,
+        )
 
 
 @dataclass(slots=True)
@@ -101,6 +106,56 @@ class Totals:
         )
 
 
+@dataclass(slots=True)
+class _EpisodeTally:
+    """Running counts for the episodes of a run."""
+
+    _steps: list[int] = field(default_factory=list)
+    _endings: Counter[tuple[Ending | None, bool]] = field(default_factory=Counter)  # by ending, and whether it passed
+    _commands: int = 0
+    _format_errors: int = 0
+    _cut_replies: int = 0
+    _withheld_replies: int = 0
+    _continuable: int = 0
+    _max_context: int | None = None
+
+    def add(self, episode: Episode, *, passed: bool) -> None:
+        """Count an episode that has a verdict."""
+        self._steps.append(len(episode.steps))
+        self._endings[episode.ending, passed] += 1
+        self._continuable += episode.ending is Ending.STEP_LIMIT and episode.can_continue
+        for step in episode.steps:
+            self._commands += len(step.calls)
+            self._format_errors += step.format_error is not None
+            self._cut_replies += step.is_cut
+            self._withheld_replies += step.is_withheld
+            if step.prompt_tokens is not None and step.n_tokens is not None:
+                self._max_context = max(self._max_context or 0, step.prompt_tokens + step.n_tokens)
+
+    def count(self) -> AgentCount | None:
+        """The counts for the result; ``None`` if there was no episode."""
+        if not self._steps:
+            return None
+        endings = {
+            ending.value: EndingCount(episodes=episodes, passed=self._endings[ending, True])
+            for ending in Ending
+            if (episodes := self._endings[ending, True] + self._endings[ending, False])
+        }
+        return AgentCount(
+            episodes=len(self._steps),
+            steps=sum(self._steps),
+            median_steps=float(statistics.median(self._steps)),
+            max_steps=max(self._steps),
+            commands=self._commands,
+            format_errors=self._format_errors,
+            cut_replies=self._cut_replies,
+            withheld_replies=self._withheld_replies,
+            continuable=self._continuable,
+            max_context=self._max_context,
+            endings=endings,
+        )
+
+
 class Summary:
     """Running counts for the samples of a run, from which a result can be made at any time.
 
@@ -114,7 +169,7 @@ class Summary:
         self._tallies = {problem.id: _Tally() for problem in problems}
         self._totals = Totals()
         self._failures = FailureReasons()
-        self._episodes = EpisodeTally()
+        self._episodes = _EpisodeTally()
         self._spans = phase_spans(earlier_times)
         self._judging = JudgingTime()
 
@@ -149,8 +204,9 @@ class Summary:
         tallies, totals, symptoms, spans = self._tallies, self._totals, self.symptoms, self._spans
         scored = [(problem, tally) for problem in self._problems if (tally := tallies[problem.id]).n]
         counts = [(tally.n, tally.passed) for _, tally in scored]
-        has_groups = any(problem.group is not None for problem, _ in scored)
-        groups = [problem.group or problem.id for problem, _ in scored] if has_groups else None
+        problems = {problem.id: tally.count(problem) for problem, tally in scored}
+        has_groups = any(problem.group is not None for problem in problems.values())
+        groups = group_names(problems, problems) if has_groups else None
         pass_rate = mean_pass_at_k([(1, int(tally.first_passed)) for _, tally in scored], 1, groups)
         compile_rate = mean_rate([(tally.n, tally.compiled) for _, tally in scored], groups)
         bad_edits = mean_rate([(tally.n, tally.bad_edits) for problem, tally in scored if problem.is_tree])
@@ -203,17 +259,7 @@ class Summary:
             answered_by={name: found.samples for name, found in most_first(symptoms.models)},
             judged_by=_judged_by(self._problems),
             judge_revisions=tuple(sorted(totals.judge_revisions)),
-            problems={
-                problem.id: ProblemCount(
-                    n=tally.n,
-                    c=tally.passed,
-                    hash=problem.hash,
-                    compiled=tally.compiled,
-                    category=problem.category,
-                    group=problem.group,
-                )
-                for problem, tally in scored
-            },
+            problems=problems,
             run=run,
         )
 

@@ -55,6 +55,11 @@ def state_of(files: RunFiles) -> RunState | None:
     return RunState.RUNNING if is_running else RunState.STOPPED
 
 
+def is_running(result: Result) -> bool:
+    """Whether a process was still working on the run when this result was read."""
+    return result.unfinished is not None and result.unfinished.state is RunState.RUNNING
+
+
 def read_unfinished(files: RunFiles) -> Result:
     """The result so far of the run in `files`. To ask more than once, keep a `RunWatch`."""
     watch = RunWatch(files)

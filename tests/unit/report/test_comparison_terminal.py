@@ -13,8 +13,8 @@ from halo_forge.comparison.build import build_comparison, with_gate
 from halo_forge.comparison.types import Comparison
 from halo_forge.report.comparison_formats import to_latex, to_markdown
 from halo_forge.report.comparison_terminal import render
-from halo_forge.report.comparison_text import format_p, format_points, headline, sentence
-from halo_forge.report.numbers import format_bound
+from halo_forge.report.comparison_text import headline, sentence
+from halo_forge.report.numbers import format_bound, format_p, format_points
 from support.comparing import changed, discordant, result, write_result
 
 

@@ -21,7 +21,6 @@ from halo_forge.report.comparison_text import (
     Cell,
     against_baseline,
     comparison_table,
-    format_points,
     rate_cell,
     rerun_sentence,
     sides,
@@ -32,13 +31,14 @@ from halo_forge.report.html import charts
 from halo_forge.report.html.effort import effort_section, hardware_section, resource_section
 from halo_forge.report.html.episodes import endings_section, failure_section
 from halo_forge.report.html.parts import MOST_COLUMNS, Section, Table, filter_link, in_columns
-from halo_forge.report.terminal import format_interval, format_percent
+from halo_forge.report.numbers import NO_ESTIMATE, format_interval, format_percent, format_points
 from halo_forge.report.tries_text import gain_lines
 from halo_forge.results.companion_files import ResultEvidence
-from halo_forge.results.schema import Result, RunState
+from halo_forge.results.schema import Result
 from halo_forge.results.stages import stage_numbers
 from halo_forge.results.tries import first_try, solved_in_any_try
-from halo_forge.types import Caveat, Estimate, Outcome
+from halo_forge.results.unfinished import is_running
+from halo_forge.types import Caveat, Outcome
 
 _LONGEST_SETTING = 160
 _FEWEST_STAGES = 3  # for a curve
@@ -242,7 +242,7 @@ def running_of(results: Mapping[str, Result]) -> Iterator[Running]:
 
 
 def _running_caveat(result: Result) -> Caveat | None:
-    if result.unfinished is None or result.unfinished.state is not RunState.RUNNING:
+    if not is_running(result):
         return None
     return next((caveat for caveat in result.caveats if caveat.kind == "unfinished"), None)
 
@@ -259,7 +259,7 @@ def _tries(rows: Sequence[Row]) -> Section | None:
     for position, row in enumerate(rows):
         result, named = first_try(row.result), {"result": row.result.name} if len(rows) > 1 else {}
         for number, one in result.all_tries.items() if result.later_tries else ():
-            rate = result.rates.get(f"pass_after_{number}", Estimate(None, None, None, 0, 0))
+            rate = result.rates.get(f"pass_after_{number}", NO_ESTIMATE)
             tokens = {"tokens in": one.prompt_tokens, "tokens out": one.completion_tokens}
             table.append(
                 {
@@ -297,9 +297,8 @@ def _curves(comparison: Comparison) -> Section | None:
         return None
     if len(ks) > _MOST_IN_TABLE:
         ks = sorted({ks[round(i * (len(ks) - 1) / (_MOST_IN_TABLE - 1))] for i in range(_MOST_IN_TABLE)})
-    unknown = Estimate(None, None, None, 0, 0)
     table: Table = [
-        {"": curve.name, **{f"pass@{k}": rate_cell(curve.points.get(k, unknown)) for k in ks}} for curve in drawn
+        {"": curve.name, **{f"pass@{k}": rate_cell(curve.points.get(k, NO_ESTIMATE)) for k in ks}} for curve in drawn
     ]
     note = "The chance that at least one of k samples is right, with 95% intervals for new problems of this kind."
     if len(ks) < charts.FEWEST_POINTS:

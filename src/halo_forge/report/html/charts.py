@@ -8,7 +8,7 @@ A table beside each chart has the same data.
 from __future__ import annotations
 
 import math
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from itertools import pairwise
 
@@ -17,8 +17,9 @@ from markupsafe import Markup
 from halo_forge.comparison.resources import TradeOff
 from halo_forge.report.chart_data import Curve, OutcomeCounts
 from halo_forge.report.html.parts import element, points
+from halo_forge.report.numbers import format_interval, format_percent
 from halo_forge.report.resource_text import format_amount
-from halo_forge.report.terminal import OUTCOME_MEANINGS, format_interval, format_percent
+from halo_forge.report.terminal import OUTCOME_MEANINGS
 from halo_forge.types import Estimate
 
 FEWEST_POINTS = 5  # with fewer, a table says the same in less room
@@ -69,12 +70,11 @@ def pass_at_k_chart(curves: Sequence[Curve]) -> Markup:
     ks = sorted({k for curve in curves for k in curve.points})
     if not ks:
         return Markup("")
-    highs = [bound for curve in curves for e in curve.points.values() for bound in (e.value, e.high) if bound]
-    frame = _Frame(ks[0], ks[-1], _round_up(max(highs, default=1.0), most=1.0), log_x=True)
-    body = [*_y_axis(frame, as_percent=True), *_x_ticks(frame, [(k, str(k)) for k in _k_ticks(ks)], "k (samples)")]
+    frame = _Frame(ks[0], ks[-1], _top_of(e for curve in curves for e in curve.points.values()), log_x=True)
+    body = _axes(frame, [(k, str(k)) for k in _k_ticks(ks)], "k (samples)")
     for number, curve in enumerate(curves):
         body += _curve(frame, curve, number, len(curves))
-    return _picture("pass@k for each k, with 95% intervals", body, _HEIGHT)
+    return _picture("pass@k for each k, with 95% intervals", body)
 
 
 def _k_ticks(ks: Sequence[int]) -> list[int]:
@@ -124,14 +124,14 @@ def outcome_chart(bars: Sequence[OutcomeCounts]) -> Markup:
         body.append(_text(_WIDTH, top + 14, f"{bar.total:,} samples", "tick", "end"))
         for outcome, count in bar.counts.items():
             width = _WIDTH * count / bar.total
-            label_text = (
-                f"{bar.name}, {OUTCOME_MEANINGS[outcome]}: {count:,} of {bar.total:,} ({count / bar.total:.1%})"
+            share = count / bar.total
+            title = element(
+                "title", f"{bar.name}, {OUTCOME_MEANINGS[outcome]}: {count:,} of {bar.total:,} ({share:.1%})"
             )
-            title = element("title", label_text)
             shade = f"seg o-{outcome.value}"
             body.append(element("rect", title, x=x, y=top + 20, width=width, height=_BAR, class_=shade))
             if width > 38:
-                body.append(_text(x + width / 2, top + 34, f"{count / bar.total:.0%}", f"on-{outcome.value}", "middle"))
+                body.append(_text(x + width / 2, top + 34, f"{share:.0%}", f"on-{outcome.value}", "middle"))
             x += width
     return _picture("samples by outcome", body, len(bars) * _BAR_ROW)
 
@@ -142,12 +142,9 @@ def interval_bar(e: Estimate, number: int) -> Markup:
         return Markup("")
     width, middle = 120, 7
     body = [element("line", x1=0, x2=width, y1=middle, y2=middle, class_="track")]
-    if e.low is not None and e.high is not None:
-        body.append(
-            element(
-                "line", x1=width * e.low, x2=width * e.high, y1=middle, y2=middle, class_=f"whisker {colour(number)}"
-            )
-        )
+    if e.bounds is not None:
+        left, right = (width * bound for bound in e.bounds)
+        body.append(element("line", x1=left, x2=right, y1=middle, y2=middle, class_=f"whisker {colour(number)}"))
     body.append(element("circle", cx=width * e.value, cy=middle, r=4, class_=f"dot {colour(number)}"))
     return element("svg", *body, viewBox=f"-5 0 {width + 10} 14", class_="bar", aria_hidden="true")
 
@@ -161,15 +158,15 @@ def rates_chart(title: str, groups: Sequence[tuple[str, Sequence[tuple[str, Esti
     known = [e for _, rates in groups for _, e in rates if e.value is not None]
     if not known:
         return Markup("")
-    frame = _Frame(0.0, len(groups), _round_up(max(max(e.value or 0.0, e.high or 0.0) for e in known), most=1.0))
+    frame = _Frame(0.0, len(groups), _top_of(known))
     ticks = [(i + 0.5, name) for i, (name, _) in enumerate(groups)]
-    body = [_text(0, 12, title, "heading"), *_y_axis(frame, as_percent=True), *_x_ticks(frame, ticks, x_label)]
+    body = _axes(frame, ticks, x_label, title)
     for i, (group, rates) in enumerate(groups):
         for number, (name, e) in enumerate(rates):
             if e.value is not None:
                 x = frame.x(i + (number + 1) / (len(rates) + 1))
                 body += _with_interval(x, frame, e, f"{group}, {name}", f"r{number}")
-    return _picture(title, body, _HEIGHT)
+    return _picture(title, body)
 
 
 def stages_chart(title: str, scores: Sequence[tuple[str, Estimate]]) -> Markup:
@@ -177,17 +174,17 @@ def stages_chart(title: str, scores: Sequence[tuple[str, Estimate]]) -> Markup:
     known = [(place + 0.5, name, e) for place, (name, e) in enumerate(scores) if e.value is not None]
     if not known:
         return Markup("")
-    frame = _Frame(0.0, len(scores), _round_up(max(max(e.value or 0.0, e.high or 0.0) for *_, e in known), most=1.0))
+    frame = _Frame(0.0, len(scores), _top_of(e for _, _, e in known))
     # With many stages, only every second or third one gets a label.
     every = math.ceil(len(scores) / _MOST_STAGE_LABELS)
     room = _AXIS_CHARACTERS * every // len(scores)
     ticks = [(x, _shortened(name, room)) for x, name, _ in known[::every]]
-    body = [_text(0, 12, title, "heading"), *_y_axis(frame, as_percent=True), *_x_ticks(frame, ticks, "stage")]
+    body = _axes(frame, ticks, "stage", title)
     path = points((frame.x(x), frame.y(e.value or 0.0)) for x, _, e in known)
     body.append(element("polyline", points=path, class_="curve r0"))
     for x, name, e in known:
         body += _with_interval(frame.x(x), frame, e, name, "r0")
-    return _picture(f"{title} after each stage of training", body, _HEIGHT)
+    return _picture(f"{title} after each stage of training", body)
 
 
 def _shortened(name: str, room: int) -> str:
@@ -200,25 +197,22 @@ def trade_off_chart(trade_off: TradeOff, names: Sequence[str], score: str) -> Ma
     """A chart of the score against a resource. Models on the Pareto front are filled dots, joined by a step line."""
     resource, models = trade_off.resource, list(trade_off.points.values())
     right = _round_up(max(model.amount for model in models) * resource.scale)
-    top = _round_up(max(max(model.score.value or 0.0, model.score.high or 0.0) for model in models), most=1.0)
-    frame = _Frame(0.0, right, top)
+    frame = _Frame(0.0, right, _top_of(model.score for model in models))
     at = {m.name: (frame.x(m.amount * resource.scale), frame.y(m.score.value or 0.0)) for m in models}
     front = sorted((at[model.name] for model in models if model.unbeaten), reverse=resource.more_is_better)
     steps = [front[0], *(corner for (_, before), (x, y) in pairwise(front) for corner in ((x, before), (x, y)))]
     title = f"{score} by {resource.title}"
     x_label = f"{resource.unit} ({'more' if resource.more_is_better else 'less'} is better)"
-    body = [_text(0, 12, title, "heading"), *_y_axis(frame, as_percent=True)]
-    body += _x_ticks(frame, [(value, f"{value:g}") for value in _steps(right)], x_label)
+    body = _axes(frame, [(value, f"{value:g}") for value in _steps(right)], x_label, title)
     body.append(element("polyline", points=points(steps), class_="front"))
     for model in models:
         (x, y), shade, e = at[model.name], colour(names.index(model.name)), model.score
         if e.low is not None and e.high is not None:
             body.append(element("line", x1=x, x2=x, y1=frame.y(e.low), y2=frame.y(e.high), class_=f"whisker {shade}"))
         label_text = element("title", f"{model.name}: {format_percent(e)}, {format_amount(resource, model.amount)}")
-        body.append(
-            element("circle", label_text, cx=x, cy=y, r=6, class_=f"dot {shade}{'' if model.unbeaten else ' beaten'}")
-        )
-    return _picture(title, body, _HEIGHT)
+        beaten = "" if model.unbeaten else " beaten"
+        body.append(element("circle", label_text, cx=x, cy=y, r=6, class_=f"dot {shade}{beaten}"))
+    return _picture(title, body)
 
 
 def line_chart(title: str, lines: Sequence[Line], x_label: str, most: float = math.inf) -> Markup:
@@ -229,32 +223,35 @@ def line_chart(title: str, lines: Sequence[Line], x_label: str, most: float = ma
     xs = [x for line in shown for x, _ in line.points]
     frame = _Frame(0.0, max(xs), _round_up(max(y for line in shown for _, y in line.points), most))
     ticks = [(value, f"{value:g}") for value in _steps(max(xs))]
-    body = [_text(0, 12, title, "heading"), *_y_axis(frame), *_x_ticks(frame, ticks, x_label)]
+    body = _axes(frame, ticks, x_label, title, as_percent=False)
     for number, line in enumerate(lines):
         if len(line.points) > 1:
             path = points((frame.x(x), frame.y(y)) for x, y in line.points)
             body.append(element("polyline", element("title", line.name), points=path, class_=f"curve {colour(number)}"))
-    return _picture(title, body, _HEIGHT)
+    return _picture(title, body)
 
 
-def _picture(title: str, body: Sequence[Markup], height: float) -> Markup:
+def _picture(title: str, body: Sequence[Markup], height: float = _HEIGHT) -> Markup:
     return element("svg", *body, viewBox=f"0 0 {_WIDTH} {height}", role="img", aria_label=title, class_="chart")
 
 
-def _y_axis(frame: _Frame, *, as_percent: bool = False) -> list[Markup]:
-    drawn = []
+def _axes(
+    frame: _Frame,
+    ticks: Sequence[tuple[float, str]],
+    x_label: str,
+    title: str | None = None,
+    *,
+    as_percent: bool = True,
+) -> list[Markup]:
+    """A chart's title, the grid lines and labels of its y axis, and the `ticks` and the label of its x axis."""
+    drawn = [] if title is None else [_text(0, 12, title, "heading")]
     for value in _steps(frame.y_high):
         y = frame.y(value)
         label_text = f"{100 * value:g}%" if as_percent else f"{value:g}"
         drawn.append(element("line", x1=_LEFT, x2=_WIDTH - _RIGHT, y1=y, y2=y, class_="grid"))
         drawn.append(_text(_LEFT - 6, y + 4, label_text, "tick", "end"))
-    return drawn
-
-
-def _x_ticks(frame: _Frame, ticks: Sequence[tuple[float, str]], label: str) -> list[Markup]:
-    floor = _HEIGHT - _BOTTOM
-    drawn = [_text(frame.x(value), floor + 17, label_text, "tick", "middle") for value, label_text in ticks]
-    return [*drawn, _text((_LEFT + _WIDTH - _RIGHT) / 2, _HEIGHT - 4, label, "tick", "middle")]
+    drawn += [_text(frame.x(value), _HEIGHT - _BOTTOM + 17, label, "tick", "middle") for value, label in ticks]
+    return [*drawn, _text((_LEFT + _WIDTH - _RIGHT) / 2, _HEIGHT - 4, x_label, "tick", "middle")]
 
 
 def _text(x: float, y: float, label_text: str, class_: str, anchor: str = "start") -> Markup:
@@ -269,6 +266,11 @@ def _steps(high: float) -> list[float]:
     unit = 10.0 ** math.floor(math.log10(rough))
     step = next(unit * factor for factor in (1, 2, 5, 10) if unit * factor >= rough * 0.999)
     return [round(i * step, 12) for i in range(int(high / step + 1e-9) + 1)]
+
+
+def _top_of(rates: Iterable[Estimate]) -> float:
+    """The upper end of an axis that shows these rates with their intervals."""
+    return _round_up(max((max(rate.value or 0.0, rate.high or 0.0) for rate in rates), default=0.0), most=1.0)
 
 
 def _round_up(value: float, most: float = math.inf) -> float:

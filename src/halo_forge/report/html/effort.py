@@ -13,9 +13,8 @@ from markupsafe import Markup
 from halo_forge.comparison import Comparison, Leaderboard, Row
 from halo_forge.report.html import charts
 from halo_forge.report.html.parts import Section, in_columns
-from halo_forge.report.numbers import format_significant
+from halo_forge.report.numbers import format_seconds, format_significant
 from halo_forge.report.resource_text import model_names, resource_table, score_title
-from halo_forge.report.terminal import format_seconds
 from halo_forge.results.companion_files import ResultEvidence
 from halo_forge.results.schema import Hardware, Result
 from halo_forge.results.tries import AfterTries

@@ -5,14 +5,15 @@ Limits: it only shows what is in the summary. For the individual samples, see th
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 
 from halo_forge._util.truncate import truncate
 from halo_forge.errors import pluralise
-from halo_forge.report.comparison_text import Cell, format_points, rate_cell
+from halo_forge.report.comparison_text import Cell, rate_cell
 from halo_forge.report.html import charts
 from halo_forge.report.html.build import Content, flat_settings
 from halo_forge.report.html.parts import Section, Table, text_lines
+from halo_forge.report.numbers import format_points
 from halo_forge.report.raft_text import (
     cycle_table,
     difference_in_words,
@@ -29,7 +30,6 @@ from halo_forge.report.raft_text import (
 from halo_forge.results.raft_run import BASELINE, BETTER, FINAL, SHAM, UNLIKE, WORSE, RaftRun
 
 _LONGEST_TEXT = 4_000  # characters of a sample
-_PARTS = ("train", "dev", "test")  # the lists of their ids are left out; they are stored in separate files
 
 
 def raft_content(run: RaftRun) -> Content:
@@ -38,7 +38,6 @@ def raft_content(run: RaftRun) -> Content:
     subline = [f"{pluralise(counts['train'], 'problem')} to train on"]
     subline += [f"{counts['dev']} to choose the cycle"] if counts["dev"] else []
     subline += [f"{counts['test']} to test"] if counts["test"] else []
-    settings = {name: value for name, value in run.plan.items() if name not in _PARTS}
     return Content(
         title=f"RAFT of {run.model}",
         headline=headline(run),
@@ -50,7 +49,7 @@ def raft_content(run: RaftRun) -> Content:
         remarks=[first_line(run), *sentences(run)],
         models=[run.model],
         sections=list(_sections(run)),
-        settings=[(name, [text], False) for name, text in flat_settings(settings)],
+        settings=[(name, [text], False) for name, text in flat_settings(run.plan_without_ids)],
     )
 
 
@@ -88,7 +87,8 @@ def _sections(run: RaftRun) -> Iterator[Section]:
     }
     drawn = [chart for title, lines in curves.items() if (chart := charts.line_chart(title, lines, "step"))]
     if drawn:
-        yield Section("training", "Training", drawn, legend=_legend([row.name for row in run.trainings]))
+        legend = [(charts.colour(number), row.name) for number, row in enumerate(run.trainings)]
+        yield Section("training", "Training", drawn, legend=legend)
 
 
 def _rates(run: RaftRun) -> Iterator[Section]:
@@ -108,7 +108,3 @@ def _rates(run: RaftRun) -> Iterator[Section]:
         )
         legend = [(f"r{number}", title) for number, (title, _) in enumerate(groups[0][1])]
         yield Section("rates", "Before, during and after training", [chart], note, table, legend=legend)
-
-
-def _legend(names: Sequence[str]) -> list[tuple[str, str]]:
-    return [(charts.colour(number), name) for number, name in enumerate(names)]

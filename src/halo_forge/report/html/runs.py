@@ -15,7 +15,8 @@ from halo_forge.report.escaping import printable
 from halo_forge.report.html.build import Content
 from halo_forge.report.html.parts import element
 from halo_forge.results.raft_run import RaftRun
-from halo_forge.results.schema import Result, RunState
+from halo_forge.results.schema import Result
+from halo_forge.results.unfinished import is_running
 
 _COLUMNS = ("run", "pass@1", "state", "model", "problems", "last change")
 _CHECKBOX = Markup('<input type="checkbox" name="run" value="{0}" aria-label="Compare {0}" data-role="tick {0}">')
@@ -66,8 +67,7 @@ def runs_content(folder: str, runs: Sequence[ListedRun]) -> Content:
 
 
 def _is_running(run: ListedRun) -> bool:
-    progress = run.found.unfinished if isinstance(run.found, Result) else None
-    return progress is not None and progress.state is RunState.RUNNING
+    return isinstance(run.found, Result) and is_running(run.found)
 
 
 def _row(run: ListedRun) -> dict[str, str | Cell]:

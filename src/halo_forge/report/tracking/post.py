@@ -41,25 +41,18 @@ def _run_child(tracker: str, record: TrackerRecord, cancel: threading.Event, tim
         stdin.seek(0)
         command = python_module("halo_forge.report.tracking.child", tracker)
         with Child(command, stdin=stdin, stdout=stdout, stderr=subprocess.DEVNULL) as child:
-            if (why := _wait(child, cancel, timeout_s)) is not None:
-                return why
+            deadline = time.monotonic() + timeout_s
+            while child.process.poll() is None:
+                if cancel.wait(_POLL_S):
+                    return "stopped"
+                if time.monotonic() > deadline:
+                    return f"no answer within {timeout_s:g} s"
         stdout.seek(0)
         try:
             failed: str | None = json.load(stdout)["failed"]
         except ValueError:
             return f"its process ended with status {child.process.returncode}"
         return failed
-
-
-def _wait(child: Child, cancel: threading.Event, timeout_s: float) -> str | None:
-    """Wait until the child ends. Returns the reason if it has to be ended early."""
-    deadline = time.monotonic() + timeout_s
-    while child.process.poll() is None:
-        if cancel.wait(_POLL_S):
-            return "stopped"
-        if time.monotonic() > deadline:
-            return f"no answer within {timeout_s:g} s"
-    return None
 
 
 def _without_secrets(reason: str) -> str:

@@ -98,14 +98,10 @@ def _setting(value: Any) -> Setting:
     return text if len(text) <= _LONGEST_TEXT else f"{text[:_LONGEST_TEXT]}…"
 
 
-_PARTS = ("train", "dev", "test")  # hundreds of problem ids, which have their own files
-
-
 def raft_records(run: RaftRun, run_id: str, summary: Path) -> list[TrackerRecord]:
     """The records of a run in the order of their steps. `summary` is the path of its summary file."""
     file = summary.resolve()
-    plan = {name: value for name, value in run.plan.items() if name not in _PARTS}
-    settings = flat_settings({**plan, "problems": dict(run.problems), "chosen_cycle": run.chosen_cycle})
+    settings = flat_settings({**run.plan_without_ids, "problems": dict(run.problems), "chosen_cycle": run.chosen_cycle})
     return [
         TrackerRecord(run_id, file.parent.name, settings, dict(_metrics(run, step)), step, str(file), str(file.parent))
         for step in range(len(run.cycles) + 1)

@@ -7,6 +7,7 @@ import hashlib
 import json
 import time
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
 from pathlib import Path
 from weakref import WeakValueDictionary
 
@@ -16,13 +17,13 @@ from halo_forge.report.html import evidences_of, raft_to_html, runs_to_html, to_
 from halo_forge.report.html.packing import problem_content, unjudged_rows
 from halo_forge.report.html.runs import Baseline, ListedRun, page_address
 from halo_forge.report.resource_text import model_names
-from halo_forge.report.view.ages import changed_at, started_at
 from halo_forge.report.view.catalogue import RAFT_SUMMARY, Catalogue
 from halo_forge.report.view.reader import RunReader
 from halo_forge.report.view.search import SearchTerm
 from halo_forge.results.companion_files import ResultEvidence, joined_id
 from halo_forge.results.raft_run import RaftRun, is_summary, read_run
 from halo_forge.results.schema import Result
+from halo_forge.store.lines import decode_judged
 from halo_forge.types import JSONObject
 
 INTERVAL_S = 2.0  # between a page's questions about changes
@@ -66,7 +67,7 @@ class Site:
 
     def oldest_first(self, names: Sequence[str]) -> list[str]:
         """The names in the order in which their runs started. Raises `UnknownRun`."""
-        return sorted(names, key=lambda name: started_at(*self._paths([name])))
+        return sorted(names, key=lambda name: _started_at(*self._paths([name])))
 
     def page(self, names: Sequence[str]) -> bytes:
         """The report of one run, or of several side by side."""
@@ -97,12 +98,12 @@ class Site:
         try:
             (path,) = self._paths([name])
             if (raft := _raft_run(path)) is not None:
-                return ListedRun(name, changed_at(path), raft)
+                return ListedRun(name, _changed_at(path), raft)
             reader = self._reader(path)
             reader.update(samples=False)
             if reader.result().unfinished is not None:
                 unfinished.append(reader)
-            return ListedRun(name, changed_at(path), reader.result())
+            return ListedRun(name, _changed_at(path), reader.result())
         except (HaloForgeError, OSError) as error:
             return ListedRun(name, None, str(error))
 
@@ -157,7 +158,7 @@ class Selection:
                 others[model] = page_address(*(path.relative_to(self._catalogue.folder).as_posix() for path in ordered))
         if not others:
             return None
-        own, *later = map(started_at, paths)
+        own, *later = map(_started_at, paths)
         return Baseline(compared.baseline, own < min(later), others)
 
     def changes(self, seen: str | None) -> JSONObject:
@@ -215,6 +216,25 @@ class Selection:
             return read(reader, prefixes[reader])
 
         return evidences_of(self._compared or self._compare(), of_result)
+
+
+def _changed_at(result: Path) -> float:
+    """When a run last wrote one of its files, in Unix seconds."""
+    paths = [result, *(_companion_file(result, suffix) for suffix in (".run.json", ".samples.jsonl", ".steps.jsonl"))]
+    return max(path.stat().st_mtime for path in paths if path.exists())
+
+
+def _started_at(result: Path) -> float:
+    """When a run made its first sample, or else `_changed_at`. Copying or resuming a run changes its files' times."""
+    with suppress(OSError, ValueError), _companion_file(result, ".samples.jsonl").open("rb") as samples:
+        times = decode_judged(samples.readline()).times
+        if (started := times.generation_started_at or times.judging_started_at) is not None:
+            return started
+    return _changed_at(result)
+
+
+def _companion_file(result: Path, suffix: str) -> Path:
+    return result.with_name(result.name.removesuffix(".json") + suffix)
 
 
 def _digest(value: object) -> str:

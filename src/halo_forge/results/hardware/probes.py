@@ -1,6 +1,7 @@
 """The devices that can be measured: GPUs of AMD (sysfs) and NVIDIA (NVML), and CPU packages (RAPL).
 
-The vendors' Python libraries are only imported when a run starts.
+Each probe (`amd_gpus`, `nvidia_gpus`, `cpu_packages`) raises `NoDevices` with the reason if it finds nothing that it
+can read. The vendors' Python libraries are only imported when a run starts.
 
 AMD: memory is the sum of VRAM and GTT. GTT is system memory that the GPU uses. On machines with unified memory (Strix
 Halo) it is nearly all of it. amdsmi is only used for energy and power, if it is installed; everything else comes from
@@ -94,9 +95,6 @@ def amd_gpus(sys: Path = Path("/sys"), smi_of: Callable[[str], Smi | None] = fin
     Args:
         sys: path of sysfs.
         smi_of: returns the amdsmi handle of the GPU at a PCI address.
-
-    Raises:
-        NoDevices: there are none.
     """
     cards = [card for card in _found(sys / "class/drm", "*") if _CARD.fullmatch(card.name)]
     ours = [card / "device" for card in cards if (card / "device/driver").resolve().name == "amdgpu"]
@@ -230,14 +228,7 @@ def nvidia_gpus() -> Sequence[Device]:
 
 
 def gpus_of(nvml: Any) -> Sequence[Device]:
-    """The GPUs that an NVML binding reports.
-
-    Args:
-        nvml: a module with the NVML functions under their original names, such as ``pynvml``.
-
-    Raises:
-        NoDevices: there are none, or there is no driver.
-    """
+    """The GPUs that `nvml` reports. It is a module with NVML's functions by their own names, such as ``pynvml``."""
     try:
         nvml.nvmlInit()
         count = nvml.nvmlDeviceGetCount()
@@ -313,11 +304,7 @@ class _BrokenGpu:
 
 
 def cpu_packages(powercap: Path = Path("/sys/class/powercap")) -> Sequence[Device]:
-    """The CPU packages whose energy can be read.
-
-    Raises:
-        NoDevices: there are none, or only root may read them.
-    """
+    """The CPU packages whose energy can be read."""
     # Only whole packages: ``intel-rapl:0:0`` is a part of one, and psys is more than one.
     names = {
         zone: _text_or(zone / "name", "") for zone in sorted(powercap.glob("intel-rapl:*")) if zone.name.count(":") == 1
