@@ -1,4 +1,4 @@
-"""Shows what tasks are building or installing, in the commands that have no progress view of a run."""
+"""Shows slow set-up work, such as installing a project's packages, during `data check` and `data prepare`."""
 
 from __future__ import annotations
 
@@ -12,12 +12,13 @@ from rich.text import Text
 from halo_forge._util.periodic import periodically
 
 Activities = Callable[[], Sequence[str]]
+"""Returns a short description of each build or installation that is in progress."""
 
 _LINE_EVERY_S = 30.0
 
 
 class ActivityColumn(ProgressColumn):
-    """The activities beside a progress bar."""
+    """A column of a rich progress bar that lists the activities in progress."""
 
     def __init__(self, activities: Activities) -> None:
         super().__init__()

@@ -1,4 +1,4 @@
-"""Words an agent's steps, tokens and endings, for the terminal and the HTML report."""
+"""Describes an agent's steps, tokens and endings in sentences, for the terminal and the HTML report."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def is_agent(result: Result) -> bool:
 
 
 def episode_warnings(episode: Episode) -> tuple[str, ...]:
-    """Why an episode may lack something that its agent program has sent."""
+    """Warnings that the stored transcript may lack messages that the agent program sent to the model."""
     if episode.lacks_requests:
         return ("an earlier version stored this episode, so the program's messages may be incomplete",)
     return episode.warnings

@@ -1,6 +1,7 @@
 """Converts stored episodes to the Agent Trajectory Interchange Format (ATIF), version 1.8. No file is written here.
 
-A command of the format ``text`` becomes a tool call too, so that viewers show both formats alike.
+With ``--agent-format text``, the model writes its commands in code blocks. They are converted to tool calls too, so
+that viewers show both formats alike.
 """
 
 from __future__ import annotations
@@ -34,8 +35,8 @@ def episodes_of(result: Result) -> Iterator[JudgedSample]:
         )
     if not samples.exists():
         raise ResultFileError(f"--atif: the samples of {quote_path(result.path)} are not beside it; copy all its files")
-    judged = Scope(result.problems or {}, result.setting("samples")).of(read_samples_file(samples))
-    return (one for one in judged if one.sample.episode is not None)
+    in_scope = Scope(result.problems or {}, result.setting("samples")).of(read_samples_file(samples))
+    return (judged for judged in in_scope if judged.sample.episode is not None)
 
 
 def trajectory(result: Result, judged: JudgedSample) -> JSONObject:
@@ -45,16 +46,16 @@ def trajectory(result: Result, judged: JudgedSample) -> JSONObject:
     prices = None if cost is None else cost.prices
     steps: list[JSONObject] = [{"source": "system", "message": episode.system}]
     first = next((step for step in episode.steps if step.aside is None), None)
-    if first is None or first.request is None or first.told is None:  # otherwise a program has reworded the task
+    if first is None or first.request is None or first.told is None:  # else an agent program sent its own prompt
         steps.append({"source": "user", "message": episode.task})
     for number, step in enumerate(episode.steps, 1):
-        mark = {} if step.aside is None else {"extra": {"aside": step.aside}}
+        aside = {} if step.aside is None else {"extra": {"aside": step.aside}}
         if step.told is not None:
-            steps.append({"source": "user", "message": step.told, **mark})
-        steps.append(_agent_step(step, number, prices) | mark)
+            steps.append({"source": "user", "message": step.told, **aside})
+        steps.append(_agent_step(step, number, prices) | aside)
     settings = result.setting("sampling", "agent") or {}
     version = settings.get("program_version") if "program" in settings else result.setting("halo_forge") or __version__
-    agent = _known(
+    agent = _without_none(
         name=settings.get("program", "halo-forge"),
         version=version or "unknown",
         model_name=result.model,
@@ -66,7 +67,7 @@ def trajectory(result: Result, judged: JudgedSample) -> JSONObject:
         "session_id": f"{result.name}/{sample.problem_id}/{sample.index}",
         "agent": agent,
         "steps": [{"step_id": number, **step} for number, step in enumerate(steps, 1)],
-        "final_metrics": _known(
+        "final_metrics": _without_none(
             total_prompt_tokens=sample.prompt_tokens,
             total_completion_tokens=sample.n_tokens,
             total_cached_tokens=sample.cached_tokens,
@@ -80,8 +81,8 @@ def trajectory(result: Result, judged: JudgedSample) -> JSONObject:
             "outcome": verdict.outcome,
             "reward": verdict.score,
             "patch": sample.text,
-            **_known(refusal=sample.refusal, last_words=episode.last_words),
-            **_known(unfinished_run=result.unfinished and str(result.unfinished)),
+            **_without_none(refusal=sample.refusal, last_words=episode.last_words),
+            **_without_none(unfinished_run=result.unfinished and str(result.unfinished)),
         },
     }
     public = without_home(document)
@@ -98,13 +99,13 @@ def _agent_step(step: Step, number: int, prices: Prices | None) -> JSONObject:
             results.append({"source_call_id": call_id, "content": call.output, "extra": {"exit_code": call.exit_code}})
     if step.format_error is not None:
         results.append({"content": step.format_error, "extra": {"format_error": True}})
-    metrics = _known(
+    metrics = _without_none(
         prompt_tokens=step.prompt_tokens,
         completion_tokens=step.n_tokens,
         cached_tokens=step.cached_tokens,
         cost_usd=prices and prices.cost(step.usage),
     )
-    return _known(
+    return _without_none(
         source="agent",
         model_name=step.model,
         message=step.text,
@@ -115,5 +116,5 @@ def _agent_step(step: Step, number: int, prices: Prices | None) -> JSONObject:
     )
 
 
-def _known(**fields: object) -> JSONObject:
+def _without_none(**fields: object) -> JSONObject:
     return {name: value for name, value in fields.items() if value is not None}

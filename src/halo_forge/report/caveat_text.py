@@ -1,4 +1,7 @@
-"""Decides how loudly each caveat is shown. The result file and the JSON formats always have all of them."""
+"""Sorts caveats by severity, and turns them into the warning lines that are shown with a score.
+
+This only affects how they are shown. The result file and the JSON formats always have all caveats.
+"""
 
 from __future__ import annotations
 
@@ -18,10 +21,10 @@ class Severity(IntEnum):
 
     FAULT = 0  # the number is wrong or incomplete
     WARNING = 1  # the number is right for these settings, and others may give a different one
-    NOTE = 2  # what a pass proves
+    NOTE = 2  # the number is right, but a pass proves less than a reader may assume
 
 
-_FAULTS = frozenset(
+_FAULT_KINDS = frozenset(
     {
         "unfinished",
         "incomplete",
@@ -39,7 +42,7 @@ _FAULTS = frozenset(
         "old_compiler",
     }
 )
-_WHAT_A_PASS_PROVES = {
+_NOTES = {
     "in_process": "tests ran in one process with the model's code, so a model that cheats could forge a pass",
     "not_official_images": "the tests did not run in SWE-bench's official images (docs/reference/swe-bench.md)",
 }
@@ -69,20 +72,20 @@ class CaveatLine(NamedTuple):
 
 def severity_of(caveat: Caveat) -> Severity:
     """How serious a caveat is. Unknown kinds, such as those of plug-ins, are warnings."""
-    if caveat.kind in _WHAT_A_PASS_PROVES:
+    if caveat.kind in _NOTES:
         return Severity.NOTE
-    return Severity.FAULT if caveat.kind.removesuffix("_later") in _FAULTS else Severity.WARNING
+    return Severity.FAULT if caveat.kind.removesuffix("_later") in _FAULT_KINDS else Severity.WARNING
 
 
 def ending_of(caveat: Caveat) -> str | None:
-    """The ending of the episodes that a caveat counts; ``None`` for other caveats. A table of endings replaces it."""
+    """``step_limit`` for a caveat of the kind ``agent_step_limit``; ``None`` if it is not about an episode's ending."""
     return caveat.kind.removeprefix("agent_") if caveat.kind.startswith("agent_") else None
 
 
 def lines_of(caveats: Iterable[Caveat]) -> list[CaveatLine]:
     """The lines for the caveats of one result, the most serious first."""
     listed = list(caveats)
-    lines = [CaveatLine(severity_of(one), str(one)) for one in listed if one.kind not in _WHAT_A_PASS_PROVES]
+    lines = [CaveatLine(severity_of(caveat), str(caveat)) for caveat in listed if caveat.kind not in _NOTES]
     return [*sorted(lines, key=lambda line: line.severity), *_note(listed)]
 
 
@@ -98,7 +101,7 @@ def named_lines(caveats: Iterable[tuple[str, Caveat]]) -> list[CaveatLine]:
 
 
 def compared_lines(compared: Comparison | Leaderboard, *, has_endings: bool = False) -> list[CaveatLine]:
-    """The lines for the caveats of compared results. With `has_endings`, a table of endings shows the limits."""
+    """The lines for the caveats of compared results. `has_endings` omits those that a table of endings shows."""
     return named_lines(
         (name, caveat) for name, caveat in compared.named_caveats if not (has_endings and ending_of(caveat))
     )
@@ -111,7 +114,7 @@ def remark_line(remark: str) -> CaveatLine:
 
 
 def _note(caveats: list[Caveat]) -> list[CaveatLine]:
-    """One note on what a pass proves, however many results and reasons there are."""
+    """A single line for all caveats of the severity `NOTE`, however many results have them."""
     kinds = {caveat.kind for caveat in caveats}
-    reasons = [reason for kind, reason in _WHAT_A_PASS_PROVES.items() if kind in kinds]
+    reasons = [reason for kind, reason in _NOTES.items() if kind in kinds]
     return [CaveatLine(Severity.NOTE, f"{'; '.join(reasons)}.")] if reasons else []

@@ -13,7 +13,7 @@ from halo_forge.results.schema import Result
 from halo_forge.results.tries import first_try
 from halo_forge.types import Estimate, Outcome
 
-_MOST_POINTS = 24  # per curve
+_MAX_POINTS = 24  # per curve
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,7 +44,7 @@ def curves(comparison: Comparison) -> list[Curve]:
     """
     counted = [row.result.problems for row in comparison.rows if row.result.problems is not None]
     common = [name for name in counted[0] if all(name in problems for problems in counted)] if counted else []
-    found = []
+    all_curves = []
     for row in comparison.rows:
         problems = first_try(row.result).problems
         if problems is None:
@@ -53,13 +53,13 @@ def curves(comparison: Comparison) -> list[Curve]:
             points = {k: Estimate(value, None, None, total, 0) for k, value in stated.items()}
         else:
             counts = [(problems[name].n, problems[name].c) for name in common]
-            most = min((n for n, _ in counts), default=0)
-            ks = list(range(1, most + 1))
-            if most > _MOST_POINTS:  # pick values of k on a logarithmic scale
-                ks = sorted({round(most ** (i / (_MOST_POINTS - 1))) for i in range(_MOST_POINTS)})
+            max_k = min((n for n, _ in counts), default=0)
+            ks = list(range(1, max_k + 1))
+            if max_k > _MAX_POINTS:  # pick values of k on a logarithmic scale
+                ks = sorted({round(max_k ** (i / (_MAX_POINTS - 1))) for i in range(_MAX_POINTS)})
             points = {k: mean_pass_at_k(counts, k, row.result.groups_of(common)) for k in ks}
-        found.append(Curve(row.result.name, points))
-    return found
+        all_curves.append(Curve(row.result.name, points))
+    return all_curves
 
 
 def outcome_counts(result: Result, evidence: ResultEvidence) -> OutcomeCounts | None:
@@ -71,11 +71,12 @@ def outcome_counts(result: Result, evidence: ResultEvidence) -> OutcomeCounts | 
 
 def outcome_bars(results: Sequence[Result], evidences: Sequence[ResultEvidence]) -> list[OutcomeCounts]:
     """The outcome counts of each result that has any. `evidences` is parallel to `results`."""
-    return [bar for pair in zip(results, evidences, strict=True) if (bar := outcome_counts(*pair)) is not None]
+    bars = (outcome_counts(result, evidence) for result, evidence in zip(results, evidences, strict=True))
+    return [bar for bar in bars if bar is not None]
 
 
 def results_by_model(compared: Comparison | Leaderboard) -> list[Result]:
-    """One result per model. For a leaderboard, it joins its first tries, with each benchmark as a category."""
+    """One result per model. For a leaderboard, it combines the model's results, with each benchmark as a category."""
     if isinstance(compared, Comparison):
         return [row.result for row in compared.rows]
     joined = []

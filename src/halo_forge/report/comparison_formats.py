@@ -139,7 +139,8 @@ def _bounds(low: float | None, high: float | None) -> list[float] | None:
 def to_csv(comparison: Comparison) -> str:
     """One line for each result, with unrounded fractions. Unknown values are empty."""
     trade_offs = comparison.trade_offs
-    return csv_text([dict(_numbers(comparison, row)) | amounts(trade_offs, row.result.name) for row in comparison.rows])
+    rows = [dict(_csv_columns(comparison, row)) | amounts(trade_offs, row.result.name) for row in comparison.rows]
+    return csv_text(rows)
 
 
 def to_markdown(comparison: Comparison) -> str:
@@ -160,7 +161,7 @@ def verdict_lines(compared: Comparison | Leaderboard) -> list[str]:
     return [compared.headline, *(line for _, line in differences)]
 
 
-def _numbers(comparison: Comparison, row: Row) -> Iterator[tuple[str, object]]:
+def _csv_columns(comparison: Comparison, row: Row) -> Iterator[tuple[str, object]]:
     result, pair = row.result, comparison.against_baseline(row.result.name)
     yield from (("name", result.name), ("file", result.path), ("model", result.model))
     yield from (("total", row.total), ("solved", row.solved), ("samples", row.samples))
@@ -177,7 +178,7 @@ def _numbers(comparison: Comparison, row: Row) -> Iterator[tuple[str, object]]:
     yield "caveats", " ".join(map(str, row.caveats))
     yield "direction", None if pair is None else pair.direction
     if comparison.gate is not None:
-        yield "gate", next((one.outcome for one in comparison.gate.candidates if one.name == result.name), None)
+        yield "gate", next((model.outcome for model in comparison.gate.candidates if model.name == result.name), None)
 
 
 def estimate_columns(name: str, estimate: Estimate) -> Iterator[tuple[str, object]]:

@@ -23,9 +23,9 @@ from halo_forge.report.comparison_text import (
     comparison_table,
     endings_table,
     headline,
+    per_problem_lines,
     rate_cell,
     rerun_sentence,
-    sides,
 )
 from halo_forge.report.comparison_text import Table as CellTable
 from halo_forge.report.gate_text import WORST_FIRST, gate_lines
@@ -33,8 +33,8 @@ from halo_forge.report.numbers import format_points
 from halo_forge.report.resource_text import resource_legend, resource_table
 from halo_forge.report.terminal import number_table
 
-_MOST_IN_CATEGORIES = 4  # maximum number of results side by side
-_WIDEST_NAME = 32
+_MAX_CATEGORY_COLUMNS = 4  # maximum number of results side by side
+_MAX_NAME_WIDTH = 32
 _TONES = {"better": "green", "worse": "red", "leading": "bold"}
 _GATE_STYLES = {GateOutcome.PASSED: "bold green", GateOutcome.FAILED: "bold red", GateOutcome.UNDECIDED: "bold yellow"}
 _UNBOUNDED = 10_000  # columns
@@ -42,14 +42,14 @@ _UNBOUNDED = 10_000  # columns
 
 def render(comparison: Comparison, console: Console) -> RenderableType:
     """The complete output, top to bottom. The width of `console` decides whether the table has to be split."""
-    pair = _foremost(comparison)
+    pair = _pair_to_detail(comparison)
     return paragraphs(
         gate_texts(comparison) or [Text(headline(comparison), "bold")],
         fitted_tables(comparison_table(comparison), console),
         fitted_tables(endings_table(comparison), console),
         compared_lines(comparison, has_endings=True),
         map(Text, _sentences(comparison)) if comparison.gate is None else [],
-        [] if pair is None else map(Text, sides(pair)),
+        [] if pair is None else map(Text, per_problem_lines(pair)),
         resource_lines(comparison, console),
         [_categories(comparison)] if comparison.categories else [],
         _warnings(comparison),
@@ -88,8 +88,8 @@ def fitted_tables(rows: CellTable, console: Console) -> list[Table]:
     tables: list[Table] = []
     fitting = [names]
     for title in titles:
-        longer = _table(rows, [*fitting, title])
-        if len(fitting) > 1 and Measurement.get(console, unbounded, longer).maximum > console.width:
+        wider = _table(rows, [*fitting, title])
+        if len(fitting) > 1 and Measurement.get(console, unbounded, wider).maximum > console.width:
             tables.append(_table(rows, fitting))
             fitting = [names]
         fitting.append(title)
@@ -98,7 +98,7 @@ def fitted_tables(rows: CellTable, console: Console) -> list[Table]:
 
 def _table(rows: CellTable, titles: Sequence[str]) -> Table:
     table = number_table(*titles)
-    table.columns[0].max_width = _WIDEST_NAME
+    table.columns[0].max_width = _MAX_NAME_WIDTH
     table.columns[0].overflow = "fold"
     for column in table.columns[1:]:
         column.no_wrap = True
@@ -111,8 +111,8 @@ def _table(rows: CellTable, titles: Sequence[str]) -> Table:
 def _wrapped_name(name: str) -> str:
     """A long name in lines that end at its separators, so that it need not break inside a word."""
     lines = [""]
-    for part in re.split(r"(?<=[-_/ ])", name):
-        if lines[-1] and len(lines[-1] + part) > _WIDEST_NAME:
+    for part in re.split(r"(?<=[-_/ ])", name):  # "Qwen/Coder-7B" gives "Qwen/", "Coder-", "7B"
+        if lines[-1] and len(lines[-1] + part) > _MAX_NAME_WIDTH:
             lines.append("")
         lines[-1] += part
     return "\n".join(lines)
@@ -122,7 +122,7 @@ def _cell(cell: Cell) -> Text:
     return Text.assemble((cell.value, _TONES.get(cell.tone, "")), "\n" if cell.below else "", (cell.below, "dim"))
 
 
-def _foremost(comparison: Comparison) -> Pair | None:
+def _pair_to_detail(comparison: Comparison) -> Pair | None:
     """The pair of results whose gained and lost problems are listed; ``None`` if there is none.
 
     It is the baseline and the best-scoring result that has problems in common with it, or the one that decides a gate.
@@ -147,8 +147,8 @@ def _sentences(comparison: Comparison) -> Iterator[str]:
 def _categories(comparison: Comparison) -> Table:
     names = [row.result.name for row in comparison.rows if row.result.name in comparison.categories[0].pass_at_k]
     shown = sorted(names, key=lambda name: name != comparison.baseline)  # differences are against the baseline
-    if len(names) > _MOST_IN_CATEGORIES:  # the baseline and the best of the others, because more would not fit
-        pair = _foremost(comparison)
+    if len(names) > _MAX_CATEGORY_COLUMNS:  # the baseline and the best of the others, because more would not fit
+        pair = _pair_to_detail(comparison)
         shown = [best_first(comparison)[0].result.name] if pair is None else [pair.b, pair.a]
     table = number_table("category", "problems", *(f"{name}, {comparison.measure()}" for name in shown))
     if len(shown) == 2:
@@ -157,8 +157,8 @@ def _categories(comparison: Comparison) -> Table:
         rates = [category.pass_at_k[name] for name in shown]
         cells: list[Text | str] = [_cell(rate_cell(rate)) for rate in rates]
         if len(shown) == 2:
-            low, high = (rate.value for rate in rates)
-            cells.append("" if low is None or high is None else f"{format_points(high - low)} pts")
+            base, other = (rate.value for rate in rates)
+            cells.append("" if base is None or other is None else f"{format_points(other - base)} pts")
         table.add_row(category.name, str(category.problems), *cells)
     return table
 

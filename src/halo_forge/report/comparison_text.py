@@ -31,9 +31,10 @@ from halo_forge.types import Estimate
 from halo_forge.types.episode import Ending
 
 DISTINGUISHABLE, NOT_DISTINGUISHABLE = "Distinguishable.", "Not distinguishable."
-_LEVEL = 0.05
+UNKNOWN = "n/a"
+_ALPHA = 0.05
 _SHOWN_CHANGES = 6
-_NORMAL = 1.96
+_Z_95 = 1.96  # half of a 95% interval, in standard errors
 
 
 def verdict(pair: Pair) -> str | None:
@@ -46,13 +47,13 @@ def verdict(pair: Pair) -> str | None:
 def best_first(comparison: Comparison) -> list[Row]:
     """The results that could be tested, by descending pass@k. Equal ones keep their order."""
     tested = [row for row in comparison.rows if row.samples]
-    return sorted(tested, key=lambda row: -_value(row, comparison.k))
+    return sorted(tested, key=lambda row: -_score(row, comparison.k))
 
 
 def headline(comparison: Comparison) -> str:
     """The answer to "which one is best?", for readers who read nothing else."""
     if len(comparison.rows) == 1:
-        return _of_one(comparison, comparison.rows[0])
+        return _single_headline(comparison, comparison.rows[0])
     if comparison.unfinished:
         return f"No verdict while a run is unfinished: {', '.join(comparison.unfinished)}."
     ranked = best_first(comparison)
@@ -60,18 +61,18 @@ def headline(comparison: Comparison) -> str:
         return "No verdict: fewer than two of these results have counts for problems that they share."
     best, *others = ranked
     if len(others) == 1:
-        return _of_two(comparison, best, others[0])
-    if _value(best, comparison.k) == _value(others[-1], comparison.k):
+        return _pair_headline(comparison, best, others[0])
+    if _score(best, comparison.k) == _score(others[-1], comparison.k):
         return f"The data cannot tell which is best: they all scored the same at {comparison.measure()}."
-    apart = {row.result.name: _pair_of(comparison, best, row).distinguishable for row in others}
-    sure = [name for name, clear in apart.items() if clear]
-    unsure = [name for name, clear in apart.items() if not clear]
+    is_different = {row.result.name: _pair_of(comparison, best, row).distinguishable for row in others}
+    worse = [name for name, differs in is_different.items() if differs]
+    tied = [name for name, differs in is_different.items() if not differs]
     text = f"Best at {comparison.measure()}: {best.result.name} ({format_percent(best.pass_at_k[comparison.k])})."
-    if not unsure:
+    if not tied:
         return f"{text} Distinguishable from all the others."
-    if not sure:
+    if not worse:
         return f"{text} Not distinguishable from any of the others."
-    return f"{text} Distinguishable from {', '.join(sure)}; not distinguishable from {', '.join(unsure)}."
+    return f"{text} Distinguishable from {', '.join(worse)}; not distinguishable from {', '.join(tied)}."
 
 
 def sentence(pair: Pair, pairs: int) -> str:
@@ -103,12 +104,12 @@ def rerun_sentence(pair: Pair) -> str:
     text = "The interval is for new problems of this kind."
     if pair.rerun_se is None:
         return text
-    points = 100 * _NORMAL * pair.rerun_se
+    points = 100 * _Z_95 * pair.rerun_se
     return f"{text} With the same problems and new samples, the difference would move by ±{points:.1f} pts (95%)."
 
 
-def sides(pair: Pair) -> Iterator[str]:
-    """Yield lines that compare two results by problem: how often each does better, and what only one solved."""
+def per_problem_lines(pair: Pair) -> Iterator[str]:
+    """Lines that say on how many problems each of two results does better, and which only one of them solved."""
     if pair.problems is None:
         return
     yield (
@@ -126,13 +127,13 @@ def sides(pair: Pair) -> Iterator[str]:
             yield f"solved by {who}, never by {other}: {len(changes)} ({', '.join(listed)})"
 
 
-def _of_one(comparison: Comparison, row: Row) -> str:
+def _single_headline(comparison: Comparison, row: Row) -> str:
     score = f"{row.result.name}: {format_percent(row.pass_at_k[comparison.k])} at {comparison.measure()}"
     problems = "" if row.total is None else f" on {pluralise(row.total, 'problem')}"
     return f"{score}{problems}{' so far; the run is unfinished' if comparison.unfinished else ''}."
 
 
-def _of_two(comparison: Comparison, best: Row, other: Row) -> str:
+def _pair_headline(comparison: Comparison, best: Row, other: Row) -> str:
     pair = _pair_of(comparison, best, other)
     gap = abs(0.0 if pair.difference is None else pair.difference)
     if pair.distinguishable:
@@ -148,7 +149,7 @@ def _of_two(comparison: Comparison, best: Row, other: Row) -> str:
     )
 
 
-def _value(row: Row, k: int) -> float:
+def _score(row: Row, k: int) -> float:
     value = row.pass_at_k[k].value
     return -1.0 if value is None else value
 
@@ -159,6 +160,7 @@ def _pair_of(comparison: Comparison, one: Row, other: Row) -> Pair:
 
 
 def _consequence(pair: Pair, difference: float) -> str:
+    """What follows from a pair's test: which result is better, or why that can't be said."""
     if pair.distinguishable:
         return f"{pair.a if difference > 0 else pair.b} is better."
     if pair.look_alpha is not None:
@@ -169,9 +171,9 @@ def _consequence(pair: Pair, difference: float) -> str:
         return f"{pair.problems} problems are too few: a verdict needs at least {pair.fewest_differing}."
     if pair.differing == 0:
         return "Every problem scores the same with both."
-    if pair.p_holm is not None and pair.p_holm <= _LEVEL:
+    if pair.p_holm is not None and pair.p_holm <= _ALPHA:
         return "The p-value is small, but a verdict also needs an interval that excludes 0."
-    if pair.problems_needed is None or abs(difference) < 5e-4:
+    if pair.problems_needed is None or abs(difference) < 5e-4:  # it is shown as 0.0 pts
         return f"{_detectable(pair)}."
     needed = rounded_up(pair.problems_needed)
     return f"{_detectable(pair)}; a true gap of {100 * abs(difference):.1f} would need about {needed} problems."
@@ -187,15 +189,13 @@ def _detectable(pair: Pair) -> str:
     return f"{problems} problems are too few to detect any gap reliably"
 
 
-UNKNOWN = "n/a"
-
-
 @dataclass(frozen=True, slots=True)
 class Cell:
-    """A value with an optional qualifier, such as its interval or its share.
+    """A table cell.
 
     Attributes:
-        tone: ``better``, ``worse`` or ``leading`` if the value should stand out as that.
+        below: a second line, such as the value's interval.
+        tone: ``better``, ``worse`` or ``leading`` to highlight the value.
     """
 
     value: str
@@ -204,8 +204,8 @@ class Cell:
 
 
 Table = list[dict[str, Cell]]
-_Value = TypeVar("_Value", bound=str | Cell)
 """Rows of cells by the title of their column. The first column has the names."""
+_Value = TypeVar("_Value", bound=str | Cell)
 
 
 def comparison_table(comparison: Comparison) -> Table:

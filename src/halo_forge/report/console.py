@@ -34,4 +34,4 @@ class _Escaped:
 
     def __rich_console__(self, console: Console, options: ConsoleOptions) -> RenderResult:
         for text, style, control in console.render(self._renderable, options):
-            yield Segment(text if control else _NOT_TEXT.sub(lambda found: ascii(found[0])[1:-1], text), style, control)
+            yield Segment(text if control else _NOT_TEXT.sub(lambda match: ascii(match[0])[1:-1], text), style, control)

@@ -1,4 +1,4 @@
-"""Shows a `Decision`: in the terminal, as Markdown and as JSON."""
+"""Shows the `Decision` of `benchmark decide` at a terminal, as Markdown and as JSON. A look is an interim analysis."""
 
 from __future__ import annotations
 
@@ -50,17 +50,17 @@ def _claim(decision: Decision) -> str:
 def _sentences(decision: Decision) -> list[str]:
     """The scores, how many samples the decision needed, and what would settle it if it is not settled."""
     comparison = decision.comparison
-    made = decision.looks[-1].look
-    last = decision.planned[-1]
+    reached = decision.looks[-1].look
+    final = decision.planned[-1]
     scores = ", ".join(f"{row.result.name} {format_percent(row.pass_at_k[1])}" for row in comparison.rows)
     lines = [
-        f"{comparison.measure()} on {pluralise(made.problems, 'problem')}: {scores}.",
+        f"{comparison.measure()} on {pluralise(reached.problems, 'problem')}: {scores}.",
         f"Stopped at look {len(decision.looks)} of {len(decision.planned)}, "
-        f"after {made.problems * made.samples} of {last.problems * last.samples} samples a model. "
+        f"after {reached.problems * reached.samples} of {final.problems * final.samples} samples a model. "
         "The intervals of all looks hold together in 95% of runs.",
     ]
     if decision.outcome is GateOutcome.UNDECIDED:
-        lines.append(_what_would_settle(decision, has_samples_left=made != last))
+        lines.append(_what_would_settle(decision, has_samples_left=reached != final))
     return lines
 
 
@@ -82,13 +82,13 @@ def _rows(decision: Decision) -> list[tuple[str, ...]]:
     return [
         (
             str(number),
-            str(one.look.problems),
-            str(one.look.samples),
-            f"{format_points(one.difference)} pts",
-            format_bounds(one.low, one.high),
-            f"{format_significant(100 * one.look.alpha, 2)}%",
+            str(analysis.look.problems),
+            str(analysis.look.samples),
+            f"{format_points(analysis.difference)} pts",
+            format_bounds(analysis.low, analysis.high),
+            f"{format_significant(100 * analysis.look.alpha, 2)}%",
         )
-        for number, one in enumerate(decision.looks, 1)
+        for number, analysis in enumerate(decision.looks, 1)
     ]
 
 
@@ -125,9 +125,10 @@ def to_markdown(decision: Decision) -> str:
 def to_json(decision: Decision) -> JSONObject:
     """The comparison's JSON, with the key ``decision``."""
     looks = [
-        {**asdict(one.look), "difference": one.difference, "interval": [one.low, one.high]} for one in decision.looks
+        {**asdict(analysis.look), "difference": analysis.difference, "interval": [analysis.low, analysis.high]}
+        for analysis in decision.looks
     ]
-    own = {
+    details = {
         "finding": decision.finding,
         "outcome": decision.outcome,
         "looks": looks,
@@ -135,4 +136,4 @@ def to_json(decision: Decision) -> JSONObject:
         "more_problems": decision.more_problems,
     }
     document = comparison_formats.to_json(decision.comparison)
-    return document | {"headline": without_home(headline(decision)), "decision": own}
+    return document | {"headline": without_home(headline(decision)), "decision": details}

@@ -12,7 +12,8 @@ _MARKDOWN = re.compile(
     """,
     re.VERBOSE,
 )
-_BLOCK_START = re.compile(r"^(?=[#>]|[+-](?:\s|-|$))|^\d+(?=[.)](?:\s|$))")  # of a heading, a quotation or a list
+# Ends where a backslash has to go in a line that starts with "#", ">", "- " or "1. ".
+_BLOCK_START = re.compile(r"^(?=[#>]|[+-](?:\s|-|$))|^\d+(?=[.)](?:\s|$))")
 _LATEX = str.maketrans(
     {
         "\\": r"\textbackslash{}",

@@ -1,4 +1,4 @@
-"""Words the facts about failed episodes, for the terminal and the HTML report."""
+"""Names the facts about failed episodes, such as "repeated itself", and shows their counts at a terminal."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from halo_forge.results.failure_facts import Fact, count_facts
 from halo_forge.results.schema import Result
 from halo_forge.types.project import NO_CHANGE
 
-FACT_WORDS = {
+FACT_LABELS = {
     Fact.REPEATED: ("repeated itself", "the same command got the same output three times in a row"),
     Fact.NO_CHANGE: ("changed nothing", NO_CHANGE),
     Fact.OTHER_FILES: ("changed other files", "it changed no file that the reference changes"),
@@ -23,7 +23,7 @@ FACT_WORDS = {
 
 
 def fact_lines(result: Result) -> Iterator[RenderableType]:
-    """A table of the facts that some episode has, if one has failed. It reads the samples beside the result."""
+    """A table of how many failed and passed episodes have each fact, if any failed. It reads the run's samples."""
     if result.agent is None:
         return
     counts = {fact: count for fact, count in count_facts(stored_outlines(result)).items() if count.occurs}
@@ -36,7 +36,7 @@ def fact_lines(result: Result) -> Iterator[RenderableType]:
     table.add_column("passed", justify="right", no_wrap=True)
     table.add_column("", style="dim")
     for fact, count in counts.items():
-        title, meaning = FACT_WORDS[fact]
+        title, meaning = FACT_LABELS[fact]
         table.add_row(title, f"{count.failed} of {count.of_failed}", f"{count.passed} of {count.of_passed}", meaning)
     yield ""
     yield table

@@ -27,16 +27,16 @@ if TYPE_CHECKING:
     from matplotlib.figure import Figure
 
 _WIDTH = 5.5  # inches: the width of a text column
-_LEGEND_LINE = 0.2
-_MOST_WITHIN = 4  # maximum number of names in a legend inside the axes
-_SETTINGS = {
+_LEGEND_LINE_HEIGHT = 0.2  # inches
+_MAX_INNER_LEGEND = 4  # maximum number of names in a legend inside the axes
+_RC_PARAMS = {
     "svg.fonttype": "none",
     "svg.hashsalt": "halo-forge",
     "font.size": 9,
     "text.parse_math": False,
     "text.usetex": False,
 }
-_LONGEST_LINE = 40  # characters of a name; a longer one leaves no room for the axes
+_MAX_LABEL_WIDTH = 40  # characters of a name; a longer one leaves no room for the axes
 # Distinguishable with most kinds of colour blindness, and in print (Okabe and Ito).
 _COLOURS = ("#0072b2", "#d55e00", "#009e73", "#cc79a7", "#e69f00", "#56b4e9", "#555555", "#a08a00")
 _STYLES = ("-", "--", "-.", ":")
@@ -66,19 +66,20 @@ def figures(comparison: Comparison | Leaderboard, evidences: Sequence[ResultEvid
 
     results = results_by_model(comparison)
     names = [result.name for result in results]
-    parts = list(comparison.benchmarks.items()) if isinstance(comparison, Leaderboard) else [("", comparison)]
-    fonts = _fonts_for("".join([*names, *(benchmark for benchmark, _ in parts)]))
-    unfinished = dict.fromkeys(name for _, part in parts for name in part.unfinished)
+    benchmarks = list(comparison.benchmarks.items()) if isinstance(comparison, Leaderboard) else [("", comparison)]
+    fonts = _fonts_for("".join([*names, *(benchmark for benchmark, _ in benchmarks)]))
+    unfinished = dict.fromkeys(name for _, compared in benchmarks for name in compared.unfinished)
     files = partial(_files, title=_label(f"UNFINISHED: {', '.join(unfinished)}") if unfinished else "")
-    with matplotlib.rc_context({**_SETTINGS, "font.family": fonts}):
-        for number, (benchmark, part) in enumerate(parts, 1):
-            if drawn := [curve for curve in curves(part) if curve.points]:
+    with matplotlib.rc_context({**_RC_PARAMS, "font.family": fonts}):
+        for number, (benchmark, compared) in enumerate(benchmarks, 1):
+            if drawn := [curve for curve in curves(compared) if curve.points]:
                 yield from files(f"pass_at_k_{number}" if benchmark else "pass_at_k", _curves(drawn, names, benchmark))
         if bars := outcome_bars(results, evidences):
             yield from files("outcomes", _outcomes(bars))
-        for one in comparison.trade_offs:
-            if one.is_a_choice:
-                yield from files(f"score_by_{one.resource.key}", _trade_off(one, names, score_title(comparison)))
+        for trade_off in comparison.trade_offs:
+            if trade_off.is_a_choice:
+                figure = _trade_off(trade_off, names, score_title(comparison))
+                yield from files(f"score_by_{trade_off.resource.key}", figure)
 
 
 def _fonts_for(text: str) -> list[str]:
@@ -90,19 +91,19 @@ def _fonts_for(text: str) -> list[str]:
     lacking = set(map(ord, text)) - default.get_charmap().keys()
     for font in font_manager.fontManager.ttflist if lacking else ():
         is_plain = font.style == "normal" and font.weight == 400 and not font.name.startswith("Last Resort")
-        if is_plain and (has := lacking & font_manager.get_font(font.fname).get_charmap().keys()):
+        if is_plain and (covered := lacking & font_manager.get_font(font.fname).get_charmap().keys()):
             families.append(font.name)
-            lacking -= has
+            lacking -= covered
     return families
 
 
 def _label(name: str) -> str:
-    return textwrap.fill(name, _LONGEST_LINE)
+    return textwrap.fill(name, _MAX_LABEL_WIDTH)
 
 
 def _curves(drawn: Sequence[Curve], names: Sequence[str], title: str) -> Figure:
-    outside = len(drawn) > _MOST_WITHIN
-    figure, axes = _axes(3.4 + (_LEGEND_LINE * len(drawn) if outside else 0.0))
+    outside = len(drawn) > _MAX_INNER_LEGEND
+    figure, axes = _axes(3.4 + (_LEGEND_LINE_HEIGHT * len(drawn) if outside else 0.0))
     # Pass the labels explicitly, because matplotlib would skip labels that start with an underscore.
     handles = [_curve(axes, curve, names.index(curve.name), len(names)) for curve in drawn]
     labels = [_label(curve.name) for curve in drawn]
@@ -130,35 +131,34 @@ def _curve(axes: Axes, curve: Curve, number: int, curve_count: int) -> Artist:
     shade, style = _COLOURS[number % len(_COLOURS)], _STYLES[number // len(_COLOURS) % len(_STYLES)]
     bounded = [(k, 100 * low, 100 * high) for k, _, low, high in known if low is not None and high is not None]
     if len(known) == 1:
-        x_offset = 0.03 * (number - (curve_count - 1) / 2)
+        x_offset = 0.03 * (number - (curve_count - 1) / 2)  # so that single points do not hide each other
         _, value, low, high = known[0]
         errors = None if low is None or high is None else [[value - 100 * low], [100 * high - value]]
         return axes.errorbar([1 + x_offset], [value], yerr=errors, fmt="o", color=shade, capsize=3).lines[0]
     ks = [k for k, *_ in known]
     (line,) = axes.plot(ks, [value for _, value, _, _ in known], style, color=shade, marker="o", markersize=3)
     if bounded:
-        at, lows, highs = ([point[i] for point in bounded] for i in range(3))
-        axes.fill_between(
-            at, lows, highs, color=shade, alpha=0.15 if curve_count <= _MOST_WITHIN else 0.05, linewidth=0
-        )
+        band_ks, lows, highs = zip(*bounded, strict=True)
+        alpha = 0.15 if curve_count <= _MAX_INNER_LEGEND else 0.05  # many bands would hide each other
+        axes.fill_between(band_ks, lows, highs, color=shade, alpha=alpha, linewidth=0)
     return line
 
 
 def _trade_off(trade_off: TradeOff, names: Sequence[str], score: str) -> Figure:
     resource, points = trade_off.resource, list(trade_off.points.values())
-    figure, axes = _axes(3.4 + _LEGEND_LINE * len(points))
-    at = {point.name: (point.amount * resource.scale, 100 * (point.score.value or 0.0)) for point in points}
-    xs, ys = zip(*sorted(at[point.name] for point in points if point.unbeaten), strict=True)
+    figure, axes = _axes(3.4 + _LEGEND_LINE_HEIGHT * len(points))
+    position = {point.name: (point.amount * resource.scale, 100 * (point.score.value or 0.0)) for point in points}
+    xs, ys = zip(*sorted(position[point.name] for point in points if point.unbeaten), strict=True)
     axes.step(xs, ys, ":", where="pre" if resource.more_is_better else "post", color="#555555", linewidth=1)
     handles = []
     for point in points:
-        (x, y), shade = at[point.name], _COLOURS[names.index(point.name) % len(_COLOURS)]
+        (x, y), shade = position[point.name], _COLOURS[names.index(point.name) % len(_COLOURS)]
         if point.score.low is not None and point.score.high is not None:
             axes.vlines(x, 100 * point.score.low, 100 * point.score.high, color=shade, alpha=0.5)
         handles += axes.plot(x, y, "o", color=shade, markerfacecolor=shade if point.unbeaten else "white")
     axes.set_xlabel(f"{resource.title} ({resource.unit}); filled: no other model is better in both")
     axes.set_ylabel(f"{score} (%)")
-    axes.set_xlim(0, 1.05 * max(x for x, _ in at.values()))
+    axes.set_xlim(0, 1.05 * max(x for x, _ in position.values()))
     axes.set_ylim(bottom=0)
     figure.legend(handles, [_label(point.name) for point in points], loc="outside upper center", frameon=False)
     return figure

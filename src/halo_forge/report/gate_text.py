@@ -16,13 +16,14 @@ def gate_lines(comparison: Comparison | Leaderboard) -> list[tuple[GateOutcome, 
 
     The worst outcome comes first, so that the output of a gate that failed never starts with "passed".
     """
-    parts = comparison.benchmarks if isinstance(comparison, Leaderboard) else {"": comparison}
-    lines = [
-        (one.outcome, (f"{name}: " if name else "") + gate_sentence(part, comparison.baseline, part.gate.rule, one))
-        for name, part in parts.items()
-        if part.gate is not None
-        for one in part.gate.candidates
-    ]
+    benchmarks = comparison.benchmarks if isinstance(comparison, Leaderboard) else {"": comparison}
+    lines = []
+    for name, compared in benchmarks.items():
+        if compared.gate is None:
+            continue
+        for candidate in compared.gate.candidates:
+            sentence = gate_sentence(compared, comparison.baseline, compared.gate.rule, candidate)
+            lines.append((candidate.outcome, f"{name}: {sentence}" if name else sentence))
     return sorted(lines, key=lambda line: WORST_FIRST.index(line[0]))
 
 

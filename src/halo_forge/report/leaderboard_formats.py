@@ -36,10 +36,10 @@ def _score(board: Leaderboard, model: str, benchmark: str) -> JSONObject | None:
 def to_csv(board: Leaderboard) -> str:
     """The leaderboard as CSV, with one line for each model. Unknown values are empty."""
     trade_offs = board.trade_offs
-    return csv_text([dict(_numbers(board, model)) | amounts(trade_offs, model) for model in board.models])
+    return csv_text([dict(_csv_columns(board, model)) | amounts(trade_offs, model) for model in board.models])
 
 
-def _numbers(board: Leaderboard, model: str) -> Iterator[tuple[str, object]]:
+def _csv_columns(board: Leaderboard, model: str) -> Iterator[tuple[str, object]]:
     yield "name", model
     for benchmark, comparison in board.benchmarks.items():
         row = board.row(model, benchmark)
@@ -51,7 +51,7 @@ def _numbers(board: Leaderboard, model: str) -> Iterator[tuple[str, object]]:
         yield f"{benchmark} standing", board.standings(benchmark).get(model)
         yield f"{benchmark} caveats", None if row is None else " ".join(map(str, row.caveats))
         if (gate := comparison.gate) is not None:
-            yield f"{benchmark} gate", next((one.outcome for one in gate.candidates if one.name == model), None)
+            yield f"{benchmark} gate", next((entry.outcome for entry in gate.candidates if entry.name == model), None)
     yield "mean", board.mean(model)
 
 

@@ -15,16 +15,16 @@ MARKS = {Standing.BEST: "★", Standing.TIED: "≈"}
 
 def headline(board: Leaderboard) -> str:
     """A short summary that names the models that are best, or tied with the best, on every benchmark."""
-    standings = {name: found for name in board.benchmarks if (found := board.standings(name))}
+    standings = {name: ranks for name in board.benchmarks if (ranks := board.standings(name))}
     size = f"{pluralise(len(board.models), 'model')} on {pluralise(len(board.benchmarks), 'benchmark')}"
     if not standings:
         return f"{size}; none has two models to test against each other."
-    leading = [model for model in board.models if all(found.get(model) in MARKS for found in standings.values())]
+    leading = [model for model in board.models if all(ranks.get(model) in MARKS for ranks in standings.values())]
     where = "every benchmark" if len(standings) == len(board.benchmarks) else ", ".join(standings)
     if not leading:
         return f"{size}. No model keeps up with the best at {board.measure()} on {where}."
-    if len(leading) == 1 and all(found[leading[0]] is Standing.BEST for found in standings.values()):
-        tied = [name for name, found in standings.items() if sum(one in MARKS for one in found.values()) > 1]
+    if len(leading) == 1 and all(ranks[leading[0]] is Standing.BEST for ranks in standings.values()):
+        tied = [name for name, ranks in standings.items() if sum(rank in MARKS for rank in ranks.values()) > 1]
         but = f", but not distinguishable from all others on {', '.join(tied)}" if tied else ""
         return f"{size}. {leading[0]} is the best at {board.measure()} on {where}{but}."
     return f"{size}. The best at {board.measure()}, or not distinguishable from it, on {where}: {', '.join(leading)}."
@@ -62,16 +62,14 @@ def _has_means(board: Leaderboard) -> bool:
 
 
 def _table(board: Leaderboard, measure: str, cell_of: Callable[[Row], Cell]) -> Table:
-    return [
-        {
-            measure: Cell(model),
-            **{
-                _title(board, name): Cell("no result") if (row := board.row(model, name)) is None else cell_of(row)
-                for name in board.benchmarks
-            },
-        }
-        for model in board.models
-    ]
+    table = []
+    for model in board.models:
+        cells = {measure: Cell(model)}
+        for benchmark in board.benchmarks:
+            row = board.row(model, benchmark)
+            cells[_title(board, benchmark)] = Cell("no result") if row is None else cell_of(row)
+        table.append(cells)
+    return table
 
 
 def _title(board: Leaderboard, benchmark: str) -> str:

@@ -1,4 +1,4 @@
-"""Formats numbers for people. Python's ``g`` format is not enough, because it writes 1730 as ``1.73e+03``."""
+"""Formats rates, differences, counts and durations in the same way for all reports."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ _UNITS = ((10**9, "B"), (10**6, "M"), (10**3, "k"))
 
 
 def format_significant(value: float, digits: int = 3) -> str:
-    """A number with this many significant digits, and never with an exponent: ``1,730`` or ``0.0000123``."""
+    """A number with this many significant digits: ``1,730``, where Python's ``g`` format writes ``1.73e+03``."""
     return f"{Decimal(f'{value:.{digits}g}'):,f}"
 
 
@@ -69,7 +69,7 @@ def format_seconds(seconds: float) -> str:
 
 def format_points(value: float) -> str:
     """A difference of rates in percentage points: ``+3.1``."""
-    return f"{round(100 * value, 1) + 0.0:+.1f}"
+    return f"{round(100 * value, 1) + 0.0:+.1f}"  # adding 0.0 turns -0.0 into 0.0
 
 
 def format_p(p: float) -> str:

@@ -1,4 +1,4 @@
-"""Words a plan: in full for ``--dry-run``, briefly before a real run, and as JSON."""
+"""Describes the work, tokens and cost that a command plans: in full for ``--dry-run``, briefly, and as JSON."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from halo_forge.types.plan import DryRun, EnginePlan, EpisodePlan, Precision, Ru
 _UNKNOWN = "not known"
 _LABEL_WIDTH = 12
 _dollars = partial(format_dollars, digits=2, cents_from=0.1)  # a plan is only an estimate
-_Row = tuple[str, str]
+_Row = tuple[str, str]  # a label and its text
 
 
 def full_text(plan: DryRun) -> str:
@@ -42,9 +42,9 @@ def brief_lines(plan: DryRun) -> list[str]:
     if plan.typical is not None:
         lines.append(f"plan: typically {_typical(plan.typical)}")
     if plan.precision:
-        least = min(plan.precision, key=lambda one: one.problems)
-        where = f" on {least.benchmark}" if len(plan.precision) > 1 else ""
-        lines.append(f"plan: interval{where} {_interval(least)}; settles {_difference(least)}")
+        smallest = min(plan.precision, key=lambda precision: precision.problems)
+        where = f" on {smallest.benchmark}" if len(plan.precision) > 1 else ""
+        lines.append(f"plan: interval{where} {_interval(smallest)}; settles {_difference(smallest)}")
     return lines
 
 
@@ -108,14 +108,14 @@ def _token_rows(plan: DryRun) -> Iterator[_Row]:
 
 
 def _tokens(plan: DryRun) -> str:
-    out, into = plan.completion_tokens, plan.prompt_tokens
-    if out is None and into is None:
+    tokens_out, tokens_in = plan.completion_tokens, plan.prompt_tokens
+    if tokens_out is None and tokens_in is None:
         return _UNKNOWN
-    generated = f"output {_UNKNOWN}" if out is None else f"at most {out:,} out"
-    if into is None:
+    generated = f"output {_UNKNOWN}" if tokens_out is None else f"at most {tokens_out:,} out"
+    if tokens_in is None:
         return f"{generated}, input {_UNKNOWN}"
     is_bound = any(run.is_agent or run.tries > 1 for run in plan.runs)
-    return f"{generated}, {'up to about' if is_bound else 'about'} {format_significant(into, 2)} in"
+    return f"{generated}, {'up to about' if is_bound else 'about'} {format_significant(tokens_in, 2)} in"
 
 
 def _cost(plan: DryRun) -> str:
@@ -137,9 +137,9 @@ def _engine(engine: EnginePlan) -> str:
 
 
 def _disk_rows(plan: DryRun) -> Iterator[_Row]:
-    for one in plan.downloads:
-        size = f"size {_UNKNOWN}" if one.size_bytes is None else f"about {format_bytes(one.size_bytes)}"
-        yield "download", f"{one.what}: {size}, into {one.directory} ({_free(one.directory)})"
+    for download in plan.downloads:
+        size = f"size {_UNKNOWN}" if download.size_bytes is None else f"about {format_bytes(download.size_bytes)}"
+        yield "download", f"{download.what}: {size}, into {download.directory} ({_free(download.directory)})"
     if not plan.downloads:
         yield "download", "nothing"
     samples = total(run.disk_bytes for run in plan.runs)
@@ -152,10 +152,10 @@ def _free(path: str) -> str:
 
 
 def _precision_rows(plan: DryRun) -> Iterator[_Row]:
-    for one in plan.precision:
-        where = f"{one.benchmark}: " if len(plan.precision) > 1 else ""
-        yield "interval", where + _interval(one)
-        yield "settles", where + _difference(one)
+    for precision in plan.precision:
+        where = f"{precision.benchmark}: " if len(plan.precision) > 1 else ""
+        yield "interval", where + _interval(precision)
+        yield "settles", where + _difference(precision)
 
 
 def _interval(precision: Precision) -> str:

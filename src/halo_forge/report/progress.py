@@ -28,8 +28,8 @@ _FIRST_WAITING_LINE_S, _WAITING_LINE_EVERY_S = 3.0, 30.0
 _LABEL_WIDTH, _GAP, _BAR = 10, 1, 30  # characters
 _SEPARATOR = " · "
 _LONGEST_NAME = 30
-_MOST_EPISODES = 10
-_OTHER_LINES = 14  # a live view that is higher than the terminal cannot be redrawn
+_MAX_EPISODES = 10
+_OTHER_LINES = 14  # reserved for the rest of the view, which can't be redrawn if it is higher than the terminal
 _MAX_ACTIVITIES = 3
 
 
@@ -43,7 +43,7 @@ class Display:
         self._live: Live | None = None
         self._download: bars.Progress | None = None
         self._counter: bars.Progress | None = None
-        self._last: Counted | Waiting | Progress | None = None  # until it is done
+        self._last: Counted | Waiting | Progress | None = None  # the latest event of the step in progress
         self._line_at = 0.0
         self._waiting_since = 0.0
         self._clock: threading.Event | None = None  # stops the thread that shows how long a wait has taken
@@ -68,7 +68,8 @@ class Display:
                 case Counted() | Waiting() | Progress():
                     if isinstance(event, Waiting) and event.total_bytes is None and event != self._last:
                         self._start_clock(event)
-                    (self._draw if self._console.is_terminal else self._write_line)(event)
+                    show = self._draw if self._console.is_terminal else self._write_line
+                    show(event)
                     self._last = event
                 case Done():
                     if self._live is None and isinstance(self._last, Progress):
@@ -164,28 +165,28 @@ def render(progress: Progress, width: int, height: int = 24) -> RenderableType:
     view = Table.grid(padding=(0, _GAP, 0, 0))
     view.add_column(no_wrap=True, min_width=_LABEL_WIDTH)
     view.add_column(no_wrap=True, overflow="ellipsis")
-    room = width - _LABEL_WIDTH - _GAP
+    text_width = width - _LABEL_WIDTH - _GAP
     done = {"judged": progress.judged}
     if progress.generated is not None:
         done = {"generated": progress.generated, **done}
     for label, number in done.items():
-        view.add_row(label, _bar(number, progress.total, room))
-    for label, parts in _facts(progress):
-        view.add_row(label, _wrapped(parts, room))
+        view.add_row(label, _bar(number, progress.total, text_width))
+    for label, parts in _status_rows(progress):
+        view.add_row(label, _wrapped(parts, text_width))
     if progress.playing:
-        most = max(1, min(_MOST_EPISODES, height - _OTHER_LINES))
-        view.add_row("playing", Text("\n").join(playing_lines(progress.playing, room, most)))
+        max_episodes = max(1, min(_MAX_EPISODES, height - _OTHER_LINES))
+        view.add_row("playing", Text("\n").join(playing_lines(progress.playing, text_width, max_episodes)))
     return view
 
 
-def _bar(number: int, total: int, room: int) -> RenderableType:
+def _bar(number: int, total: int, text_width: int) -> RenderableType:
     count_text = f"{number:>{len(str(total))}}/{total}"
     bar = Table.grid(padding=(0, 1, 0, 0))
-    bar.add_row(ProgressBar(total, number, width=max(1, min(_BAR, room - len(count_text) - 1))), count_text)
+    bar.add_row(ProgressBar(total, number, width=max(1, min(_BAR, text_width - len(count_text) - 1))), count_text)
     return bar
 
 
-def _facts(progress: Progress) -> Iterator[tuple[str, list[Text]]]:
+def _status_rows(progress: Progress) -> Iterator[tuple[str, list[Text]]]:
     """The lines below the progress bars, each as a label and the parts of its text."""
     standing = progress.standing
     if progress.activities:
@@ -207,12 +208,12 @@ def _facts(progress: Progress) -> Iterator[tuple[str, list[Text]]]:
         yield "pace", list(map(Text, pace))
 
 
-def _wrapped(parts: list[Text], room: int) -> Text:
-    """Join the parts into lines of at most `room` characters, broken only between parts."""
+def _wrapped(parts: list[Text], text_width: int) -> Text:
+    """Join the parts into lines of at most `text_width` characters, broken only between parts."""
     lines = [parts[0]]
     for part in parts[1:]:
         longer = Text.assemble(lines[-1], _SEPARATOR, part)
-        if longer.cell_len <= room:
+        if longer.cell_len <= text_width:
             lines[-1] = longer
         else:
             lines.append(part)

@@ -53,44 +53,45 @@ def headroom(run: RaftRun) -> tuple[str, str] | None:
 
     ``None`` if nothing was tested, or with one sample for each problem.
     """
-    base, most = run.tests.get(BASELINE), largest_k(run)
-    if base is None or most == 1:
+    base, k = run.tests.get(BASELINE), largest_k(run)
+    if base is None or k == 1:
         return None
-    best, now = base.pass_at_k[most], base.pass_at_1
-    if best.value is None or now.value is None:
+    best, single = base.pass_at_k[k], base.pass_at_1
+    if best.value is None or single.value is None:
         return None
-    return f"{100 * (best.value - now.value):.1f} points", (
-        f"the baseline's pass@{most} {format_percent(best)} minus its pass@1 {format_percent(now)}"
-    )
+    explanation = f"the baseline's pass@{k} {format_percent(best)} minus its pass@1 {format_percent(single)}"
+    return f"{100 * (best.value - single.value):.1f} points", explanation
 
 
 def first_line(run: RaftRun) -> str:
     """The first line of a RAFT report: the headroom (the possible gain), or why it is unknown."""
     if not run.tests:
         return "Nothing was tested, so whether the model became better is not known."
-    if (found := headroom(run)) is None:
+    if (gain := headroom(run)) is None:
         return "Headroom is not known: it needs more than one sample of each problem."
-    return f"Headroom: {found[0]}, {found[1]}."
+    points, explanation = gain
+    return f"Headroom: {points}, {explanation}."
 
 
-def pair_in_words(pair: str) -> str:
+def pair_label(pair: str) -> str:
     """The name of a pair for readers: ``final against baseline`` for ``final - baseline``."""
     return pair.replace(" - ", " against ")
 
 
-def measure_in_words(measure: str) -> str:
+def measure_label(measure: str) -> str:
     """The name of a measure for readers: ``pass@1`` for ``pass_at_1``."""
     return re.sub(r"pass_at_(\d+)", r"pass@\1", measure).replace("_", " ")
 
 
-def difference_in_words(found: PairedDifference) -> str:
+def difference_in_words(difference: PairedDifference) -> str:
     """A difference as text, such as ``pass@1 +12.3 points (+4.1 to +20.5): better``."""
+    low, high, verdict = difference.low, difference.high, difference.verdict
     bounds = "no interval"
-    if found.low is not None and found.high is not None:
-        bounds = format_bounds(found.low, found.high)
-        if found.verdict == UNDECIDED and (found.low > 0 or found.high < 0):  # as earlier releases stored it
-            bounds += f", but p = {format_p(found.p_value)}"
-    return f"{measure_in_words(found.measure)} {format_points(found.value)} points ({bounds}): {found.verdict}"
+    if low is not None and high is not None:
+        bounds = format_bounds(low, high)
+        if verdict == UNDECIDED and (low > 0 or high < 0):  # as earlier releases stored it
+            bounds += f", but p = {format_p(difference.p_value)}"
+    return f"{measure_label(difference.measure)} {format_points(difference.value)} points ({bounds}): {verdict}"
 
 
 def sentences(run: RaftRun) -> Iterator[str]:
@@ -109,9 +110,10 @@ def sentences(run: RaftRun) -> Iterator[str]:
             "the verifier."
         )
     resumed = f"resumed {'once' if run.resumed == 1 else f'{run.resumed} times'}" if run.resumed else ""
-    took = "" if run.seconds is None else f"took {format_seconds(run.seconds)}"
-    if course := " and was ".join(filter(None, (took, resumed))):
-        yield f"This run {'' if took else 'was '}{course}."
+    if run.seconds is not None:
+        yield f"This run took {format_seconds(run.seconds)}" + (f" and was {resumed}." if resumed else ".")
+    elif resumed:
+        yield f"This run was {resumed}."
 
 
 def warning_lines(run: RaftRun) -> Iterator[CaveatLine]:
@@ -120,18 +122,17 @@ def warning_lines(run: RaftRun) -> Iterator[CaveatLine]:
     A kind of caveat that only the cycles have is shown once, for the latest cycle.
     """
     tested = [(name, caveat) for name, test in run.tests.items() for caveat in test.caveats]
-    trained = {
-        caveat.kind: (name, caveat)
-        for cycle in run.cycles
-        for name, figures in ((f"dev problems after {cycle.name}", cycle.dev), (cycle.name, cycle.drawn))
-        for caveat in (() if figures is None else figures.caveats)
-        if all(caveat.kind != other.kind for _, other in tested)
-    }
+    trained = {}
+    for cycle in run.cycles:
+        for name, figures in ((f"dev problems after {cycle.name}", cycle.dev), (cycle.name, cycle.drawn)):
+            for caveat in () if figures is None else figures.caveats:
+                if all(caveat.kind != other.kind for _, other in tested):
+                    trained[caveat.kind] = name, caveat
     yield from named_lines([*tested, *trained.values()])
     for pair, why in run.apart.items():
         yield CaveatLine(
             Severity.FAULT,
-            f"{pair_in_words(pair)}: not measured alike ({'; '.join(why)}), so the difference may not come from "
+            f"{pair_label(pair)}: not measured alike ({'; '.join(why)}), so the difference may not come from "
             "training; start again with --fresh, or test both with benchmark run",
         )
 
@@ -187,24 +188,24 @@ def cycle_table(run: RaftRun) -> Table:
     return table
 
 
-def _cycle_cells(run: RaftRun, row: Cycle) -> dict[str, Cell]:
-    drawn, training = row.drawn, row.training
+def _cycle_cells(run: RaftRun, cycle: Cycle) -> dict[str, Cell]:
+    drawn, training = cycle.drawn, cycle.training
     time = Cell(format_seconds(training.seconds))
     if drawn is not None:
         total = UNKNOWN if drawn.seconds is None else format_seconds(drawn.seconds + training.seconds)
         time = Cell(total, f"training {time.value}")
-    later_tries = f", {row.repaired} later tries" if row.repaired else ""
+    later_tries = f", {cycle.repaired} later tries" if cycle.repaired else ""
     return {
-        "cycle": Cell(str(row.cycle or row.name), "chosen" if row.cycle == run.chosen_cycle else ""),
+        "cycle": Cell(str(cycle.cycle or cycle.name), "chosen" if cycle.cycle == run.chosen_cycle else ""),
         "generated": Cell(NONE if drawn is None else str(drawn.generated)),
         "pass rate": Cell(NONE if drawn is None else format_percent(drawn.pass_at_1)),
         "compile rate": Cell(NONE if drawn is None else format_percent(drawn.compile_rate)),
-        "kept": Cell(str(row.kept), pluralise(row.problems, "problem") + later_tries),
+        "kept": Cell(str(cycle.kept), pluralise(cycle.problems, "problem") + later_tries),
         "loss": Cell(f"{training.loss_start:.3f} → {training.loss_end:.3f}"),
         "gradient norm": Cell(f"{training.grad_norm_median:.3g}", f"max {training.grad_norm_max:.3g}"),
         "steps": Cell(str(training.steps)),
         "time": time,
-        "energy": energy_cell(row.energy_wh),
+        "energy": energy_cell(cycle.energy_wh),
     }
 
 
@@ -235,8 +236,8 @@ def largest_k(run: RaftRun) -> int:
 def dropped_table(run: RaftRun) -> list[dict[str, str]]:
     """How many samples each training kept or dropped: a row for each reason, a column for each training."""
     order = [str(reason) for reason in Dropped]
-    found = {reason for row in run.trainings for reason in row.dropped}
-    reasons = sorted(found, key=lambda reason: (order.index(reason) if reason in order else len(order), reason))
+    occurring = {reason for row in run.trainings for reason in row.dropped}
+    reasons = sorted(occurring, key=lambda reason: (order.index(reason) if reason in order else len(order), reason))
     counts = {row.name: {**row.dropped, "kept": row.kept} for row in run.trainings}
     return [
         {"samples": reason, **{name: str(count.get(reason, 0)) for name, count in counts.items()}}
@@ -264,9 +265,10 @@ class _RunView:
         if lines := list(warning_lines(run)):
             yield Text()
             yield from lines
-        for pair, found in run.differences.items():
+        for pair, differences in run.differences.items():
             yield Text()
-            yield Text(pair_in_words(pair), "bold")
-            yield from (Text(f"  {difference_in_words(one)}", _VERDICT_STYLES.get(one.verdict, "")) for one in found)
+            yield Text(pair_label(pair), "bold")
+            for difference in differences:
+                yield Text(f"  {difference_in_words(difference)}", _VERDICT_STYLES.get(difference.verdict, ""))
         yield Text()
         yield from map(Text, sentences(run))

@@ -29,25 +29,25 @@ def format_amount(resource: Resource, amount: float) -> str:
 
 def shown_trade_offs(compared: Comparison | Leaderboard) -> Sequence[TradeOff]:
     """The trade-offs between score and resources to show: all known ones, or none if the models differ in none."""
-    found = compared.trade_offs
-    return found if any(trade_off.is_a_choice for trade_off in found) else ()
+    trade_offs = compared.trade_offs
+    return trade_offs if any(trade_off.is_a_choice for trade_off in trade_offs) else ()
 
 
 def resource_table(compared: Comparison | Leaderboard) -> Table:
     """A row for each model and a column for each of `shown_trade_offs`."""
-    found = shown_trade_offs(compared)
-    scores = {name: point.score for trade_off in found for name, point in trade_off.points.items()}
+    trade_offs, title = shown_trade_offs(compared), score_title(compared)
+    scores = {name: point.score for trade_off in trade_offs for name, point in trade_off.points.items()}
     return [
-        {"model": Cell(name), score_title(compared): Cell(format_percent(scores[name])), **resource_cells(found, name)}
+        {"model": Cell(name), title: Cell(format_percent(scores[name])), **resource_cells(trade_offs, name)}
         for name in model_names(compared)
         if name in scores
     ]
 
 
-def resource_cells(found: Sequence[TradeOff], name: str) -> dict[str, Cell]:
+def resource_cells(trade_offs: Sequence[TradeOff], name: str) -> dict[str, Cell]:
     """The table cells with the resource use of the model `name`, by column title."""
     cells = {}
-    for trade_off in found:
+    for trade_off in trade_offs:
         cell = Cell(UNKNOWN)
         if (point := trade_off.points.get(name)) is not None:
             mark = "* " if point.unbeaten and trade_off.is_a_choice else ""
@@ -61,15 +61,15 @@ def resource_legend(compared: Comparison | Leaderboard) -> list[str]:
     return ["* no other model beats this one in both the score and this column"] if shown_trade_offs(compared) else []
 
 
-def amounts(found: Sequence[TradeOff], name: str) -> dict[str, float | None]:
+def amounts(trade_offs: Sequence[TradeOff], name: str) -> dict[str, float | None]:
     """A model's amount of every resource, unrounded, by key."""
-    known = {one.resource.key: one.points[name].amount for one in found if name in one.points}
+    known = {one.resource.key: one.points[name].amount for one in trade_offs if name in one.points}
     return {resource.key: known.get(resource.key) for resource in RESOURCES}
 
 
-def pareto_fronts(found: Sequence[TradeOff]) -> JSONObject:
+def pareto_fronts(trade_offs: Sequence[TradeOff]) -> JSONObject:
     """Map each known resource, such as memory, to the models that no other beats in both that resource and score."""
-    return {one.resource.key: [name for name, point in one.points.items() if point.unbeaten] for one in found}
+    return {one.resource.key: [name for name, point in one.points.items() if point.unbeaten] for one in trade_offs}
 
 
 def model_names(compared: Comparison | Leaderboard) -> Sequence[str]:

@@ -1,4 +1,4 @@
-"""Shows single samples at a terminal: the lists that lead to them, and all of one problem for ``--show``."""
+"""Shows samples at a terminal: lists of failures and of running episodes, and one problem in full for ``--show``."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from rich.text import Text
 from halo_forge.errors import pluralise
 from halo_forge.report.agent_text import ASIDE_TITLES, episode_warnings
 from halo_forge.report.escaping import printable
-from halo_forge.report.fact_text import FACT_WORDS
+from halo_forge.report.fact_text import FACT_LABELS
 from halo_forge.report.numbers import format_count, format_seconds
 from halo_forge.report.terminal import OUTCOME_STYLES, plain_table
 from halo_forge.report.transcript import (
@@ -37,9 +37,9 @@ _KEPT_LINES = 10  # at each end of a long text
 _LINE_CHARS = 400
 
 
-def playing_lines(episodes: Sequence[EpisodeProgress], width: int, most: int) -> list[Text]:
-    """A line of at most `width` characters for each episode, the longest episodes first. At most `most` are listed."""
-    shown = sorted(episodes, key=lambda episode: -episode.steps)[:most]
+def playing_lines(episodes: Sequence[EpisodeProgress], width: int, limit: int) -> list[Text]:
+    """A line of at most `width` characters for each episode, the longest episodes first. At most `limit` are listed."""
+    shown = sorted(episodes, key=lambda episode: -episode.steps)[:limit]
     names = [_episode_name(episode) for episode in shown]
     name_width = max(map(len, names))
     lines = []
@@ -49,8 +49,8 @@ def playing_lines(episodes: Sequence[EpisodeProgress], width: int, most: int) ->
         line = Text.assemble(f"{name:<{name_width}}  {effort}  ", (command and f"$ {command}", "dim"))
         line.truncate(width, overflow="ellipsis")
         lines.append(line)
-    if len(episodes) > most:
-        lines.append(Text(f"and {len(episodes) - most} more", "dim"))
+    if len(episodes) > limit:
+        lines.append(Text(f"and {len(episodes) - limit} more", "dim"))
     return lines
 
 
@@ -76,14 +76,14 @@ def overview_parts(result: Result, overview: Overview, width: int) -> Iterator[R
     for (outcome, ending, facts), problems in sorted(overview.failed.items(), key=lambda item: -len(item[1])):
         ids = sorted(set(problems))
         listed = ", ".join(ids[:_LISTED_IDS]) + (", …" if len(ids) > _LISTED_IDS else "")
-        endings = [", ".join([ending or "", *(FACT_WORDS[fact][0] for fact in facts)])] if has_endings else []
+        endings = [", ".join([ending or "", *(FACT_LABELS[fact][0] for fact in facts)])] if has_endings else []
         table.add_row(Text(outcome.value, OUTCOME_STYLES[outcome]), *endings, str(len(problems)), listed)
     yield Text()
     yield table
 
 
 class ProblemView:
-    """Words the samples of one problem. The output starts with the verdict, and so does each sample."""
+    """Formats the samples of one problem. The output starts with the verdict, and so does each sample."""
 
     def __init__(self, *, is_full: bool) -> None:
         """Unless `is_full`, repeated steps are left out, and so is the middle of long texts."""
@@ -100,11 +100,11 @@ class ProblemView:
             yield _verdict_counts(problem)
         if problem.prompt is not None:
             yield from self._section("prompt", self._shortened(problem.prompt))
-        for number, one in problem.judged:
-            yield _title(one.sample, number if result.most_tries > 1 else None)
+        for number, judged in problem.judged:
+            yield _title(judged.sample, number if result.most_tries > 1 else None)
             if not is_single:
-                yield from self._verdict(one)
-            yield from self._sample(one.sample)
+                yield from self._verdict(judged)
+            yield from self._sample(judged.sample)
         for sample in problem.waiting:
             yield _title(sample, None)
             yield Text("not judged yet", "bold")
@@ -117,12 +117,12 @@ class ProblemView:
         if not (problem.judged or problem.waiting or problem.playing):
             yield Text("\nThe run has no reply of the model for this problem yet.")
 
-    def _verdict(self, one: JudgedSample) -> Iterator[Text]:
-        yield _verdict_line(one)
-        if (detail := detail_of(one.sample, one.verdict)).strip():
+    def _verdict(self, judged: JudgedSample) -> Iterator[Text]:
+        yield _verdict_line(judged)
+        if (detail := detail_of(judged.sample, judged.verdict)).strip():
             yield _indented(detail)
-        if one.verdict.stdout:
-            yield from self._section("its output", self._shortened(one.verdict.stdout))
+        if judged.verdict.stdout:
+            yield from self._section("its output", self._shortened(judged.verdict.stdout))
 
     def _sample(self, sample: Sample) -> Iterator[Text]:
         if sample.feedback is not None:
@@ -212,38 +212,38 @@ def _title(sample: Sample, try_number: int | None) -> Text:
     name = f"{'sample' if episode is None else 'episode'} {sample.index}"
     if try_number is not None:
         name += f", try {try_number}"
-    facts = []
+    details = []
     if episode is not None:
-        facts += [episode.ending or "interrupted", pluralise(len(episode.steps), "step")]
+        details += [episode.ending or "interrupted", pluralise(len(episode.steps), "step")]
     if sample.n_tokens is not None:
-        facts.append(f"{sample.n_tokens:,} tokens")
+        details.append(f"{sample.n_tokens:,} tokens")
     if sample.finish_reason is FinishReason.LENGTH:
-        facts.append("cut at the token limit")
+        details.append("cut at the token limit")
     if sample.finish_reason is FinishReason.CODE:
-        facts.append("stopped after its code")
-    return Text(f"\n── {name}: {', '.join(facts)}".removesuffix(": "), "bold")
+        details.append("stopped after its code")
+    return Text(f"\n── {name}: {', '.join(details)}".removesuffix(": "), "bold")
 
 
 def _step_title(step: Step, number: int) -> Text:
-    facts = [] if step.aside is None else [ASIDE_TITLES[step.aside]]
-    facts += [] if step.n_tokens is None else [pluralise(step.n_tokens, "token")]
-    facts += [] if step.duration_s is None else [format_seconds(step.duration_s)]
-    facts += ["cut at the token limit"] if step.is_cut else []
-    return Text.assemble((f"\nstep {number}", "bold"), (f"  {', '.join(facts)}", "dim"))
+    details = [] if step.aside is None else [ASIDE_TITLES[step.aside]]
+    details += [] if step.n_tokens is None else [pluralise(step.n_tokens, "token")]
+    details += [] if step.duration_s is None else [format_seconds(step.duration_s)]
+    details += ["cut at the token limit"] if step.is_cut else []
+    return Text.assemble((f"\nstep {number}", "bold"), (f"  {', '.join(details)}", "dim"))
 
 
 def _verdict_counts(problem: ProblemSamples) -> Text:
     """How many samples have each outcome. Of several tries, the last one counts."""
-    outcomes = {one.sample.index: one.verdict.outcome for _, one in problem.judged}
+    outcomes = {judged.sample.index: judged.verdict.outcome for _, judged in problem.judged}
     counts = Counter(outcomes.values()).most_common()
     parts = (Text(f"{count} {outcome.value}", OUTCOME_STYLES[outcome]) for outcome, count in counts)
     title = "verdicts" if len(outcomes) == len(problem.judged) else "verdicts of the last tries"
     return Text.assemble((f"{title}: ", "bold"), Text(", ").join(parts))
 
 
-def _verdict_line(one: JudgedSample) -> Text:
-    verdict = one.verdict
+def _verdict_line(judged: JudgedSample) -> Text:
+    verdict = judged.verdict
     has_count = verdict.tests_total is not None and verdict.outcome is not Outcome.JUDGE_ERROR
     tests = f", {verdict.tests_passed} of {pluralise(verdict.tests_total or 0, 'test')} passed" if has_count else ""
-    why = f", {FACT_WORDS[Fact.NO_CHANGE][1]}" if changed_nothing(one.sample, verdict) else tests
+    why = f", {FACT_LABELS[Fact.NO_CHANGE][1]}" if changed_nothing(judged.sample, verdict) else tests
     return Text.assemble(("verdict: ", "bold"), (verdict.outcome.value, OUTCOME_STYLES[verdict.outcome]), why)

@@ -26,8 +26,9 @@ _LATEX_MARKS = str.maketrans({"★": r"$\star$", "≈": r"$\approx$"})
 def csv_text(rows: Sequence[Mapping[str, object]]) -> str:
     """CSV text for rows that all have the same keys. The keys are the header line."""
     text = io.StringIO()
+    writer = csv.writer(text, lineterminator="\n")
     for line in (rows[0], *(row.values() for row in rows)):
-        csv.writer(text, lineterminator="\n").writerow(for_csv(one) if isinstance(one, str) else one for one in line)
+        writer.writerow(for_csv(value) if isinstance(value, str) else value for value in line)
     return text.getvalue()
 
 
@@ -52,8 +53,9 @@ def latex_text(compared: Comparison | Leaderboard, tables: Sequence[Table], sent
         f"% {printable(line)}"
         for line in (*gate, *sentences, *resource_legend(compared), *_warnings_and_notes(compared))
     ]
-    found, (first, *further) = shown_trade_offs(compared), tables
-    first = [row | resource_cells(found, name) for row, name in zip(first, model_names(compared), strict=True)]
+    trade_offs = shown_trade_offs(compared)
+    first, *further = tables
+    first = [row | resource_cells(trade_offs, name) for row, name in zip(first, model_names(compared), strict=True)]
     return "\n".join([*comments, *(line for table in (first, *further) for line in _latex_table(table))]) + "\n"
 
 

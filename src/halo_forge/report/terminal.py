@@ -45,13 +45,13 @@ OUTCOME_STYLES = dict.fromkeys(Outcome, "yellow") | {
     Outcome.BAD_EDIT: "magenta",
     Outcome.JUDGE_ERROR: "bold red",
 }
-Again = Callable[[Mapping[str, str | None]], str]
+RerunCommand = Callable[[Mapping[str, str | None]], str]
 """Returns the command line that created a result, with some options changed."""
 _INTERVAL = "95% interval"
-_BAR = 24
+_BAR_WIDTH = 24
 _ENDLESS = (AnswerFault.LOOPS, AnswerFault.REPEATS_PROMPT)  # a higher token limit does not help such answers
-_MANY_CUT = 0.2  # share of the samples
-_WORTH_STOPPING = 0.15  # share of the tokens that come after the code
+_MANY_CUT = 0.2  # if a larger share of the samples hit the token limit, a higher one is suggested
+_WORTH_STOPPING = 0.15  # if this share of the tokens comes after the code, --stop-after-code is suggested
 
 
 def render(result: Result, *, has_own_ks: bool = False) -> RenderableType:
@@ -76,12 +76,12 @@ def render(result: Result, *, has_own_ks: bool = False) -> RenderableType:
         parts += [Text(), *lines]
     if len(result.by_category) > 1:
         parts += [Text(), _categories(result)]
-    parts += [Text(), _outcomes(result), Text(), *_facts(result)]
+    parts += [Text(), _outcomes(result), Text(), *_usage_lines(result)]
     return Group(*parts)
 
 
 def next_steps(
-    result: Result, result_file: str, program: str, again: Again, *, has_page: bool
+    result: Result, result_file: str, program: str, rerun: RerunCommand, *, has_page: bool
 ) -> Iterator[tuple[str, str]]:
     """Suggestions for the reader, most useful first: a description, and the command for it.
 
@@ -97,23 +97,23 @@ def next_steps(
         if tokens.thinking_cut:
             more = advised_budget(limit + (budget or 0))
             options = {"--think-budget": str(more), "--output": _sibling_result(result_file, f"think-{more}")}
-            yield f"let it think longer: {tokens.thinking_cut} of {judged} samples got to no answer", again(options)
+            yield f"let it think longer: {tokens.thinking_cut} of {judged} samples got to no answer", rerun(options)
         endless = sum(caveat.samples or 0 for caveat in result.caveats if caveat.kind in _ENDLESS)
         if tokens.truncated - tokens.thinking_cut - endless > _MANY_CUT * judged:
             options = {"--max-tokens": str(2 * limit), "--output": _sibling_result(result_file, f"tokens-{2 * limit}")}
-            yield "let it write more", again(options)
+            yield "let it write more", rerun(options)
     if result.can_continue and result.agent is not None:
         at_limit = pluralise(result.agent.continuable, "episode")
         doubled = 2 * result.setting("sampling", "agent", "max_steps")
         description = f"continue {at_limit} that reached the step limit; the others are kept"
-        yield description, again({"--max-steps": str(doubled)})
+        yield description, rerun({"--max-steps": str(doubled)})
     if result.samples.passed < judged and not has_page:
         command = f"{program} benchmark report {shlex.quote(result_file)} --html report.html"
         yield f"look at every {'episode' if is_agent(result) else 'sample'}", command
-    most = max(result.pass_at_k, default=1)
+    max_k = max(result.pass_at_k, default=1)
     is_cheap = not is_agent(result)  # ten times as many episodes may take weeks
-    if is_cheap and sampling is not None and sampling["temperature"] != 0 and most > result.run["samples"]:
-        yield f"add samples for pass@{most}; existing samples are reused", again({"--samples": str(most)})
+    if is_cheap and sampling is not None and sampling["temperature"] != 0 and max_k > result.run["samples"]:
+        yield f"add samples for pass@{max_k}; existing samples are reused", rerun({"--samples": str(max_k)})
     if result.run["problems"]["name"] == "demo":
         command = f"{program} benchmark run --model smollm2-135m --prompts humaneval --greedy"
         yield "a real benchmark; your own --model is a .gguf file, a directory, a hub id or a server's URL", command
@@ -125,9 +125,8 @@ def _sibling_result(result_file: str, what: str) -> str:
 
 def _headline(result: Result) -> Text:
     samples = result.samples.total + result.unscored
-    size = (
-        f"{pluralise(result.total or 0, 'problem')}, {pluralise(samples, 'episode' if is_agent(result) else 'sample')}"
-    )
+    noun = "episode" if is_agent(result) else "sample"
+    size = f"{pluralise(result.total or 0, 'problem')}, {pluralise(samples, noun)}"
     if (progress := result.unfinished) is not None:
         size += " so far" + (f", and {progress.waiting} not judged yet" if progress.waiting else "")
     problems = str(result.setting("problems", "name"))
@@ -156,7 +155,8 @@ def _rates(result: Result, has_own_ks: bool) -> Table:
         table.add_row("bad edits", format_percent(bad), format_interval(bad), "answers whose edit can't be applied")
     right = "compiles (there are no tests)" if result.judged_by == "compile" else "is right"
     if result.problems and all(k > 1 and value is None for k, value in result.pass_at_k.items()):
-        first = mean_pass_at_k([(one.n, one.c) for one in result.problems.values()], 1)  # or there would be no score
+        # No requested k has enough samples, so show pass@1 instead of no score at all.
+        first = mean_pass_at_k([(count.n, count.c) for count in result.problems.values()], 1)
         table.add_row(*_rate("pass@1", 1, first, f"chance that a sample {right}"))
     for k, value in result.pass_at_k.items():
         if value is None and k > 1 and not has_own_ks:
@@ -172,8 +172,8 @@ def _rates(result: Result, has_own_ks: bool) -> Table:
     if in_any_try is not None or _has_several_samples(result):
         table.add_row("solved", f"{solved} of {result.total}", "", meaning)
     if (official := result.swe_bench) is not None and official.official_rate is not None:
-        of_all = f"{official.resolved} resolved of {pluralise(official.asked, 'instance')}, judged or not"
-        table.add_row("official rate", f"{official.official_rate:.1%}", "", of_all)
+        explanation = f"{official.resolved} resolved of {pluralise(official.asked, 'instance')}, judged or not"
+        table.add_row("official rate", f"{official.official_rate:.1%}", "", explanation)
     return _without_empty(table, _INTERVAL)
 
 
@@ -192,10 +192,10 @@ def _without_empty(table: Table, *titles: str) -> Table:
 
 def _tries(result: Result) -> Iterator[RenderableType]:
     table = number_table("try", "samples", "passed", "pass so far", _INTERVAL, "tokens in", "tokens out")
-    for number, one in result.all_tries.items():
+    for number, try_ in result.all_tries.items():
         rate = result.rates[f"pass_after_{number}"]
-        counts = map(str, (number, one.samples, one.passed))
-        tokens = ("n/a" if count is None else f"{count:,}" for count in (one.prompt_tokens, one.completion_tokens))
+        counts = map(str, (number, try_.samples, try_.passed))
+        tokens = ("n/a" if count is None else f"{count:,}" for count in (try_.prompt_tokens, try_.completion_tokens))
         table.add_row(*counts, Text(format_percent(rate), "bold"), format_interval(rate), *tokens)
     yield _without_empty(table, _INTERVAL, "tokens in", "tokens out")
     yield from map(Text, gain_lines(result))
@@ -245,16 +245,16 @@ def _categories(result: Result) -> Table:
 def _outcomes(result: Result) -> Table:
     table = plain_table("outcome", "episodes" if is_agent(result) else "samples", "", "")
     table.columns[1].justify = "right"
-    most = max(result.outcomes.values(), default=1)
+    max_count = max(result.outcomes.values(), default=1)
     for outcome, count in ((Outcome(name), count) for name, count in result.outcomes.items()):
         style = OUTCOME_STYLES[outcome]
-        bar = "█" * max(1, round(_BAR * count / most))
+        bar = "█" * max(1, round(_BAR_WIDTH * count / max_count))
         meaning = NO_CHANGE if result.agent and outcome is Outcome.NO_CODE else OUTCOME_MEANINGS[outcome]
         table.add_row(Text(outcome.value, style), str(count), Text(bar, style), meaning)
     return table
 
 
-def _facts(result: Result) -> Iterator[Text]:
+def _usage_lines(result: Result) -> Iterator[Text]:
     tokens, timing = result.tokens, result.timing
     about = "about " if tokens.estimated else ""
     if tokens.completion is not None:
@@ -271,7 +271,7 @@ def _facts(result: Result) -> Iterator[Text]:
         if share >= _WORTH_STOPPING:
             yield Text(f"--stop-after-code would have saved about {share:.0%} of the tokens, and changed {other}")
     if result.cost is not None:
-        later = [one.cost for one in result.later_tries.values() if one.cost is not None]
+        later = [retry.cost for retry in result.later_tries.values() if retry.cost is not None]
         more = f", and {format_dollars(sum(later))} for the later tries" if later else ""
         yield Text(f"cost: {about}{_cost(result.cost)}{more}")
     if repeats := result.samples.repeats:
@@ -288,7 +288,7 @@ def _facts(result: Result) -> Iterator[Text]:
     if phases:
         yield Text("time: " + ", ".join(phases))
     if result.hardware is not None:
-        yield from hardware_in_words(result.hardware)
+        yield from _hardware_lines(result.hardware)
     if result.setting("sandbox", "tier") == "unsafe":
         yield Text("NO SANDBOX was used: these programs ran with your own rights", "bold red")
 
@@ -313,7 +313,7 @@ def number_table(*columns: str) -> Table:
     return table
 
 
-def hardware_in_words(hardware: Hardware) -> Iterator[Text]:
+def _hardware_lines(hardware: Hardware) -> Iterator[Text]:
     """Memory and energy use as far as they were measured, with notes on them."""
     memory = []
     if hardware.gpu_peak_memory_gb is not None:

@@ -1,4 +1,4 @@
-"""Decides what a reader of an episode is shown, for the terminal and the HTML report. It formats nothing."""
+"""Simplifies an episode's transcript for the terminal and the HTML report, for example by folding repeated steps."""
 
 from __future__ import annotations
 
@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from halo_forge.types import Outcome, Sample, Verdict
 from halo_forge.types.episode import AgentFormat, Call, Step
 
-_LONGEST_CYCLE = 4  # steps
-_FEWEST_FOLDED = 2  # a line in place of one step would save nothing
+_MAX_CYCLE = 4  # steps
+_MIN_FOLDED = 2  # a line in place of one step would save nothing
 
 
 @dataclass(frozen=True, slots=True)
@@ -22,24 +22,24 @@ class Repetition:
 
     def __str__(self) -> str:
         before = self.first - 1
-        model = f"step {before}" if self.cycle == 1 else f"steps {self.first - self.cycle} to {before}"
-        return f"steps {self.first} to {self.last} repeat {model}, with the same results"
+        original = f"step {before}" if self.cycle == 1 else f"steps {self.first - self.cycle} to {before}"
+        return f"steps {self.first} to {self.last} repeat {original}, with the same results"
 
 
 def repetitions(steps: Sequence[Step]) -> Iterator[Repetition]:
     """The stretches of steps that only repeat the steps before them, in order."""
     actions = [_action(step) for step in steps]
-    at = shown_from = 0
-    while at < len(actions):
-        cycles = range(1, min(_LONGEST_CYCLE, at - shown_from) + 1)  # what is repeated has to be in sight
-        lengths = ((cycle, _repeated(actions, at, cycle)) for cycle in cycles)
-        found = next(((cycle, length) for cycle, length in lengths if length >= max(cycle, _FEWEST_FOLDED)), None)
-        if found is None:
-            at += 1
+    position = shown_from = 0
+    while position < len(actions):
+        max_cycle = min(_MAX_CYCLE, position - shown_from)  # the original steps must not be folded themselves
+        for cycle in range(1, max_cycle + 1):
+            length = _repeated(actions, position, cycle)
+            if length >= max(cycle, _MIN_FOLDED):
+                yield Repetition(position + 1, position + length, cycle)
+                position = shown_from = position + length
+                break
         else:
-            cycle, length = found
-            yield Repetition(at + 1, at + length, cycle)
-            at = shown_from = at + length
+            position += 1
 
 
 def _action(step: Step) -> object:
@@ -64,9 +64,9 @@ def text_without_command(step: Step, form: AgentFormat) -> str:
     """A reply without the code block at its end that has its command, because the command is shown separately."""
     if form is not AgentFormat.TEXT or not step.calls or not step.text:
         return step.text
-    before, found, after = step.text.rpartition(step.calls[0].command or step.text)
+    before, command, after = step.text.rpartition(step.calls[0].command or step.text)
     text, _, fence = before.rstrip().rpartition("\n")
-    return text if found and fence.lstrip().startswith("```") and not after.strip("` \r\n") else step.text
+    return text if command and fence.lstrip().startswith("```") and not after.strip("` \r\n") else step.text
 
 
 def missing_reply(step: Step) -> str | None:

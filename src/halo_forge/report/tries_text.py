@@ -20,12 +20,12 @@ def gain_lines(result: Result) -> Iterator[str]:
         with_feedback, again = map(_tokens, (known[tries].tokens_with_feedback, known[tries].tokens_asking_again))
         if with_feedback is not None and again is not None:
             yield f"Tokens a problem, up to the first pass: {with_feedback} with feedback, {again} asking again."
-    most = result.most_tries
-    if most not in known and result.pass_after_tries.get(most) is not None:
+    max_tries = result.most_tries
+    if max_tries not in known and result.pass_after_tries.get(max_tries) is not None:
         temperature_hint = " and a temperature above 0" if result.setting("sampling", "temperature") == 0 else ""
         yield (
-            f"Whether {most} tries with feedback beat asking {most} times is not known: that needs {most} judged "
-            f"samples of each problem (--samples {most}){temperature_hint}."
+            f"Whether {max_tries} tries with feedback beat asking {max_tries} times is not known: that needs "
+            f"{max_tries} judged samples of each problem (--samples {max_tries}){temperature_hint}."
         )
 
 

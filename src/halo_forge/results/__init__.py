@@ -1,14 +1,13 @@
-"""Computes results from judged samples, and reads results from files.
+"""Computes results from judged samples, and reads results from files. `schema` defines `Result` and its file.
 
-Computing: `summary` builds a `halo_forge.results.schema.Result`, and `tries` adds the later tries. `symptoms`,
-`common_failure`, `idle_tests` and `caveats` find reasons why a score may not reflect the model's skill.
+Computing: `summary` builds a result, `tries` adds the later tries, and `hardware` measures memory and energy. `caveats`
+finds reasons why a score may not reflect the model's skill, with `symptoms`, `common_failure` and `vacuous_tests`.
 
-Reading: `find` finds result files and gives the results short, unique names. `result_file` parses a result's JSON, or a
-file with one line per sample. `beside` and `records` read the samples and problems that are stored next to a result.
-`raft_run` reads the summary of a RAFT run, and `unfinished` a run that has no result yet.
+Reading: `find` finds and names result files, and `result_file` parses them. `companion_files`, `records` and
+`inspecting` read the samples and problems that are stored next to a result. `raft_run` reads the summary of a RAFT run,
+`swe_bench` an official report, and `unfinished` a run that has no result yet.
 
-Nothing is written or printed here. The counts in a file are trusted: only values that would break the arithmetic are
-refused.
+Nothing is written or printed here.
 """
 
 from halo_forge.results.companion_files import evidence_of

@@ -1,7 +1,7 @@
-"""Works out from the texts of a run what ``--stop-after-code`` would have done.
+"""Estimates how many tokens ``--stop-after-code`` would have saved in a run that did not use it.
 
-The tokens are an estimate, because the model's tokenizer may be behind a server. An answer's counted tokens are divided
-in the proportion of its words, numbers and signs.
+The model's tokenizer may be behind a server. So a regular expression splits an answer into token-like pieces, and the
+share of the pieces after the code is applied to the answer's real token count.
 """
 
 from __future__ import annotations
@@ -18,26 +18,23 @@ _PIECE = re.compile(r" ?[A-Z]?[a-z]{1,9}| ?[A-Z]{1,3}|\d| ?[^\w\s]{1,2}|\s+|.")
 
 
 def could_stop_after_code(run: JSONObject) -> bool:
-    """Whether a run with these settings lacks the option, and would take it."""
+    """Whether a run with these settings did not use ``--stop-after-code``, but could have."""
     sampling = run.get("sampling")
-    if (
-        not sampling
-        or "protocol" in run
-        or "completion" in (run["model"].get("prompt_style"), sampling.get("prompt_style"))
-    ):
+    if not sampling or "protocol" in run:
         return False
-    return not sampling.get("stop_after_code") and "agent" not in sampling
+    is_completion = "completion" in (run["model"].get("prompt_style"), sampling.get("prompt_style"))
+    return not is_completion and not sampling.get("stop_after_code") and "agent" not in sampling
 
 
 @dataclass(slots=True)
 class AfterCodeTally:
-    """Running counts of the answers that go on after their program."""
+    """Running counts of the answers that continue after their first complete program."""
 
     _tokens: float = 0.0
     _samples: int = 0
     _other_programs: int = 0
     _other_programs_passed: int = 0
-    _endings: dict[str, ProgramEnd | None] = field(default_factory=dict)
+    _program_ends: dict[str, ProgramEnd | None] = field(default_factory=dict)
 
     def add(self, problem: Problem, sample: Sample, *, passed: bool = False) -> None:
         """Count a sample of `problem`."""
@@ -46,10 +43,10 @@ class AfterCodeTally:
             return
         if not FENCE_AND_LINE_BREAK.search(text.rstrip()):  # quick, for the answers that end with their only block
             return
-        if problem.id not in self._endings:
-            self._endings[problem.id] = ProgramEnd.of(problem)
-        ending = self._endings[problem.id]
-        if ending is None or (cut := ending.cut(text)) is None or not text[len(cut) :].strip():
+        if problem.id not in self._program_ends:
+            self._program_ends[problem.id] = ProgramEnd.of(problem)
+        program_end = self._program_ends[problem.id]
+        if program_end is None or (cut := program_end.cut(text)) is None or not text[len(cut) :].strip():
             return
         if sample.think_tokens:
             tokens, counted = sample.n_tokens - sample.think_tokens, text[thinking.answer_start(text) :]
@@ -57,7 +54,7 @@ class AfterCodeTally:
             tokens, counted = sample.n_tokens, (sample.reasoning or "") + text
         self._tokens += tokens * _pieces(text[len(cut) :]) / _pieces(counted)
         self._samples += 1
-        if ending.program(cut) != ending.program(text):
+        if program_end.program(cut) != program_end.program(text):
             self._other_programs += 1
             self._other_programs_passed += passed
 

@@ -29,7 +29,7 @@ class AnswerFault(StrEnum):
     CHAT_AS_COMPLETION = "chat_as_completion"
 
 
-MIN_SAMPLES, MIN_SHARE = 3, 0.1  # that must have a fault before it is reported
+MIN_SAMPLES, MIN_SHARE = 3, 0.1  # a fault is reported only if this many samples, and this share, have it
 DESCRIPTIONS = {
     AnswerFault.EMPTY: "are empty",
     AnswerFault.REPEATS_PROMPT: "repeat the question instead of answering it",
@@ -41,11 +41,12 @@ DESCRIPTIONS = {
 
 _ANSWERED = (FinishReason.STOP, FinishReason.CODE, FinishReason.LENGTH, FinishReason.UNKNOWN)
 _WITHOUT_PROGRAM = (Outcome.NO_CODE, Outcome.COMPILE_ERROR)
-_QUOTED_CHARACTERS = 40  # of the question, with which an answer that repeats it starts
+_QUOTED_CHARACTERS = 40  # an answer repeats the question if it starts with this much of it
 _INSTRUCTIONS = tuple(wording.partition("{")[0] for wording in (COMPLETE_CODE, COMPLETE_FUNCTION))
-_LOOP_UNIT, _LOOP_REPEATS, _LOOP_WINDOW = 50, 4, 3000  # the last characters, how often they occur, and within how many
-_NUMBER = re.compile(r"\d+")  # a loop may count
-_MAX_DEFINITIONS = 10  # that are looked at in one answer
+# An answer loops if its last 50 characters occur 4 times within its last 3000.
+_LOOP_UNIT, _LOOP_REPEATS, _LOOP_WINDOW = 50, 4, 3000
+_NUMBER = re.compile(r"\d+")  # numbers are ignored, because a loop may count: "test 1", "test 2", …
+_MAX_DEFINITIONS = 10  # occurrences of the function's name that are checked in one answer
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,23 +54,23 @@ class _FunctionSyntax:
     """Patterns for the parts of a function that follow its name."""
 
     signature: re.Pattern[str]
-    nothing: re.Pattern[str]  # one piece of a body that does nothing: white space, a comment or a placeholder
+    filler: re.Pattern[str]  # one piece of a body that does nothing: white space, a comment or a placeholder
     end: re.Pattern[str]
 
     def is_empty_from(self, text: str, position: int) -> bool:
-        while (piece := self.nothing.match(text, position)) is not None:
+        while (piece := self.filler.match(text, position)) is not None:
             position = piece.end()
         return self.end.match(text, position) is not None
 
 
 _PYTHON = _FunctionSyntax(
     signature=re.compile(r'\s*\([^"#]{0,1000}?\)[^:\n]{0,200}:'),  # (a, b) -> int:
-    nothing=re.compile(r"""\s+|#[^\n]*|[rR]?("{3}|'{3}).*?\1|pass\b|\.\.\.|raise NotImplementedError[^\n]*""", re.S),
-    end=re.compile(r"\Z|```|(?<=\n)\S"),
+    filler=re.compile(r"""\s+|#[^\n]*|[rR]?("{3}|'{3}).*?\1|pass\b|\.\.\.|raise NotImplementedError[^\n]*""", re.S),
+    end=re.compile(r"\Z|```|(?<=\n)\S"),  # the end of the text, a code fence, or an unindented line
 )
 _BRACES = _FunctionSyntax(
     signature=re.compile(r"\s*\([^;{}]{0,1000}\)[^;{}\n]{0,200}\s*\{"),  # (int a) const {
-    nothing=re.compile(r"\s+|//[^\n]*|/\*.*?\*/|\.\.\.", re.S),
+    filler=re.compile(r"\s+|//[^\n]*|/\*.*?\*/|\.\.\.", re.S),
     end=re.compile(r"\Z|```|\}"),
 )
 
@@ -77,7 +78,7 @@ _BRACES = _FunctionSyntax(
 def fault_of(problem: Problem, sample: Sample, verdict: Verdict) -> AnswerFault | None:
     """The fault of a judged sample; ``None`` if it has none of them."""
     text = sample.text
-    # In a gap, no code or a bare `pass` may be right.
+    # In fill-in-the-middle, no code or a bare `pass` may be right.
     if sample.episode is not None or problem.suffix is not None or sample.finish_reason not in _ANSWERED:
         return None
     if sample.form is SampleForm.COMPLETION and is_chat_answer(text):
@@ -85,8 +86,8 @@ def fault_of(problem: Problem, sample: Sample, verdict: Verdict) -> AnswerFault 
     if verdict.passed:
         return None
     if not text or text.isspace():
-        is_of_the_prompt = sample.form is not SampleForm.PATCH and not sample.reasoning
-        return AnswerFault.EMPTY if is_of_the_prompt else None
+        blames_prompt = sample.form is not SampleForm.PATCH and not sample.reasoning
+        return AnswerFault.EMPTY if blames_prompt else None
     if _repeats_question(problem, text, verdict):
         return AnswerFault.REPEATS_PROMPT
     if sample.finish_reason is FinishReason.LENGTH:
@@ -132,15 +133,15 @@ def remedy(fault: AnswerFault, result: Result) -> str:
         if fault is AnswerFault.CHAT_AS_COMPLETION:
             return "other harnesses would append them to the prompt, so store them under the key 'solution'"
         return "check the prompts with which they were generated, or let benchmark run generate them"
-    gets_completions = PromptStyle.COMPLETION in (result.setting(of, "prompt_style") for of in ("model", "sampling"))
+    gets_completions = PromptStyle.COMPLETION in (result.setting(key, "prompt_style") for key in ("model", "sampling"))
     protocol = result.setting("protocol", "name")
     if fault is AnswerFault.CHAT_AS_COMPLETION:
         return "if this is a chat model, give --prompt-style chat"
     if fault is AnswerFault.LOOPS:
         penalty = "--repetition-penalty 1.1 ends most loops, and a higher token limit does not"
-        return (
-            penalty if gets_completions else f"if this is a base model, give --prompt-style completion; else {penalty}"
-        )
+        if gets_completions:
+            return penalty
+        return f"if this is a base model, give --prompt-style completion; else {penalty}"
     depends_on_wording = fault is AnswerFault.NO_BODY or (fault is AnswerFault.EMPTY and gets_completions)
     if depends_on_wording and protocol is not None:
         return f"the prompt of --protocol {protocol} may not suit this model; measure it without that option too"

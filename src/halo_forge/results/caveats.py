@@ -18,13 +18,14 @@ from halo_forge.results.answer_faults import AnswerFault
 from halo_forge.results.revisions import MIXED_REVISIONS, judges_in_words, rejudging_option
 from halo_forge.results.schema import Result, RunState
 from halo_forge.results.swe_bench import has_official_image
-from halo_forge.results.symptoms import Affected, Symptoms, most_first
-from halo_forge.results.vacuous_tests import has_idle_test
+from halo_forge.results.symptoms import Affected, Symptoms, by_frequency
+from halo_forge.results.vacuous_tests import has_vacuous_test
 from halo_forge.types import Anomaly, Caveat, Feedback, Problem, TestStyle
 from halo_forge.types.episode import AgentFormat, Ending
 from halo_forge.types.languages import Language
 
 VISIBLE_TESTS = "visible_tests"
+_LONGER_CONTEXT = "give the server a longer context, and start over with --fresh"
 _MAX_NAMED = 3  # problems, modules or languages that are named at most; models also invent modules
 
 
@@ -35,14 +36,14 @@ class _JudgedRun:
     result: Result
     problems: Sequence[Problem] = ()
     symptoms: Symptoms = field(default_factory=Symptoms)
-    of_later_tries: bool = False  # whether the symptoms are those of the tries after the first
+    is_later_try: bool = False  # whether the symptoms are those of the tries after the first
 
-    def share(self, found: Affected) -> str:
+    def share(self, affected: Affected) -> str:
         """How many of all judged samples are affected, as text: ``3 of 16 samples``."""
-        if self.of_later_tries:
+        if self.is_later_try:
             judged = sum(later.samples for later in self.result.later_tries.values())
-            return f"{found.samples} of {pluralise(judged, 'later try', 'later tries')}"
-        return f"{found.samples} of {pluralise(self.result.samples.total, 'sample')}"
+            return f"{affected.samples} of {pluralise(judged, 'later try', 'later tries')}"
+        return f"{affected.samples} of {pluralise(self.result.samples.total, 'sample')}"
 
     def problem_share(self, affected: Sized) -> str:
         """How many of all judged problems are affected, as text: ``2 of 8 problems``."""
@@ -51,8 +52,8 @@ class _JudgedRun:
     def frequent_faults(self) -> list[tuple[AnswerFault, Affected]]:
         """The faults that so many answers have that the set-up is the likely cause, the most frequent first."""
         fewest = max(answer_faults.MIN_SAMPLES, answer_faults.MIN_SHARE * self.result.samples.total)
-        faults = [] if self.of_later_tries else most_first(self.symptoms.answer_faults)
-        return [(fault, found) for fault, found in faults if found.samples >= fewest]
+        faults = [] if self.is_later_try else by_frequency(self.symptoms.answer_faults)
+        return [(fault, affected) for fault, affected in faults if affected.samples >= fewest]
 
     def on_problems(self, kind: str, problems: Sequence[Problem], what: str, advice: str) -> Caveat:
         """A caveat that concerns all samples of some problems."""
@@ -66,25 +67,25 @@ def find_caveats(result: Result, problems: ProblemSet, symptoms: Symptoms) -> tu
     return (
         *problems.caveats,
         *_from_sentences(problems.warnings),
-        *_of_all_kinds(_JudgedRun(result, judged, symptoms)),
+        *_all_caveats(_JudgedRun(result, judged, symptoms)),
     )
 
 
 def unfinished_caveats(result: Result, symptoms: Symptoms) -> tuple[Caveat, ...]:
     """The caveats of a result with `Result.unfinished`. Those that need the problems' tests come with the final one."""
-    return tuple(_of_all_kinds(_JudgedRun(result, (), symptoms)))
+    return tuple(_all_caveats(_JudgedRun(result, (), symptoms)))
 
 
 def caveats_of(result: Result) -> tuple[Caveat, ...]:
     """The caveats of a loaded result. If its file lists none, they are derived from its other keys."""
     if "caveats" in result.model_fields_set:
         return result.caveats
-    return (*_from_sentences(result.warnings), *_of_all_kinds(_JudgedRun(result)))
+    return (*_from_sentences(result.warnings), *_all_caveats(_JudgedRun(result)))
 
 
 def caveats_of_tries(result: Result, symptoms: Symptoms) -> Iterator[Caveat]:
     """The further caveats of a result with several tries, given the `symptoms` of the later ones."""
-    run = _JudgedRun(result, (), symptoms, of_later_tries=True)
+    run = _JudgedRun(result, (), symptoms, is_later_try=True)
     for kind in (_open_tries, _mixed_revisions, _full_feedback, _conversation_too_long):
         yield from kind(run)
     for kind in (_other_model, _filtered, _refused, _cut_off):
@@ -95,7 +96,7 @@ def _from_sentences(warnings: Sequence[str]) -> Iterator[Caveat]:
     return (Caveat("other", warning.removesuffix(".")) for warning in warnings)
 
 
-def _of_all_kinds(run: _JudgedRun) -> Iterator[Caveat]:
+def _all_caveats(run: _JudgedRun) -> Iterator[Caveat]:
     return (caveat for kind in _KINDS for caveat in kind(run))
 
 
@@ -148,18 +149,18 @@ def _refused(run: _JudgedRun) -> Iterator[Caveat]:
     refused = run.symptoms.refused
     if not refused:
         return
-    words = min(run.symptoms.refusals.items(), key=lambda item: (-item[1], item[0]))[0]
-    found = Affected(refused.total(), {name for name, _ in refused})
+    message = min(run.symptoms.refusals.items(), key=lambda item: (-item[1], item[0]))[0]
+    affected = Affected(refused.total(), {name for name, _ in refused})
     counted = "which counts as a failure" if run.result.agent is None else "and the work so far was judged"
-    what = f"the server kept refusing {run.share(found)} ({words}), {counted}"
+    what = f"the server kept refusing {run.share(affected)} ({message}), {counted}"
     others = [
         (count.n - refused[name, True] - refused[name, False], count.c - refused[name, True])
         for name, count in (run.result.problems or {}).items()
     ]
     rate = mean_pass_at_k([(n, c) for n, c in others if n], 1).value
-    if rate is not None and not run.of_later_tries:
+    if rate is not None and not run.is_later_try:
         what += f"; without them, pass@1 is {rate:.1%}"
-    yield _on_samples("refused", found, what, "if the server is at fault, fix it, and add --retry-refused")
+    yield _on_samples("refused", affected, what, "if the server is at fault, fix it, and add --retry-refused")
 
 
 def _open_tries(run: _JudgedRun) -> Iterator[Caveat]:
@@ -173,9 +174,8 @@ def _open_tries(run: _JudgedRun) -> Iterator[Caveat]:
         yield Caveat("incomplete_later", what, "run the same command again", samples=missing)
     if unscored := result.all_unscored - result.unscored:
         what = f"{pluralise(unscored, 'later try', 'later tries')} could not be judged; {estimated}"
-        yield _on_samples(
-            "not_judged_later", run.symptoms.not_judged, what, "their lines in the folder of tries say why"
-        )
+        advice = "their lines in the folder of tries say why"
+        yield _on_samples("not_judged_later", run.symptoms.not_judged, what, advice)
 
 
 def _full_feedback(run: _JudgedRun) -> Iterator[Caveat]:
@@ -186,27 +186,27 @@ def _full_feedback(run: _JudgedRun) -> Iterator[Caveat]:
 
 def _conversation_too_long(run: _JudgedRun) -> Iterator[Caveat]:
     anomalies = run.symptoms.anomalies
-    for found, how in (
+    for affected, how in (
         (run.symptoms.prompt_too_long, "which counts as a failure"),
         (anomalies.get(Anomaly.PROMPT_CUT), "so the server dropped a part of it"),
         (anomalies.get(Anomaly.CONTEXT_FULL), "so the server cut off the answer"),
     ):
-        if found is not None and found.samples:
-            what = f"the conversation did not fit the model's context in {run.share(found)}, {how}"
+        if affected is not None and affected.samples:
+            what = f"the conversation did not fit the model's context in {run.share(affected)}, {how}"
             advice = "give the model a longer context, or lower --max-tokens or --tries"
-            yield _on_samples("conversation_too_long", found, what, advice)
+            yield _on_samples("conversation_too_long", affected, what, advice)
 
 
 def _other_model(run: _JudgedRun) -> Iterator[Caveat]:
-    for name, found in most_first(run.symptoms.other_models)[:_MAX_NAMED]:
-        what = f"ANOTHER MODEL answered {run.share(found)}: {name}, not {run.result.setting('model', 'name')}"
-        yield _on_samples("other_model", found, what, "load the model that you mean, and start over with --fresh")
+    for name, affected in by_frequency(run.symptoms.other_models)[:_MAX_NAMED]:
+        what = f"ANOTHER MODEL answered {run.share(affected)}: {name}, not {run.result.setting('model', 'name')}"
+        yield _on_samples("other_model", affected, what, "load the model that you mean, and start over with --fresh")
 
 
 def _several_models(run: _JudgedRun) -> Iterator[Caveat]:
-    models = most_first(run.symptoms.models)
+    models = by_frequency(run.symptoms.models)
     if len(models) > 1 and not run.symptoms.other_models:
-        named = ", ".join(f"{found.samples} by {name}" for name, found in models[:_MAX_NAMED])
+        named = ", ".join(f"{affected.samples} by {name}" for name, affected in models[:_MAX_NAMED])
         what = f"the samples come from {len(models)} versions or providers of the model ({named})"
         advice = "name one version, and choose a gateway's provider with --request-field"
         yield Caveat("several_models", what, advice, run.result.total, run.result.samples.total)
@@ -214,21 +214,21 @@ def _several_models(run: _JudgedRun) -> Iterator[Caveat]:
 
 def _no_tests(run: _JudgedRun) -> Iterator[Caveat]:
     """Warn if only some problems lack tests. If all do, the table already says that only compiling was judged."""
-    bare = [problem for problem in run.problems if problem.test_style is TestStyle.COMPILE]
-    if bare and run.result.judged_by == "mixed":
-        verb = "has" if len(bare) == 1 else "have"
-        ids = _ids([problem.id for problem in bare])
-        what = f"{run.problem_share(bare)} {verb} no tests ({ids}), so every answer that compiles passes there"
-        yield run.on_problems("no_tests", bare, what, "add tests, or choose the other problems with --only")
+    untested = [problem for problem in run.problems if problem.test_style is TestStyle.COMPILE]
+    if untested and run.result.judged_by == "mixed":
+        verb = "has" if len(untested) == 1 else "have"
+        ids = _ids([problem.id for problem in untested])
+        what = f"{run.problem_share(untested)} {verb} no tests ({ids}), so every answer that compiles passes there"
+        yield run.on_problems("no_tests", untested, what, "add tests, or choose the other problems with --only")
 
 
-def _idle_tests(run: _JudgedRun) -> Iterator[Caveat]:
-    if idle := [p for p in run.problems if p.language is Language.PYTHON and has_idle_test(p.tests or "")]:
-        verb = "has" if len(idle) == 1 else "have"
-        ids = _ids([problem.id for problem in idle])
-        what = f"{run.problem_share(idle)} {verb} a test that cannot fail ({ids}): "
+def _vacuous_tests(run: _JudgedRun) -> Iterator[Caveat]:
+    if vacuous := [p for p in run.problems if p.language is Language.PYTHON and has_vacuous_test(p.tests or "")]:
+        verb = "has" if len(vacuous) == 1 else "have"
+        ids = _ids([problem.id for problem in vacuous])
+        what = f"{run.problem_share(vacuous)} {verb} a test that cannot fail ({ids}): "
         what += "a comparison without assert, or assert (…, …)"
-        yield run.on_problems("idle_tests", idle, what, "write it as: assert f(1) == 2, 'message'")
+        yield run.on_problems("idle_tests", vacuous, what, "write it as: assert f(1) == 2, 'message'")
 
 
 def _not_official_images(run: _JudgedRun) -> Iterator[Caveat]:
@@ -260,51 +260,50 @@ def _in_process(run: _JudgedRun) -> Iterator[Caveat]:
 
 
 def _needs_one_process(run: _JudgedRun) -> Iterator[Caveat]:
-    if (found := run.symptoms.needs_one_process).samples:
+    if (affected := run.symptoms.needs_one_process).samples:
         what = (
-            f"{pluralise(found.samples, 'sample')} passed only in the process of the tests "
-            f"({_ids(sorted(found.problems))}) and got no verdict, while failures count, so the score may be too low"
+            f"{pluralise(affected.samples, 'sample')} passed only in the process of the tests "
+            f"({_ids(sorted(affected.problems))}) and got no verdict, while failures count, so the score may be too low"
         )
-        yield _on_samples("needs_one_process", found, what, 'set "in_process": true for these problems')
+        yield _on_samples("needs_one_process", affected, what, 'set "in_process": true for these problems')
 
 
 def _prompt_too_long(run: _JudgedRun) -> Iterator[Caveat]:
-    if (found := run.symptoms.prompt_too_long).samples:
-        problems = f"{run.problem_share(found.problems)} ({_ids(sorted(found.problems))})"
+    if (affected := run.symptoms.prompt_too_long).samples:
+        problems = f"{run.problem_share(affected.problems)} ({_ids(sorted(affected.problems))})"
         what = f"the prompt did not fit the model's context for {problems}, which counts as a failure"
-        yield _on_samples("prompt_too_long", found, what, "give the model a longer context, or shorten the prompts")
+        yield _on_samples("prompt_too_long", affected, what, "give the model a longer context, or shorten the prompts")
 
 
 def _prompt_cut(run: _JudgedRun) -> Iterator[Caveat]:
-    if (found := run.symptoms.anomalies.get(Anomaly.PROMPT_CUT)) is not None:
-        problems = f"{run.problem_share(found.problems)} ({_ids(sorted(found.problems))})"
+    if (affected := run.symptoms.anomalies.get(Anomaly.PROMPT_CUT)) is not None:
+        problems = f"{run.problem_share(affected.problems)} ({_ids(sorted(affected.problems))})"
         what = f"the server cut the prompt to fit its context for {problems}, so the model saw only a part"
-        yield _on_samples("prompt_cut", found, what, "give the server a longer context, and start over with --fresh")
+        yield _on_samples("prompt_cut", affected, what, _LONGER_CONTEXT)
 
 
 def _context_full(run: _JudgedRun) -> Iterator[Caveat]:
-    if (found := run.symptoms.anomalies.get(Anomaly.CONTEXT_FULL)) is not None:
-        what = f"the server's context cut off {run.share(found)} before the token limit"
-        yield _on_samples("context_full", found, what, "give the server a longer context, and start over with --fresh")
+    if (affected := run.symptoms.anomalies.get(Anomaly.CONTEXT_FULL)) is not None:
+        what = f"the server's context cut off {run.share(affected)} before the token limit"
+        yield _on_samples("context_full", affected, what, _LONGER_CONTEXT)
 
 
 def _thought_anyway(run: _JudgedRun) -> Iterator[Caveat]:
-    if (found := run.symptoms.anomalies.get(Anomaly.THOUGHT_ANYWAY)) is not None:
-        what = f"the model thought in {run.share(found)} in spite of --thinking off"
-        yield _on_samples("thought_anyway", found, what, "send the server's own switch with --request-field")
+    if (affected := run.symptoms.anomalies.get(Anomaly.THOUGHT_ANYWAY)) is not None:
+        what = f"the model thought in {run.share(affected)} in spite of --thinking off"
+        yield _on_samples("thought_anyway", affected, what, "send the server's own switch with --request-field")
 
 
 def _filtered(run: _JudgedRun) -> Iterator[Caveat]:
-    if (found := run.symptoms.filtered).samples:
-        what = f"the server's content filter cut or withheld {run.share(found)}, which counts as a failure"
-        yield _on_samples("filtered", found, what, "relax the filter, or use another provider of the model")
+    if (affected := run.symptoms.filtered).samples:
+        what = f"the server's content filter cut or withheld {run.share(affected)}, which counts as a failure"
+        yield _on_samples("filtered", affected, what, "relax the filter, or use another provider of the model")
 
 
 def _only_reasoning(run: _JudgedRun) -> Iterator[Caveat]:
     if samples := run.result.tokens.thinking_cut:
-        what = (
-            f"thinking cut: {pluralise(samples, 'sample')} had only reasoning and no answer, which counts as a failure"
-        )
+        subject = pluralise(samples, "sample")
+        what = f"thinking cut: {subject} had only reasoning and no answer, which counts as a failure"
         advice = _if_sampled(run, "allow more with --think-budget", "sample them again with a higher token limit")
         yield Caveat("only_reasoning", what, advice, len(run.symptoms.only_reasoning.problems) or None, samples)
 
@@ -314,28 +313,28 @@ def _perhaps_drafts(run: _JudgedRun) -> Iterator[Caveat]:
 
     If a chat template opens the thinking, a text that is cut off within it looks like an answer.
     """
-    found = run.symptoms.passed_without_thinking
-    if found.samples and run.symptoms.thinking_opened.samples:
+    drafts = run.symptoms.passed_without_thinking
+    if drafts.samples and run.symptoms.thinking_opened.samples:
         what = (
-            f"{run.share(found)} passed without a </think>, while {run.symptoms.thinking_opened.samples} have one and "
+            f"{run.share(drafts)} passed without a </think>, while {run.symptoms.thinking_opened.samples} have one and "
             "no <think>; if they were cut off while thinking, a draft passed"
         )
-        yield _on_samples("perhaps_drafts", found, what, "put the <think> of the chat template before every text")
+        yield _on_samples("perhaps_drafts", drafts, what, "put the <think> of the chat template before every text")
 
 
 def _answer_faults(run: _JudgedRun) -> Iterator[Caveat]:
-    for fault, found in run.frequent_faults():
-        what = f"{run.share(found)} {answer_faults.DESCRIPTIONS[fault]}"
-        yield _on_samples(fault.value, found, what, answer_faults.remedy(fault, run.result))
+    for fault, affected in run.frequent_faults():
+        what = f"{run.share(affected)} {answer_faults.DESCRIPTIONS[fault]}"
+        yield _on_samples(fault.value, affected, what, answer_faults.remedy(fault, run.result))
 
 
 def _cut_off(run: _JudgedRun) -> Iterator[Caveat]:
     explained = sum(run.symptoms.cut_off_with_fault[fault] for fault, _ in run.frequent_faults())
-    found = replace(run.symptoms.cut_off, samples=run.symptoms.cut_off.samples - explained)
-    if found.samples:
-        what = f"{run.share(found)} failed after being cut off at the token limit"
+    affected = replace(run.symptoms.cut_off, samples=run.symptoms.cut_off.samples - explained)
+    if affected.samples:
+        what = f"{run.share(affected)} failed after being cut off at the token limit"
         advice = _if_sampled(run, "allow more with --max-tokens", "sample them again with a higher limit")
-        yield Caveat("cut_off", what, advice, None if explained else len(found.problems), found.samples)
+        yield Caveat("cut_off", what, advice, None if explained else len(affected.problems), affected.samples)
 
 
 def _episodes_cut_short(run: _JudgedRun) -> Iterator[Caveat]:
@@ -343,15 +342,16 @@ def _episodes_cut_short(run: _JudgedRun) -> Iterator[Caveat]:
     if (agent := run.result.agent) is None:
         return
     is_text = run.result.setting("sampling", "agent", "format") == AgentFormat.TEXT
-    of_format = f"try --agent-format {AgentFormat.TOOLS if is_text else AgentFormat.TEXT}"
+    fix_format = f"try --agent-format {AgentFormat.TOOLS if is_text else AgentFormat.TEXT}"
     if run.result.setting("sampling", "agent", "program") is not None:
-        of_format = "check the chat template, or the server's parser of tool calls"
+        fix_format = "check the chat template, or the server's parser of tool calls"
     if 2 * agent.cut_replies > agent.format_errors:
-        of_format = f"{pluralise(agent.cut_replies, 'reply', 'replies')} reached the token limit, so raise --max-tokens"
+        replies = pluralise(agent.cut_replies, "reply", "replies")
+        fix_format = f"{replies} reached the token limit, so raise --max-tokens"
     for ending, how, advice in (
         (Ending.STEP_LIMIT, "at the step limit", step_limit_advice(run.result)),
         (Ending.CONTEXT_FULL, "with a full context", "give the model a longer one, if it has one"),
-        (Ending.FORMAT_ERRORS, "after repeated format errors", of_format),
+        (Ending.FORMAT_ERRORS, "after repeated format errors", fix_format),
         (Ending.COST_LIMIT, "at the cost limit", "raise cost_limit in the file of --agent-config"),
         (Ending.CRASHED, "with a crash of the agent program", "its last words are in the report"),
         (Ending.HUNG, "with a hung agent program", "a command of the model may never have ended"),
@@ -391,17 +391,17 @@ def _identical_samples(run: _JudgedRun) -> Iterator[Caveat]:
 
 
 def _other_language(run: _JudgedRun) -> Iterator[Caveat]:
-    for (asked, answered), found in most_first(run.symptoms.other_languages)[:_MAX_NAMED]:
-        what = f"{run.share(found)} answered in {answered.info.title}, and failed as {asked.info.title}"
+    for (expected, answered), affected in by_frequency(run.symptoms.other_languages)[:_MAX_NAMED]:
+        what = f"{run.share(affected)} answered in {answered.info.title}, and failed as {expected.info.title}"
         advice = f"set the problem's 'language' if {answered.info.title} is meant, or name the language in the prompt"
-        yield _on_samples("other_language", found, what, advice)
+        yield _on_samples("other_language", affected, what, advice)
 
 
 def _no_main(run: _JudgedRun) -> Iterator[Caveat]:
-    if (found := run.symptoms.no_main).samples:
-        what = f"{run.share(found)} did not compile to a program, because there is no main function"
+    if (affected := run.symptoms.no_main).samples:
+        what = f"{run.share(affected)} did not compile to a program, because there is no main function"
         advice = "ask for a whole program in the prompt, or give the problem 'tests' whose main calls the function"
-        yield _on_samples("no_main", found, what, advice)
+        yield _on_samples("no_main", affected, what, advice)
 
 
 def _missing_package(run: _JudgedRun) -> Iterator[Caveat]:
@@ -409,19 +409,19 @@ def _missing_package(run: _JudgedRun) -> Iterator[Caveat]:
     if "packages" not in run.result.run:
         advice = "name an environment that has it with --python ENV"
     for name, samples in list(run.result.missing_modules.items())[:_MAX_NAMED]:
-        found = run.symptoms.missing_modules.get(name)
+        affected = run.symptoms.missing_modules.get(name)
         what = f"{pluralise(samples, 'sample')} failed because {name} is not there"
-        yield Caveat("missing_package", what, advice, None if found is None else len(found.problems), samples)
-    for name, unjudged in most_first(run.symptoms.missing_for_tests)[:_MAX_NAMED]:
+        yield Caveat("missing_package", what, advice, None if affected is None else len(affected.problems), samples)
+    for name, unjudged in by_frequency(run.symptoms.missing_for_tests)[:_MAX_NAMED]:
         what = f"{pluralise(len(unjudged.problems), 'problem')} could not be judged because {name} is not there"
         yield _on_samples("missing_package", unjudged, what, advice)
 
 
 def _old_compiler(run: _JudgedRun) -> Iterator[Caveat]:
     counts = run.result.problems or {}
-    of_csharp = (counts[problem.id] for problem in run.problems if problem.language is Language.CSHARP)
+    csharp_counts = (counts[problem.id] for problem in run.problems if problem.language is Language.CSHARP)
     refused = [
-        found.n - found.compiled for found in of_csharp if found.compiled is not None and found.compiled < found.n
+        count.n - count.compiled for count in csharp_counts if count.compiled is not None and count.compiled < count.n
     ]
     if refused and run.result.setting("tools", "mcs") is not None:
         what = (
@@ -433,12 +433,12 @@ def _old_compiler(run: _JudgedRun) -> Iterator[Caveat]:
 
 
 def _compared_by_content(run: _JudgedRun) -> Iterator[Caveat]:
-    of_csharp = [problem for problem in run.problems if problem.language is Language.CSHARP]
-    if not of_csharp:
+    csharp = [problem for problem in run.problems if problem.language is Language.CSHARP]
+    if not csharp:
         return
     from halo_forge.verifiers.languages.csharp import compares_references  # needs Linux, unlike reading results
 
-    changed = [problem for problem in of_csharp if compares_references(problem.tests or "")]
+    changed = [problem for problem in csharp if compares_references(problem.tests or "")]
     if changed:
         what = (
             f"the C# tests of {run.problem_share(changed)} compare collections by "
@@ -459,7 +459,7 @@ def _common_failure(run: _JudgedRun) -> Iterator[Caveat]:
     failure, seen = run.result.common_failure, run.symptoms
     named = (seen.prompt_too_long, seen.filtered, seen.only_reasoning, seen.cut_off, seen.no_main)
     others = (*seen.other_languages.values(), *seen.answer_faults.values())
-    if failure is not None and all(one.samples < failure.samples for one in (*named, *others)):
+    if failure is not None and all(cause.samples < failure.samples for cause in (*named, *others)):
         what = (
             f"{failure.samples} of {run.result.samples.total} samples failed for one reason, which is seldom the "
             f"model's skill: {failure.reason}"
@@ -476,7 +476,7 @@ _KINDS: tuple[Callable[[_JudgedRun], Iterator[Caveat]], ...] = (
     _other_model,
     _several_models,
     _no_tests,
-    _idle_tests,
+    _vacuous_tests,
     _not_official_images,
     _visible_tests,
     _in_process,
@@ -502,8 +502,8 @@ _KINDS: tuple[Callable[[_JudgedRun], Iterator[Caveat]], ...] = (
 )
 
 
-def _on_samples(kind: str, found: Affected, what: str, advice: str) -> Caveat:
-    return Caveat(kind, what, advice, len(found.problems), found.samples)
+def _on_samples(kind: str, affected: Affected, what: str, advice: str) -> Caveat:
+    return Caveat(kind, what, advice, len(affected.problems), affected.samples)
 
 
 def _if_sampled(run: _JudgedRun, advice: str, for_files: str) -> str:

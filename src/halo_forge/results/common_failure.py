@@ -1,4 +1,4 @@
-"""Finds the one reason for which nearly all samples failed: such a score seldom reflects the model's skill."""
+"""Detects that nearly all samples failed for the same reason, which points to the set-up and not to the model."""
 
 from __future__ import annotations
 
@@ -11,12 +11,13 @@ from halo_forge.types import FinishReason, Outcome, Problem, Sample, Verdict
 from halo_forge.types.project import NO_CHANGE
 
 _MIN_SHARE = 0.9  # of the judged samples
-_MIN_SAMPLES = 3  # samples
+_MIN_SAMPLES = 3
 _MAX_REASONS = 1000  # a reason that nearly all samples share will appear before this limit is reached
 _MAX_LENGTH = 200  # characters of a reason
-_QUOTED = re.compile(r"'[^']*'|\"[^\"]*\"|‘[^’]*’|`[^']*'")
+_QUOTED = re.compile(r"'[^']*'|\"[^\"]*\"|‘[^’]*’|`[^']*'")  # 'x', "x", and a compiler's ‘x’ or `x'
 _NAMED = re.compile(r"\S*[./]\w\S*|\d+")  # paths, dotted names and numbers
-_NO_REASON = re.compile(r"\s|$|(case \d+ of \d+: )?exit status \d+$|.*[:,]$")  # these lines say where, not why
+# Lines that say where and not why: indented or empty ones, "case 1 of 3: exit status 1", "Traceback (…):".
+_NO_REASON = re.compile(r"\s|$|(case \d+ of \d+: )?exit status \d+$|.*[:,]$")
 
 _BY_OUTCOME = {
     Outcome.NO_CODE: (
@@ -67,10 +68,10 @@ class FailureReasons:
 
     def most_common(self) -> CommonFailure | None:
         """The reason for which nearly all samples failed, if there is one."""
-        most = max(self._reasons.values(), key=lambda seen: seen.samples, default=None)
-        if most is None or most.samples < max(_MIN_SAMPLES, _MIN_SHARE * self._samples) or len(most.problems) < 2:
+        top = max(self._reasons.values(), key=lambda seen: seen.samples, default=None)
+        if top is None or top.samples < max(_MIN_SAMPLES, _MIN_SHARE * self._samples) or len(top.problems) < 2:
             return None
-        return CommonFailure(samples=most.samples, problems=len(most.problems), reason=most.example, advice=most.advice)
+        return CommonFailure(samples=top.samples, problems=len(top.problems), reason=top.example, advice=top.advice)
 
 
 def _reasons(problem: Problem, sample: Sample, verdict: Verdict) -> Iterator[tuple[str, str]]:
@@ -81,10 +82,7 @@ def _reasons(problem: Problem, sample: Sample, verdict: Verdict) -> Iterator[tup
     if sample.finish_reason is FinishReason.CONTEXT:
         yield "the prompt does not fit the model", "take a model with a longer context, or a shorter prompt"
     if sample.episode is not None and outcome is Outcome.NO_CODE:
-        yield (
-            NO_CHANGE,
-            "read some episodes in the HTML report; without an agent program, try another --agent-format",
-        )
+        yield NO_CHANGE, "read some episodes in the HTML report; without an agent program, try another --agent-format"
     if not sample.text or sample.text.isspace():
         yield "the answer is empty", "see whether the model's chat template, --prompt-style and --stop are right"
     if sample.finish_reason is FinishReason.LENGTH and outcome in (Outcome.NO_CODE, Outcome.COMPILE_ERROR):
@@ -118,14 +116,14 @@ def _nearly_right(problem: Problem, verdict: Verdict) -> Iterator[tuple[str, str
         return
     if problem.checker is not None or problem.interactor is not None:  # the expected output does not decide
         return
-    expected = problem.cases[verdict.case - 1].expected_output
-    wanted, given = expected.casefold().split(), verdict.stdout.casefold().split()
-    if not wanted:
+    expected_text = problem.cases[verdict.case - 1].expected_output
+    expected, actual = expected_text.casefold().split(), verdict.stdout.casefold().split()
+    if not expected:
         return
-    if wanted == given:
-        what = "white space" if expected.split() == verdict.stdout.split() else "upper and lower case"
+    if expected == actual:
+        what = "white space" if expected_text.split() == verdict.stdout.split() else "upper and lower case"
         yield f"the output is right but for {what}", "say in the prompt how to write it, or correct what is expected"
-    elif wanted in (given[: len(wanted)], given[-len(wanted) :]):
+    elif expected in (actual[: len(expected)], actual[-len(expected) :]):
         yield "the output has more in it than is expected", "say in the prompt that nothing else is to be printed"
 
 

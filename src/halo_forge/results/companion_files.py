@@ -1,4 +1,4 @@
-"""Reads the samples and problems that are stored beside a result file.
+"""Reads the files next to a result ``x.json``, such as ``x.samples.jsonl`` and ``x.problems.jsonl``, for reports.
 
 Missing files are not an error, because often only the result was copied from another machine. They are listed as gaps.
 """
@@ -107,10 +107,10 @@ def stored_problems(files: RunFiles, gaps: list[str]) -> dict[str, StoredProblem
     return problems
 
 
-def scope_of(result: Result, stored_problems: Iterable[str]) -> Scope | None:
+def scope_of(result: Result, stored_ids: Iterable[str]) -> Scope | None:
     """The samples that belong to a result. Its run may have more, if an earlier command asked for more."""
     samples = result.run.get("samples")
-    problems = {*stored_problems, *(result.problems or {})}
+    problems = {*stored_ids, *(result.problems or {})}
     return Scope(problems, samples if type(samples) is int else None) if problems else None
 
 
@@ -141,21 +141,21 @@ def joined_id(benchmark: str, problem: str) -> str:
     return f"{benchmark}: {problem}"
 
 
-def joined_evidence(
-    results: Mapping[str, Result], read: Callable[[Result], ResultEvidence] = evidence_of
-) -> ResultEvidence:
+def joined_evidence(results: Mapping[str, Result], read: Callable[[Result], ResultEvidence]) -> ResultEvidence:
     """The combined samples and problems of one model's results. `results` maps each benchmark to its result."""
-    parts = {benchmark: read(result) for benchmark, result in results.items()}
+    answers, gaps, unjudged = [], [], []
+    problems: dict[str, StoredProblem] = {}
+    for benchmark, result in results.items():
+        evidence = read(result)
+        answers += [replace(answer, sample=_with_joined_id(benchmark, answer.sample)) for answer in evidence.answers]
+        problems |= {joined_id(benchmark, problem.id): problem for problem in evidence.problems.values()}
+        gaps += [f"{benchmark}: {gap}" for gap in evidence.gaps]
+        unjudged += [replace(item, sample=_with_joined_id(benchmark, item.sample)) for item in evidence.unjudged]
+    return ResultEvidence(tuple(answers), problems, tuple(gaps), tuple(unjudged))
 
-    def joined(name: str, sample: Sample) -> Sample:
-        return replace(sample, problem_id=joined_id(name, sample.problem_id))
 
-    return ResultEvidence(
-        tuple(replace(one, sample=joined(name, one.sample)) for name, part in parts.items() for one in part.answers),
-        {joined_id(name, one.id): one for name, part in parts.items() for one in part.problems.values()},
-        tuple(f"{name}: {gap}" for name, part in parts.items() for gap in part.gaps),
-        tuple(replace(one, sample=joined(name, one.sample)) for name, part in parts.items() for one in part.unjudged),
-    )
+def _with_joined_id(benchmark: str, sample: Sample) -> Sample:
+    return replace(sample, problem_id=joined_id(benchmark, sample.problem_id))
 
 
 def mismatch(result: Result, answers: tuple[StoredAnswer, ...]) -> Iterator[str]:
@@ -163,9 +163,9 @@ def mismatch(result: Result, answers: tuple[StoredAnswer, ...]) -> Iterator[str]
     judged = Counter(a.sample.problem_id for a in answers if a.verdict.outcome is not Outcome.JUDGE_ERROR)
     passed = Counter(a.sample.problem_id for a in answers if a.verdict.passed)
     counts = {} if result.problems is None else result.problems
-    other = sum((judged[name], passed[name]) != (count.n, count.c) for name, count in counts.items())
-    if other:
-        yield f"The samples do not belong to this result: the counts of {other} of {len(counts)} problems differ."
+    differing = sum((judged[name], passed[name]) != (count.n, count.c) for name, count in counts.items())
+    if differing:
+        yield f"The samples do not belong to this result: the counts of {differing} of {len(counts)} problems differ."
 
 
 def _answers(

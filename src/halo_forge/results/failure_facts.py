@@ -1,4 +1,4 @@
-"""Finds plain facts about an agent's episode that may explain a failure. No model is asked, and nothing is run.
+"""Finds facts that may explain why an episode failed, such as a repeated command. No model is asked, nothing is run.
 
 A fact is an observation, not a cause: `count_facts` therefore counts it among the passed episodes too.
 benchmarks/view.py has the rule by which the facts were chosen, and docs/reference/report.md defines them.
@@ -19,7 +19,8 @@ from halo_forge.types.episode import Call, Ending, Step
 
 _REPEATS = 3
 _LONGEST_COMMAND = 200  # characters that an outline keeps of the last command
-_FAILED_TEST = re.compile(r"^(.+): (?:failed|skipped|did not run)$", re.MULTILINE)
+_FAILED_TEST = re.compile(r"^(.+): (?:failed|skipped|did not run)$", re.MULTILINE)  # "test_a.py::test_x: failed"
+# Matches "pip install numpy", "sudo apt-get -y install x", "curl https://…" and "git pull", but not "pip install .".
 _DOWNLOAD = re.compile(
     r"""(?:^|[;&|(])[ \t]*+(?:(?:sudo|uv|timeout[ ]\d+|\S*python[\d.]*[ ]-m)[ ]+){0,3}
     (?: pip[\d.]*[ ]+(?:install|download)(?![^;&|\n]*(?:--no-index|[ ]\.(?:[\s;&|/\[]|$)))
@@ -29,8 +30,8 @@ _DOWNLOAD = re.compile(
     )""",
     re.MULTILINE | re.VERBOSE,
 )
-_DOWNLOAD_WORDS = ("install", "download", "update", " add", " get", "http", "fetch", "pull")
-_HERE_DOCUMENT = re.compile(r"<<-? ?['\"]?(\w+)['\"]?")
+_DOWNLOAD_WORDS = ("install", "download", "update", " add", " get", "http", "fetch", "pull")  # a quick first test
+_HERE_DOCUMENT = re.compile(r"<<-? ?['\"]?(\w+)['\"]?")  # <<EOF or <<-'EOF'
 
 
 class Fact(StrEnum):
@@ -67,7 +68,7 @@ class EpisodeOutline:
 
 @dataclass(slots=True)
 class FactCount:
-    """How many of the failed and of the passed episodes have a fact, of those for which it can be known."""
+    """`failed` out of `of_failed` failed episodes have a fact; likewise passed ones. Unknown cases do not count."""
 
     failed: int = 0
     of_failed: int = 0
@@ -153,13 +154,13 @@ def _uses_network(call: Call) -> bool:
 def _without_here_documents(command: str) -> str:
     """A command without the texts that it writes, which may name any other command."""
     kept = []
-    at = 0
-    while (start := _HERE_DOCUMENT.search(command, at)) is not None:
-        kept.append(command[at : start.end()])
-        at = command.find(f"\n{start[1]}\n", start.end())
-        if at < 0:
+    position = 0
+    while (start := _HERE_DOCUMENT.search(command, position)) is not None:
+        kept.append(command[position : start.end()])
+        position = command.find(f"\n{start[1]}\n", start.end())
+        if position < 0:
             return "".join(kept)
-    return "".join(kept) + command[at:]
+    return "".join(kept) + command[position:]
 
 
 def _changes_only_others(sample: Sample, files: Sequence[str] | None, problem: StoredProblem | None) -> bool | None:

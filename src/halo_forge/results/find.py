@@ -31,9 +31,9 @@ ResultSource = Result | str | os.PathLike[str]
 
 _RUN = ".run.json"
 _MAX_DEPTH = 4  # levels of folders that are searched below the named one
-_MOST_ENTRIES = 5_000
-_HEAD = 512  # bytes
-_RESULT_START = re.compile(rb'\s*\{\s*"total":[^{]*"pass_at_k"')
+_MAX_ENTRIES = 5_000
+_HEAD_BYTES = 512
+_RESULT_START = re.compile(rb'\s*\{\s*"total":[^{]*"pass_at_k"')  # {"total": 164, …, "pass_at_k"
 _MAX_FILE_BYTES = 256 * 1024 * 1024  # bytes; larger files in a folder are skipped
 
 
@@ -67,7 +67,8 @@ def load_results(sources: Sequence[ResultSource], *, unfinished: bool = False) -
         if os.path.isdir(path) and (published := swe_bench.read_logs(path)) is not None:
             loaded.results.append(published)
             continue
-        for file in _folder(path, loaded.notes, unfinished) if os.path.isdir(path) else [path]:
+        files = _results_in_folder(path, loaded.notes, unfinished) if os.path.isdir(path) else [path]
+        for file in files:
             run = _unfinished_run(file) if unfinished else None
             if (real := os.path.realpath(file if run is None else run.result)) in seen:
                 continue
@@ -147,29 +148,29 @@ def _starts_like_result(path: Path) -> bool:
         if not path.is_file():
             return False
         with path.open("rb") as file:
-            return _RESULT_START.match(file.read(_HEAD)) is not None
+            return _RESULT_START.match(file.read(_HEAD_BYTES)) is not None
     except OSError:
         return False
 
 
-def _folder(path: str, notes: list[str], unfinished: bool) -> list[str]:
+def _results_in_folder(path: str, notes: list[str], unfinished: bool) -> list[str]:
     """The result files under a folder, sorted by name, with numbers in numerical order."""
     files = list(_files_under(Path(path), _MAX_DEPTH))
-    found = [str(file) for file in files if _may_be_result(file)]
+    results = [str(file) for file in files if _may_be_result(file)]
     # Prefer result files to their sample lines.
-    found = [file for file in found if not _has_sample_lines(file)] or found
+    results = [file for file in results if not _has_sample_lines(file)] or results
     runs = (files_of_run(file) for file in files if file.name.endswith(_RUN) and file.parent.suffix != ".tries")
     without_result = sorted(str(run.result) for run in runs if run is not None and not run.result.exists())
     if unfinished:
-        found += without_result
+        results += without_result
     else:
         notes += [f"{quote_path(file)} is left out, because its run is not finished" for file in without_result]
-    if not found:
+    if not results:
         advice = "name the result files themselves"
         if without_result:
             advice = f"the run of {stem(without_result[0])} is not finished: run its command again"
         raise ResultFileError(f"{quote_path(path)}: there is no result in this folder; {advice}")
-    return sorted(found, key=natural_order)
+    return sorted(results, key=natural_order)
 
 
 def _files_under(folder: Path, depth: int) -> Iterator[Path]:
@@ -207,17 +208,17 @@ def results_below(results: Sequence[Result]) -> list[str]:
     """Other result files, in the folders below those of `results`. A shell pattern such as ``*.json`` misses them.
 
     The user did not ask for this search, and the folder may be a home directory. So it reads only the start of each
-    file, never fails, and stops after `_MOST_ENTRIES` files and folders.
+    file, never fails, and stops after `_MAX_ENTRIES` files and folders.
     """
     named = {os.path.realpath(result.path) for result in results}
     folders = dict.fromkeys(Path(result.path).parent for result in results if os.path.isfile(result.path))
-    entries = islice((file for folder in folders for file in _entries_below(folder)), _MOST_ENTRIES)
-    found = {
+    entries = islice((file for folder in folders for file in _entries_below(folder)), _MAX_ENTRIES)
+    by_real_path = {
         os.path.realpath(file): str(file)
         for file in entries
         if (file.suffix == ".json" or _is_output_of_run(file)) and _starts_like_result(file)
     }
-    return sorted((file for real, file in found.items() if real not in named), key=natural_order)
+    return sorted((file for real, file in by_real_path.items() if real not in named), key=natural_order)
 
 
 def _entries_below(top: Path) -> Iterator[Path]:
@@ -240,7 +241,7 @@ def with_names(results: Sequence[Result]) -> list[Result]:
     paths = _without_shared_start([os.path.splitext(result.path)[0] for result in results])
     candidates = ([result.model for result in results], [stem(result.path) for result in results], paths)
     escaped = [quote_path(result.path) for result in results]  # for terminals and LaTeX comments
-    names = next((found for found in candidates if _are_unique(found)), escaped)
+    names = next((choice for choice in candidates if _are_unique(choice)), escaped)
     return [result.model_copy(update={"name": str(name)}) for result, name in zip(results, names, strict=True)]
 
 

@@ -1,4 +1,8 @@
-"""Reads what a person wants to see of one run, finished or not: where its failures are, and one problem's samples."""
+"""Reads a run's stored samples for `benchmark report`, whether the run has finished or not.
+
+`overview_of` groups the failed problems for the list below the scores. `samples_of` reads one problem for ``--show``.
+`halo_forge.report.samples_terminal` prints both.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +23,7 @@ from halo_forge.types.episode import Ending, EpisodeProgress, Step
 
 
 class FailureKind(NamedTuple):
-    """What failures have in common if one example stands for them. `facts` are those that a step shows."""
+    """How a sample failed. An episode also has an ending, and `facts` such as that it repeated a command."""
 
     outcome: Outcome
     ending: Ending | None = None
@@ -28,23 +32,23 @@ class FailureKind(NamedTuple):
 
 @dataclass(slots=True)
 class Overview:
-    """Which problems of a run are worth a look.
+    """The failed samples of a run, and its episodes in progress.
 
     Attributes:
-        failed: the problem of each sample that did not pass, by the kind of failure.
-        playing: the episodes that have a step and no ending.
+        failed: the problem id of each sample that did not pass, by the kind of failure.
+        playing: the episodes that have started and not ended.
     """
 
     failed: dict[FailureKind, list[str]] = field(default_factory=dict)
     playing: tuple[EpisodeProgress, ...] = ()
 
-    def add(self, news: Iterable[Restart | JudgedSample]) -> None:
-        """Record the failures among newly read samples."""
-        for one in news:
-            if isinstance(one, Restart):
+    def add(self, events: Iterable[Restart | JudgedSample]) -> None:
+        """Record the failures among newly read samples. After a `Restart`, all samples come again."""
+        for event in events:
+            if isinstance(event, Restart):
                 self.failed.clear()
-            elif not one.verdict.passed:
-                self.failed.setdefault(_kind_of(one), []).append(one.sample.problem_id)
+            elif not event.verdict.passed:
+                self.failed.setdefault(_kind_of(event), []).append(event.sample.problem_id)
 
 
 def _kind_of(failure: JudgedSample) -> FailureKind:
@@ -64,8 +68,9 @@ def overview_of_unfinished(files: RunFiles) -> tuple[Result, Overview]:
 
 def overview_of(result: Result) -> Overview:
     """The overview of a result file. It is empty if the samples are not beside the file."""
-    overview, files = Overview(), files_of_result(result)
-    problems = {*(result.problems or ()), *stored_problems(files, [])}
+    overview = Overview()
+    files = files_of_result(result)
+    problems = {*(result.problems or ()), *stored_problems(files, gaps=[])}
     follower = StoreFollower(files, Scope(problems, result.setting("samples")).has)
     try:
         overview.add(follower.read_new())
@@ -102,26 +107,32 @@ def samples_of(result: Result, problem_id: str) -> ProblemSamples:
     files = files_of_result(result)
     if result.unfinished is None and not files.samples.exists():
         raise ResultFileError(f"--show: the samples of {quote_path(result.path)} are not beside it; copy all its files")
-    problems = stored_problems(files, [])
+    problems = stored_problems(files, gaps=[])
     follower = StoreFollower(files, Scope({problem_id}, result.setting("samples")).has)
     try:
-        first = list(follower.read_new())
+        first_tries = list(follower.read_new())
         waiting = [sample for key in sorted(follower.waiting) if (sample := follower.waiting_sample(key)) is not None]
-        playing = {key[1]: follower.steps(key) for key in sorted(follower.playing)}
+        playing = {index: follower.steps((name, index)) for name, index in sorted(follower.playing)}
     except OSError as error:
         raise ResultFileError(f"{quote_path(str(error.filename))}: cannot be read: {error.strerror}") from None
     known = [*problems, *(result.problems or ())]
-    if problem_id not in known and not (first or waiting or playing):
+    if problem_id not in known and not (first_tries or waiting or playing):
         raise _no_such_problem(result, problem_id, known)
-    tries = read_tries(files, result.feedback, result.most_tries, first)
-    judged = sorted(tries, key=lambda one: (one[1].sample.index, one[0]))
+    tries = read_tries(files, result.feedback, result.most_tries, first_tries)
+    judged = sorted(tries, key=lambda entry: (entry[1].sample.index, entry[0]))  # by sample, then by try
     prompt = problems[problem_id].prompt if problem_id in problems else None
-    if result.setting("sampling", "agent") is not None:  # an agent gets another prompt, which only a sample has
-        samples = [*(one.sample for one in first), *waiting]
-        episodes = (sample.episode for sample in samples if sample.episode is not None)
-        has_program = result.setting("sampling", "agent", "program") is not None
-        prompt = next((one.task for one in episodes if not one.lacks_requests), prompt if has_program else None)
+    if result.setting("sampling", "agent") is not None:
+        prompt = _agent_prompt(result, [first.sample for first in first_tries] + waiting, prompt)
     return ProblemSamples(problem_id, prompt, judged, waiting, playing)
+
+
+def _agent_prompt(result: Result, samples: Iterable[Sample], problem_prompt: str | None) -> str | None:
+    """The task as the agent got it. It differs from the problem's prompt, and only an episode stores it."""
+    for sample in samples:
+        if sample.episode is not None and not sample.episode.lacks_requests:
+            return sample.episode.task
+    has_program = result.setting("sampling", "agent", "program") is not None
+    return problem_prompt if has_program else None
 
 
 def _no_such_problem(result: Result, problem_id: str, known: list[str]) -> UserError:

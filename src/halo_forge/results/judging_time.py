@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 
 from halo_forge.store import Times
 
-_MAX_PERIODS = 4096  # that are kept apart, so that memory does not grow with the samples
+_MAX_PERIODS = 4096  # older periods are only kept as a sum, so that memory does not grow with the samples
 
 
 @dataclass(slots=True)
@@ -38,7 +38,7 @@ class _Periods:
 
 
 class JudgingTime:
-    """Samples that were judged side by side count once. Sessions are added up, because shards may run at one time."""
+    """The wall time of judging. Overlapping samples count once within a session, but sessions (shards) add up."""
 
     def __init__(self) -> None:
         self._sessions: dict[int, _Periods] = defaultdict(_Periods)

@@ -207,7 +207,7 @@ def read_run(summary: JSONObject) -> RaftRun:
         "sham": None if summary["sham"] is None else _cycle(summary["sham"]),
         "tests": {name: test[name] for name in (BASELINE, FINAL, SHAM) if name in test},
         "differences": {
-            pair: [{"measure": measure, **found} for measure, found in measures.items()]
+            pair: [{"measure": measure, **difference} for measure, difference in measures.items()]
             for pair, measures in test.get("differences", {}).items()
         },
         "apart": test.get("apart", {}),

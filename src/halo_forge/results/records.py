@@ -1,4 +1,4 @@
-"""The samples of a result as flat records, for pandas and the like."""
+"""Implements `Result.records`: one flat dict per sample, for pandas and the like."""
 
 from __future__ import annotations
 
@@ -26,34 +26,35 @@ def records_of(result: Result, *, later_tries: bool = False) -> list[JSONObject]
         raise ResultFileError(f"the samples of {quote_path(result.path)} are not beside it; copy all files of the run")
     problems = {line["id"]: line for line in map(decode_line, read_lines(files.problems))}
     positions = {name: position for position, name in enumerate(problems)}
-    judged = Scope(problems, result.setting("samples")).of(read_samples_file(files.samples))
-    records = [_record(one, problems[one.sample.problem_id]) for one in judged]
-    found = Counter((record["problem_id"], record["passed"]) for record in records)
+    in_scope = Scope(problems, result.setting("samples")).of(read_samples_file(files.samples))
+    records = [_record(judged, problems[judged.sample.problem_id]) for judged in in_scope]
+    stored = Counter((record["problem_id"], record["passed"]) for record in records)
     counts = (result.problems or {}).items()
-    if any((found[name, True], found[name, False]) != (count.c, count.n - count.c) for name, count in counts):
+    if any((stored[name, True], stored[name, False]) != (count.c, count.n - count.c) for name, count in counts):
         raise ResultFileError(f"a later run has replaced the files of {quote_path(result.path)}; run it again")
     if later_tries:
-        later = ((number, one) for number, one in tries_of(result, files) if number > 1)
+        later = ((number, judged) for number, judged in tries_of(result, files) if number > 1)
         records = [{**record, "try": 1} for record in records]
-        records += [{**_record(one, problems[one.sample.problem_id]), "try": number} for number, one in later]
+        records += [{**_record(judged, problems[judged.sample.problem_id]), "try": number} for number, judged in later]
     return sorted(records, key=lambda record: (positions[record["problem_id"]], record["index"]))
 
 
 def _record(judged: JudgedSample, problem: JSONObject) -> JSONObject:
     sample, verdict = judged.sample, judged.verdict
     values = {field.name: getattr(part, field.name) for part in (sample, verdict) for field in fields(part)}
+    kept = {name: value for name, value in values.items() if name not in _LEFT_OUT}
     return {
         "problem_id": sample.problem_id,
         "index": sample.index,
         "passed": None if verdict.outcome is Outcome.JUDGE_ERROR else verdict.passed,
         "outcome": verdict.outcome.value,
         **{name: problem.get(name) for name in ("language", "category", "difficulty")},
-        **{name: one.value if isinstance(one, Enum) else one for name, one in values.items() if name not in _LEFT_OUT},
-        **_of_episode(sample.episode),
+        **{name: value.value if isinstance(value, Enum) else value for name, value in kept.items()},
+        **_episode_fields(sample.episode),
     }
 
 
-def _of_episode(episode: Episode | None) -> JSONObject:
+def _episode_fields(episode: Episode | None) -> JSONObject:
     if episode is None:
         return {}
     ending = None if episode.ending is None else episode.ending.value

@@ -62,7 +62,7 @@ def other_revision(result: Result, compared: Sequence[Result]) -> Caveat | None:
 
     Results that all have the same revision are comparable, even if that is not this installation's.
     """
-    revisions = {revision for one in compared for revision in revisions_of(one)}
+    revisions = {revision for other in compared for revision in revisions_of(other)}
     may_differ = len(revisions) > 1 or UNRECORDED_REVISION in revisions
     if len(compared) < 2 or not may_differ or not has_other_revision(result):
         return None
@@ -74,7 +74,7 @@ def other_revision(result: Result, compared: Sequence[Result]) -> Caveat | None:
 
 
 def how_to_judge_again(result: Result, compared: Sequence[Result]) -> str:
-    """Advice that names the command. The `compared` results have the same problems, and may say where they are."""
+    """Advice with the command that judges `result` again. Its ``--prompts`` may come from any `compared` result."""
     samples = _samples_file(result)
     if samples is None:
         return "its samples are not beside it, so measure it again with this installation"
@@ -82,10 +82,10 @@ def how_to_judge_again(result: Result, compared: Sequence[Result]) -> str:
     if result.most_tries > 1:  # `benchmark score` knows only the first try
         return f"to judge it again, {repeat}"
     output = f"{str(samples).removesuffix(_SAMPLES)}-rejudged.json"
-    words = [str(samples), "--prompts", _prompts(compared), *_judging_options(result), "--output", output]
-    if not all(word.isprintable() for word in words):
+    arguments = [str(samples), "--prompts", _prompts(compared), *_judging_options(result), "--output", output]
+    if not all(argument.isprintable() for argument in arguments):
         return f"to judge it again, {repeat}"
-    command = f"`halo-forge benchmark score {shlex.join(words)}`"
+    command = f"`halo-forge benchmark score {shlex.join(arguments)}`"
     return f"to judge it again, run {command}" + (f", or {repeat}" if "sampling" in result.run else "")
 
 
@@ -102,7 +102,7 @@ def _samples_file(result: Result) -> Path | None:
 
 def _prompts(compared: Sequence[Result]) -> str:
     """The value of ``--prompts``, or a placeholder for it, because earlier releases did not record it."""
-    recorded = (prompts for one in compared if isinstance(prompts := one.setting("prompts"), str))
+    recorded = (prompts for other in compared if isinstance(prompts := other.setting("prompts"), str))
     return os.path.expanduser(next(recorded, "SET"))
 
 

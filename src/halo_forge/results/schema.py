@@ -4,7 +4,7 @@ Rates are fractions from 0 to 1 and are never rounded. ``None`` means undefined 
 docs/reference/results.md.
 
 A file may come from a different tool and have only totals; all other fields then have their defaults. Its counts are
-trusted, and only values that would break the arithmetic are refused. Results are computed in `halo_forge.results`, not
+trusted, and only values that would break the arithmetic are refused. Results are computed in `summary`, not
 here. To add a key, add a field here.
 """
 
@@ -31,7 +31,7 @@ MAX_TRIES = 20
 NAMES_LIMIT = "prompt_names_step_limit"  # a key of a run's settings, present only if true
 _MAX = 10**15  # a larger number is a mistake and would break the arithmetic
 _MAX_PROBLEMS = 10_000_000
-_MAX_K_DIGITS = 9  # digits
+_MAX_K_DIGITS = 9
 
 
 def _valid_ks(value: object) -> object:
@@ -392,7 +392,7 @@ class Unfinished(_ResultModel):
 
 
 def _caveats_without_home(caveats: tuple[Caveat, ...]) -> tuple[Caveat, ...]:
-    return tuple(replace(one, what=without_home(one.what), advice=without_home(one.advice)) for one in caveats)
+    return tuple(replace(item, what=without_home(item.what), advice=without_home(item.advice)) for item in caveats)
 
 
 class Result(_ResultModel):
@@ -474,7 +474,7 @@ class Result(_ResultModel):
     def rates(self) -> dict[str, Estimate]:
         """Every rate with its interval: ``pass_rate``, ``compile_rate``, ``pass@1``, ``pass_after_2``, metrics."""
         bounds = self.intervals
-        found = {
+        with_bounds = {
             "pass_rate": (self.pass_rate, bounds.pass_rate),
             "compile_rate": (self.compile_rate, bounds.compile_rate),
             **{f"pass@{k}": (rate, bounds.pass_at_k.get(k)) for k, rate in self.pass_at_k.items()},
@@ -482,8 +482,8 @@ class Result(_ResultModel):
             **{name: (rate, bounds.metrics.get(name)) for name, rate in self.metrics.items()},
         }
         if self.bad_edit_rate is not None:
-            found["bad_edit_rate"] = (self.bad_edit_rate, bounds.bad_edit_rate)
-        return {name: self._estimate(*stated) for name, stated in found.items()}
+            with_bounds["bad_edit_rate"] = (self.bad_edit_rate, bounds.bad_edit_rate)
+        return {name: self._estimate(*stated) for name, stated in with_bounds.items()}
 
     def _estimate(self, rate: float | None, bounds: Bounds | None) -> Estimate:
         low, high = (None, None) if bounds is None else bounds
@@ -534,8 +534,10 @@ class Result(_ResultModel):
     @property
     def energy_wh(self) -> float | None:
         """The energy of the run in watt hours. If the file has no such key, the sum of its GPU and CPU energy."""
-        if self.hardware is None or "energy_wh" in self.hardware.model_fields_set:
-            return None if self.hardware is None else self.hardware.energy_wh
+        if self.hardware is None:
+            return None
+        if "energy_wh" in self.hardware.model_fields_set:
+            return self.hardware.energy_wh
         known = [wh for wh in (self.hardware.gpu_energy_wh, self.hardware.cpu_energy_wh) if wh is not None]
         return math.fsum(known) if known else None
 

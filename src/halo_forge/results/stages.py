@@ -13,6 +13,7 @@ from collections.abc import Sequence
 from halo_forge.results.schema import Result
 
 _ID_LENGTH = 16
+# Matches "models/sft", "raft/cycle_3_final" and "raft/cycle_2/adapter".
 _TRAINED = re.compile(r"(?:(?:^|[/:])sft|^(?P<run>.*)cycle_(?P<cycle>\d+)(?:_final)?)(?:/final_model|/adapter)?/?$")
 
 
@@ -33,18 +34,19 @@ def stage_numbers(results: Sequence[Result]) -> list[int | None]:
 
 
 def in_training_order(results: Sequence[Result]) -> list[Result]:
-    """The results with the stages sorted among their own places. All other results stay where they are."""
+    """The results with the stages of a training in their order. All other results keep their positions."""
     numbers = stage_numbers(results)
-    stages = iter(sorted((number, place) for place, number in enumerate(numbers) if number is not None))
-    return [
-        result if number is None else results[next(stages)[1]] for result, number in zip(results, numbers, strict=True)
-    ]
+    stages = {position: number for position, number in enumerate(numbers) if number is not None}
+    ordered = list(results)
+    for target, source in zip(stages, sorted(stages, key=lambda position: stages[position]), strict=True):
+        ordered[target] = results[source]
+    return ordered
 
 
 def _by_record(results: Sequence[Result]) -> list[int | None]:
     histories = [_history(result) for result in results]
     longest = max(histories, key=len, default=[])
-    return [longest.index(own[-1]) if own and own[-1] in longest else None for own in histories]
+    return [longest.index(ids[-1]) if ids and ids[-1] in longest else None for ids in histories]
 
 
 def _history(result: Result) -> list[str]:
@@ -59,12 +61,12 @@ def _by_name(results: Sequence[Result]) -> list[int | None]:
         return []
     by_model = _numbered([str(result.setting("model", "source")) for result in results])
     by_file = _numbered([result.path.removesuffix(".json") for result in results])
-    return [of_file if of_model is None else of_model for of_model, of_file in zip(by_model, by_file, strict=True)]
+    return [file if model is None else model for model, file in zip(by_model, by_file, strict=True)]
 
 
 def _numbered(paths: Sequence[str]) -> list[int | None]:
     """0 for a path that ends in ``sft``, and N for ``cycle_N``, unless the cycles are those of several runs."""
-    found = [_TRAINED.search(path) for path in paths]
-    if len({match["run"] for match in found if match is not None and match["cycle"]}) > 1:
+    matches = [_TRAINED.search(path) for path in paths]
+    if len({match["run"] for match in matches if match is not None and match["cycle"]}) > 1:
         return [None] * len(paths)
-    return [None if match is None else int(match["cycle"] or 0) for match in found]
+    return [None if match is None else int(match["cycle"] or 0) for match in matches]

@@ -31,7 +31,7 @@ from halo_forge.results.schema import (
     group_names,
 )
 from halo_forge.results.swe_bench import instance_ids
-from halo_forge.results.symptoms import Symptoms, most_first
+from halo_forge.results.symptoms import Symptoms, by_frequency
 from halo_forge.store import JudgedSample, Times, phase_spans
 from halo_forge.store.pending import ProblemFacts
 from halo_forge.types import UNCATEGORIZED, Anomaly, FinishReason, JSONObject, Outcome, Prices, Problem, Verdict
@@ -173,20 +173,20 @@ class Summary:
         self._spans = phase_spans(earlier_times)
         self._judging = JudgingTime()
 
-    def add(self, problem: Problem, one: JudgedSample) -> None:
+    def add(self, problem: Problem, judged: JudgedSample) -> None:
         """Count a sample of `problem`."""
         tally = self._tallies[problem.id]
-        self._totals.add(one)
-        self._spans.add(one.times)
-        self._judging.add(one.times)
-        self.symptoms.add(problem, one.sample, one.verdict)
-        if one.verdict.outcome is Outcome.JUDGE_ERROR:
+        self._totals.add(judged)
+        self._spans.add(judged.times)
+        self._judging.add(judged.times)
+        self.symptoms.add(problem, judged.sample, judged.verdict)
+        if judged.verdict.outcome is Outcome.JUDGE_ERROR:
             tally.unscored += 1
             return
-        tally.add(one.verdict)
-        self._failures.add(problem, one.sample, one.verdict)
-        if one.sample.episode is not None:
-            self._episodes.add(one.sample.episode, passed=one.verdict.passed)
+        tally.add(judged.verdict)
+        self._failures.add(problem, judged.sample, judged.verdict)
+        if judged.sample.episode is not None:
+            self._episodes.add(judged.sample.episode, passed=judged.verdict.passed)
 
     def result(
         self,
@@ -200,7 +200,7 @@ class Summary:
         instances: Sequence[str] = (),
         load_s: float | None = None,
     ) -> Result:
-        """The result without its caveats. `instances` are the ids for SWE-bench's rate; `summarize` has the rest."""
+        """The result without caveats. `instances` are the ids for SWE-bench's rate. See `summarize` for the rest."""
         tallies, totals, symptoms, spans = self._tallies, self._totals, self.symptoms, self._spans
         scored = [(problem, tally) for problem in self._problems if (tally := tallies[problem.id]).n]
         counts = [(tally.n, tally.passed) for _, tally in scored]
@@ -255,8 +255,8 @@ class Summary:
                 metrics={name: estimate.bounds for name, estimate in extra_metrics.items()},
             ),
             common_failure=self._failures.most_common(),
-            missing_modules={name: found.samples for name, found in most_first(symptoms.missing_modules)},
-            answered_by={name: found.samples for name, found in most_first(symptoms.models)},
+            missing_modules={name: affected.samples for name, affected in by_frequency(symptoms.missing_modules)},
+            answered_by={name: affected.samples for name, affected in by_frequency(symptoms.models)},
             judged_by=_judged_by(self._problems),
             judge_revisions=tuple(sorted(totals.judge_revisions)),
             problems=problems,
@@ -284,17 +284,17 @@ def summarize(
         metrics: metrics requested besides pass@k.
         prices: token prices; without them the result has no cost.
         measured: hardware measurements; without them the result has no hardware figures.
-        earlier_times: of work that no sample records any more.
+        earlier_times: the times of earlier sessions that no stored sample records any more.
         load_s: the time of loading the model.
     """
     by_id = {problem.id: problem for problem in problems.problems}
     summary = Summary([ProblemFacts.of(problem) for problem in problems.problems], earlier_times)
     after_code, could_stop = AfterCodeTally(), could_stop_after_code(run)
-    for one in judged:
-        if (problem := by_id.get(one.sample.problem_id)) is not None:
-            summary.add(problem, one)
+    for item in judged:
+        if (problem := by_id.get(item.sample.problem_id)) is not None:
+            summary.add(problem, item)
             if could_stop:
-                after_code.add(problem, one.sample, passed=one.verdict.passed)
+                after_code.add(problem, item.sample, passed=item.verdict.passed)
     instances = instance_ids(problems.problems)
     result = summary.result(
         ks, run, wanted, metrics=metrics, prices=prices, measured=measured, instances=instances, load_s=load_s
@@ -320,8 +320,8 @@ def _worst_case(tallies: Sequence[_Tally], wanted: int, samples_each: int | None
     """
     if sum(tally.n for tally in tallies) >= wanted:
         return None
-    asked = [(tally.passed, samples_each or tally.n + tally.unscored) for tally in tallies]
-    rates = [passed / samples for passed, samples in asked if samples]
+    counts = [(tally.passed, samples_each or tally.n + tally.unscored) for tally in tallies]
+    rates = [passed / samples for passed, samples in counts if samples]
     return sum(rates) / len(rates) if rates else None
 
 

@@ -20,7 +20,7 @@ PREDICTIONS, REPORT = "predictions.jsonl", "report.json"
 MODEL_KEY = "model_name_or_path"
 _FOLDER_SUFFIX = ".swe-bench"
 _KIND = "official_report"  # the key of `Result.run` that marks a result as a published report
-_LISTS_ALL, _LISTS_RESOLVED = "all instances", "resolved instances"
+_LISTS_ALL, _LISTS_RESOLVED = "all instances", "resolved instances"  # its values: what the report lists
 _FAILED = ("submitted_ids", "completed_ids", "unresolved_ids", "empty_patch_ids", "error_ids")
 _FAILED_ON_LEADERBOARD = ("generated", "no_generation", "no_logs")
 _GENERIC_NAMES = ("logs", "report", "results")  # a published run is named after the folder above these
@@ -54,14 +54,14 @@ def official_files(
         given_names: instance -> the model that its prediction names, which is kept in place of `model`.
     """
     first: dict[str, JudgedSample] = {}
-    for one in judged:
-        known = first.get(one.sample.problem_id)
-        if known is None or one.sample.index < known.sample.index:
-            first[one.sample.problem_id] = one
+    for stored in judged:
+        known = first.get(stored.sample.problem_id)
+        if known is None or stored.sample.index < known.sample.index:
+            first[stored.sample.problem_id] = stored
     answered = {name: first[name] for name in asked if name in first}
 
     def having(*outcomes: Outcome) -> set[str]:
-        return {name for name, one in answered.items() if one.verdict.outcome in outcomes}
+        return {name for name, stored in answered.items() if stored.verdict.outcome in outcomes}
 
     resolved, empty, errors = having(Outcome.ACCEPTED), having(Outcome.NO_CODE), having(Outcome.BAD_EDIT)
     not_judged = having(Outcome.JUDGE_ERROR)
@@ -88,8 +88,8 @@ def official_files(
     }
     models = given_names or {}
     lines = (
-        json.dumps({"instance_id": name, MODEL_KEY: models.get(name, model), "model_patch": one.sample.text}) + "\n"
-        for name, one in answered.items()
+        json.dumps({"instance_id": name, MODEL_KEY: models.get(name, model), "model_patch": stored.sample.text}) + "\n"
+        for name, stored in answered.items()
     )
     return {PREDICTIONS: "".join(lines).encode(), REPORT: (json.dumps(report, indent=4) + "\n").encode()}
 

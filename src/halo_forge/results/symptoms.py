@@ -20,18 +20,19 @@ from halo_forge.types.thinking import THINK
 from halo_forge.verifiers.python.suites import NEEDS_ONE_PROCESS
 
 _Key = TypeVar("_Key")
+# Both capture the module, as in "ModuleNotFoundError: No module named 'numpy'".
 _MISSING_FOR_TESTS = re.compile(r"the tests can't be used: .*(?:No module named '|ImportError: there is no )(\w+)")
 _MISSING_MODULE = re.compile(
     r"^(?:.*: )?(?:ModuleNotFoundError: No module named '|ImportError: (?:Missing optional dependency '|`Import ))"
-    r"([^'.`]+)['`]|ImportError: (\w+) is required for ",  # pandas has words of its own for what it imports late
+    r"([^'.`]+)['`]|ImportError: (\w+) is required for ",  # pandas words it differently for optional imports
     re.MULTILINE,
 )
-# The words of the linkers of C and C++, and of the compilers of Rust, Go and C#.
+# How the linkers of C and C++, and the compilers of Rust, Go and C#, report a missing main function.
 _NO_MAIN = re.compile(
     r"undefined (reference to `|symbol: )(main|WinMain)\b|error\[E0601\]|function main is undeclared|error CS5001"
 )
 _WHOLE_PROGRAMS = (TestStyle.COMPILE, TestStyle.OUTPUT, TestStyle.CHECKER, TestStyle.INTERACTIVE)
-_MAX_REFUSALS = 100  # different ones that are counted; a server's words may have the id of the request
+_MAX_REFUSALS = 100  # distinct messages that are counted; each may be unique if it has the request's id
 # An interpreter notices a program in another language only at run time.
 _OF_ANOTHER_LANGUAGE = (Outcome.COMPILE_ERROR, Outcome.NO_CODE, Outcome.RUNTIME_ERROR)
 
@@ -62,7 +63,7 @@ class Symptoms:
     refused: Counter[tuple[str, bool]] = field(default_factory=Counter)
     """samples that a server refused, by their problem and by whether they passed"""
     refusals: Counter[str] = field(default_factory=Counter)
-    """the same samples, by the server's words"""
+    """the same samples, by the server's message"""
     only_reasoning: Affected = field(default_factory=Affected)
     cut_off: Affected = field(default_factory=Affected)
     no_main: Affected = field(default_factory=Affected)
@@ -90,8 +91,8 @@ class Symptoms:
             self.not_judged.add(sample)
             if verdict.detail.startswith(NEEDS_ONE_PROCESS):
                 self.needs_one_process.add(sample)
-            elif found := _MISSING_FOR_TESTS.match(verdict.detail):
-                self.missing_for_tests[found[1]].add(sample)
+            elif match := _MISSING_FOR_TESTS.match(verdict.detail):
+                self.missing_for_tests[match[1]].add(sample)
             return
         self._add_reply(sample)
         if sample.refusal is not None:
@@ -103,8 +104,8 @@ class Symptoms:
                 self.thinking_opened.add(sample)
             elif verdict.passed and sample.finish_reason not in (FinishReason.STOP, FinishReason.CODE):
                 self.passed_without_thinking.add(sample)
-        said = sample.text if sample.episode is None else _replies(sample.episode)  # many ways lead to one patch
-        text = hash(said) if said else None
+        written = sample.text if sample.episode is None else _replies(sample.episode)  # many ways lead to one patch
+        text = hash(written) if written else None
         if self._texts.setdefault(problem.id, text) != text:
             self._texts[problem.id] = None
         cause = None if verdict.passed else self._cause(problem, sample, verdict)
@@ -136,8 +137,8 @@ class Symptoms:
             return self.only_reasoning
         # For `long-context`, a model that imports the value from somewhere has failed, and no package would help.
         may_import = verdict.outcome is Outcome.RUNTIME_ERROR and problem.prompt_tokens is None
-        if may_import and (found := _MISSING_MODULE.search(verdict.detail)):
-            return self.missing_modules[found[1] or found[2]]
+        if may_import and (match := _MISSING_MODULE.search(verdict.detail)):
+            return self.missing_modules[match[1] or match[2]]
         if (language := _other_language(problem, sample, verdict)) is not None:
             return self.other_languages[problem.language, language]
         if Anomaly.CONTEXT_FULL in (sample.anomalies or ()):
@@ -158,7 +159,7 @@ def _other_language(problem: Problem, sample: Sample, verdict: Verdict) -> Langu
     return None if language in (problem.language, problem.language.info.close_to) else language
 
 
-def most_first(groups: Mapping[_Key, Affected]) -> list[tuple[_Key, Affected]]:
+def by_frequency(groups: Mapping[_Key, Affected]) -> list[tuple[_Key, Affected]]:
     """The items of `groups`, with the most affected samples first. Ties go by key, not by the order of judging."""
     return sorted(groups.items(), key=lambda item: (-item[1].samples, item[0]))
 

@@ -25,7 +25,7 @@ from halo_forge.store.tries import read_tries
 from halo_forge.types import Outcome, Prices
 from halo_forge.types.plan import total
 
-_MAX_DENOMINATOR = 10**6
+_MAX_DENOMINATOR = 10**6  # of an estimated number of passes, which keeps the scaled-up counts small
 
 
 def counts_after(problems: Mapping[str, ProblemCount], tries: int) -> dict[str, tuple[int, int]] | None:
@@ -36,9 +36,9 @@ def counts_after(problems: Mapping[str, ProblemCount], tries: int) -> dict[str, 
     failing = {name: Fraction(count.n - count.c) for name, count in problems.items()}
     for number in range(2, tries + 1):
         counts = {name: count.tries.get(number, TryCount()) for name, count in problems.items()}
-        of_all = TryCount(n=sum(one.n for one in counts.values()), c=sum(one.c for one in counts.values()))
+        pooled = TryCount(n=sum(retry.n for retry in counts.values()), c=sum(retry.c for retry in counts.values()))
         for name, own in counts.items():
-            known = own if own.n else of_all
+            known = own if own.n else pooled
             if known.n:
                 failing[name] *= Fraction(known.n - known.c, known.n)
             elif failing[name]:
@@ -68,10 +68,10 @@ class AfterTries(Result):
             raise ResultFileError(f"{path} has {has} a sample; run its command again with --tries {tries}")
         if (counts := counts_after(result.problems, tries)) is None:
             raise ResultFileError(f"{path} has a later try without any verdict; run its command again")
-        used = [one for number, one in result.all_tries.items() if number <= tries]
+        used = [try_ for number, try_ in result.all_tries.items() if number <= tries]
         solved, cost = sum(c > 0 for _, c in counts.values()), result.cost
         if cost is not None:
-            cost = cost.model_copy(update={"total": total([cost.total, *(one.cost for one in used[1:])])})
+            cost = cost.model_copy(update={"total": total([cost.total, *(try_.cost for try_ in used[1:])])})
         changed = {
             "problems": {
                 name: result.problems[name].model_copy(update={"n": n, "c": c, "compiled": None})
@@ -80,8 +80,8 @@ class AfterTries(Result):
             "passed": None,
             "solved": solved,
             "tokens": TokenCount(
-                prompt=total(one.prompt_tokens for one in used),
-                completion=total(one.completion_tokens for one in used),
+                prompt=total(try_.prompt_tokens for try_ in used),
+                completion=total(try_.completion_tokens for try_ in used),
             ),
             "cost": cost,
             "timing": Timing(),
@@ -100,7 +100,7 @@ def solved_in_any_try(result: Result) -> int | None:
     """The problems of which a sample passed in any try; ``None`` if the result has no later tries."""
     if not result.later_tries or result.problems is None:
         return None
-    return sum(bool(count.c or any(one.c for one in count.tries.values())) for count in result.problems.values())
+    return sum(bool(count.c or any(try_.c for try_ in count.tries.values())) for count in result.problems.values())
 
 
 def tries_of(result: Result, files: RunFiles) -> Iterator[tuple[int, JudgedSample]]:
@@ -111,17 +111,17 @@ def tries_of(result: Result, files: RunFiles) -> Iterator[tuple[int, JudgedSampl
 
 
 @dataclass(slots=True)
-class _Round:
+class _TryTally:
     """Running counts for one later try."""
 
     totals: Totals = field(default_factory=Totals)
     judged: Counter[str] = field(default_factory=Counter)  # by problem
     passed: Counter[str] = field(default_factory=Counter)
 
-    def add(self, one: JudgedSample) -> None:
-        self.totals.add(one)
-        self.judged[one.sample.problem_id] += one.verdict.score is not None
-        self.passed[one.sample.problem_id] += one.verdict.passed
+    def add(self, judged: JudgedSample) -> None:
+        self.totals.add(judged)
+        self.judged[judged.sample.problem_id] += judged.verdict.score is not None
+        self.passed[judged.sample.problem_id] += judged.verdict.passed
 
     def summary(self, wanted: int, prices: Prices | None) -> LaterTry:
         outcomes, usage = self.totals.outcomes, self.totals.usage
@@ -142,24 +142,24 @@ def with_tries(
 ) -> Result:
     """Add the later tries in `judged` (see `tries_of`) to `result`, which covers the first tries."""
     by_id = {problem.id: problem for problem in problems.problems}
-    rounds: dict[int, _Round] = defaultdict(_Round)
+    tallies: dict[int, _TryTally] = defaultdict(_TryTally)
     symptoms = Symptoms()
-    for number, one in judged:
+    for number, retry in judged:
         if number > 1:
-            rounds[number].add(one)
-            symptoms.add(by_id[one.sample.problem_id], one.sample, one.verdict)
+            tallies[number].add(retry)
+            symptoms.add(by_id[retry.sample.problem_id], retry.sample, retry.verdict)
     later, failed = {}, result.samples.total - result.samples.passed
     for number in range(2, result.most_tries + 1):
-        later[number] = rounds[number].summary(failed, prices)
+        later[number] = tallies[number].summary(failed, prices)
         failed = later[number].samples - later[number].passed
     counts = {}
     for name, count in (result.problems or {}).items():
-        tries = {n: TryCount(n=one.judged[name], c=one.passed[name]) for n, one in rounds.items() if one.judged[name]}
+        tries = {n: TryCount(n=row.judged[name], c=row.passed[name]) for n, row in tallies.items() if row.judged[name]}
         counts[name] = count.model_copy(update={"tries": tries})
     after = {n: counts_after(counts, n) or {} for n in (1, *later)}
-    rates = {n: mean_pass_at_k(list(found.values()), 1, result.groups_of(found)) for n, found in after.items()}
+    rates = {n: mean_pass_at_k(list(pairs.values()), 1, result.groups_of(pairs)) for n, pairs in after.items()}
     bounds = {number: rate.bounds for number, rate in rates.items()}
-    revisions = set(result.judge_revisions).union(*(one.totals.judge_revisions for one in rounds.values()))
+    revisions = set(result.judge_revisions).union(*(row.totals.judge_revisions for row in tallies.values()))
     result = result.model_copy(
         update={
             "pass_after_tries": {number: rate.value for number, rate in rates.items()},
@@ -169,6 +169,6 @@ def with_tries(
             "intervals": result.intervals.model_copy(update={"pass_after_tries": bounds}),
         }
     )
-    of_first_try = (caveat for caveat in result.caveats if caveat.kind != MIXED_REVISIONS)  # it covers all tries
-    caveats = (*of_first_try, *caveats_of_tries(result, symptoms))
+    first_caveats = (caveat for caveat in result.caveats if caveat.kind != MIXED_REVISIONS)  # checked again below
+    caveats = (*first_caveats, *caveats_of_tries(result, symptoms))
     return result.model_copy(update={"caveats": caveats, "warnings": tuple(map(str, caveats))})

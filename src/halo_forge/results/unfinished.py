@@ -34,7 +34,7 @@ class Restart:
 
 
 def files_of_run(path: str | Path) -> RunFiles | None:
-    """The files of the run that `path` is the result, the samples or the settings of; ``None`` if there is no run."""
+    """The files of a run, given the path of its result, its samples or its settings; ``None`` if there is no run."""
     name = os.fspath(path)
     for suffix in (".samples.jsonl", ".run.json"):
         if name.endswith(suffix):
@@ -88,33 +88,33 @@ class RunWatch:
             self._start()
 
     def _start(self) -> None:
-        self._stamp = self._stamp_of_request()
+        self._stamp = self._session_stamp()
         identity = read_identity(self.files) or {}
         self._pending = read_pending(self.files.pending) or _from_identity(identity, self.files)
-        self._problems = {facts.id: _outline(facts) for facts in self._pending.problems}
+        self._problems = {facts.id: _bare_problem(facts) for facts in self._pending.problems}
         self._summary = Summary(self._pending.problems, earlier_times(identity))
         scope = Scope(self._problems, self._pending.run.get("samples"))
         self.store = StoreFollower(self.files, scope.has)
 
-    def _stamp_of_request(self) -> tuple[int, int] | None:
+    def _session_stamp(self) -> tuple[int, int] | None:
         """Changes when a new session starts, which may ask for other samples."""
         try:
-            found = self.files.pending.stat()
+            stat = self.files.pending.stat()
         except FileNotFoundError:
             return None
-        return found.st_ino, found.st_mtime_ns
+        return stat.st_ino, stat.st_mtime_ns
 
     def read_new(self) -> Iterator[Restart | JudgedSample]:
         """Yield each sample that was judged since the last call. `store.judged` has its offset."""
         with self._reading():
             self.state = state_of(self.files)
-            is_new_session = self._stamp_of_request() not in (None, self._stamp)
+            is_new_session = self._session_stamp() not in (None, self._stamp)
             if is_new_session or self.store.is_outdated():
                 self._start()
                 yield Restart()
-            for one in self.store.read_new():
-                self._summary.add(self._problems[one.sample.problem_id], one)
-                yield one
+            for judged in self.store.read_new():
+                self._summary.add(self._problems[judged.sample.problem_id], judged)
+                yield judged
 
     def update(self) -> None:
         """Read what is new, for a caller that does not need each sample."""
@@ -155,20 +155,20 @@ class RunWatch:
             raise ResultFileError(f"{quote_path(str(self.files.run))} is damaged, so its run cannot be read") from None
 
 
-def _outline(facts: ProblemFacts) -> Problem:
+def _bare_problem(facts: ProblemFacts) -> Problem:
     """A problem without its prompt and tests, which is enough to find the symptoms in its samples."""
     return Problem(facts.id, "", facts.language, entry_point=facts.entry_point, any_language=facts.any_language)
 
 
 def _from_identity(identity: JSONObject, files: RunFiles) -> PendingResult:
     """What the stored settings say about a run without ``x.pending.jsonl``. They do not say how many samples it has."""
-    problems = _object(identity.get("problems"))
-    samples_file = _object(identity.get("samples_file"))
+    problems = _dict_or_empty(identity.get("problems"))
+    samples_file = _dict_or_empty(identity.get("samples_file"))
     # The first releases did not list the problems.
-    hashes = _object(problems.get("hashes")) or {name: None for name, _ in peek(files).judged}
+    hashes = _dict_or_empty(problems.get("hashes")) or {name: None for name, _ in peek(files).judged}
     run = {
         **identity,
-        "model": _object(identity.get("model")) or {"name": samples_file.get("name")},
+        "model": _dict_or_empty(identity.get("model")) or {"name": samples_file.get("name")},
         "problems": {"name": problems.get("name")},
     }
     facts = tuple(ProblemFacts(name, digest) for name, digest in hashes.items())
@@ -176,5 +176,5 @@ def _from_identity(identity: JSONObject, files: RunFiles) -> PendingResult:
     return PendingResult(run, facts, wanted if type(wanted) is int else None)
 
 
-def _object(value: object) -> JSONObject:
+def _dict_or_empty(value: object) -> JSONObject:
     return value if isinstance(value, dict) else {}

@@ -1,4 +1,4 @@
-"""The episodes of an unfinished run that have no verdict yet, in the form of samples."""
+"""Reads the episodes of an unfinished run that have no verdict yet, so that reports can show them like samples."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ class Stage(StrEnum):
 
     RUNNING = "running"
     INTERRUPTED = "interrupted"  # its run has stopped
-    WAITING = "waiting"  # it has ended
+    WAITING = "waiting"  # it has ended, and waits for the judge
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,13 +38,14 @@ def read_unjudged(
     if key in store.waiting:
         sample, stage = store.waiting_sample(key), Stage.WAITING
     else:
-        sample, stage = _so_far(store, key), Stage.RUNNING if state is RunState.RUNNING else Stage.INTERRUPTED
+        sample = _sample_so_far(store, key)
+        stage = Stage.RUNNING if state is RunState.RUNNING else Stage.INTERRUPTED
     if sample is None or (outline := outline_of(sample, None, problem)) is None:
         return None
     return UnjudgedEpisode(sample, outline, stage)
 
 
-def _so_far(store: StoreFollower, key: SampleKey) -> Sample | None:
+def _sample_so_far(store: StoreFollower, key: SampleKey) -> Sample | None:
     if not (steps := store.steps(key)):
         return None
     has_tool_calls = any(call.id for step in steps for call in step.calls)

@@ -7,13 +7,13 @@ import re
 import warnings
 
 _MAX_CHARS = 20_000  # longer suites were written by a program, and take long to parse
-# A quick filter, so that only the few test files that may have such lines are parsed.
-_MAY_BE_IDLE = re.compile(r"^[ \t]*+(?:assert[ \t]*\(|(?:print\()?[\w.]++\([^\n]*==)", re.MULTILINE)
+# Matches lines like "assert (", "f(1) == 2" and "print(f(1) == 2)". Only suites with such a line are parsed.
+_MAY_BE_VACUOUS = re.compile(r"^[ \t]*+(?:assert[ \t]*\(|(?:print\()?[\w.]++\([^\n]*==)", re.MULTILINE)
 
 
-def has_idle_test(tests: str) -> bool:
+def has_vacuous_test(tests: str) -> bool:
     """Whether a suite asserts a tuple, drops the result of a comparison, or does nothing but print comparisons."""
-    if len(tests) > _MAX_CHARS or not _MAY_BE_IDLE.search(tests):
+    if len(tests) > _MAX_CHARS or not _MAY_BE_VACUOUS.search(tests):
         return False
     try:
         with warnings.catch_warnings(action="ignore"):
@@ -21,7 +21,7 @@ def has_idle_test(tests: str) -> bool:
     except (SyntaxError, ValueError, RecursionError, MemoryError):  # judging reports it
         return False
     only_prints = all(map(_prints_comparison, tree.body))
-    return only_prints or any(map(_is_idle, _statements(tree)))
+    return only_prints or any(map(_is_vacuous, _statements(tree)))
 
 
 def _statements(node: ast.AST) -> list[ast.AST]:
@@ -30,7 +30,7 @@ def _statements(node: ast.AST) -> list[ast.AST]:
     return [*children, *(inner for child in children for inner in _statements(child))]
 
 
-def _is_idle(node: ast.AST) -> bool:
+def _is_vacuous(node: ast.AST) -> bool:
     match node:
         case ast.Assert(test=ast.Tuple(elts=[_, *_])) | ast.Expr(value=ast.Compare(left=ast.Call())):
             return True

@@ -6,7 +6,7 @@ from dataclasses import astuple
 
 import pytest
 
-from halo_forge.report.fact_text import FACT_WORDS
+from halo_forge.report.fact_text import FACT_LABELS
 from halo_forge.report.samples_terminal import ProblemView
 from halo_forge.report.transcript import failure_of, repetitions
 from halo_forge.results.failure_facts import Fact
@@ -64,7 +64,7 @@ def shown(samples: int, *, is_full: bool = False) -> str:
 
 def test_show_starts_with_the_verdict_and_folds() -> None:
     text = shown(1)
-    assert text.splitlines()[1:3] == [f"verdict: no_code, {FACT_WORDS[Fact.NO_CHANGE][1]}", "  y is not judged"]
+    assert text.splitlines()[1:3] == [f"verdict: no_code, {FACT_LABELS[Fact.NO_CHANGE][1]}", "  y is not judged"]
     assert [text.count(part) for part in ("verdict", "cat x", "exit status", "empty")] == [1, 1, 1, 0]
     assert "$ cat x\n  failed: exit status 1\n    no such file\n" in text
     assert "rejected call: bash {\n  format error: Bad." in text

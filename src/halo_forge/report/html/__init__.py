@@ -5,7 +5,7 @@
 - `raft`: the same for a RAFT run; such a page has no list of samples
 - `runs`: the list of runs, for `halo-forge view`, which serves the same pages without the texts of the samples
 - `episodes`: an agent's sections, and its episodes as data
-- `markdown`, `task_starts`: Markdown as a tree of texts, and the line that stands for a task in a list
+- `markdown`, `task_starts`: parsed Markdown, and the one-line preview of each prompt
 - `charts`: the charts, as SVG within the page
 - `packing`: the samples as data within the page, cut if necessary
 - `parts`: sections, SVG elements and texts that are safe to insert
@@ -49,7 +49,7 @@ _SCRIPTS = (
     *("theme", "text", "highlight", "markdown", "diff", "data", "filters", "links"),
     *("episode", "steps", "detail", "table", "list", "refresh", "follow", "start"),
 )
-_SCRIPTS_OF_RUNS = ("theme", "refresh", "runs")
+_RUN_LIST_SCRIPTS = ("theme", "refresh", "runs")
 
 
 def evidences_of(
@@ -75,10 +75,10 @@ def to_served_html(
     has_list: bool,
     baseline: Baseline | None,
 ) -> bytes:
-    """The same page without the texts of the samples, for which it asks its server. `evidences` need have none.
+    """The report as `halo-forge view` serves it. The browser fetches the samples' texts, so `evidences` may lack them.
 
     Args:
-        server: returns what ``app/follow.js`` needs to know. It is called when most of the work is done.
+        server: returns the polling settings for ``app/follow.js``. It is called late, so that it can time the work.
         has_list: whether the page links to the list of runs.
         baseline: ``None`` if the page has only one model.
     """
@@ -89,7 +89,7 @@ def to_served_html(
 
 def runs_to_html(folder: str, runs: Sequence[ListedRun], pause_s: float) -> bytes:
     """The page that lists the runs of a folder. It fetches itself again after `pause_s`."""
-    return _page(runs_content(folder, runs), _SCRIPTS_OF_RUNS, is_served=True, pause_s=pause_s)
+    return _page(runs_content(folder, runs), _RUN_LIST_SCRIPTS, is_served=True, pause_s=pause_s)
 
 
 def raft_to_html(run: RaftRun) -> bytes:
@@ -142,7 +142,7 @@ def _template() -> jinja2.Template:
         undefined=jinja2.StrictUndefined,
         trim_blocks=True,
         lstrip_blocks=True,
-        finalize=_shown,
+        finalize=_sanitized,
     )
     environment.policies["json.dumps_kwargs"] = {"separators": (",", ":")}
     environment.filters["without_empty_columns"] = without_empty_columns
@@ -154,7 +154,7 @@ class _Verbatim(Markup):
     """Code or encoded data, in which nothing may be replaced."""
 
 
-def _shown(value: object) -> object:
+def _sanitized(value: object) -> object:
     """A value as the page shows it: printable, and without the user's home directory."""
     if not isinstance(value, str) or isinstance(value, _Verbatim):
         return value

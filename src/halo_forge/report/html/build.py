@@ -1,4 +1,7 @@
-"""Builds the content of the report, before it is rendered as HTML."""
+"""Builds the `Content` of the HTML report for one result, or for several on the same benchmark.
+
+``page.html.j2`` renders it. The pages of leaderboards, RAFT runs and the list of runs fill the same class.
+"""
 
 from __future__ import annotations
 
@@ -21,16 +24,16 @@ from halo_forge.report.comparison_text import (
     Cell,
     against_baseline,
     comparison_table,
+    per_problem_lines,
     rate_cell,
     rerun_sentence,
-    sides,
     verdict,
 )
 from halo_forge.report.gate_text import gate_lines
 from halo_forge.report.html import charts
 from halo_forge.report.html.effort import effort_section, hardware_section, resource_section
 from halo_forge.report.html.episodes import endings_section, failure_section
-from halo_forge.report.html.parts import MOST_COLUMNS, Section, Table, filter_link, in_columns
+from halo_forge.report.html.parts import MAX_COLUMNS, Section, Table, filter_link, in_columns
 from halo_forge.report.numbers import NO_ESTIMATE, format_interval, format_percent, format_points
 from halo_forge.report.tries_text import gain_lines
 from halo_forge.results.companion_files import ResultEvidence
@@ -41,14 +44,14 @@ from halo_forge.results.unfinished import is_running
 from halo_forge.types import Caveat, Outcome
 
 _LONGEST_SETTING = 160
-_FEWEST_STAGES = 3  # for a curve
-_MOST_IN_TABLE = 12  # maximum number of k values in the table of a curve
-_HASH = re.compile(r"(?:^| )[0-9a-f]{16}$")  # of the prompts or the problems
+_MIN_STAGES = 3  # for a curve
+_MAX_TABLE_KS = 12  # maximum number of k values in the table of a curve
+_HASH = re.compile(r"(?:^| )[0-9a-f]{16}$")  # at the end of a setting, as in "humaneval 3fa9c2d10b7e4a55"
 _NOT_SET = ("", "null", "[]", "{}")
 
 
 @dataclass(frozen=True, slots=True)
-class Running:
+class RunProgress:
     """How far a run is that is still running, in numbers of samples and in a sentence."""
 
     judged: int
@@ -88,7 +91,7 @@ class Content:
     gate: Sequence[tuple[str, str]] = ()
     details: Sequence[str] = ()
     caveats: Sequence[CaveatLine] = ()
-    running: Sequence[Running] = ()
+    running: Sequence[RunProgress] = ()
     remarks: Sequence[str] = ()
     notes: Sequence[str] = ()
     after_samples: Sequence[Section] = ()
@@ -105,8 +108,8 @@ def build(comparison: Comparison, evidences: Sequence[ResultEvidence], cuts: Seq
     problems = rows[0].result.setting("problems", "name")
     title = " and ".join(names[:2]) + (" …" if len(rows) > 2 else "")
     subject = f"{title} on {problems}" if isinstance(problems, str) else title
-    has_finding = several and comparison.gate is None  # a gate's own sentences are its finding
-    has_evidence = has_finding and len(rows) == 2 and not comparison.unfinished
+    has_verdict = several and comparison.gate is None  # a gate's sentences replace the verdict
+    has_evidence = has_verdict and len(rows) == 2 and not comparison.unfinished
     gaps = [(name, gap) for name, evidence in zip(names, evidences, strict=True) for gap in evidence.gaps]
     after_samples = (
         outcome_section(results_by_model(comparison), evidences),
@@ -121,7 +124,7 @@ def build(comparison: Comparison, evidences: Sequence[ResultEvidence], cuts: Seq
     )
     return Content(
         title=title,
-        headline=_headline(comparison) if has_finding else subject,
+        headline=_headline(comparison) if has_verdict else subject,
         subline=" · ".join(_subline(rows)),
         tiles=() if several else list(_tiles(rows[0])),
         summary=_summary(comparison) if several else (),
@@ -129,7 +132,7 @@ def build(comparison: Comparison, evidences: Sequence[ResultEvidence], cuts: Seq
         gate=gate_lines(comparison),
         details=list(_details(comparison)),
         caveats=list(_caveats(comparison)),
-        running=list(running_of({row.result.name: row.result for row in rows})),
+        running=list(progress_of_running({row.result.name: row.result for row in rows})),
         remarks=comparison.remarks,
         notes=[*(f"{name}: {gap}" if several else gap for name, gap in gaps), *cuts],
         models=names,
@@ -139,7 +142,7 @@ def build(comparison: Comparison, evidences: Sequence[ResultEvidence], cuts: Seq
     )
 
 
-def verdict_on(pair: Pair, sentence: str) -> tuple[str | None, str]:
+def badge_and_sentence(pair: Pair, sentence: str) -> tuple[str | None, str]:
     """The badge (direction) for a pair of results, and `sentence` without the verdict that the badge already shows."""
     winner = pair.a if pair.direction is Direction.BETTER else pair.b
     return pair.direction, sentence.removesuffix(f" {DISTINGUISHABLE} {winner} is better.")
@@ -157,7 +160,7 @@ def _evidence(pair: Pair, sentence: str) -> str:
     """The sentence on the only pair, without the difference and the verdict, which the headline has."""
     if pair.difference is None:
         return sentence
-    _, shorter = verdict_on(pair, sentence)
+    _, shorter = badge_and_sentence(pair, sentence)
     return shorter.replace(f"{format_points(pair.difference)} pts, ", "", 1).replace(f" {verdict(pair)}", "", 1)
 
 
@@ -207,7 +210,7 @@ def _details(comparison: Comparison) -> Iterator[str]:
     for pair, line in against_baseline(comparison):
         if len(pairs) > 1:
             yield line
-        yield from sides(pair)
+        yield from per_problem_lines(pair)
     if len(pairs) == 1 and pairs[0].difference is not None and comparison.gate is None:
         yield rerun_sentence(pairs[0])
 
@@ -220,7 +223,7 @@ def _caveats(comparison: Comparison) -> Iterator[CaveatLine]:
     yield from named_lines((name, caveat) for name, caveat in caveats if not ending_of(caveat))  # see `endings_section`
     for result in (row.result for row in comparison.rows):
         if result.setting("sandbox", "tier") == "unsafe":
-            yield without_sandbox(result.name)
+            yield no_sandbox_line(result.name)
 
 
 def caveats_besides_running(
@@ -231,14 +234,15 @@ def caveats_besides_running(
     return ((name, caveat) for name, caveat in compared.named_caveats if caveat not in running)
 
 
-def running_of(results: Mapping[str, Result]) -> Iterator[Running]:
-    """The progress of the runs that are still running, of the results with these names."""
+def progress_of_running(results: Mapping[str, Result]) -> Iterator[RunProgress]:
+    """The progress of each run that is still running. `results` has them by the names to show."""
     for name, result in results.items():
         if result.unfinished is not None and (caveat := _running_caveat(result)) is not None:
             judged, wanted = result.unfinished.judged, result.unfinished.wanted
             count = f"{judged:,} judged" if wanted is None else f"{judged:,} of {wanted:,} judged"
             _, colon, consequence = caveat.what.partition(": ")
-            yield Running(judged, wanted, f"{f'{name}: ' * (len(results) > 1)}{count}{colon}{consequence}.")
+            prefix = f"{name}: " if len(results) > 1 else ""
+            yield RunProgress(judged, wanted, f"{prefix}{count}{colon}{consequence}.")
 
 
 def _running_caveat(result: Result) -> Caveat | None:
@@ -247,7 +251,7 @@ def _running_caveat(result: Result) -> Caveat | None:
     return next((caveat for caveat in result.caveats if caveat.kind == "unfinished"), None)
 
 
-def without_sandbox(name: str) -> CaveatLine:
+def no_sandbox_line(name: str) -> CaveatLine:
     """The line for a result whose programs could have changed their tests, or anything else."""
     return CaveatLine(Severity.FAULT, f"{name}: NO SANDBOX was used; these programs ran with their user's own rights")
 
@@ -257,15 +261,16 @@ def _tries(rows: Sequence[Row]) -> Section | None:
     table: list[dict[str, str | Cell]] = []
     verdicts = []
     for position, row in enumerate(rows):
-        result, named = first_try(row.result), {"result": row.result.name} if len(rows) > 1 else {}
-        for number, one in result.all_tries.items() if result.later_tries else ():
+        result = first_try(row.result)
+        named = {"result": row.result.name} if len(rows) > 1 else {}
+        for number, counts in result.all_tries.items() if result.later_tries else ():
             rate = result.rates.get(f"pass_after_{number}", NO_ESTIMATE)
-            tokens = {"tokens in": one.prompt_tokens, "tokens out": one.completion_tokens}
+            tokens = {"tokens in": counts.prompt_tokens, "tokens out": counts.completion_tokens}
             table.append(
                 {
                     **named,
                     "try": str(number),
-                    "passed": f"{one.passed:,} of {one.samples:,}",
+                    "passed": f"{counts.passed:,} of {counts.samples:,}",
                     "pass so far": rate_cell(rate),
                     **{title: UNKNOWN if count is None else f"{count:,}" for title, count in tokens.items()},
                     "": charts.interval_bar(rate, position),
@@ -282,7 +287,7 @@ def _stages(comparison: Comparison) -> Iterator[Section]:
     numbers = stage_numbers([row.result for row in comparison.rows])
     numbered = [(number, row) for number, row in zip(numbers, comparison.rows, strict=True) if number is not None]
     rows = [row for _, row in sorted(numbered, key=itemgetter(0))]
-    if len(rows) < _FEWEST_STAGES:
+    if len(rows) < _MIN_STAGES:
         return
     scores = [(row.result.name, row.pass_at_k[comparison.k]) for row in rows]
     if chart := charts.stages_chart(comparison.measure(), scores):
@@ -295,13 +300,13 @@ def _curves(comparison: Comparison) -> Section | None:
     ks = sorted({k for curve in drawn for k in curve.points})
     if len(ks) < 2:  # the top of the page has this number
         return None
-    if len(ks) > _MOST_IN_TABLE:
-        ks = sorted({ks[round(i * (len(ks) - 1) / (_MOST_IN_TABLE - 1))] for i in range(_MOST_IN_TABLE)})
+    if len(ks) > _MAX_TABLE_KS:
+        ks = sorted({ks[round(i * (len(ks) - 1) / (_MAX_TABLE_KS - 1))] for i in range(_MAX_TABLE_KS)})
     table: Table = [
         {"": curve.name, **{f"pass@{k}": rate_cell(curve.points.get(k, NO_ESTIMATE)) for k in ks}} for curve in drawn
     ]
     note = "The chance that at least one of k samples is right, with 95% intervals for new problems of this kind."
-    if len(ks) < charts.FEWEST_POINTS:
+    if len(ks) < charts.MIN_POINTS:
         return Section("curves", "pass@k", note=note, table=in_columns(table), open_table=True)
     return Section("curves", "pass@k", [charts.pass_at_k_chart(drawn)], note, in_columns(table), has_model_colours=True)
 
@@ -333,7 +338,7 @@ def _categories(comparison: Comparison) -> Section | None:
     table: list[dict[str, str | Cell]] = []
     for category in comparison.categories:
         title = Cell(filter_link(category.name, category=category.name), pluralise(category.problems, "problem"))
-        if 1 < len(comparison.rows) <= MOST_COLUMNS:
+        if 1 < len(comparison.rows) <= MAX_COLUMNS:
             rates = {row.result.name: category.pass_at_k.get(row.result.name) for row in comparison.rows}
             cells = {name: Cell(UNKNOWN) if rate is None else rate_cell(rate) for name, rate in rates.items()}
             table.append({"": title, **cells})
@@ -357,8 +362,8 @@ def _categories(comparison: Comparison) -> Section | None:
 
 def setting_rows(settings: Sequence[Mapping[str, str]]) -> Iterator[tuple[str, Sequence[str], bool]]:
     """Each setting with its value for every model, and whether these differ. A hash is shown only if they do."""
-    for name in dict.fromkeys(name for found in settings for name in found):
-        values = [found.get(name, "") for found in settings]
+    for name in dict.fromkeys(name for model_settings in settings for name in model_settings):
+        values = [model_settings.get(name, "") for model_settings in settings]
         if len(set(values)) > 1:
             yield name, values, True
             continue

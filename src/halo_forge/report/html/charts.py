@@ -22,14 +22,14 @@ from halo_forge.report.resource_text import format_amount
 from halo_forge.report.terminal import OUTCOME_MEANINGS
 from halo_forge.types import Estimate
 
-FEWEST_POINTS = 5  # with fewer, a table says the same in less room
+MIN_POINTS = 5  # with fewer, a table says the same in less space
 _WIDTH, _HEIGHT = 480, 300
-_LEFT, _RIGHT, _TOP, _BOTTOM = 46, 14, 24, 40
+_LEFT, _RIGHT, _TOP, _BOTTOM = 46, 14, 24, 40  # margins around the axes
 _COLOURS = 8
-_MANY = 4  # with more results, the bands hide each other
+_MAX_SOLID_BANDS = 4  # with more results, the bands hide each other
 _LONGEST_LABEL = 44
-_MOST_STAGE_LABELS, _AXIS_CHARACTERS = 7, 64
-_BAR_ROW, _BAR = 46, 20
+_MAX_STAGE_LABELS, _AXIS_CHARACTERS = 7, 64
+_BAR_ROW, _BAR = 46, 20  # the heights of a bar with its label, and without
 _TICKS_OF_K = (1, 2, 5, 10, 20, 50, 100, 200, 500, 1000, 2000, 5000)
 
 
@@ -81,7 +81,7 @@ def _k_ticks(ks: Sequence[int]) -> list[int]:
     if len(ks) == 1:
         return list(ks)
     ticks = [k for k in _TICKS_OF_K if ks[0] <= k <= ks[-1]]
-    return [*ticks, ks[-1]] if ks[-1] > 1.3 * ticks[-1] else ticks
+    return [*ticks, ks[-1]] if ks[-1] > 1.3 * ticks[-1] else ticks  # closer labels would overlap
 
 
 def _curve(frame: _Frame, curve: Curve, number: int, curve_count: int) -> list[Markup]:
@@ -91,7 +91,7 @@ def _curve(frame: _Frame, curve: Curve, number: int, curve_count: int) -> list[M
         x_offset = 18.0 * (number - (curve_count - 1) / 2)  # so that results with a single k do not hide each other
         k, estimate = known[0]
         return _with_interval(frame.x(k) + x_offset, frame, estimate, f"{curve.name}, pass@{k}", colour(number))
-    drawn, faint = [], " faint" if curve_count > _MANY else ""
+    drawn, faint = [], " faint" if curve_count > _MAX_SOLID_BANDS else ""
     if bounded:
         edge = [(frame.x(k), frame.y(high)) for k, _, high in bounded]
         edge += [(frame.x(k), frame.y(low)) for k, low, _ in reversed(bounded)]
@@ -130,7 +130,7 @@ def outcome_chart(bars: Sequence[OutcomeCounts]) -> Markup:
             )
             shade = f"seg o-{outcome.value}"
             body.append(element("rect", title, x=x, y=top + 20, width=width, height=_BAR, class_=shade))
-            if width > 38:
+            if width > 38:  # wide enough for its label
                 body.append(_text(x + width / 2, top + 34, f"{share:.0%}", f"on-{outcome.value}", "middle"))
             x += width
     return _picture("samples by outcome", body, len(bars) * _BAR_ROW)
@@ -176,9 +176,9 @@ def stages_chart(title: str, scores: Sequence[tuple[str, Estimate]]) -> Markup:
         return Markup("")
     frame = _Frame(0.0, len(scores), _top_of(e for _, _, e in known))
     # With many stages, only every second or third one gets a label.
-    every = math.ceil(len(scores) / _MOST_STAGE_LABELS)
-    room = _AXIS_CHARACTERS * every // len(scores)
-    ticks = [(x, _shortened(name, room)) for x, name, _ in known[::every]]
+    every = math.ceil(len(scores) / _MAX_STAGE_LABELS)
+    max_chars = _AXIS_CHARACTERS * every // len(scores)
+    ticks = [(x, _shortened(name, max_chars)) for x, name, _ in known[::every]]
     body = _axes(frame, ticks, "stage", title)
     path = points((frame.x(x), frame.y(e.value or 0.0)) for x, _, e in known)
     body.append(element("polyline", points=path, class_="curve r0"))
@@ -187,10 +187,10 @@ def stages_chart(title: str, scores: Sequence[tuple[str, Estimate]]) -> Markup:
     return _picture(f"{title} after each stage of training", body)
 
 
-def _shortened(name: str, room: int) -> str:
-    if len(name) <= room:
+def _shortened(name: str, max_chars: int) -> str:
+    if len(name) <= max_chars:
         return name
-    return f"…{name[1 - room :]}" if "/" in name else f"{name[: room - 1]}…"  # paths differ at their ends
+    return f"…{name[1 - max_chars :]}" if "/" in name else f"{name[: max_chars - 1]}…"  # paths differ at their ends
 
 
 def trade_off_chart(trade_off: TradeOff, names: Sequence[str], score: str) -> Markup:
@@ -198,15 +198,17 @@ def trade_off_chart(trade_off: TradeOff, names: Sequence[str], score: str) -> Ma
     resource, models = trade_off.resource, list(trade_off.points.values())
     right = _round_up(max(model.amount for model in models) * resource.scale)
     frame = _Frame(0.0, right, _top_of(model.score for model in models))
-    at = {m.name: (frame.x(m.amount * resource.scale), frame.y(m.score.value or 0.0)) for m in models}
-    front = sorted((at[model.name] for model in models if model.unbeaten), reverse=resource.more_is_better)
-    steps = [front[0], *(corner for (_, before), (x, y) in pairwise(front) for corner in ((x, before), (x, y)))]
+    position = {m.name: (frame.x(m.amount * resource.scale), frame.y(m.score.value or 0.0)) for m in models}
+    front = sorted((position[model.name] for model in models if model.unbeaten), reverse=resource.more_is_better)
+    steps = [front[0]]
+    for (_, previous_y), (x, y) in pairwise(front):
+        steps += [(x, previous_y), (x, y)]
     title = f"{score} by {resource.title}"
     x_label = f"{resource.unit} ({'more' if resource.more_is_better else 'less'} is better)"
     body = _axes(frame, [(value, f"{value:g}") for value in _steps(right)], x_label, title)
     body.append(element("polyline", points=points(steps), class_="front"))
     for model in models:
-        (x, y), shade, e = at[model.name], colour(names.index(model.name)), model.score
+        (x, y), shade, e = position[model.name], colour(names.index(model.name)), model.score
         if e.low is not None and e.high is not None:
             body.append(element("line", x1=x, x2=x, y1=frame.y(e.low), y2=frame.y(e.high), class_=f"whisker {shade}"))
         label_text = element("title", f"{model.name}: {format_percent(e)}, {format_amount(resource, model.amount)}")
@@ -215,13 +217,13 @@ def trade_off_chart(trade_off: TradeOff, names: Sequence[str], score: str) -> Ma
     return _picture(title, body)
 
 
-def line_chart(title: str, lines: Sequence[Line], x_label: str, most: float = math.inf) -> Markup:
-    """A line chart whose y axis runs from 0 to at most `most`; empty if no line has `FEWEST_POINTS`."""
+def line_chart(title: str, lines: Sequence[Line], x_label: str, limit: float = math.inf) -> Markup:
+    """A line chart whose y axis runs from 0 to at most `limit`; empty if no line has `MIN_POINTS`."""
     shown = [line for line in lines if len(line.points) > 1]
-    if all(len(line.points) < FEWEST_POINTS for line in shown):
+    if all(len(line.points) < MIN_POINTS for line in shown):
         return Markup("")
     xs = [x for line in shown for x, _ in line.points]
-    frame = _Frame(0.0, max(xs), _round_up(max(y for line in shown for _, y in line.points), most))
+    frame = _Frame(0.0, max(xs), _round_up(max(y for line in shown for _, y in line.points), limit))
     ticks = [(value, f"{value:g}") for value in _steps(max(xs))]
     body = _axes(frame, ticks, x_label, title, as_percent=False)
     for number, line in enumerate(lines):
@@ -270,12 +272,12 @@ def _steps(high: float) -> list[float]:
 
 def _top_of(rates: Iterable[Estimate]) -> float:
     """The upper end of an axis that shows these rates with their intervals."""
-    return _round_up(max((max(rate.value or 0.0, rate.high or 0.0) for rate in rates), default=0.0), most=1.0)
+    return _round_up(max((max(rate.value or 0.0, rate.high or 0.0) for rate in rates), default=0.0), limit=1.0)
 
 
-def _round_up(value: float, most: float = math.inf) -> float:
+def _round_up(value: float, limit: float = math.inf) -> float:
     """The upper end of an axis: the next round number above `value`, so that nothing touches the edge."""
     if value <= 0:
         return 1.0
     step = _steps(value * 1.02)[1]
-    return min(most, math.ceil(value * 1.02 / step) * step)
+    return min(limit, math.ceil(value * 1.02 / step) * step)

@@ -20,7 +20,7 @@ from halo_forge.results.schema import Hardware, Result
 from halo_forge.results.tries import AfterTries
 
 _BINS = 24
-_MOST_SHOWN = 0.99  # share of the values that the axis covers; the last bin has the rest
+_AXIS_QUANTILE = 0.99  # share of the values that the axis covers; the last bin has the rest
 _NOT_DRAWN = ("session", "at", "seconds")
 _SERIES_TITLES = {
     "gpu_power_w": "GPU power (W)",
@@ -37,7 +37,7 @@ _SERIES_TITLES = {
 def resource_section(compared: Comparison | Leaderboard) -> Section | None:
     """The score against size, memory, speed, energy and cost; ``None`` if the models differ in none of them."""
     names, table = model_names(compared), resource_table(compared)
-    choices = [one for one in compared.trade_offs if one.is_a_choice and len(one.points) >= charts.FEWEST_POINTS]
+    choices = [one for one in compared.trade_offs if one.is_a_choice and len(one.points) >= charts.MIN_POINTS]
     drawn = [charts.trade_off_chart(one, names, score_title(compared)) for one in choices]
     note = f"{'A filled dot, and * in the table' if drawn else '*'}: no other model beats this one in both."
     return _section("resources", "Score against cost", drawn, table, note=note, open_table=True)
@@ -45,11 +45,11 @@ def resource_section(compared: Comparison | Leaderboard) -> Section | None:
 
 def effort_section(rows: Sequence[Row], evidences: Sequence[ResultEvidence]) -> Section | None:
     """The section on tokens and time; ``None`` if nothing is known."""
-    found = [dict(_effort(row)) for row in rows]
-    names = list(dict.fromkeys(itertools.chain(*found)))
+    efforts = [dict(_effort(row)) for row in rows]
+    names = list(dict.fromkeys(itertools.chain(*efforts)))
     table = [
-        {"": row.result.name, **{name: one.get(name, "n/a") for name in names}}
-        for row, one in zip(rows, found, strict=True)
+        {"": row.result.name, **{name: effort.get(name, "n/a") for name in names}}
+        for row, effort in zip(rows, efforts, strict=True)
     ]
     tokens = [[float(a.sample.n_tokens) for a in e.answers if a.sample.n_tokens is not None] for e in evidences]
     cpu = [[a.verdict.cpu_s for a in e.answers if a.verdict.cpu_s is not None] for e in evidences]
@@ -58,7 +58,7 @@ def effort_section(rows: Sequence[Row], evidences: Sequence[ResultEvidence]) -> 
         charts.line_chart("Samples (%) by CPU time", _histogram(rows, cpu), "CPU seconds of a program"),
     ]
     has_agent = any(row.result.agent is not None for row in rows)
-    shown = in_columns(table, even_one=has_agent) if names else []  # an agent has too many figures for a row
+    shown = in_columns(table, even_single_row=has_agent) if names else []  # an agent has too many figures for a row
     note = "Episodes can differ even with the same seed, because cached prompts and the output of commands vary."
     return _section("effort", "Tokens and time", histograms, shown, note=note if has_agent else "", open_table=True)
 
@@ -119,16 +119,16 @@ def _effort_of_agent(result: Result) -> Iterator[tuple[str, str]]:
             yield "of them from the cache", f"{tokens.cached / tokens.prompt:.0%}"
 
 
-def _histogram(rows: Sequence[Row], found: Sequence[Sequence[float]]) -> list[charts.Line]:
+def _histogram(rows: Sequence[Row], values_by_row: Sequence[Sequence[float]]) -> list[charts.Line]:
     """The share of each result's samples in each bin, as a step line."""
-    everything = sorted(itertools.chain(*found))
-    if max(map(len, found), default=0) < _BINS:  # most bins would be empty
+    everything = sorted(itertools.chain(*values_by_row))
+    if max(map(len, values_by_row), default=0) < _BINS:  # most bins would be empty
         return []
-    width = everything[min(len(everything) - 1, math.ceil(_MOST_SHOWN * len(everything)))] / _BINS
+    width = everything[min(len(everything) - 1, math.ceil(_AXIS_QUANTILE * len(everything)))] / _BINS
     if width <= 0:
         return []
     lines = []
-    for row, values in zip(rows, found, strict=True):
+    for row, values in zip(rows, values_by_row, strict=True):
         counts = [0] * _BINS
         for value in values:
             counts[min(_BINS - 1, int(value / width))] += 1
@@ -141,33 +141,30 @@ def _histogram(rows: Sequence[Row], found: Sequence[Sequence[float]]) -> list[ch
 def hardware_section(rows: Sequence[Row]) -> Section | None:
     """All numbers under ``hardware``, and charts over time; ``None`` if no file has any."""
     models = [row.result.name for row in rows]
-    found = [row.result.hardware or Hardware() for row in rows]
-    numbers = [dict(_numbers(one.model_dump(exclude_unset=True))) for one in found]
+    hardware = [row.result.hardware or Hardware() for row in rows]
+    numbers = [dict(_flat_measurements(measured.model_dump(exclude_unset=True))) for measured in hardware]
     table = [
-        {"": name, **{model: one.get(name, "n/a") for model, one in zip(models, numbers, strict=True)}}
+        {"": name, **{model: values.get(name, "n/a") for model, values in zip(models, numbers, strict=True)}}
         for name in dict.fromkeys(itertools.chain(*numbers))
     ]
-    series = [_series(one.series) for one in found]
+    series = [_series(measured.series) for measured in hardware]
     drawn = []
     for name in dict.fromkeys(itertools.chain(*series)):
-        lines = [charts.Line(model, one.get(name, [])) for model, one in zip(models, series, strict=True)]
-        most = 100.0 if name.endswith("_pct") else math.inf
-        drawn.append(charts.line_chart(_SERIES_TITLES.get(name, name), lines, "measured seconds", most))
-    remarks = list(dict.fromkeys(line for one in found for line in _remarks(one)))
+        lines = [charts.Line(model, points.get(name, [])) for model, points in zip(models, series, strict=True)]
+        y_limit = 100.0 if name.endswith("_pct") else math.inf
+        drawn.append(charts.line_chart(_SERIES_TITLES.get(name, name), lines, "measured seconds", y_limit))
+    remarks = list(dict.fromkeys(line for measured in hardware for line in _remarks(measured)))
     return _section("hardware", "Hardware", drawn, table, remarks=remarks)
 
 
-def _numbers(value: Mapping[str, Any], prefix: str = "") -> Iterator[tuple[str, str]]:
-    """Flatten nested hardware measurements into (label, formatted value) pairs.
-
-    Unknown values are left out; `_remarks` gives the reasons.
-    """
+def _flat_measurements(value: Mapping[str, Any], prefix: str = "") -> Iterator[tuple[str, str]]:
+    """Nested hardware measurements as (label, text) pairs. Unknown values are left out; `_remarks` says why."""
     for key, inner in value.items():
         name = prefix + key.replace("_", " ")
         if key in ("series", "reasons") or isinstance(inner, bool):
             continue
         if isinstance(inner, dict):
-            yield from _numbers(inner, "" if key == "phases" else f"{name}: ")
+            yield from _flat_measurements(inner, "" if key == "phases" else f"{name}: ")
         elif isinstance(inner, str):
             yield name, inner
         elif isinstance(inner, int | float) and abs(inner) <= sys.float_info.max:  # neither NaN nor too large
@@ -184,9 +181,9 @@ def _remarks(hardware: Hardware) -> Iterator[str]:
 
 def _series(columns: Mapping[str, Sequence[float | None] | None]) -> dict[str, list[tuple[float, float]]]:
     """Each hardware series as (seconds, value) points. The time axis skips the pauses between a run's sessions."""
-    at = list(itertools.accumulate(length or 0.0 for length in columns.get("seconds") or ()))
+    times = list(itertools.accumulate(length or 0.0 for length in columns.get("seconds") or ()))
     return {
-        name: [(x, y) for x, y in zip(at, values, strict=False) if y is not None and y >= 0]
+        name: [(x, y) for x, y in zip(times, values, strict=False) if y is not None and y >= 0]
         for name, values in columns.items()
-        if at and values is not None and name not in _NOT_DRAWN
+        if times and values is not None and name not in _NOT_DRAWN
     }

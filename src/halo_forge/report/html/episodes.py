@@ -1,4 +1,4 @@
-"""An agent's parts of the HTML report: the sections on endings and on failures, and an episode's data for ``app/``."""
+"""The parts of the HTML report for agents: how episodes ended, why they failed, and transcripts for the scripts."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from halo_forge.comparison import Row
 from halo_forge.report.agent_text import ASIDE_TITLES, ENDING_MEANINGS, episode_warnings
 from halo_forge.report.caveat_text import ending_of
 from halo_forge.report.comparison_text import UNKNOWN, Cell
-from halo_forge.report.fact_text import FACT_WORDS
+from halo_forge.report.fact_text import FACT_LABELS
 from halo_forge.report.html.parts import Section, filter_link
 from halo_forge.report.transcript import failure_of, missing_reply, repetitions, text_without_command
 from halo_forge.results.companion_files import ResultEvidence
@@ -50,7 +50,7 @@ def failure_section(results: Sequence[Result], evidences: Sequence[ResultEvidenc
     counts = {}
     outcomes = set()
     for result, evidence in zip(results, evidences, strict=True):
-        episodes = [(one.outline, one.verdict) for one in evidence.answers if one.outline is not None]
+        episodes = [(answer.outline, answer.verdict) for answer in evidence.answers if answer.outline is not None]
         outcomes |= {verdict.outcome for _, verdict in episodes if verdict.score == 0}
         if episodes:
             counts[result.name] = count_facts(episodes)
@@ -59,12 +59,12 @@ def failure_section(results: Sequence[Result], evidences: Sequence[ResultEvidenc
     failures = [outcome.value for outcome in Outcome if outcome in outcomes]
     table = []
     for fact in Fact:
-        if not any(fact in found and found[fact].occurs for found in counts.values()):
+        if not any(fact in by_fact and by_fact[fact].occurs for by_fact in counts.values()):
             continue
-        title, meaning = FACT_WORDS[fact]
+        title, meaning = FACT_LABELS[fact]
         row: dict[str, str | Cell] = {"": Cell(filter_link(title, fact=fact), meaning)}
-        for model, found in counts.items():
-            row |= _fact_cells(fact, found.get(fact), failures, model if len(results) > 1 else None)
+        for model, by_fact in counts.items():
+            row |= _fact_cells(fact, by_fact.get(fact), failures, model if len(results) > 1 else None)
         table.append(row)
     note = "" if table else "No episode has any of the facts that halo-forge looks for."
     return Section("facts", "Why it failed", note=note, table=table, open_table=True, is_narrow=len(results) < 3)
@@ -77,9 +77,8 @@ def _fact_cells(fact: Fact, count: FactCount | None, failures: Sequence[str], mo
     failed = f"{count.failed:,} of {count.of_failed:,}"
     passed = f"{count.passed:,} of {count.of_passed:,}"
     if model is not None:
-        return {
-            model: Cell(filter_link(f"{failed} failed", fact=fact, outcome=failures, model=model), f"{passed} passed")
-        }
+        link = filter_link(f"{failed} failed", fact=fact, outcome=failures, model=model)
+        return {model: Cell(link, f"{passed} passed")}
     return {
         "failed": Cell(filter_link(failed, fact=fact, outcome=failures), _share(count.failed, count.of_failed)),
         "passed": Cell(filter_link(passed, fact=fact, outcome=Outcome.ACCEPTED), _share(count.passed, count.of_passed)),
@@ -116,14 +115,14 @@ def episode_fields(sample: Sample, outline: EpisodeOutline | None) -> JSONObject
         "system": episode.system,
         "task": episode.task,
         "steps": [_step_fields(step, episode.format) for step in episode.steps],
-        "repetitions": [{**asdict(one), "words": str(one)} for one in repetitions(episode.steps)],
+        "repetitions": [{**asdict(stretch), "words": str(stretch)} for stretch in repetitions(episode.steps)],
         "firstSteps": dict(outline.first_steps),
         "refusal": sample.refusal or episode.last_words,
     }
 
 
 def _step_fields(step: Step, form: AgentFormat) -> JSONObject:
-    rare = {
+    optional = {
         "aside": None if step.aside is None else ASIDE_TITLES[step.aside],
         "told": step.told,
         "rejectedCalls": step.rejected_calls,
@@ -138,7 +137,7 @@ def _step_fields(step: Step, form: AgentFormat) -> JSONObject:
         "tokensIn": step.prompt_tokens,
         "tokensOut": step.n_tokens,
         "isCut": step.is_cut,
-        **{name: value for name, value in rare.items() if value is not None},
+        **{name: value for name, value in optional.items() if value is not None},
     }
 
 

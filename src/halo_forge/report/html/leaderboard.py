@@ -1,4 +1,8 @@
-"""Builds the content of a leaderboard's page, from the same parts as the report of results on one benchmark."""
+"""Builds the content of the HTML report for a leaderboard: several models on several benchmarks.
+
+The page starts with a table of scores, with a row per model and a column per benchmark. The other sections are those
+that `build` makes for a single benchmark, with each model's benchmarks combined into one result.
+"""
 
 from __future__ import annotations
 
@@ -11,13 +15,13 @@ from halo_forge.report.comparison_text import against_baseline
 from halo_forge.report.gate_text import gate_lines
 from halo_forge.report.html.build import (
     Content,
+    badge_and_sentence,
     caveats_besides_running,
     flat_settings,
+    no_sandbox_line,
     outcome_section,
-    running_of,
+    progress_of_running,
     setting_rows,
-    verdict_on,
-    without_sandbox,
 )
 from halo_forge.report.html.effort import resource_section
 from halo_forge.report.html.episodes import failure_section
@@ -28,46 +32,51 @@ from halo_forge.results.schema import Result
 
 
 def leaderboard_content(board: Leaderboard, evidences: Sequence[ResultEvidence], cuts: Sequence[str]) -> Content:
-    """The content of a leaderboard's page. `evidences` has one entry per model, which covers all its benchmarks."""
-    first, *further = score_tables(board)
-    sections = [
-        Section(f"scores-{number}", next(iter(table[0])), table=table, keyed=True, open_table=True)
-        for number, table in enumerate(further, 2)
-    ]
-    after_samples = (
-        outcome_section(results_by_model(board), evidences),
-        failure_section(results_by_model(board), evidences),
-        resource_section(board),
-    )
-    settings = [
-        dict(flat_settings({benchmark: result.run for benchmark, result in board.results(model).items()}))
-        for model in board.models
-    ]
-    gaps = [
-        f"{model} on {gap}" for model, evidence in zip(board.models, evidences, strict=True) for gap in evidence.gaps
-    ]
+    """The content of a leaderboard's page.
+
+    Args:
+        evidences: for each model, its stored samples and problems of all benchmarks.
+        cuts: sentences that say which texts were left out to keep the page small.
+    """
+    main_table, *other_tables = score_tables(board)  # one table per metric, such as pass@1 and pass@10
+    score_sections = []
+    for number, table in enumerate(other_tables, 2):
+        metric = next(iter(table[0]))  # the title of the first column
+        score_sections.append(Section(f"scores-{number}", metric, table=table, keyed=True, open_table=True))
+
+    settings, missing_data = [], []
+    for model, evidence in zip(board.models, evidences, strict=True):
+        run_by_benchmark = {benchmark: result.run for benchmark, result in board.results(model).items()}
+        settings.append(dict(flat_settings(run_by_benchmark)))
+        missing_data += [f"{model} on {gap}" for gap in evidence.gaps]  # a gap starts with its benchmark
+
+    combined = results_by_model(board)
+    analyses = (outcome_section(combined, evidences), failure_section(combined, evidences), resource_section(board))
     return Content(
         title=", ".join(board.benchmarks),
         headline=board.headline,
         subline="",
-        summary=first,
+        summary=main_table,
         summary_legend=legend(board),
-        verdicts=[
-            verdict_on(pair, f"{benchmark}: {line}")
-            for benchmark, comparison in board.benchmarks.items()
-            for pair, line in against_baseline(comparison)
-            if pair.distinguishable and pair.b == board.baseline
-        ],
+        verdicts=list(_significant_differences(board)),
         gate=gate_lines(board),
         caveats=list(_caveats(board)),
-        running=list(running_of(_results(board))),
+        running=list(progress_of_running(_results(board))),
         remarks=board.remarks,
-        notes=[*gaps, *cuts],
+        notes=[*missing_data, *cuts],
         models=board.models,
-        sections=sections,
-        after_samples=[section for section in after_samples if section is not None],
+        sections=score_sections,
+        after_samples=[section for section in analyses if section is not None],
         settings=list(setting_rows(settings)),
     )
+
+
+def _significant_differences(board: Leaderboard) -> Iterator[tuple[str | None, str]]:
+    """A badge and a sentence for each model that is better or worse than the baseline on a benchmark."""
+    for benchmark, comparison in board.benchmarks.items():
+        for pair, sentence in against_baseline(comparison):
+            if pair.distinguishable and pair.b == board.baseline:
+                yield badge_and_sentence(pair, f"{benchmark}: {sentence}")
 
 
 def _results(board: Leaderboard) -> dict[str, Result]:
@@ -79,4 +88,4 @@ def _caveats(board: Leaderboard) -> Iterator[CaveatLine]:
     yield from named_lines(caveats_besides_running(board, list(_results(board).values())))
     for model in board.models:
         if any(result.setting("sandbox", "tier") == "unsafe" for result in board.results(model).values()):
-            yield without_sandbox(model)
+            yield no_sandbox_line(model)

@@ -19,7 +19,10 @@ if TYPE_CHECKING:
     from markdown_it.token import Token
 
 Tree = list[Any]
-"""Nodes, each a text or ``[tag, *nodes]``. ``pre`` has its language first, and ``li`` its number or nothing."""
+"""Nodes, each a text or ``[tag, *nodes]``: ``a *b*`` is ``[["p", "a ", ["em", "b"]]]``.
+
+``pre`` has its language as its first node, and ``li`` its number or an empty text.
+"""
 
 _LONGEST_TEXT = 30_000  # characters; this bounds the time that a hostile text can take
 _MAX_NESTING = 20
@@ -27,25 +30,25 @@ _RULES = ("table", "code", "fence", "hr", "list", "heading", "backticks", "empha
 
 
 def with_trees(content: JSONObject) -> JSONObject:
-    """A problem's content from `packing`, in which each text of Markdown, such as ``text``, also has a ``textTree``."""
+    """Add a parsed tree for each Markdown text in a problem's content from `packing`: ``textTree`` for ``text``."""
     stored = content["stored"]
     if stored is not None and is_prose(stored["prompt"]):
-        stored = _with(stored, "prompt")
-    return {"stored": stored, "answers": [[_answer(one) for one in column] for column in content["answers"]]}
+        stored = _add_trees(stored, "prompt")
+    return {"stored": stored, "answers": [[_answer(answer) for answer in column] for column in content["answers"]]}
 
 
 def _answer(answer: JSONObject) -> JSONObject:
-    answer = _with(answer, "reasoning")
+    answer = _add_trees(answer, "reasoning")
     if (episode := answer.get("episode")) is not None:
-        steps = [_with(step, "text", "reasoning") for step in episode["steps"]]
-        return {**answer, "episode": {**_with(episode, "task"), "steps": steps}}
+        steps = [_add_trees(step, "text", "reasoning") for step in episode["steps"]]
+        return {**answer, "episode": {**_add_trees(episode, "task"), "steps": steps}}
     if "later" in answer:
         answer = {**answer, "later": [_answer(later) for later in answer["later"]]}
     # Without a fence, the whole answer is the program.
-    return _with(answer, "text") if answer["form"] == "solution" and "```" in answer["text"] else answer
+    return _add_trees(answer, "text") if answer["form"] == "solution" and "```" in answer["text"] else answer
 
 
-def _with(fields: JSONObject, *keys: str) -> JSONObject:
+def _add_trees(fields: JSONObject, *keys: str) -> JSONObject:
     trees = {f"{key}Tree": tree for key in keys if fields.get(key) and (tree := tree_of(fields[key])) is not None}
     return {**fields, **trees}
 
@@ -92,9 +95,9 @@ def _tree(tokens: Sequence[Token]) -> Tree:
     for token in tokens:
         parent = parents[-1]
         if token.nesting == 1:
-            parents.append(_opened(token, parent))
+            parents.append(_open_node(token, parent))
         elif token.nesting == -1:
-            if parents.pop() is parents[-1]:
+            if parents.pop() is parents[-1]:  # `_open_node` kept the opening mark as text
                 parent.append(token.markup)
         elif token.type in ("fence", "code_block"):
             parent.append(["pre", token.info.strip(), token.content.removesuffix("\n")])
@@ -105,7 +108,7 @@ def _tree(tokens: Sequence[Token]) -> Tree:
     return root
 
 
-def _opened(token: Token, parent: Tree) -> Tree:
+def _open_node(token: Token, parent: Tree) -> Tree:
     """The node into which the content of `token` goes. That is `parent` itself if its marks are no emphasis."""
     if token.tag in ("em", "strong"):
         before = parent[-1] if len(parent) > 1 else ""

@@ -27,7 +27,7 @@ from halo_forge.errors import pluralise
 from halo_forge.problems.jsonl import StoredProblem
 from halo_forge.report.agent_text import ENDING_MEANINGS
 from halo_forge.report.chart_data import results_by_model
-from halo_forge.report.fact_text import FACT_WORDS
+from halo_forge.report.fact_text import FACT_LABELS
 from halo_forge.report.html.episodes import episode_fields, outline_fields
 from halo_forge.report.html.markdown import with_trees
 from halo_forge.report.html.task_starts import task_starts
@@ -41,10 +41,10 @@ from halo_forge.types import JSONObject, Outcome
 
 LARGEST_BYTES = 28_000_000  # for all blocks; the rest of the page is small
 _LENGTHS = (64_000, 32_000, 16_000, 8_000, 4_000, 2_000, 1_000)  # maximum characters of a text, tried in this order
-_TRIED = 20  # one in this many blocks is used to estimate the total size
-_LETTERS = dict(zip(Outcome, "AWRTMOCNEJ", strict=True))
+_SAMPLE_EVERY = 20  # one in this many blocks is used to estimate the total size
+_LETTERS = dict(zip(Outcome, "AWRTMOCNEJ", strict=True))  # the index has one letter per sample
 _STAGE_LETTERS = {Stage.RUNNING: "P", Stage.INTERRUPTED: "S", Stage.WAITING: "Q"}
-_KEEP_THEIR_END = ("episode", "detail", "feedback")  # the keys of an answer whose texts lose their middle
+_CUT_IN_THE_MIDDLE = ("episode", "detail", "feedback")  # the keys of an answer whose texts lose their middle
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,11 +71,11 @@ def pack(
         return Packed(index, (), ())
     answers = [_by_problem(evidence) for evidence in evidences]
     contents = [without_home(_content(entry["id"], evidences, answers)) for entry in index["problems"]]
-    return _fitted(index, contents, largest)
+    return _cut_to_fit(index, contents, largest)
 
 
 def page_index(comparison: Comparison | Leaderboard, evidences: Sequence[ResultEvidence]) -> JSONObject:
-    """What the page's list needs: names, the starts of tasks, outcomes, outlines of episodes, and their words."""
+    """The data for the page's list of problems: ids, previews of prompts, outcomes, episode outlines, and labels."""
     answers = [_by_problem(evidence) for evidence in evidences]
     results = [first_try(result) for result in results_by_model(comparison)]
     unjudged = unjudged_rows(evidences)
@@ -89,7 +89,7 @@ def page_index(comparison: Comparison | Leaderboard, evidences: Sequence[ResultE
         "letters": {letter: outcome.value for outcome, letter in _LETTERS.items()},
         "words": OUTCOME_MEANINGS,
         "endings": ENDING_MEANINGS,
-        "facts": FACT_WORDS,
+        "facts": FACT_LABELS,
         "problems": [_entry(name, _stored_problem(name, evidences), results, answers) for name in names],
         "tasks": task_starts(prompts),
         "unjudged": unjudged,
@@ -100,14 +100,14 @@ def unjudged_rows(evidences: Sequence[ResultEvidence]) -> list[JSONObject]:
     """The rows of the episodes that have no verdict yet."""
     return [
         {
-            "id": one.sample.problem_id,
+            "id": episode.sample.problem_id,
             "model": model,
-            "index": one.sample.index,
-            "letter": _STAGE_LETTERS[one.stage],
-            "episode": outline_fields(one.outline),
+            "index": episode.sample.index,
+            "letter": _STAGE_LETTERS[episode.stage],
+            "episode": outline_fields(episode.outline),
         }
         for model, evidence in enumerate(evidences)
-        for one in evidence.unjudged
+        for episode in evidence.unjudged
     ]
 
 
@@ -118,17 +118,17 @@ def problem_content(name: str, evidences: Sequence[ResultEvidence]) -> JSONObjec
 
 def _stored_problem(name: str, evidences: Sequence[ResultEvidence]) -> StoredProblem | None:
     """A problem as one of the results has stored it. Those of earlier releases lack the reference."""
-    found = [evidence.problems[name] for evidence in evidences if name in evidence.problems]
-    return min(found, key=lambda problem: problem.reference is None, default=None)
+    stored = [evidence.problems[name] for evidence in evidences if name in evidence.problems]
+    return min(stored, key=lambda problem: problem.reference is None, default=None)
 
 
 def _by_problem(evidence: ResultEvidence) -> dict[str, list[StoredAnswer]]:
-    found: dict[str, list[StoredAnswer]] = defaultdict(list)
+    by_problem: dict[str, list[StoredAnswer]] = defaultdict(list)
     for answer in evidence.answers:
-        found[answer.sample.problem_id].append(answer)
-    for answers in found.values():
+        by_problem[answer.sample.problem_id].append(answer)
+    for answers in by_problem.values():
         answers.sort(key=lambda answer: answer.sample.index)
-    return found
+    return by_problem
 
 
 def _entry(
@@ -143,12 +143,12 @@ def _entry(
     """
     counts = [(result.problems or {}).get(name) for result in results]
     category = next((count.category for count in counts if count is not None and count.category), None)
-    stored = [found.get(name, []) for found in answers]
-    repaired = [[position for position, one in enumerate(found) if _is_repaired(one)] for found in stored]
-    indices = [[one.sample.index for one in found] for found in stored]
-    has_gaps = any(found != list(range(len(found))) for found in indices)
-    episodes = [[one.outline and outline_fields(one.outline) for one in found] for found in stored]
-    later = [0 if count is None else sum(one.c for one in count.tries.values()) for count in counts]
+    stored = [column.get(name, []) for column in answers]
+    repaired = [[position for position, answer in enumerate(column) if _is_repaired(answer)] for column in stored]
+    indices = [[answer.sample.index for answer in column] for column in stored]
+    has_gaps = any(column != list(range(len(column))) for column in indices)
+    episodes = [[answer.outline and outline_fields(answer.outline) for answer in column] for column in stored]
+    later = [0 if count is None else sum(retry.c for retry in count.tries.values()) for count in counts]
     return {
         **({"repaired": repaired} if any(repaired) else {}),
         **({"later": later} if any(later) else {}),
@@ -158,7 +158,7 @@ def _entry(
         "category": category,
         "language": None if problem is None else problem.language,
         "counts": [None if count is None else [count.c, count.n] for count in counts],
-        "outcomes": ["".join(_LETTERS[one.verdict.outcome] for one in found) for found in stored],
+        "outcomes": ["".join(_LETTERS[answer.verdict.outcome] for answer in column) for column in stored],
     }
 
 
@@ -171,7 +171,7 @@ def _content(
 ) -> JSONObject:
     columns = []
     for evidence, judged in zip(evidences, answers, strict=True):
-        unjudged = [one for one in evidence.unjudged if one.sample.problem_id == name]
+        unjudged = [episode for episode in evidence.unjudged if episode.sample.problem_id == name]
         columns.append([*map(_answer, judged.get(name, ())), *map(_unjudged_answer, unjudged)])
     fields = None
     if (problem := _stored_problem(name, evidences)) is not None:
@@ -188,13 +188,13 @@ def _content(
     return {"stored": fields, "answers": columns}
 
 
-def _unjudged_answer(one: UnjudgedEpisode) -> JSONObject:
+def _unjudged_answer(episode: UnjudgedEpisode) -> JSONObject:
     return {
-        "index": one.sample.index,
-        "letter": _STAGE_LETTERS[one.stage],
-        "text": one.sample.text,
-        "form": one.sample.form.value,
-        "episode": episode_fields(one.sample, one.outline),
+        "index": episode.sample.index,
+        "letter": _STAGE_LETTERS[episode.stage],
+        "text": episode.sample.text,
+        "form": episode.sample.form.value,
+        "episode": episode_fields(episode.sample, episode.outline),
     }
 
 
@@ -220,26 +220,26 @@ def _answer(answer: StoredAnswer) -> JSONObject:
         "stdout": verdict.stdout,
         "feedback": sample.feedback,
         "episode": episode_fields(sample, answer.outline),
-        "later": [_answer(one) for one in answer.later] or None,
+        "later": [_answer(later) for later in answer.later] or None,
     }
     return {name: value for name, value in fields.items() if value is not None}
 
 
-def _fitted(index: JSONObject, contents: Sequence[JSONObject], largest: int) -> Packed:
-    tried = contents[::_TRIED]
+def _cut_to_fit(index: JSONObject, contents: Sequence[JSONObject], largest: int) -> Packed:
+    sampled = contents[::_SAMPLE_EVERY]
     for length in _LENGTHS:
-        estimate = sum(len(_block(_shortened(one, length))) for one in tried) * len(contents) / len(tried)
+        estimate = sum(len(_block(_shortened(content, length))) for content in sampled) * len(contents) / len(sampled)
         if length != _LENGTHS[-1] and estimate > largest:
             continue
         blocks = [_block(_shortened(content, length)) for content in contents]
         if sum(map(len, blocks)) <= largest:
             break
     cuts = []
-    answers = [answer for content in contents for found in content["answers"] for answer in found]
+    answers = [answer for content in contents for column in content["answers"] for answer in column]
     cut = sum(len(answer["text"]) > length or answer["text"].endswith(CUT) for answer in answers)
     if cut:
         cuts.append(f"{cut:,} {'answer is' if cut == 1 else 'answers are'} cut after {length:,} characters.")
-    outputs = (text for answer in answers for key in _KEEP_THEIR_END for text in _texts(answer.get(key)))
+    outputs = (text for answer in answers for key in _CUT_IN_THE_MIDDLE for text in _texts(answer.get(key)))
     if cut := sum(len(text) > length for text in outputs):
         what = pluralise(cut, "output or message keeps", "outputs and messages keep")
         cuts.append(f"{what} only the first and the last {length // 2:,} characters; halo-forge view shows all.")
@@ -259,11 +259,11 @@ def _shortened(value: Any, length: int, *, keeps_end: bool = False) -> Any:
         case str():
             return value if value.endswith(CUT) and len(value) <= length + len(CUT) else truncate(value, length)
         case list():
-            return [_shortened(one, length, keeps_end=keeps_end) for one in value]
+            return [_shortened(inner, length, keeps_end=keeps_end) for inner in value]
         case dict():
             return {
-                name: _shortened(one, length, keeps_end=keeps_end or name in _KEEP_THEIR_END)
-                for name, one in value.items()
+                name: _shortened(inner, length, keeps_end=keeps_end or name in _CUT_IN_THE_MIDDLE)
+                for name, inner in value.items()
             }
         case _:
             return value
@@ -285,6 +285,6 @@ def _texts(value: object) -> Iterator[str]:
 
 
 def _block(content: JSONObject) -> str:
-    """The block of a content whose texts have been cut, so that their trees have no more than they have."""
+    """Compress and encode one problem. Its Markdown is parsed after the cuts, so that no tree has a text in full."""
     raw = json.dumps(with_trees(content), separators=(",", ":")).encode("ascii")  # lone surrogates are kept as escapes
     return base64.b64encode(zlib.compress(raw, 6)).decode("ascii")

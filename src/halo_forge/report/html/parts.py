@@ -11,7 +11,7 @@ from markupsafe import Markup, escape
 from halo_forge.report.comparison_text import Cell
 from halo_forge.report.escaping import printable
 
-MOST_COLUMNS = 6  # results that fit side by side
+MAX_COLUMNS = 6  # results that fit side by side
 
 Table = Sequence[Mapping[str, str | Cell]]
 """A list of rows, each mapping column titles to cells. A `Cell` has a second line. Markup is not escaped."""
@@ -22,7 +22,7 @@ class Section:
     """One card of the page.
 
     Attributes:
-        keyed: whether each row of the table is one result, in order, and is shown in its colour.
+        keyed: whether the table has a row for each result, in order, which is marked with that result's colour.
         has_model_colours: whether the charts use the results' colours, so that these need a key.
         legend: CSS classes of other colours, with their meaning.
         remarks: details that few readers want, such as why something was not measured.
@@ -67,9 +67,9 @@ def filter_link(text: str, **filters: str | Sequence[str]) -> Markup:
     return element("a", text, href=f"#{urlencode(filters, doseq=True, errors='replace')}")
 
 
-def in_columns(table: Table, *, even_one: bool = False) -> Table:
-    """A table that has a row for each result, turned so that it has a column for each. Too many results stay rows."""
-    if len(table) > MOST_COLUMNS or len(table) < (1 if even_one else 2):
+def in_columns(table: Table, *, even_single_row: bool = False) -> Table:
+    """Transpose a table that has a row for each result. It is left as it is with one row, or with too many."""
+    if len(table) > MAX_COLUMNS or len(table) < (1 if even_single_row else 2):
         return table
     names_title, *titles = table[0]
     names = [name.value if isinstance(name, Cell) else name for name in (row[names_title] for row in table)]

@@ -21,9 +21,9 @@ from halo_forge.report.raft_text import (
     first_line,
     headline,
     headroom,
-    measure_in_words,
+    measure_label,
     measure_table,
-    pair_in_words,
+    pair_label,
     sentences,
     warning_lines,
 )
@@ -54,21 +54,22 @@ def raft_content(run: RaftRun) -> Content:
 
 
 def _tiles(run: RaftRun) -> Iterator[tuple[str, Cell]]:
-    if (room := headroom(run)) is not None:
-        yield "headroom", Cell(*room)
-    for found in run.differences.get(f"{FINAL} - {BASELINE}", ()):
-        tone = found.verdict if found.verdict in (BETTER, WORSE) else ""
-        yield measure_in_words(found.measure), Cell(f"{format_points(found.value)} points", found.verdict, tone)
+    if (possible_gain := headroom(run)) is not None:
+        yield "headroom", Cell(*possible_gain)
+    for difference in run.differences.get(f"{FINAL} - {BASELINE}", ()):
+        tone = difference.verdict if difference.verdict in (BETTER, WORSE) else ""
+        points = f"{format_points(difference.value)} points"
+        yield measure_label(difference.measure), Cell(points, difference.verdict, tone)
 
 
 def _verdicts(run: RaftRun) -> Iterator[tuple[str | None, str]]:
     for pair, differences in run.differences.items():
-        for found in differences:
-            line = f"{pair_in_words(pair)}: {difference_in_words(found)}"
-            if found.verdict == UNLIKE:
+        for difference in differences:
+            line = f"{pair_label(pair)}: {difference_in_words(difference)}"
+            if difference.verdict == UNLIKE:
                 yield None, line
             else:  # the badge before the line has the verdict
-                yield found.verdict.replace(" ", "_"), line.removesuffix(f": {found.verdict}")
+                yield difference.verdict.replace(" ", "_"), line.removesuffix(f": {difference.verdict}")
 
 
 def _sections(run: RaftRun) -> Iterator[Section]:
@@ -97,12 +98,12 @@ def _rates(run: RaftRun) -> Iterator[Section]:
     measured |= {str(cycle.cycle): cycle.dev for cycle in run.cycles if cycle.dev is not None}
     measured |= {name: run.tests[name] for name in (FINAL, SHAM) if name in run.tests}
     groups = [
-        (name, [("pass@1", one.pass_at_1), ("strict pass@1", one.strict_pass_at_1), ("compile rate", one.compile_rate)])
-        for name, one in measured.items()
+        (name, [("pass@1", row.pass_at_1), ("strict pass@1", row.strict_pass_at_1), ("compile rate", row.compile_rate)])
+        for name, row in measured.items()
     ]
     chart = charts.rates_chart("Rates, with 95% intervals", groups, "a number: dev problems after that cycle")
     if chart:
-        table: Table = [{"": name, **{title: rate_cell(e) for title, e in found}} for name, found in groups]
+        table: Table = [{"": name, **{title: rate_cell(rate) for title, rate in rates}} for name, rates in groups]
         note = (
             "Dev and test problems differ: compare the cycles with each other, and the final model with the baseline."
         )

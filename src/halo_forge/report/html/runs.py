@@ -24,11 +24,11 @@ _CHECKBOX = Markup('<input type="checkbox" name="run" value="{0}" aria-label="Co
 
 @dataclass(frozen=True, slots=True)
 class ListedRun:
-    """A run by its name in the folder, with the Unix time of its last change, and its result or why it has none."""
+    """A row of the list. `changed_at` is a Unix time. `content` is an error message if the run can't be read."""
 
     name: str
     changed_at: float | None
-    found: Result | RaftRun | str
+    content: Result | RaftRun | str
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,24 +67,24 @@ def runs_content(folder: str, runs: Sequence[ListedRun]) -> Content:
 
 
 def _is_running(run: ListedRun) -> bool:
-    return isinstance(run.found, Result) and is_running(run.found)
+    return isinstance(run.content, Result) and is_running(run.content)
 
 
 def _row(run: ListedRun) -> dict[str, str | Cell]:
-    found = run.found
-    if isinstance(found, str):
-        return {"run": run.name, "state": Cell("cannot be read", found, "worse")}
+    result = run.content
+    if isinstance(result, str):
+        return {"run": run.name, "state": Cell("cannot be read", result, "worse")}
     link = element("a", run.name, href=page_address(run.name), data_role=f"open {printable(run.name)}")
     changed = time.strftime("%Y-%m-%d %H:%M", time.localtime(run.changed_at))
-    if isinstance(found, RaftRun):
-        return {"run": link, "model": found.model, "state": "RAFT", "last change": changed}
-    problems = found.setting("problems", "name")
+    if isinstance(result, RaftRun):
+        return {"run": link, "model": result.model, "state": "RAFT", "last change": changed}
+    problems = result.setting("problems", "name")
     return {
         "run": _CHECKBOX.format(printable(run.name)) + link,
-        "model": Cell(found.model or "", "as an agent" if found.agent else ""),
-        "problems": Cell(problems if isinstance(problems, str) else "", pluralise(found.total or 0, "problem")),
-        "state": _state(found),
-        "pass@1": _rate(found),
+        "model": Cell(result.model or "", "as an agent" if result.agent else ""),
+        "problems": Cell(problems if isinstance(problems, str) else "", pluralise(result.total or 0, "problem")),
+        "state": _state(result),
+        "pass@1": _rate(result),
         "last change": changed,
     }
 

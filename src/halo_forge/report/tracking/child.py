@@ -27,7 +27,7 @@ _QUIET = {  # defaults that the user's environment overrides: no data is sent to
 
 def main(name: str) -> None:
     """Log the record from standard input, and print whether that worked."""
-    answer = os.fdopen(os.dup(1), "w")
+    real_stdout = os.fdopen(os.dup(1), "w")
     os.dup2(2, 1)
     for variable, value in _QUIET.items():
         os.environ.setdefault(variable, value)
@@ -37,7 +37,7 @@ def main(name: str) -> None:
     except BaseException as error:  # a tracker may raise anything, and may call sys.exit()
         kind, message = type(error).__name__, first_line(error)
         failed = kind if message == kind else f"{kind}: {message}"
-    print(json.dumps({"failed": failed}), file=answer, flush=True)
+    print(json.dumps({"failed": failed}), file=real_stdout, flush=True)
 
 
 if __name__ == "__main__":

@@ -36,6 +36,6 @@ def _find_or_create_run(client: MlflowClient, record: TrackerRecord) -> Run:
     name = os.environ.get("MLFLOW_EXPERIMENT_NAME", PROJECT)
     experiment = client.get_experiment_by_name(name)
     experiment_id = client.create_experiment(name) if experiment is None else experiment.experiment_id
-    if found := client.search_runs([experiment_id], f"tags.`{_TAG}` = '{record.id}'", max_results=1):
-        return found[0]
+    if runs := client.search_runs([experiment_id], f"tags.`{_TAG}` = '{record.id}'", max_results=1):
+        return runs[0]
     return client.create_run(experiment_id, run_name=record.name, tags={_TAG: record.id})

@@ -16,10 +16,10 @@ from halo_forge.report.tracking.base import TrackerRecord
 
 TIMEOUT_S = 120.0  # enough to upload a result's few megabytes over a slow connection
 _POLL_S = 0.1
-_LONGEST = 300  # characters of a reason
+_MAX_REASON_CHARS = 300
 _SECRET = re.compile(r"KEY|TOKEN|PASSWORD|SECRET|CREDENTIAL", re.IGNORECASE)  # in the names of environment variables
-_SHORTEST_SECRET = 6
-_LOGIN = re.compile(r"//[^/\s@]+@")
+_MIN_SECRET_CHARS = 6  # a shorter value, such as 1 or true, would mask harmless text
+_LOGIN = re.compile(r"//[^/\s@]+@")  # "//user:password@" in a URL
 
 
 def post(tracker: str, record: TrackerRecord, cancel: threading.Event, timeout_s: float = TIMEOUT_S) -> str | None:
@@ -58,7 +58,7 @@ def _run_child(tracker: str, record: TrackerRecord, cancel: threading.Event, tim
 def _without_secrets(reason: str) -> str:
     """The reason as one line, with everything removed that could be a password."""
     for name, value in os.environ.items():
-        if _SECRET.search(name) and len(value) >= _SHORTEST_SECRET:
+        if _SECRET.search(name) and len(value) >= _MIN_SECRET_CHARS:
             reason = reason.replace(value, "***")
     line = " ".join(_LOGIN.sub("//***@", reason).split())
-    return line if len(line) <= _LONGEST else f"{line[:_LONGEST]}…"
+    return line if len(line) <= _MAX_REASON_CHARS else f"{line[:_MAX_REASON_CHARS]}…"

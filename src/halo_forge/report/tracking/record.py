@@ -12,7 +12,7 @@ from halo_forge.results.raft_run import BASELINE, Cycle, RaftRun, SampleFigures
 from halo_forge.results.schema import Result
 from halo_forge.types import Estimate
 
-_NUMBERS = {
+_METRIC_FIELDS = {
     "total",
     "passed",
     "solved",
@@ -28,7 +28,7 @@ _NUMBERS = {
     "later_tries",
     "feedback_gain",
 }
-_SIGNS = {"@": "_at_", "^": "_hat_", "+": "p"}
+_REPLACEMENTS = {"@": "_at_", "^": "_hat_", "+": "p"}
 _LONGEST_NAME = 60  # of one part; MLflow allows 250 in all
 _LONGEST_TEXT = 500  # the result file has the full text
 
@@ -59,8 +59,8 @@ def rate_metrics(name: str, estimate: Estimate) -> Iterator[tuple[str, float]]:
 
 def metrics_of(result: Result) -> dict[str, float]:
     """Every number of the result as a flat metric, without ``None`` values."""
-    metrics = {key: value for name, rate in result.rates.items() for key, value in rate_metrics(_part(name), rate)}
-    for name, value in _flat(result.model_dump(include=_NUMBERS, exclude_none=True, exclude_unset=True)):
+    metrics = {key: value for name, rate in result.rates.items() for key, value in rate_metrics(_safe_name(name), rate)}
+    for name, value in _flat(result.model_dump(include=_METRIC_FIELDS, exclude_none=True, exclude_unset=True)):
         if isinstance(value, int | float) and not isinstance(value, bool):
             metrics[name] = value
     for tries, gain in result.feedback_gain.items():
@@ -73,7 +73,7 @@ def _flat(value: Mapping[str, Any], prefix: str = "") -> Iterator[tuple[str, Any
     """The values in nested mappings, with unique names such as ``sampling/top_p``. ``None`` values are left out."""
     taken: set[str] = set()
     for key, inner in value.items():
-        part = _part(str(key))
+        part = _safe_name(str(key))
         while part in taken:
             part += "_"
         taken.add(part)
@@ -83,9 +83,9 @@ def _flat(value: Mapping[str, Any], prefix: str = "") -> Iterator[tuple[str, Any
             yield f"{prefix}{part}", inner
 
 
-def _part(key: str) -> str:
-    """Convert `key` to a part of a name that every tracker accepts."""
-    for sign, replacement in _SIGNS.items():
+def _safe_name(key: str) -> str:
+    """Convert `key` to a part of a name that every tracker accepts: ``pass@1`` becomes ``pass_at_1``."""
+    for sign, replacement in _REPLACEMENTS.items():
         key = key.replace(sign, replacement)
     key = re.sub(r"[^A-Za-z0-9_.-]", "_", key)[:_LONGEST_NAME]
     return key if key.strip(".") else "_" + key.replace(".", "_")
@@ -116,17 +116,17 @@ def _metrics(run: RaftRun, step: int) -> Iterator[tuple[str, float]]:
         yield from _sample_metrics(run.tests[BASELINE], BASELINE)
     if step < len(run.cycles):
         return
-    for name, drawn in run.tests.items():
+    for name, figures in run.tests.items():
         if name != BASELINE:
-            yield from _sample_metrics(drawn, name)
+            yield from _sample_metrics(figures, name)
     if run.sham is not None:
         yield from _cycle_metrics(run.sham, "sham/training")
     for pair, differences in run.differences.items():
         prefix = pair.replace(" - ", "_minus_")
-        for found in differences:
-            bounds = Estimate(found.value, found.low, found.high, 0, 0)
-            yield from rate_metrics(f"{prefix}/{found.measure}", bounds)
-            yield f"{prefix}/{found.measure}_p_value", found.p_value
+        for difference in differences:
+            bounds = Estimate(difference.value, difference.low, difference.high, 0, 0)
+            yield from rate_metrics(f"{prefix}/{difference.measure}", bounds)
+            yield f"{prefix}/{difference.measure}_p_value", difference.p_value
 
 
 def _cycle_metrics(cycle: Cycle, prefix: str) -> Iterator[tuple[str, float]]:
@@ -149,12 +149,12 @@ def _cycle_metrics(cycle: Cycle, prefix: str) -> Iterator[tuple[str, float]]:
         yield from _sample_metrics(cycle.dev, "dev")
 
 
-def _sample_metrics(drawn: SampleFigures, prefix: str) -> Iterator[tuple[str, float]]:
-    yield from rate_metrics(f"{prefix}/compile_rate", drawn.compile_rate)
-    for k, estimate in drawn.pass_at_k.items():
+def _sample_metrics(figures: SampleFigures, prefix: str) -> Iterator[tuple[str, float]]:
+    yield from rate_metrics(f"{prefix}/compile_rate", figures.compile_rate)
+    for k, estimate in figures.pass_at_k.items():
         yield from rate_metrics(f"{prefix}/pass_at_{k}", estimate)
-    for tries, estimate in drawn.pass_after_tries.items():
+    for tries, estimate in figures.pass_after_tries.items():
         yield from rate_metrics(f"{prefix}/pass_after_{tries}", estimate)
-    yield from rate_metrics(f"{prefix}/strict_pass_at_1", drawn.strict_pass_at_1)
-    if drawn.format_rate is not None:
-        yield from rate_metrics(f"{prefix}/format_rate", drawn.format_rate)
+    yield from rate_metrics(f"{prefix}/strict_pass_at_1", figures.strict_pass_at_1)
+    if figures.format_rate is not None:
+        yield from rate_metrics(f"{prefix}/format_rate", figures.format_rate)

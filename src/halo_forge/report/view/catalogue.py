@@ -1,7 +1,7 @@
 """The runs that may be shown: the one that the user named, or those in a folder.
 
-A request names a run by its key here, and never by a path. A run counts only while all its files are regular files
-within the folder, so no symbolic link leads out of it.
+The name in an HTTP request is only looked up here, and never opened as a path. A run is listed only while all its files
+are regular files within the folder, so no symbolic link leads out of it.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from halo_forge.store import RunFiles
 RAFT_SUMMARY = "summary.json"
 
 _MAX_DEPTH = 4  # levels of folders below the named one, as for `benchmark compare`
-_MOST_FILES = 50_000  # the folder may be a home directory
+_MAX_FILES = 50_000  # the folder may be a home directory
 _MAX_RESULT_BYTES = 16 * 1024 * 1024  # a larger file is a result only if a run's other files are beside it
 _RAFT_KEY = b'"chosen_cycle"'
 
@@ -51,7 +51,7 @@ class Catalogue:
     def names(self) -> list[str]:
         """The names of the runs that there are now."""
         if not self.is_one_run:
-            results = filter(None, map(self._result_of, islice(self._files(), _MOST_FILES)))
+            results = filter(None, map(self._result_of, islice(self._files(), _MAX_FILES)))
             self._paths = {path.relative_to(self.folder).as_posix(): path for path in results}
         return [name for name, path in self._paths.items() if self._is_inside(path)]
 
@@ -65,12 +65,12 @@ class Catalogue:
     def _files(self) -> Iterator[Path]:
         for folder, subfolders, names in os.walk(self.folder):
             is_deepest = len(Path(folder).relative_to(self.folder).parts) == _MAX_DEPTH
-            wanted = (name for name in subfolders if not name.startswith(".") and not name.endswith(".tries"))
-            subfolders[:] = [] if is_deepest else sorted(wanted)
+            searched = (name for name in subfolders if not name.startswith(".") and not name.endswith(".tries"))
+            subfolders[:] = [] if is_deepest else sorted(searched)
             yield from (Path(folder, name) for name in sorted(names) if not name.startswith("."))
 
     def _result_of(self, file: Path) -> Path | None:
-        """The result that a file is, or whose settings it has."""
+        """The path of the result, if `file` is a result or a run's ``.run.json``; otherwise ``None``."""
         if file.name.endswith(".run.json"):
             return None if (files := files_of_run(file)) is None else files.result
         if not file.name.endswith((".json", "_results.jsonl")) or not self._is_plain_file(file):

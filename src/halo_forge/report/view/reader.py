@@ -1,4 +1,7 @@
-"""Follows the files of one run, whether it is running or finished. Each line is read once, and no answer is kept."""
+"""Follows the files of one run for `halo-forge view`, whether the run is running or finished.
+
+Only outcomes and file offsets stay in memory. The texts of a problem are read again when the page asks for them.
+"""
 
 from __future__ import annotations
 
@@ -45,7 +48,7 @@ class RunReader:
     def __init__(self, path: Path) -> None:
         self.path = path
         self._files = _files_of(path)
-        self._stamp: object = None  # of what makes it start over
+        self._stamp: object = None  # when this changes, the run is read again from its start
         self._state: RunState | None = None
         self._watch: RunWatch | None = None
         self._result: Result | None = None
@@ -71,9 +74,9 @@ class RunReader:
         """Read what is new. Without `samples`, those of a finished run are not read, because its result needs none."""
         state = self._current_state()
         stamp = (state, _stamp_of(self.path), _stamp_of(self._files.problems))
-        is_outdated = any(one.store.is_outdated() for one in self._tries)
+        is_outdated = any(try_.store.is_outdated() for try_ in self._tries)
         if stamp != self._stamp or is_outdated:
-            self._stamp = None  # until it has worked
+            self._stamp = None  # so that the next update starts over too if `_start` raises
             self._start(state)
             self._stamp = stamp
         if self._watch is not None:
@@ -94,19 +97,19 @@ class RunReader:
         if not self._tries:
             self._read_problems()
             self._tries = [_Try(self._files, watch.store)]
-        for one in watch.read_new():
-            if isinstance(one, Restart):
+        for event in watch.read_new():
+            if isinstance(event, Restart):
                 self._tries = [_Try(self._files, watch.store)]
             else:
-                self._add(self._tries[0], one)
+                self._add(self._tries[0], event)
         self._result = None
 
     def _read_finished(self) -> None:
         self._read_problems()
         scope = scope_of(self.result(), self._problems)
         first = _Try(self._files, StoreFollower(self._files, lambda key: scope is None or scope.has(key)))
-        for one in first.store.read_new():
-            self._add(first, one)
+        for judged in first.store.read_new():
+            self._add(first, judged)
         self._tries = [first]
 
     def _follow_later_tries(self) -> None:
@@ -115,14 +118,14 @@ class RunReader:
             later = (self._files.of_try(result.feedback, number) for number in range(2, result.most_tries + 1))
             self._tries += [_Try(files, StoreFollower(files)) for files in later]
         for later_try in self._tries[1:]:
-            for one in later_try.store.read_new():
-                self._add(later_try, one)
+            for judged in later_try.store.read_new():
+                self._add(later_try, judged)
 
-    def _add(self, of_try: _Try, judged: JudgedSample) -> None:
+    def _add(self, try_: _Try, judged: JudgedSample) -> None:
         sample, verdict = judged.sample, judged.verdict
         outline = outline_of(sample, verdict, self._problems.get(sample.problem_id))
         bare = Verdict(*sample.key, verdict.outcome, verdict.compiled, cpu_s=verdict.cpu_s)
-        of_try.answers[sample.key] = StoredAnswer(_without_texts(sample), bare, outline=outline)
+        try_.answers[sample.key] = StoredAnswer(_without_texts(sample), bare, outline=outline)
 
     def _read_problems(self) -> None:
         self._problems = {}
@@ -132,10 +135,8 @@ class RunReader:
                 stored = _decode_problem(raw)
             except ValueError:
                 continue
-            start = stored.prompt[:READ_CHARS]
-            self._problems[stored.id] = replace(
-                stored, prompt=start, tests=None, cases=(), original=None, reference=None
-            )
+            preview = replace(stored, prompt=stored.prompt[:READ_CHARS])
+            self._problems[stored.id] = replace(preview, tests=None, cases=(), original=None, reference=None)
             self._problem_offsets[stored.id] = offset
 
     def result(self) -> Result:
@@ -162,15 +163,15 @@ class RunReader:
 
     def _tries_of(self, key: SampleKey) -> Iterator[_Try]:
         """The tries of a sample. A stored try counts only if the one before it failed."""
-        for one in self._tries:
-            if key not in one.answers:
+        for try_ in self._tries:
+            if key not in try_.answers:
                 return
-            yield one
-            if one.answers[key].verdict.score != 0:
+            yield try_
+            if try_.answers[key].verdict.score != 0:
                 return
 
     def _with_later_tries(self, key: SampleKey) -> StoredAnswer:
-        first, *later = (one.answers[key] for one in self._tries_of(key))
+        first, *later = (try_.answers[key] for try_ in self._tries_of(key))
         return replace(first, later=tuple(later)) if later else first
 
     def unjudged(self) -> tuple[UnjudgedEpisode, ...]:
@@ -204,10 +205,10 @@ class RunReader:
         return ResultEvidence(tuple(answers), problems, unjudged=tuple(filter(None, unjudged)))
 
     def _read_tries(self, key: SampleKey) -> Iterator[StoredAnswer]:
-        for one in self._tries_of(key):
-            if (judged := one.store.judged_sample(key)) is None:
+        for try_ in self._tries_of(key):
+            if (judged := try_.store.judged_sample(key)) is None:
                 return
-            yield StoredAnswer(judged.sample, judged.verdict, outline=one.answers[key].outline)
+            yield StoredAnswer(judged.sample, judged.verdict, outline=try_.answers[key].outline)
 
     def problems_with(self, term: SearchTerm) -> Iterable[str]:
         """The problems whose prompt contains a text."""
@@ -215,9 +216,9 @@ class RunReader:
 
     def samples_with(self, term: SearchTerm) -> Iterator[SampleKey]:
         """The samples that contain a text, in any of their tries."""
-        for one in self._tries:
-            found = term.lines_with(one.files.samples, one.store.judged, _texts_of_line)
-            yield from (key for key in found if one in self._tries_of(key))
+        for try_ in self._tries:
+            keys = term.lines_with(try_.files.samples, try_.store.judged, _texts_of_line)
+            yield from (key for key in keys if try_ in self._tries_of(key))
         for outlined in self.unjudged():
             whole = self._read_unjudged(outlined.sample.key)
             if whole is not None and term.is_in(searched_texts(whole.sample)):
@@ -238,10 +239,10 @@ def _files_of(path: Path) -> RunFiles:
 
 def _stamp_of(path: Path) -> Stamp:
     try:
-        found = os.stat(path)
+        stat = os.stat(path)
     except FileNotFoundError:
         return None
-    return found.st_ino, found.st_size, found.st_mtime_ns
+    return stat.st_ino, stat.st_size, stat.st_mtime_ns
 
 
 def _without_texts(sample: Sample) -> Sample:

@@ -1,4 +1,4 @@
-"""Finds a text in stored samples and problems, in any case. ``app/data.js`` searches the same texts within a file."""
+"""The search box of `halo-forge view`, which ignores case. ``app/data.js`` does the same in a saved report."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ class SearchTerm:
 
 
 def searched_texts(sample: Sample, verdict: Verdict | None = None) -> Iterator[str | None]:
-    """What the model wrote and was told. An episode's first two messages are left out, because all have their words."""
+    """What the model wrote and was told. The system message and the task are left out, since they match everywhere."""
     yield from (sample.text, sample.reasoning, sample.feedback)
     if verdict is not None:
         yield from (verdict.detail, verdict.stdout)

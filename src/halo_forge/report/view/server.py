@@ -43,7 +43,7 @@ _HEADERS = {
 class _Response:
     status: HTTPStatus
     body: bytes = b""
-    kind: str = "text/plain"
+    content_type: str = "text/plain"
     location: str | None = None
 
 
@@ -146,7 +146,7 @@ class _Handler(LimitedHandler):
         response = self.server.respond(self.headers.get_all("Host", []), self.path)
         headers = {
             **_HEADERS,
-            "Content-Type": f"{response.kind}; charset=utf-8",
+            "Content-Type": f"{response.content_type}; charset=utf-8",
             "Content-Length": str(len(response.body)),
         }
         if response.location is not None:

@@ -1,4 +1,7 @@
-"""Makes the pages of `halo-forge view`, and the data that they ask for. It knows nothing of HTTP."""
+"""Makes the pages of `halo-forge view`, and the JSON that they fetch. `server` handles HTTP.
+
+An open page polls for changes. It waits longer after expensive requests, so that watching a run hardly slows it down.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +29,7 @@ from halo_forge.results.schema import Result
 from halo_forge.store.lines import decode_judged
 from halo_forge.types import JSONObject
 
-INTERVAL_S = 2.0  # between a page's questions about changes
+INTERVAL_S = 2.0  # between two polls of a page
 _PATIENCE = 100  # a page waits this many times as long as its last update took, which limits the cost of watching
 _LONGEST_PAUSE_S = 60.0
 _KEPT_SELECTIONS = 4  # their runs stay in memory
@@ -162,16 +165,16 @@ class Selection:
         return Baseline(compared.baseline, own < min(later), others)
 
     def changes(self, seen: str | None) -> JSONObject:
-        """The version of the runs, and the episodes without a verdict unless that version is the one `seen`."""
+        """Answers a poll with the runs' version and, unless the page has `seen` it, the episodes without a verdict."""
         started = time.thread_time()
         results = self._results_version()
         version = _digest([results, *(reader.steps_version() for reader in self.readers)])
-        news: JSONObject = {"results": results, "version": version}
+        response: JSONObject = {"results": results, "version": version}
         if version != seen:
             self._update()
             parts = self._evidences(lambda reader, _: ResultEvidence(unjudged=reader.unjudged()))
-            news["unjudged"] = unjudged_rows(parts)
-        return {**news, "pause": _pause_after(time.thread_time() - started)}
+            response["unjudged"] = unjudged_rows(parts)
+        return {**response, "pause": _pause_after(time.thread_time() - started)}
 
     def problem(self, shown_id: str) -> JSONObject:
         """The whole texts of one problem, and of each result's samples of it."""
@@ -211,11 +214,11 @@ class Selection:
         """What `read` returns for each run and its prefix, joined by model."""
         prefixes = {reader: prefix for column in self._columns() for prefix, reader in column}
 
-        def of_result(result: Result) -> ResultEvidence:
+        def evidence(result: Result) -> ResultEvidence:
             reader = self._by_path[result.path]
             return read(reader, prefixes[reader])
 
-        return evidences_of(self._compared or self._compare(), of_result)
+        return evidences_of(self._compared or self._compare(), evidence)
 
 
 def _changed_at(result: Path) -> float:
@@ -242,7 +245,7 @@ def _digest(value: object) -> str:
 
 
 def _pause_after(cpu_s: float) -> float:
-    """How long a page waits after a question whose answer took this much CPU time."""
+    """How long a page waits after a request that took this much CPU time."""
     return min(_LONGEST_PAUSE_S, max(INTERVAL_S, _PATIENCE * cpu_s))
 
 

@@ -24,6 +24,10 @@ from halo_forge.types import JSONObject
 
 GIB = 2**30
 J_PER_WH = 3600.0
+MIN_COVERAGE = 0.99  # the share of the time that has to be measured for a figure to be reported
+MAX_POINTS = 120  # of a chart; or one for each session, if there are more sessions
+_DIGITS = 3
+_Column = list[float | None]
 
 
 def counted_devices(session: Session, kind: DeviceKind) -> list[int]:
@@ -60,7 +64,7 @@ def discrete_gpu_wh(sessions: Sequence[Session]) -> float:
 
 def device_summaries(sessions: Sequence[Session]) -> tuple[JSONObject, ...]:
     """A JSON summary of each device (energy, peak memory, other processes), combined over all sessions."""
-    found: dict[str, JSONObject] = {}
+    by_id: dict[str, JSONObject] = {}
     for session in sessions:
         counted = {index for kind in DeviceKind for index in counted_devices(session, kind)}
         for index, log in enumerate(session.devices):
@@ -75,18 +79,18 @@ def device_summaries(sessions: Sequence[Session]) -> tuple[JSONObject, ...]:
                 "peak_memory_gb": None,
                 "others": [],
             }
-            one = found.setdefault(log.info.id, new)
+            summary = by_id.setdefault(log.info.id, new)
             usages = [period.devices[index] for period in session.slices]
             peaks = [_in_gb(usage.memory_bytes) for usage in usages]
-            one["counted"] = one["counted"] or index in counted
-            one["energy_wh"] += sum(usage.energy_j for usage in usages) / J_PER_WH
-            one["known_s"] += sum(usage.known_s for usage in usages)
-            one["peak_memory_gb"] = max_known(one["peak_memory_gb"], *peaks)
-            one["others"] = sorted({*one["others"], *log.others})
-    for one in found.values():
-        if not one["known_s"]:
-            one["energy_wh"] = None  # unknown, which is not 0
-    return tuple(found.values())
+            summary["counted"] = summary["counted"] or index in counted
+            summary["energy_wh"] += sum(usage.energy_j for usage in usages) / J_PER_WH
+            summary["known_s"] += sum(usage.known_s for usage in usages)
+            summary["peak_memory_gb"] = max_known(summary["peak_memory_gb"], *peaks)
+            summary["others"] = sorted({*summary["others"], *log.others})
+    for summary in by_id.values():
+        if not summary["known_s"]:
+            summary["energy_wh"] = None  # unknown, which is not 0
+    return tuple(by_id.values())
 
 
 def session_notes(sessions: Sequence[Session]) -> tuple[str, ...]:
@@ -117,9 +121,6 @@ def _notes(session: Session) -> Iterator[str]:
         yield f"the machine slept, or its clock was set on, for {asleep_s:.0f} s; these are in no figure"
 
 
-ENOUGH = 0.99  # the share of the time that has to be measured for a figure to be reported
-
-
 def coverage_gap(sessions: Sequence[Session], spans: PhaseSpans) -> str | None:
     """A message that says which part of the run was not measured; ``None`` if the whole run was."""
     for number in sorted({*spans.generation, *spans.judging}):
@@ -132,7 +133,7 @@ def coverage_gap(sessions: Sequence[Session], spans: PhaseSpans) -> str | None:
         if slices := [period for session in measured for period in session.slices]:
             start, end = min(period.start for period in slices), max(period.end for period in slices)
             missing_s = max(0.0, start - first) + max(0.0, last - end)
-        if missing_s > (1 - ENOUGH) * (last - first):
+        if missing_s > (1 - MIN_COVERAGE) * (last - first):
             why = "the run was killed, or measuring failed"
             if all(session.complete for session in measured):
                 why = "a driver took long to answer, or the clock was set"
@@ -140,21 +141,15 @@ def coverage_gap(sessions: Sequence[Session], spans: PhaseSpans) -> str | None:
     return None
 
 
-MAX_POINTS = 120  # or one for each session, if there are more sessions
-_DIGITS = 3
-_Column = list[float | None]
-
-
 def chart_columns(sessions: Sequence[Session]) -> dict[str, _Column | None]:
     """The time series for the hardware chart, by name. A series without any data is ``None``."""
     kept: list[tuple[Session, Sequence[Slice]]] = [(session, session.slices) for session in sessions]
     while sum(len(slices) for _, slices in kept) > MAX_POINTS and any(len(slices) > 1 for _, slices in kept):
         kept = [(session, merge_pairs(slices)) for session, slices in kept]
-    columns: dict[str, _Column] = {name: [] for name in _VALUES}
-    for session, period in ((session, period) for session, slices in kept for period in slices):
-        for name, value in _VALUES.items():
-            found = value(session, period)
-            columns[name].append(None if found is None else round(found, _DIGITS))
+    columns: dict[str, _Column] = {}
+    for name, value_of in _SERIES.items():
+        values = (value_of(session, period) for session, slices in kept for period in slices)
+        columns[name] = [None if value is None else round(value, _DIGITS) for value in values]
     return {name: None if all(v is None for v in column) else column for name, column in columns.items()}
 
 
@@ -188,7 +183,7 @@ def _in_gb(used_bytes: int | None) -> float | None:
     return None if used_bytes is None else used_bytes / GIB
 
 
-_VALUES: dict[str, Callable[[Session, Slice], float | None]] = {
+_SERIES: dict[str, Callable[[Session, Slice], float | None]] = {
     "session": lambda session, period: session.number,
     "at": lambda session, period: period.start,
     "seconds": lambda session, period: period.seconds,

@@ -1,17 +1,19 @@
 """Calculates a run's hardware figures from the stored sessions, with reasons for missing ones. Pure functions.
 
-A figure that does not cover the whole run is ``None``, and the reason says what is missing.
+A figure that does not cover the whole run is ``None``. The helpers return either a number or, as a string, the reason
+why there is none; `Reasons.record` tells the two apart.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from operator import attrgetter
 
 from halo_forge.results.hardware.devices import (
-    ENOUGH,
     GIB,
     J_PER_WH,
+    MIN_COVERAGE,
     chart_columns,
     counted_devices,
     coverage_gap,
@@ -79,10 +81,8 @@ def compute_figures(parts: Sequence[Part], reasons: Reasons) -> HardwareFigures:
         cpu_power_avg_w=power[DeviceKind.CPU],
         cpu_energy_wh=energy[DeviceKind.CPU],
         cpu_utilization_pct=reasons.record(_cpu_busy_pct(parts), "cpu_utilization_pct"),
-        peak_memory_gb=reasons.record(_peak_gb(parts, lambda period: period.memory_bytes), "peak_memory_gb"),
-        system_peak_memory_gb=reasons.record(
-            _peak_gb(parts, lambda period: period.system_bytes), "system_peak_memory_gb"
-        ),
+        peak_memory_gb=reasons.record(_peak_gb(parts, attrgetter("memory_bytes")), "peak_memory_gb"),
+        system_peak_memory_gb=reasons.record(_peak_gb(parts, attrgetter("system_bytes")), "system_peak_memory_gb"),
     )
 
 
@@ -94,7 +94,7 @@ def _energy_wh(parts: Sequence[Part], kind: DeviceKind) -> float | str:
             return _with_session(parts, part, part.session.missing.get(kind, f"no {kind.value} that can be measured"))
         for index in devices:
             known_s = sum(period.devices[index].known_s * weight for period, weight in part.periods())
-            if not known_s or known_s < ENOUGH * part.seconds:
+            if not known_s or known_s < MIN_COVERAGE * part.seconds:
                 log = part.session.devices[index]
                 faults = [log.faults[name] for name in ("read", "energy_j", "power_w") if name in log.faults]
                 why = faults[0] if faults else "too long between two looks, or its counter was set back"
@@ -105,15 +105,15 @@ def _energy_wh(parts: Sequence[Part], kind: DeviceKind) -> float | str:
 
 
 def _gpu_peak(parts: Sequence[Part], name: str, value: Callable[[Sequence[DeviceUsage]], float | None]) -> float | str:
-    found: list[float] = []
+    peaks: list[float] = []
     for part in parts:
         devices = counted_devices(part.session, DeviceKind.GPU)
         seen = [value([period.devices[index] for index in devices]) for period, _ in part.periods()]
         highest = max_known(*seen)
         if highest is None:
             return _with_session(parts, part, _why_unknown(part.session, devices, name))
-        found.append(highest)
-    return max(found, default=_TOO_SHORT)
+        peaks.append(highest)
+    return max(peaks, default=_TOO_SHORT)
 
 
 def _gpu_busy_pct(parts: Sequence[Part]) -> float | str:
@@ -132,11 +132,11 @@ def _why_unknown(session: Session, devices: Sequence[int], name: str) -> str:
     if not devices:
         return session.missing.get(DeviceKind.GPU, "no GPU that can be measured")
     faults = (session.devices[index].faults for index in devices)
-    return next((fault for found in faults if (fault := found.get(name, found.get("read")))), _TOO_SHORT)
+    return next((fault for by_name in faults if (fault := by_name.get(name, by_name.get("read")))), _TOO_SHORT)
 
 
 def _cpu_busy_pct(parts: Sequence[Part]) -> float | str:
-    periods = [found for part in parts for found in part.periods()]
+    periods = [weighted for part in parts for weighted in part.periods()]
     busy_s = sum(period.busy_s * weight for period, weight in periods)
     return _pct(busy_s, sum(period.total_s * weight for period, weight in periods))
 
@@ -178,8 +178,8 @@ def summarize_hardware(
         total = HardwareFigures(seconds=sum(part.seconds for part in parts))
         reasons.update(dict.fromkeys((name for name in HardwareFigures.model_fields if name != "seconds"), gap))
     phases = {
-        name: _phase(name, sessions, of_phase, gap, total, reasons)
-        for name, of_phase in (("generation", spans.generation), ("verification", spans.judging))
+        name: _phase(name, sessions, phase_spans, gap, total, reasons)
+        for name, phase_spans in (("generation", spans.generation), ("verification", spans.judging))
     }
     energy_wh = reasons.record(_all_energy_wh(sessions, total, reasons), "energy_wh")
     wh_per_solved: float | str = "energy_wh is not known"
@@ -219,12 +219,12 @@ def _phase(
         nothing = "its duration is not known" if spans else "this run had no such phase"
         reasons[f"phases.{name}"] = nothing if gap is None else gap
         return None
-    own = Reasons()
-    found = compute_figures(parts, own)
-    for key, why in own.items():
+    phase_reasons = Reasons()
+    figures = compute_figures(parts, phase_reasons)
+    for key, why in phase_reasons.items():
         if getattr(total, key) is not None:  # otherwise the whole run's reason applies
             reasons[f"phases.{name}.{key}"] = why
-    return found
+    return figures
 
 
 def _all_energy_wh(sessions: Sequence[Session], total: HardwareFigures, reasons: Mapping[str, str]) -> float | str:

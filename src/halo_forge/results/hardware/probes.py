@@ -39,6 +39,7 @@ from halo_forge.results.hardware.session import (
 
 _MICRO, _MILLI = 1e-6, 1e-3
 _TIMEOUT_S = 10.0
+_CARD = re.compile(r"card\d+")  # card0, but not its connector card0-DP-1
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,24 +87,16 @@ def smi_at(amdsmi: Any, address: str) -> Smi | None:
     return None
 
 
-_CARD = re.compile(r"card\d+")
-
-
 def amd_gpus(sys: Path = Path("/sys"), smi_of: Callable[[str], Smi | None] = find_smi) -> Sequence[Device]:
-    """The AMD GPUs of this machine.
-
-    Args:
-        sys: path of sysfs.
-        smi_of: returns the amdsmi handle of the GPU at a PCI address.
-    """
-    cards = [card for card in _found(sys / "class/drm", "*") if _CARD.fullmatch(card.name)]
-    ours = [card / "device" for card in cards if (card / "device/driver").resolve().name == "amdgpu"]
-    if not ours:
+    """The AMD GPUs in the sysfs at `sys`. `smi_of` returns the amdsmi handle of the GPU at a PCI address."""
+    cards = [card for card in _glob(sys / "class/drm", "*") if _CARD.fullmatch(card.name)]
+    devices = [card / "device" for card in cards if (card / "device/driver").resolve().name == "amdgpu"]
+    if not devices:
         raise NoDevices("no GPU of the driver amdgpu in /sys/class/drm")
-    return [_gpu(device, sys, smi_of) for device in ours]
+    return [_amd_gpu(device, sys, smi_of) for device in devices]
 
 
-def _gpu(device: Path, sys: Path, smi_of: Callable[[str], Smi | None]) -> Device:
+def _amd_gpu(device: Path, sys: Path, smi_of: Callable[[str], Smi | None]) -> Device:
     address = device.resolve().name
     power = _first(device, "hwmon/hwmon*/power1_average", "hwmon/hwmon*/power1_input")
     name = _text_or(device / "product_name", f"AMD GPU {address}")
@@ -144,10 +137,8 @@ class AmdGpu:
         attempt = ValueReader()
         power_w = attempt("power_w", lambda: _number(self.power, "no power in hwmon") * _MICRO)
         temperature_c = attempt("temperature_c", lambda: _number(self.temperature, "no temperature in hwmon") * _MILLI)
-        kinds = ("vram", "gtt")
-        memory_bytes = attempt(
-            "memory_bytes", lambda: sum(_number(self.device / f"mem_info_{kind}_used") for kind in kinds)
-        )
+        memory_files = [self.device / f"mem_info_{kind}_used" for kind in ("vram", "gtt")]
+        memory_bytes = attempt("memory_bytes", lambda: sum(map(_number, memory_files)))
         busy_pct = attempt("busy_pct", lambda: float(_number(self.device / "gpu_busy_percent")))
         energy_j = None
         if self.smi is None:
@@ -168,7 +159,7 @@ class AmdGpu:
     def _pids(self) -> frozenset[int]:
         if self.kfd_id is None:
             return frozenset()
-        files = _found(self.sys / "class/kfd/kfd/proc", f"*/vram_{self.kfd_id}")
+        files = _glob(self.sys / "class/kfd/kfd/proc", f"*/vram_{self.kfd_id}")
         held = [file for file in files if self.info.in_package or _text_or(file, "0") != "0"]
         return frozenset(int(file.parent.name) for file in held)  # unified memory is not counted in any process's VRAM
 
@@ -189,19 +180,19 @@ def _is_in_package(device: Path) -> bool:
 
 def _kfd_id(device: Path, sys: Path) -> str | None:
     """The GPU's id in ROCm's driver, found through its render node."""
-    for render in _found(device / "drm", "renderD*"):
+    for render in _glob(device / "drm", "renderD*"):
         line = f"drm_render_minor {render.name.removeprefix('renderD')}"
-        for node in _found(sys / "class/kfd/kfd/topology/nodes", "*"):
+        for node in _glob(sys / "class/kfd/kfd/topology/nodes", "*"):
             if line in _text_or(node / "properties", "").splitlines():
                 return _text_or(node / "gpu_id", "")
     return None
 
 
 def _first(device: Path, *patterns: str) -> Path | None:
-    return next((path for pattern in patterns for path in _found(device, pattern)), None)
+    return next((path for pattern in patterns for path in _glob(device, pattern)), None)
 
 
-def _found(directory: Path, pattern: str) -> list[Path]:
+def _glob(directory: Path, pattern: str) -> list[Path]:
     return sorted(directory.glob(pattern)) if directory.is_dir() else []
 
 
@@ -306,9 +297,8 @@ class _BrokenGpu:
 def cpu_packages(powercap: Path = Path("/sys/class/powercap")) -> Sequence[Device]:
     """The CPU packages whose energy can be read."""
     # Only whole packages: ``intel-rapl:0:0`` is a part of one, and psys is more than one.
-    names = {
-        zone: _text_or(zone / "name", "") for zone in sorted(powercap.glob("intel-rapl:*")) if zone.name.count(":") == 1
-    }
+    top_zones = [zone for zone in _glob(powercap, "intel-rapl:*") if zone.name.count(":") == 1]
+    names = {zone: _text_or(zone / "name", "") for zone in top_zones}
     zones = [zone for zone, name in names.items() if name.startswith("package")]
     if not zones:
         raise NoDevices("this system has no RAPL (/sys/class/powercap/intel-rapl:*)")

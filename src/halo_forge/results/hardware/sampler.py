@@ -40,6 +40,18 @@ from halo_forge.results.hardware.session import (
 )
 from halo_forge.sandbox.proc import stat, tree
 
+_log = logging.getLogger(__name__)
+
+_INTERVAL_S = 1.0
+_MAX_S = 10.0  # longest time between two readings
+_MAX_LOAD = 0.005  # CPU seconds per second, for reading and for storing each
+_STORE_INTERVAL_S = 5.0  # initially; a killed session loses this much at its end
+_STORE_SHARE = 0.005  # or this share of the session's length, whichever is more
+_TIMEOUT_S = 10.0  # for drivers
+_COUNTER_LAG_S = 1.0  # a counter may update this rarely, and then by everything that has accumulated
+_MAX_GAP_S = 30.0  # between two power readings; a longer gap cannot be interpolated
+_MAX_OTHERS = 8  # number of foreign process ids to remember
+
 
 @dataclass(frozen=True, slots=True)
 class HostReading:
@@ -62,7 +74,7 @@ class HostReading:
 def read_host() -> HostReading:
     """Read the machine's current memory use and CPU time, and the processes of this run."""
     pids = tree(os.getpid())
-    resident_mb = sum(found.rss_mb for pid in pids if (found := stat(pid)) is not None)
+    resident_mb = sum(process.rss_mb for pid in pids if (process := stat(pid)) is not None)
     memory, times = psutil.virtual_memory(), psutil.cpu_times()
     total_s = sum(times) - times.guest - times.guest_nice  # guest time is already included in user time
     return HostReading(
@@ -74,20 +86,8 @@ def read_host() -> HostReading:
     )
 
 
-_log = logging.getLogger(__name__)
-
-_INTERVAL_S = 1.0
-_MAX_S = 10.0  # longest time between two readings
-_MAX_LOAD = 0.005  # CPU seconds per second, for reading and for storing each
-_STORE_INTERVAL_S = 5.0  # initially; a killed session loses this much at its end
-_STORE_SHARE = 0.005  # or this share of the session's length, whichever is more
-_TIMEOUT_S = 10.0  # for drivers
-
-Keep = Callable[[Session], None]
-
-
 @contextmanager
-def measure(find_devices: Callable[[], Collector], number: int, keep: Keep) -> Iterator[None]:
+def measure(find_devices: Callable[[], Collector], number: int, keep: Callable[[Session], None]) -> Iterator[None]:
     """A context manager that measures the hardware in a background thread while its block runs.
 
     Args:
@@ -112,7 +112,7 @@ def measure(find_devices: Callable[[], Collector], number: int, keep: Keep) -> I
 class _Sampler:
     find_devices: Callable[[], Collector]
     number: int
-    keep: Keep
+    keep: Callable[[Session], None]
     ready: threading.Event = field(default_factory=threading.Event)
     stop: threading.Event = field(default_factory=threading.Event)
     abandoned: threading.Event = field(default_factory=threading.Event)
@@ -128,9 +128,9 @@ class _Sampler:
             started = time.monotonic()
             self._store(collector, started, complete=False)
             while not self.stop.wait(self.interval_s):
-                cost = time.thread_time()
+                cpu_before = time.thread_time()
                 collector.collect(time.time(), time.monotonic())
-                self.interval_s = min(_MAX_S, max(_INTERVAL_S, (time.thread_time() - cost) / _MAX_LOAD))
+                self.interval_s = min(_MAX_S, max(_INTERVAL_S, (time.thread_time() - cpu_before) / _MAX_LOAD))
                 if time.monotonic() >= self.store_at:
                     self._store(collector, started, complete=False)
             collector.collect(time.time(), time.monotonic())
@@ -144,18 +144,14 @@ class _Sampler:
     def _store(self, collector: Collector, started: float, *, complete: bool) -> None:
         if self.abandoned.is_set():
             return  # the run ended without waiting for this thread, and its files are closed
-        cost = time.thread_time()
+        cpu_before = time.thread_time()
         try:
             self.keep(collector.session(self.number, complete=complete))
         except Exception as error:  # such as a full disk, which writing the result will report too
             _log.info("the hardware measurements could not be stored: %s", describe_error(error))
         now = time.monotonic()
-        pause_s = (time.thread_time() - cost) / _MAX_LOAD
+        pause_s = (time.thread_time() - cpu_before) / _MAX_LOAD
         self.store_at = now + max(_STORE_INTERVAL_S, _STORE_SHARE * (now - started), pause_s)
-
-
-_COUNTER_LAG_S = 1.0  # a counter may update this rarely, and then by everything that has accumulated
-_MAX_GAP_S = 30.0  # between two power readings; a longer gap cannot be interpolated
 
 
 def energy_between(before: Reading, after: Reading, seconds: float, wraps_at_j: float | None) -> float | None:
@@ -172,7 +168,7 @@ def energy_between(before: Reading, after: Reading, seconds: float, wraps_at_j: 
     """
     counted = None
     if before.energy_j is not None and after.energy_j is not None:
-        counted = _counted(before.energy_j, after.energy_j, seconds, wraps_at_j)
+        counted = _counter_increase(before.energy_j, after.energy_j, seconds, wraps_at_j)
         if counted:
             return counted
     powers = [reading.power_w for reading in (before, after) if reading.power_w is not None]
@@ -186,14 +182,14 @@ def _stands_still(before: Reading, after: Reading, seconds: float) -> bool:
     return before.energy_j is not None and before.energy_j == after.energy_j and seconds >= _COUNTER_LAG_S
 
 
-def _counted(before_j: float, after_j: float, seconds: float, wraps_at_j: float | None) -> float | None:
-    most_j = MAX_W * (seconds + _COUNTER_LAG_S)
+def _counter_increase(before_j: float, after_j: float, seconds: float, wraps_at_j: float | None) -> float | None:
+    max_j = MAX_W * (seconds + _COUNTER_LAG_S)
     if wraps_at_j is None:
-        return after_j - before_j if 0 <= after_j - before_j <= most_j else None
-    if seconds > _MAX_GAP_S and most_j > wraps_at_j:
+        return after_j - before_j if 0 <= after_j - before_j <= max_j else None
+    if seconds > _MAX_GAP_S and max_j > wraps_at_j:
         return None  # it may have wrapped more than once
     counted = (after_j - before_j) % wraps_at_j
-    return counted if counted <= most_j else None
+    return counted if counted <= max_j else None
 
 
 PROBES: dict[DeviceKind, tuple[Callable[[], Sequence[Device]], ...]] = {
@@ -207,22 +203,19 @@ def find_devices() -> Collector:
     devices: list[Device] = []
     missing: dict[DeviceKind, str] = {}
     for kind, probes in PROBES.items():
-        found: list[Device] = []
+        of_kind: list[Device] = []
         reasons: list[str] = []
         for probe in probes:
             try:
-                found += probe()
+                of_kind += probe()
             except NoDevices as error:
                 reasons.append(str(error))
             except Exception as error:  # a driver may raise anything
                 reasons.append(f"{probe.__name__}: {describe_error(error)}")
-        devices += found
-        if not found:
+        devices += of_kind
+        if not of_kind:
             missing[kind] = "; ".join(reasons)
     return Collector(devices, read_host, missing)
-
-
-_MAX_OTHERS = 8  # number of foreign process ids to remember
 
 
 @dataclass(frozen=True, slots=True)
@@ -303,13 +296,13 @@ class Collector:
         return reading
 
     def _note_counters(self, before: _Snapshot, now: _Snapshot) -> None:
-        for index, (x, y) in enumerate(zip(before.readings, now.readings, strict=True)):
+        for index, (old, new) in enumerate(zip(before.readings, now.readings, strict=True)):
             log = self._logs[index]
-            if x is None or y is None or x.energy_j is None or y.energy_j is None:
+            if old is None or new is None or old.energy_j is None or new.energy_j is None:
                 continue
-            if x.energy_j != y.energy_j:
+            if old.energy_j != new.energy_j:
                 self._logs[index] = replace(log, counted=True)
-            elif _stands_still(x, y, now.clock_s - before.clock_s):
+            elif _stands_still(old, new, now.clock_s - before.clock_s):
                 faults = {**log.faults, "energy_j": "its energy counter stands still"}
                 self._logs[index] = replace(log, faults=faults)
 
@@ -341,8 +334,8 @@ class Collector:
             end=now.at,
             seconds=seconds,
             devices=tuple(
-                _usage(x, y, seconds, log.info.wraps_at_j)
-                for x, y, log in zip(before.readings, now.readings, self._logs, strict=True)
+                _usage(old, new, seconds, log.info.wraps_at_j)
+                for old, new, log in zip(before.readings, now.readings, self._logs, strict=True)
             ),
             memory_bytes=max_known(*(host.memory_bytes for host in (a, b) if host is not None)),
             system_bytes=max_known(*(host.system_bytes for host in (a, b) if host is not None)),

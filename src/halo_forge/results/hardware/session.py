@@ -17,6 +17,7 @@ from pydantic import TypeAdapter
 from halo_forge.types import JSONObject
 
 N = TypeVar("N", int, float)
+T = TypeVar("T")
 
 MAX_W = 3_000.0  # per device; a counter that implies more was reset
 MAX_SLICES = 512  # per session; beyond that, slices are merged in pairs
@@ -154,7 +155,7 @@ def encode_session(session: Session) -> JSONObject:
         "devices": [asdict(log) for log in session.devices],
         "missing": {kind.value: why for kind, why in session.missing.items()},
         "faults": list(session.faults),
-        "slices": [_row(one) for one in session.slices],
+        "slices": [_row(period) for period in session.slices],
     }
 
 
@@ -188,16 +189,13 @@ def _row(one: Slice) -> list[Any]:
 
 def _slice(row: Sequence[Any], devices: int) -> Slice:
     start, end, seconds, shares, *rest = row
-    lengths = {len(row) - len(fields(Slice)), *(len(share) - len(fields(DeviceUsage)) for share in shares)}
-    if len(shares) != devices or lengths != {0}:
+    surplus = {len(row) - len(fields(Slice)), *(len(share) - len(fields(DeviceUsage)) for share in shares)}
+    if len(shares) != devices or surplus != {0}:
         raise ValueError("not a measured session: a slice is too long or too short")
     numbers = [start, end, seconds, *rest, *(value for share in shares for value in share)]
     if not all(value is None or (type(value) in (int, float) and math.isfinite(value)) for value in numbers):
         raise ValueError("not a measured session: a slice has something else than numbers")
     return Slice(start, end, seconds, tuple(DeviceUsage(*share) for share in shares), *rest)
-
-
-T = TypeVar("T")
 
 
 class DeviceKind(StrEnum):
@@ -276,7 +274,7 @@ class NoDevices(Exception):
 
 
 # Drivers report a value that has wrapped around, or all bits set for "unknown". By attribute of `Reading`.
-_POSSIBLE = {"memory_bytes": (0, 2**44), "busy_pct": (0, 100), "temperature_c": (-100, 200), "power_w": (0, MAX_W)}
+_VALID_RANGES = {"memory_bytes": (0, 2**44), "busy_pct": (0, 100), "temperature_c": (-100, 200), "power_w": (0, MAX_W)}
 
 
 class ValueReader:
@@ -291,7 +289,7 @@ class ValueReader:
             value = read()
             if isinstance(value, float) and not math.isfinite(value):
                 raise ValueError(f"{value} is no measurement")
-            low, high = _POSSIBLE.get(name, (-math.inf, math.inf))
+            low, high = _VALID_RANGES.get(name, (-math.inf, math.inf))
             if isinstance(value, int | float) and not low <= value <= high:
                 raise ValueError(f"the driver reported {value:g}, which is impossible")
             return value
