@@ -1,14 +1,17 @@
-"""Reads what a person wants to see of one run, finished or not: where its failures are, and one problem's samples."""
+"""Reads a run's stored samples for `benchmark report`, whether the run has finished or not.
+
+`overview_of` groups the failed problems for the list below the scores. `samples_of` reads one problem for ``--show``.
+`halo_forge.report.samples_terminal` prints both.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import dataclass, field
-from pathlib import Path
 from typing import NamedTuple
 
 from halo_forge.errors import ResultFileError, UserError, closest, quote, quote_path
-from halo_forge.results.companion_files import stored_problems
+from halo_forge.results.companion_files import files_of_result, stored_problems
 from halo_forge.results.failure_facts import Fact, outline_of
 from halo_forge.results.schema import Result
 from halo_forge.results.unfinished import Restart, RunWatch
@@ -20,7 +23,7 @@ from halo_forge.types.episode import Ending, EpisodeProgress, Step
 
 
 class FailureKind(NamedTuple):
-    """What failures have in common if one example stands for them. `facts` are those that a step shows."""
+    """How a sample failed. An episode also has an ending, and `facts` such as that it repeated a command."""
 
     outcome: Outcome
     ending: Ending | None = None
@@ -29,23 +32,23 @@ class FailureKind(NamedTuple):
 
 @dataclass(slots=True)
 class Overview:
-    """Which problems of a run are worth a look.
+    """The failed samples of a run, and its episodes in progress.
 
     Attributes:
-        failed: the problem of each sample that did not pass, by the kind of failure.
-        playing: the episodes that have a step and no ending.
+        failed: the problem id of each sample that did not pass, by the kind of failure.
+        playing: the episodes that have started and not ended.
     """
 
     failed: dict[FailureKind, list[str]] = field(default_factory=dict)
     playing: tuple[EpisodeProgress, ...] = ()
 
-    def add(self, news: Iterable[Restart | JudgedSample]) -> None:
-        """Record the failures among newly read samples."""
-        for one in news:
-            if isinstance(one, Restart):
+    def add(self, events: Iterable[Restart | JudgedSample]) -> None:
+        """Record the failures among newly read samples. After a `Restart`, all samples come again."""
+        for event in events:
+            if isinstance(event, Restart):
                 self.failed.clear()
-            elif not one.verdict.passed:
-                self.failed.setdefault(_kind_of(one), []).append(one.sample.problem_id)
+            elif not event.verdict.passed:
+                self.failed.setdefault(_kind_of(event), []).append(event.sample.problem_id)
 
 
 def _kind_of(failure: JudgedSample) -> FailureKind:
@@ -65,8 +68,9 @@ def overview_of_unfinished(files: RunFiles) -> tuple[Result, Overview]:
 
 def overview_of(result: Result) -> Overview:
     """The overview of a result file. It is empty if the samples are not beside the file."""
-    overview, files = Overview(), _files(result)
-    problems = {*(result.problems or ()), *stored_problems(files, [])}
+    overview = Overview()
+    files = files_of_result(result)
+    problems = {*(result.problems or ()), *stored_problems(files, gaps=[])}
     follower = StoreFollower(files, Scope(problems, result.setting("samples")).has)
     try:
         overview.add(follower.read_new())
@@ -100,29 +104,35 @@ def samples_of(result: Result, problem_id: str) -> ProblemSamples:
     Raises:
         UserError: the run has no such problem, or its samples are not beside the result.
     """
-    files = _files(result)
+    files = files_of_result(result)
     if result.unfinished is None and not files.samples.exists():
         raise ResultFileError(f"--show: the samples of {quote_path(result.path)} are not beside it; copy all its files")
-    problems = stored_problems(files, [])
+    problems = stored_problems(files, gaps=[])
     follower = StoreFollower(files, Scope({problem_id}, result.setting("samples")).has)
     try:
-        first = list(follower.read_new())
+        first_tries = list(follower.read_new())
         waiting = [sample for key in sorted(follower.waiting) if (sample := follower.waiting_sample(key)) is not None]
-        playing = {key[1]: follower.steps(key) for key in sorted(follower.playing)}
+        playing = {index: follower.steps((name, index)) for name, index in sorted(follower.playing)}
     except OSError as error:
         raise ResultFileError(f"{quote_path(str(error.filename))}: cannot be read: {error.strerror}") from None
     known = [*problems, *(result.problems or ())]
-    if problem_id not in known and not (first or waiting or playing):
+    if problem_id not in known and not (first_tries or waiting or playing):
         raise _no_such_problem(result, problem_id, known)
-    tries = read_tries(files, result.feedback, result.most_tries, first)
-    judged = sorted(tries, key=lambda one: (one[1].sample.index, one[0]))
+    tries = read_tries(files, result.feedback, result.most_tries, first_tries)
+    judged = sorted(tries, key=lambda entry: (entry[1].sample.index, entry[0]))  # by sample, then by try
     prompt = problems[problem_id].prompt if problem_id in problems else None
-    if result.setting("sampling", "agent") is not None:  # an agent gets another prompt, which only a sample has
-        samples = [*(one.sample for one in first), *waiting]
-        episodes = (sample.episode for sample in samples if sample.episode is not None)
-        has_program = result.setting("sampling", "agent", "program") is not None
-        prompt = next((one.task for one in episodes if not one.lacks_requests), prompt if has_program else None)
+    if result.setting("sampling", "agent") is not None:
+        prompt = _agent_prompt(result, [first.sample for first in first_tries] + waiting, prompt)
     return ProblemSamples(problem_id, prompt, judged, waiting, playing)
+
+
+def _agent_prompt(result: Result, samples: Iterable[Sample], problem_prompt: str | None) -> str | None:
+    """The task as the agent got it. It differs from the problem's prompt, and only an episode stores it."""
+    for sample in samples:
+        if sample.episode is not None and not sample.episode.lacks_requests:
+            return sample.episode.task
+    has_program = result.setting("sampling", "agent", "program") is not None
+    return problem_prompt if has_program else None
 
 
 def _no_such_problem(result: Result, problem_id: str, known: list[str]) -> UserError:
@@ -133,7 +143,3 @@ def _no_such_problem(result: Result, problem_id: str, known: list[str]) -> UserE
     elif known:
         advice = f"its ids look like {quote(known[0])}"
     return UserError(f"--show {quote(problem_id)}: {quote_path(result.path)} has no such problem; {advice}")
-
-
-def _files(result: Result) -> RunFiles:
-    return RunFiles.of(Path(result.path.removesuffix(".samples.jsonl")))

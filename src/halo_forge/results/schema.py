@@ -4,14 +4,14 @@ Rates are fractions from 0 to 1 and are never rounded. ``None`` means undefined 
 docs/reference/results.md.
 
 A file may come from a different tool and have only totals; all other fields then have their defaults. Its counts are
-trusted, and only values that would break the arithmetic are refused. Results are computed in `halo_forge.results`, not
+trusted, and only values that would break the arithmetic are refused. Results are computed in `summary`, not
 here. To add a key, add a field here.
 """
 
 from __future__ import annotations
 
 import math
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from enum import StrEnum
 from pkgutil import resolve_name
@@ -31,7 +31,7 @@ MAX_TRIES = 20
 NAMES_LIMIT = "prompt_names_step_limit"  # a key of a run's settings, present only if true
 _MAX = 10**15  # a larger number is a mistake and would break the arithmetic
 _MAX_PROBLEMS = 10_000_000
-_MAX_K_DIGITS = 9  # digits
+_MAX_K_DIGITS = 9
 
 
 def _valid_ks(value: object) -> object:
@@ -108,6 +108,11 @@ class ProblemCount(_ResultModel):
         if max(self.c, self.compiled or 0) > self.n:
             raise PydanticCustomError("counts", "counts more samples that passed or compiled than were judged")
         return self
+
+
+def group_names(problems: Mapping[str, ProblemCount], names: Iterable[str]) -> list[str]:
+    """The group of each of the named problems. A problem without a group is a group of its own."""
+    return [problems[name].group or name for name in names]
 
 
 class CategoryCount(_ResultModel):
@@ -387,7 +392,7 @@ class Unfinished(_ResultModel):
 
 
 def _caveats_without_home(caveats: tuple[Caveat, ...]) -> tuple[Caveat, ...]:
-    return tuple(replace(one, what=without_home(one.what), advice=without_home(one.advice)) for one in caveats)
+    return tuple(replace(item, what=without_home(item.what), advice=without_home(item.advice)) for item in caveats)
 
 
 class Result(_ResultModel):
@@ -469,7 +474,7 @@ class Result(_ResultModel):
     def rates(self) -> dict[str, Estimate]:
         """Every rate with its interval: ``pass_rate``, ``compile_rate``, ``pass@1``, ``pass_after_2``, metrics."""
         bounds = self.intervals
-        found = {
+        with_bounds = {
             "pass_rate": (self.pass_rate, bounds.pass_rate),
             "compile_rate": (self.compile_rate, bounds.compile_rate),
             **{f"pass@{k}": (rate, bounds.pass_at_k.get(k)) for k, rate in self.pass_at_k.items()},
@@ -477,8 +482,8 @@ class Result(_ResultModel):
             **{name: (rate, bounds.metrics.get(name)) for name, rate in self.metrics.items()},
         }
         if self.bad_edit_rate is not None:
-            found["bad_edit_rate"] = (self.bad_edit_rate, bounds.bad_edit_rate)
-        return {name: self._estimate(*stated) for name, stated in found.items()}
+            with_bounds["bad_edit_rate"] = (self.bad_edit_rate, bounds.bad_edit_rate)
+        return {name: self._estimate(*stated) for name, stated in with_bounds.items()}
 
     def _estimate(self, rate: float | None, bounds: Bounds | None) -> Estimate:
         low, high = (None, None) if bounds is None else bounds
@@ -488,7 +493,7 @@ class Result(_ResultModel):
         """The group of each of these problems, for the intervals of a rate; ``None`` if each counts by itself."""
         if self.intervals.groups is None or self.problems is None:
             return None
-        return [self.problems[name].group or name for name in names]
+        return group_names(self.problems, names)
 
     @property
     def most_tries(self) -> int:
@@ -529,8 +534,10 @@ class Result(_ResultModel):
     @property
     def energy_wh(self) -> float | None:
         """The energy of the run in watt hours. If the file has no such key, the sum of its GPU and CPU energy."""
-        if self.hardware is None or "energy_wh" in self.hardware.model_fields_set:
-            return None if self.hardware is None else self.hardware.energy_wh
+        if self.hardware is None:
+            return None
+        if "energy_wh" in self.hardware.model_fields_set:
+            return self.hardware.energy_wh
         known = [wh for wh in (self.hardware.gpu_energy_wh, self.hardware.cpu_energy_wh) if wh is not None]
         return math.fsum(known) if known else None
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import statistics
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
@@ -12,13 +13,14 @@ from halo_forge.problems.base import ProblemSet
 from halo_forge.results.after_code import AfterCodeTally, could_stop_after_code
 from halo_forge.results.caveats import find_caveats
 from halo_forge.results.common_failure import FailureReasons
-from halo_forge.results.episodes import EpisodeTally
 from halo_forge.results.hardware.figures import summarize_hardware
 from halo_forge.results.hardware.session import Session
 from halo_forge.results.judging_time import JudgingTime
 from halo_forge.results.schema import (
+    AgentCount,
     CategoryCount,
     Cost,
+    EndingCount,
     Intervals,
     ProblemCount,
     Result,
@@ -26,21 +28,14 @@ from halo_forge.results.schema import (
     SweBenchCount,
     Timing,
     TokenCount,
+    group_names,
 )
 from halo_forge.results.swe_bench import instance_ids
-from halo_forge.results.symptoms import Symptoms, most_first
+from halo_forge.results.symptoms import Symptoms, by_frequency
 from halo_forge.store import JudgedSample, Times, phase_spans
 from halo_forge.store.pending import ProblemFacts
-from halo_forge.types import (
-    UNCATEGORIZED,
-    Anomaly,
-    FinishReason,
-    JSONObject,
-    Outcome,
-    Prices,
-    Problem,
-    Verdict,
-)
+from halo_forge.types import UNCATEGORIZED, Anomaly, FinishReason, JSONObject, Outcome, Prices, Problem, Verdict
+from halo_forge.types.episode import Ending, Episode
 from halo_forge.types.usage import NO_TOKENS, Usage
 
 
@@ -65,6 +60,16 @@ class _Tally:
         self.repeats += verdict.same_as is not None
         if self.first_index is None or verdict.index < self.first_index:
             self.first_index, self.first_passed = verdict.index, verdict.passed
+
+    def count(self, problem: ProblemFacts) -> ProblemCount:
+        return ProblemCount(
+            n=self.n,
+            c=self.passed,
+            hash=problem.hash,
+            compiled=self.compiled,
+            category=problem.category,
+            group=problem.group,
+        )
 
 
 @dataclass(slots=True)
@@ -101,6 +106,56 @@ class Totals:
         )
 
 
+@dataclass(slots=True)
+class _EpisodeTally:
+    """Running counts for the episodes of a run."""
+
+    _steps: list[int] = field(default_factory=list)
+    _endings: Counter[tuple[Ending | None, bool]] = field(default_factory=Counter)  # by ending, and whether it passed
+    _commands: int = 0
+    _format_errors: int = 0
+    _cut_replies: int = 0
+    _withheld_replies: int = 0
+    _continuable: int = 0
+    _max_context: int | None = None
+
+    def add(self, episode: Episode, *, passed: bool) -> None:
+        """Count an episode that has a verdict."""
+        self._steps.append(len(episode.steps))
+        self._endings[episode.ending, passed] += 1
+        self._continuable += episode.ending is Ending.STEP_LIMIT and episode.can_continue
+        for step in episode.steps:
+            self._commands += len(step.calls)
+            self._format_errors += step.format_error is not None
+            self._cut_replies += step.is_cut
+            self._withheld_replies += step.is_withheld
+            if step.prompt_tokens is not None and step.n_tokens is not None:
+                self._max_context = max(self._max_context or 0, step.prompt_tokens + step.n_tokens)
+
+    def count(self) -> AgentCount | None:
+        """The counts for the result; ``None`` if there was no episode."""
+        if not self._steps:
+            return None
+        endings = {
+            ending.value: EndingCount(episodes=episodes, passed=self._endings[ending, True])
+            for ending in Ending
+            if (episodes := self._endings[ending, True] + self._endings[ending, False])
+        }
+        return AgentCount(
+            episodes=len(self._steps),
+            steps=sum(self._steps),
+            median_steps=float(statistics.median(self._steps)),
+            max_steps=max(self._steps),
+            commands=self._commands,
+            format_errors=self._format_errors,
+            cut_replies=self._cut_replies,
+            withheld_replies=self._withheld_replies,
+            continuable=self._continuable,
+            max_context=self._max_context,
+            endings=endings,
+        )
+
+
 class Summary:
     """Running counts for the samples of a run, from which a result can be made at any time.
 
@@ -114,24 +169,24 @@ class Summary:
         self._tallies = {problem.id: _Tally() for problem in problems}
         self._totals = Totals()
         self._failures = FailureReasons()
-        self._episodes = EpisodeTally()
+        self._episodes = _EpisodeTally()
         self._spans = phase_spans(earlier_times)
         self._judging = JudgingTime()
 
-    def add(self, problem: Problem, one: JudgedSample) -> None:
+    def add(self, problem: Problem, judged: JudgedSample) -> None:
         """Count a sample of `problem`."""
         tally = self._tallies[problem.id]
-        self._totals.add(one)
-        self._spans.add(one.times)
-        self._judging.add(one.times)
-        self.symptoms.add(problem, one.sample, one.verdict)
-        if one.verdict.outcome is Outcome.JUDGE_ERROR:
+        self._totals.add(judged)
+        self._spans.add(judged.times)
+        self._judging.add(judged.times)
+        self.symptoms.add(problem, judged.sample, judged.verdict)
+        if judged.verdict.outcome is Outcome.JUDGE_ERROR:
             tally.unscored += 1
             return
-        tally.add(one.verdict)
-        self._failures.add(problem, one.sample, one.verdict)
-        if one.sample.episode is not None:
-            self._episodes.add(one.sample.episode, passed=one.verdict.passed)
+        tally.add(judged.verdict)
+        self._failures.add(problem, judged.sample, judged.verdict)
+        if judged.sample.episode is not None:
+            self._episodes.add(judged.sample.episode, passed=judged.verdict.passed)
 
     def result(
         self,
@@ -145,12 +200,13 @@ class Summary:
         instances: Sequence[str] = (),
         load_s: float | None = None,
     ) -> Result:
-        """The result without its caveats. `instances` are the ids for SWE-bench's rate; `summarize` has the rest."""
+        """The result without caveats. `instances` are the ids for SWE-bench's rate. See `summarize` for the rest."""
         tallies, totals, symptoms, spans = self._tallies, self._totals, self.symptoms, self._spans
         scored = [(problem, tally) for problem in self._problems if (tally := tallies[problem.id]).n]
         counts = [(tally.n, tally.passed) for _, tally in scored]
-        has_groups = any(problem.group is not None for problem, _ in scored)
-        groups = [problem.group or problem.id for problem, _ in scored] if has_groups else None
+        problems = {problem.id: tally.count(problem) for problem, tally in scored}
+        has_groups = any(problem.group is not None for problem in problems.values())
+        groups = group_names(problems, problems) if has_groups else None
         pass_rate = mean_pass_at_k([(1, int(tally.first_passed)) for _, tally in scored], 1, groups)
         compile_rate = mean_rate([(tally.n, tally.compiled) for _, tally in scored], groups)
         bad_edits = mean_rate([(tally.n, tally.bad_edits) for problem, tally in scored if problem.is_tree])
@@ -199,21 +255,11 @@ class Summary:
                 metrics={name: estimate.bounds for name, estimate in extra_metrics.items()},
             ),
             common_failure=self._failures.most_common(),
-            missing_modules={name: found.samples for name, found in most_first(symptoms.missing_modules)},
-            answered_by={name: found.samples for name, found in most_first(symptoms.models)},
+            missing_modules={name: affected.samples for name, affected in by_frequency(symptoms.missing_modules)},
+            answered_by={name: affected.samples for name, affected in by_frequency(symptoms.models)},
             judged_by=_judged_by(self._problems),
             judge_revisions=tuple(sorted(totals.judge_revisions)),
-            problems={
-                problem.id: ProblemCount(
-                    n=tally.n,
-                    c=tally.passed,
-                    hash=problem.hash,
-                    compiled=tally.compiled,
-                    category=problem.category,
-                    group=problem.group,
-                )
-                for problem, tally in scored
-            },
+            problems=problems,
             run=run,
         )
 
@@ -238,17 +284,17 @@ def summarize(
         metrics: metrics requested besides pass@k.
         prices: token prices; without them the result has no cost.
         measured: hardware measurements; without them the result has no hardware figures.
-        earlier_times: of work that no sample records any more.
+        earlier_times: the times of earlier sessions that no stored sample records any more.
         load_s: the time of loading the model.
     """
     by_id = {problem.id: problem for problem in problems.problems}
     summary = Summary([ProblemFacts.of(problem) for problem in problems.problems], earlier_times)
     after_code, could_stop = AfterCodeTally(), could_stop_after_code(run)
-    for one in judged:
-        if (problem := by_id.get(one.sample.problem_id)) is not None:
-            summary.add(problem, one)
+    for item in judged:
+        if (problem := by_id.get(item.sample.problem_id)) is not None:
+            summary.add(problem, item)
             if could_stop:
-                after_code.add(problem, one.sample, passed=one.verdict.passed)
+                after_code.add(problem, item.sample, passed=item.verdict.passed)
     instances = instance_ids(problems.problems)
     result = summary.result(
         ks, run, wanted, metrics=metrics, prices=prices, measured=measured, instances=instances, load_s=load_s
@@ -274,8 +320,8 @@ def _worst_case(tallies: Sequence[_Tally], wanted: int, samples_each: int | None
     """
     if sum(tally.n for tally in tallies) >= wanted:
         return None
-    asked = [(tally.passed, samples_each or tally.n + tally.unscored) for tally in tallies]
-    rates = [passed / samples for passed, samples in asked if samples]
+    counts = [(tally.passed, samples_each or tally.n + tally.unscored) for tally in tallies]
+    rates = [passed / samples for passed, samples in counts if samples]
     return sum(rates) / len(rates) if rates else None
 
 

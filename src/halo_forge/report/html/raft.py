@@ -5,14 +5,15 @@ Limits: it only shows what is in the summary. For the individual samples, see th
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 
 from halo_forge._util.truncate import truncate
 from halo_forge.errors import pluralise
-from halo_forge.report.comparison_text import Cell, format_points, rate_cell
+from halo_forge.report.comparison_text import Cell, rate_cell
 from halo_forge.report.html import charts
 from halo_forge.report.html.build import Content, flat_settings
 from halo_forge.report.html.parts import Section, Table, text_lines
+from halo_forge.report.numbers import format_points
 from halo_forge.report.raft_text import (
     cycle_table,
     difference_in_words,
@@ -20,16 +21,15 @@ from halo_forge.report.raft_text import (
     first_line,
     headline,
     headroom,
-    measure_in_words,
+    measure_label,
     measure_table,
-    pair_in_words,
+    pair_label,
     sentences,
     warning_lines,
 )
 from halo_forge.results.raft_run import BASELINE, BETTER, FINAL, SHAM, UNLIKE, WORSE, RaftRun
 
 _LONGEST_TEXT = 4_000  # characters of a sample
-_PARTS = ("train", "dev", "test")  # the lists of their ids are left out; they are stored in separate files
 
 
 def raft_content(run: RaftRun) -> Content:
@@ -38,7 +38,6 @@ def raft_content(run: RaftRun) -> Content:
     subline = [f"{pluralise(counts['train'], 'problem')} to train on"]
     subline += [f"{counts['dev']} to choose the cycle"] if counts["dev"] else []
     subline += [f"{counts['test']} to test"] if counts["test"] else []
-    settings = {name: value for name, value in run.plan.items() if name not in _PARTS}
     return Content(
         title=f"RAFT of {run.model}",
         headline=headline(run),
@@ -50,26 +49,27 @@ def raft_content(run: RaftRun) -> Content:
         remarks=[first_line(run), *sentences(run)],
         models=[run.model],
         sections=list(_sections(run)),
-        settings=[(name, [text], False) for name, text in flat_settings(settings)],
+        settings=[(name, [text], False) for name, text in flat_settings(run.plan_without_ids)],
     )
 
 
 def _tiles(run: RaftRun) -> Iterator[tuple[str, Cell]]:
-    if (room := headroom(run)) is not None:
-        yield "headroom", Cell(*room)
-    for found in run.differences.get(f"{FINAL} - {BASELINE}", ()):
-        tone = found.verdict if found.verdict in (BETTER, WORSE) else ""
-        yield measure_in_words(found.measure), Cell(f"{format_points(found.value)} points", found.verdict, tone)
+    if (possible_gain := headroom(run)) is not None:
+        yield "headroom", Cell(*possible_gain)
+    for difference in run.differences.get(f"{FINAL} - {BASELINE}", ()):
+        tone = difference.verdict if difference.verdict in (BETTER, WORSE) else ""
+        points = f"{format_points(difference.value)} points"
+        yield measure_label(difference.measure), Cell(points, difference.verdict, tone)
 
 
 def _verdicts(run: RaftRun) -> Iterator[tuple[str | None, str]]:
     for pair, differences in run.differences.items():
-        for found in differences:
-            line = f"{pair_in_words(pair)}: {difference_in_words(found)}"
-            if found.verdict == UNLIKE:
+        for difference in differences:
+            line = f"{pair_label(pair)}: {difference_in_words(difference)}"
+            if difference.verdict == UNLIKE:
                 yield None, line
             else:  # the badge before the line has the verdict
-                yield found.verdict.replace(" ", "_"), line.removesuffix(f": {found.verdict}")
+                yield difference.verdict.replace(" ", "_"), line.removesuffix(f": {difference.verdict}")
 
 
 def _sections(run: RaftRun) -> Iterator[Section]:
@@ -88,7 +88,8 @@ def _sections(run: RaftRun) -> Iterator[Section]:
     }
     drawn = [chart for title, lines in curves.items() if (chart := charts.line_chart(title, lines, "step"))]
     if drawn:
-        yield Section("training", "Training", drawn, legend=_legend([row.name for row in run.trainings]))
+        legend = [(charts.colour(number), row.name) for number, row in enumerate(run.trainings)]
+        yield Section("training", "Training", drawn, legend=legend)
 
 
 def _rates(run: RaftRun) -> Iterator[Section]:
@@ -97,18 +98,14 @@ def _rates(run: RaftRun) -> Iterator[Section]:
     measured |= {str(cycle.cycle): cycle.dev for cycle in run.cycles if cycle.dev is not None}
     measured |= {name: run.tests[name] for name in (FINAL, SHAM) if name in run.tests}
     groups = [
-        (name, [("pass@1", one.pass_at_1), ("strict pass@1", one.strict_pass_at_1), ("compile rate", one.compile_rate)])
-        for name, one in measured.items()
+        (name, [("pass@1", row.pass_at_1), ("strict pass@1", row.strict_pass_at_1), ("compile rate", row.compile_rate)])
+        for name, row in measured.items()
     ]
     chart = charts.rates_chart("Rates, with 95% intervals", groups, "a number: dev problems after that cycle")
     if chart:
-        table: Table = [{"": name, **{title: rate_cell(e) for title, e in found}} for name, found in groups]
+        table: Table = [{"": name, **{title: rate_cell(rate) for title, rate in rates}} for name, rates in groups]
         note = (
             "Dev and test problems differ: compare the cycles with each other, and the final model with the baseline."
         )
         legend = [(f"r{number}", title) for number, (title, _) in enumerate(groups[0][1])]
         yield Section("rates", "Before, during and after training", [chart], note, table, legend=legend)
-
-
-def _legend(names: Sequence[str]) -> list[tuple[str, str]]:
-    return [(charts.colour(number), name) for number, name in enumerate(names)]

@@ -16,10 +16,10 @@ from halo_forge.report.tracking.base import TrackerRecord
 
 TIMEOUT_S = 120.0  # enough to upload a result's few megabytes over a slow connection
 _POLL_S = 0.1
-_LONGEST = 300  # characters of a reason
+_MAX_REASON_CHARS = 300
 _SECRET = re.compile(r"KEY|TOKEN|PASSWORD|SECRET|CREDENTIAL", re.IGNORECASE)  # in the names of environment variables
-_SHORTEST_SECRET = 6
-_LOGIN = re.compile(r"//[^/\s@]+@")
+_MIN_SECRET_CHARS = 6  # a shorter value, such as 1 or true, would mask harmless text
+_LOGIN = re.compile(r"//[^/\s@]+@")  # "//user:password@" in a URL
 
 
 def post(tracker: str, record: TrackerRecord, cancel: threading.Event, timeout_s: float = TIMEOUT_S) -> str | None:
@@ -41,8 +41,12 @@ def _run_child(tracker: str, record: TrackerRecord, cancel: threading.Event, tim
         stdin.seek(0)
         command = python_module("halo_forge.report.tracking.child", tracker)
         with Child(command, stdin=stdin, stdout=stdout, stderr=subprocess.DEVNULL) as child:
-            if (why := _wait(child, cancel, timeout_s)) is not None:
-                return why
+            deadline = time.monotonic() + timeout_s
+            while child.process.poll() is None:
+                if cancel.wait(_POLL_S):
+                    return "stopped"
+                if time.monotonic() > deadline:
+                    return f"no answer within {timeout_s:g} s"
         stdout.seek(0)
         try:
             failed: str | None = json.load(stdout)["failed"]
@@ -51,21 +55,10 @@ def _run_child(tracker: str, record: TrackerRecord, cancel: threading.Event, tim
         return failed
 
 
-def _wait(child: Child, cancel: threading.Event, timeout_s: float) -> str | None:
-    """Wait until the child ends. Returns the reason if it has to be ended early."""
-    deadline = time.monotonic() + timeout_s
-    while child.process.poll() is None:
-        if cancel.wait(_POLL_S):
-            return "stopped"
-        if time.monotonic() > deadline:
-            return f"no answer within {timeout_s:g} s"
-    return None
-
-
 def _without_secrets(reason: str) -> str:
     """The reason as one line, with everything removed that could be a password."""
     for name, value in os.environ.items():
-        if _SECRET.search(name) and len(value) >= _SHORTEST_SECRET:
+        if _SECRET.search(name) and len(value) >= _MIN_SECRET_CHARS:
             reason = reason.replace(value, "***")
     line = " ".join(_LOGIN.sub("//***@", reason).split())
-    return line if len(line) <= _LONGEST else f"{line[:_LONGEST]}…"
+    return line if len(line) <= _MAX_REASON_CHARS else f"{line[:_MAX_REASON_CHARS]}…"

@@ -1,4 +1,7 @@
-"""Makes the pages of `halo-forge view`, and the data that they ask for. It knows nothing of HTTP."""
+"""Makes the pages of `halo-forge view`, and the JSON that they fetch. `server` handles HTTP.
+
+An open page polls for changes. It waits longer after expensive requests, so that watching a run hardly slows it down.
+"""
 
 from __future__ import annotations
 
@@ -7,6 +10,7 @@ import hashlib
 import json
 import time
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
 from pathlib import Path
 from weakref import WeakValueDictionary
 
@@ -16,16 +20,16 @@ from halo_forge.report.html import evidences_of, raft_to_html, runs_to_html, to_
 from halo_forge.report.html.packing import problem_content, unjudged_rows
 from halo_forge.report.html.runs import Baseline, ListedRun, page_address
 from halo_forge.report.resource_text import model_names
-from halo_forge.report.view.ages import changed_at, started_at
 from halo_forge.report.view.catalogue import RAFT_SUMMARY, Catalogue
 from halo_forge.report.view.reader import RunReader
 from halo_forge.report.view.search import SearchTerm
 from halo_forge.results.companion_files import ResultEvidence, joined_id
 from halo_forge.results.raft_run import RaftRun, is_summary, read_run
 from halo_forge.results.schema import Result
+from halo_forge.store.lines import decode_judged
 from halo_forge.types import JSONObject
 
-INTERVAL_S = 2.0  # between a page's questions about changes
+INTERVAL_S = 2.0  # between two polls of a page
 _PATIENCE = 100  # a page waits this many times as long as its last update took, which limits the cost of watching
 _LONGEST_PAUSE_S = 60.0
 _KEPT_SELECTIONS = 4  # their runs stay in memory
@@ -66,7 +70,7 @@ class Site:
 
     def oldest_first(self, names: Sequence[str]) -> list[str]:
         """The names in the order in which their runs started. Raises `UnknownRun`."""
-        return sorted(names, key=lambda name: started_at(*self._paths([name])))
+        return sorted(names, key=lambda name: _started_at(*self._paths([name])))
 
     def page(self, names: Sequence[str]) -> bytes:
         """The report of one run, or of several side by side."""
@@ -97,12 +101,12 @@ class Site:
         try:
             (path,) = self._paths([name])
             if (raft := _raft_run(path)) is not None:
-                return ListedRun(name, changed_at(path), raft)
+                return ListedRun(name, _changed_at(path), raft)
             reader = self._reader(path)
             reader.update(samples=False)
             if reader.result().unfinished is not None:
                 unfinished.append(reader)
-            return ListedRun(name, changed_at(path), reader.result())
+            return ListedRun(name, _changed_at(path), reader.result())
         except (HaloForgeError, OSError) as error:
             return ListedRun(name, None, str(error))
 
@@ -157,20 +161,20 @@ class Selection:
                 others[model] = page_address(*(path.relative_to(self._catalogue.folder).as_posix() for path in ordered))
         if not others:
             return None
-        own, *later = map(started_at, paths)
+        own, *later = map(_started_at, paths)
         return Baseline(compared.baseline, own < min(later), others)
 
     def changes(self, seen: str | None) -> JSONObject:
-        """The version of the runs, and the episodes without a verdict unless that version is the one `seen`."""
+        """Answers a poll with the runs' version and, unless the page has `seen` it, the episodes without a verdict."""
         started = time.thread_time()
         results = self._results_version()
         version = _digest([results, *(reader.steps_version() for reader in self.readers)])
-        news: JSONObject = {"results": results, "version": version}
+        response: JSONObject = {"results": results, "version": version}
         if version != seen:
             self._update()
             parts = self._evidences(lambda reader, _: ResultEvidence(unjudged=reader.unjudged()))
-            news["unjudged"] = unjudged_rows(parts)
-        return {**news, "pause": _pause_after(time.thread_time() - started)}
+            response["unjudged"] = unjudged_rows(parts)
+        return {**response, "pause": _pause_after(time.thread_time() - started)}
 
     def problem(self, shown_id: str) -> JSONObject:
         """The whole texts of one problem, and of each result's samples of it."""
@@ -210,11 +214,30 @@ class Selection:
         """What `read` returns for each run and its prefix, joined by model."""
         prefixes = {reader: prefix for column in self._columns() for prefix, reader in column}
 
-        def of_result(result: Result) -> ResultEvidence:
+        def evidence(result: Result) -> ResultEvidence:
             reader = self._by_path[result.path]
             return read(reader, prefixes[reader])
 
-        return evidences_of(self._compared or self._compare(), of_result)
+        return evidences_of(self._compared or self._compare(), evidence)
+
+
+def _changed_at(result: Path) -> float:
+    """When a run last wrote one of its files, in Unix seconds."""
+    paths = [result, *(_companion_file(result, suffix) for suffix in (".run.json", ".samples.jsonl", ".steps.jsonl"))]
+    return max(path.stat().st_mtime for path in paths if path.exists())
+
+
+def _started_at(result: Path) -> float:
+    """When a run made its first sample, or else `_changed_at`. Copying or resuming a run changes its files' times."""
+    with suppress(OSError, ValueError), _companion_file(result, ".samples.jsonl").open("rb") as samples:
+        times = decode_judged(samples.readline()).times
+        if (started := times.generation_started_at or times.judging_started_at) is not None:
+            return started
+    return _changed_at(result)
+
+
+def _companion_file(result: Path, suffix: str) -> Path:
+    return result.with_name(result.name.removesuffix(".json") + suffix)
 
 
 def _digest(value: object) -> str:
@@ -222,7 +245,7 @@ def _digest(value: object) -> str:
 
 
 def _pause_after(cpu_s: float) -> float:
-    """How long a page waits after a question whose answer took this much CPU time."""
+    """How long a page waits after a request that took this much CPU time."""
     return min(_LONGEST_PAUSE_S, max(INTERVAL_S, _PATIENCE * cpu_s))
 
 
