@@ -36,6 +36,8 @@ OFF: dict[str, float] = {
     "repetition_penalty": 1.0,
 }
 """The truncations and penalties that are off by default, each with the value at which it changes nothing."""
+LLAMACPP_NAMES = {"repetition_penalty": "repeat_penalty"}  # the settings that llama.cpp and Ollama name differently
+LLAMACPP_SAMPLER_ORDER = ("penalties", "temperature", "top_k", "top_p", "min_p")
 _NOT_IN_IDENTITY = ("protocol", "tries", "needs_chat", "reuses_prompts", "offers_tools")
 
 
@@ -339,10 +341,10 @@ def split_requests(requests: Iterable[_AnyRequest], size: Callable[[], int]) -> 
             start += count
 
 
-def common_length(one: Sequence[int], other: Sequence[int]) -> int:
-    """The number of tokens with which two texts both start."""
-    differing = (at for at, pair in enumerate(zip(one, other, strict=False)) if pair[0] != pair[1])
-    return next(differing, min(len(one), len(other)))
+def common_length(first: Sequence[object], second: Sequence[object]) -> int:
+    """The length of the common prefix of two strings, or of two lists of tokens."""
+    differing = (index for index, (a, b) in enumerate(zip(first, second, strict=False)) if a != b)
+    return next(differing, min(len(first), len(second)))
 
 
 def limit_openmp_spinning() -> None:

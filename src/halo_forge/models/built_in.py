@@ -5,7 +5,6 @@ Files are stored in halo-forge's own cache. If the hub cannot be reached, a file
 
 from __future__ import annotations
 
-import hashlib
 import os
 import tempfile
 import threading
@@ -13,7 +12,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-from halo_forge._util.cache import part_directory
+from halo_forge._util.cache import file_sha256, part_directory
 from halo_forge.errors import ModelError, first_line
 from halo_forge.models.hub import progress_bar
 
@@ -117,9 +116,8 @@ def _download_and_convert(
 
 
 def _check_hash(model: BuiltInModel, file: Path) -> None:
-    with file.open("rb") as content:
-        if hashlib.file_digest(content, "sha256").hexdigest() != model.sha256:
-            raise ModelError(f"what was fetched for {model.name} is not {file.name} (its SHA-256 differs); try again")
+    if file_sha256(file) != model.sha256:
+        raise ModelError(f"what was fetched for {model.name} is not {file.name} (its SHA-256 differs); try again")
 
 
 def keep(model: BuiltInModel, file: Path) -> Path:

@@ -16,7 +16,7 @@ from datetime import datetime
 from functools import cached_property
 from typing import Any, NoReturn
 
-from halo_forge.models.base import SamplingSettings
+from halo_forge.models.base import SamplingSettings, common_length
 from halo_forge.types import JSONObject
 
 QUESTION: list[JSONObject] = [{"role": "user", "content": "a question"}]
@@ -60,8 +60,7 @@ class ChatTemplate:
         ours, theirs = (text.removeprefix(self._tokens["bos_token"]) for text in (reference, rendered))
         if ours == theirs:
             return None
-        at = next((at for at, pair in enumerate(zip(ours, theirs, strict=False)) if pair[0] != pair[1]), None)
-        at = min(len(ours), len(theirs)) if at is None else at
+        at = common_length(ours, theirs)
         return f"after {at} equal characters, it has {theirs[at : at + _SHOWN]!r} for {ours[at : at + _SHOWN]!r}"
 
     def _render(self, messages: list[JSONObject], variables: JSONObject) -> str | None:

@@ -14,7 +14,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from halo_forge.errors import ModelError
+from halo_forge.errors import ModelError, option_of
 from halo_forge.models.base import OFF, SamplingSettings
 from halo_forge.models.directories import Checkpoint, resolve
 from halo_forge.models.gguf import read_header
@@ -87,5 +87,5 @@ def _checked(name: str, value: object, model: str) -> float:
         return _NEUTRAL[name]
     lowest = _LOWEST.get(name, 0)
     if isinstance(value, bool) or not isinstance(value, int | float) or not lowest <= value <= _HIGHEST.get(name, 1e9):
-        raise ModelError(f"--sampling model: {model} has a {name} of {value!r}; give --{name.replace('_', '-')}")
+        raise ModelError(f"--sampling model: {model} has a {name} of {value!r}; give {option_of(name)}")
     return int(value) if name == "top_k" else float(f"{value:.6g}")  # llama.cpp stores 0.95 as 0.949999988

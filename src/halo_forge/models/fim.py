@@ -76,7 +76,7 @@ def choose(engine: object, model: str) -> str:
     Raises:
         ModelError: there is none, there are several, or the tokens cannot be seen.
     """
-    known = _known(engine, [token for name in TEMPLATES for token in tokens_of(name)])
+    known = known_tokens(engine, [token for name in TEMPLATES for token in tokens_of(name)])
     if known is None:
         advice = f"give {_OPTION} with one of {', '.join(TEMPLATES)}"
         raise ModelError(f"the server or engine of {model} does not report its tokens; {advice}")
@@ -92,9 +92,10 @@ def choose(engine: object, model: str) -> str:
 def missing_tokens(engine: object, template: str) -> list[str]:
     """The tokens of a template that the model is known to lack."""
     tokens = tokens_of(template)
-    known = _known(engine, tokens)
+    known = known_tokens(engine, tokens)
     return [] if known is None else [token for token in tokens if token not in known]
 
 
-def _known(engine: object, tokens: Sequence[str]) -> Collection[str] | None:
+def known_tokens(engine: object, tokens: Sequence[str]) -> Collection[str] | None:
+    """Those of `tokens` that are in the vocabulary of an engine's model; ``None`` if the engine cannot tell."""
     return engine.known_tokens(list(dict.fromkeys(tokens))) if isinstance(engine, KnowsTokens) else None

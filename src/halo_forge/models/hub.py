@@ -15,8 +15,9 @@ from halo_forge.models.hub_gguf import Files, HubGGUF, choices, models_among, si
 
 _FILES = ["*.json", "*.jinja", "*.txt", "*.model", "*.safetensors"]
 _OTHER_FORMATS = ["original/*", "metal/*"]  # a second copy of the weights, for other programs
-_MISTRALS_FORMAT = ["consolidated*"]  # usually a second copy of the weights, but a few models have no others
-_OLD_FILES = ["*.bin"]
+# Mistral's own format is usually a second copy too, but a few models have no other weights.
+_FIRST_CHOICE = {"allow_patterns": _FILES, "ignore_patterns": [*_OTHER_FORMATS, "consolidated*"]}
+_IF_NO_SAFETENSORS = {"allow_patterns": [*_FILES, "*.bin"], "ignore_patterns": _OTHER_FORMATS}
 _WEIGHTS = (".safetensors", ".bin")
 _TIMEOUT_S = 20
 
@@ -171,12 +172,10 @@ def fetch(hub_id: str) -> Path:
 
     refuse_gguf_repository(hub_id)
     mention_leftovers(hub_id)
-    unused = [*_OTHER_FORMATS, *_MISTRALS_FORMAT]
     with _errors(hub_id):
-        path = Path(snapshot_download(hub_id, allow_patterns=_FILES, ignore_patterns=unused))
+        path = Path(snapshot_download(hub_id, **_FIRST_CHOICE))
         if not any(path.glob("*.safetensors")):
-            patterns = [*_FILES, *_OLD_FILES]
-            path = Path(snapshot_download(hub_id, allow_patterns=patterns, ignore_patterns=_OTHER_FORMATS))
+            path = Path(snapshot_download(hub_id, **_IF_NO_SAFETENSORS))
     if not any(file.suffix in _WEIGHTS for file in path.glob("*")):
         raise ModelError(f"model '{hub_id}' has no weights ({' or '.join(_WEIGHTS)}) in its top folder; name another")
     return path
@@ -214,16 +213,16 @@ def missing_bytes(hub_id: str) -> int:
     from huggingface_hub import snapshot_download
     from huggingface_hub.errors import DryRunError, LocalEntryNotFoundError
 
-    def listed(patterns: list[str], unused: list[str]) -> list[Any]:
-        chosen = {"allow_patterns": patterns, "ignore_patterns": unused}
-        return list(snapshot_download(hub_id, **chosen, dry_run=True, tqdm_class=progress_bar(lambda done: None, None)))
+    def listed(patterns: dict[str, list[str]]) -> list[Any]:
+        silent_bar = progress_bar(lambda done: None, None)
+        return list(snapshot_download(hub_id, **patterns, dry_run=True, tqdm_class=silent_bar))
 
     refuse_gguf_repository(hub_id)
     with _errors(hub_id):
         try:
-            files = listed(_FILES, [*_OTHER_FORMATS, *_MISTRALS_FORMAT])
+            files = listed(_FIRST_CHOICE)
             if not any(file.filename.endswith(".safetensors") for file in files):
-                files = listed([*_FILES, *_OLD_FILES], _OTHER_FORMATS)
+                files = listed(_IF_NO_SAFETENSORS)
         except DryRunError as error:
             if any(model.hub_id == hub_id for model in cached()):
                 return 0

@@ -27,6 +27,16 @@ def encodable(value: Any) -> Any:
     return json.loads(_SURROGATE.sub("\ufffd", json.dumps(value, ensure_ascii=False)), parse_constant=str)
 
 
+def as_object(value: object) -> JSONObject:
+    """`value` if it is a JSON object, or else an empty one. A server may send anything in any field."""
+    return value if isinstance(value, dict) else {}
+
+
+def as_objects(value: object) -> list[JSONObject]:
+    """The JSON objects in `value` if it is a list, or else none."""
+    return [item for item in value if isinstance(item, dict)] if isinstance(value, list) else []
+
+
 @dataclass(frozen=True, slots=True)
 class Tool:
     """A function that the model may call. `parameters` is the JSON schema of its arguments."""

@@ -63,7 +63,9 @@ def prompt_choice(engine: object) -> PromptChoice | None:
     return getattr(engine, "prompt_choice", None)
 
 
-def choose(settings: SamplingSettings, by_template: PromptChoice, evidence: Callable[[], PromptChoice]) -> PromptChoice:
+def choose(
+    settings: SamplingSettings, by_template: PromptChoice, evidence: Callable[[], PromptChoice] | None = None
+) -> PromptChoice:
     """The prompts for a model. The user's choice comes first.
 
     Args:
@@ -80,7 +82,10 @@ def choose(settings: SamplingSettings, by_template: PromptChoice, evidence: Call
     if settings.prompt_style is not PromptStyle.AUTO:
         is_protocols = protocol is not None and protocol.prompt_style is style
         return PromptChoice(style, "the protocol has them" if is_protocols else "--prompt-style asks for them")
-    if style is PromptStyle.COMPLETION or (found := evidence()).style is style:
+    if style is PromptStyle.COMPLETION or evidence is None:
+        return by_template
+    found = evidence()
+    if found.style is style:
         return by_template
     if (option := prompting.option_for_chat(settings)) is not None:
         reason, advice = f"{option} needs them", "a chat model would do better"

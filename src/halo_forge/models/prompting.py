@@ -25,11 +25,10 @@ def style_of(settings: SamplingSettings, model_style: PromptStyle) -> PromptStyl
     """The prompt style that the user chose, or else the model's own."""
     style = model_style if settings.prompt_style is PromptStyle.AUTO else settings.prompt_style
     protocol = settings.protocol
+    option = option_for_chat(settings) if style is PromptStyle.COMPLETION else None
     if protocol is not None and protocol.prompt_style is PromptStyle.CHAT and model_style is PromptStyle.COMPLETION:
-        raise ModelError(
-            f"--protocol {protocol.name} needs chat prompts, and this model gets completion prompts; leave it out"
-        )
-    if style is PromptStyle.COMPLETION and (option := option_for_chat(settings)) is not None:
+        option = f"--protocol {protocol.name}"
+    if option is not None:
         raise ModelError(f"{option} needs chat prompts, and this model gets completion prompts; leave it out")
     return style
 

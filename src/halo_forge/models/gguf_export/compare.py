@@ -10,11 +10,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import closing
 from dataclasses import dataclass
-from itertools import takewhile
-from operator import eq
 from pathlib import Path
 
 from halo_forge.errors import ModelError
+from halo_forge.models.base import common_length
 from halo_forge.models.gguf import read_header
 from halo_forge.models.llamacpp.build import RunningModel
 from halo_forge.models.llamacpp.library import PROBE, LoadedModel
@@ -82,7 +81,7 @@ def compare_prompts(gguf: Path, model: PromptTokenizer) -> PromptComparison:
             if not _ends_at(file, token):
                 what = f"end token: the model stops at {model.token_text(token)!r}, and the file does not"
                 (differences if token == model.eos_token_id else remarks).append(what)
-        added = _tokens(file, "x")[: -len(file.tokenize("x"))]
+        added = file.prompt_tokens("x")[: -len(file.tokenize("x"))]
     return PromptComparison(tuple(differences), tuple(remarks), "".join(map(model.token_text, added)))
 
 
@@ -92,7 +91,7 @@ def _prompt_difference(
     if model.style is not PromptStyle.CHAT:
         if has_template and not model.can_chat:
             return "the file has one, and the model has none"
-        return _difference(model, model.encode_text("def f():"), _tokens(file, "def f():"), file, "a text")
+        return _difference(model, model.encode_text("def f():"), file.prompt_tokens("def f():"), file, "a text")
     if not has_template:
         return "the model has one, and the file has none"
     for name, prompt in accepted_conversations(model):
@@ -100,7 +99,7 @@ def _prompt_difference(
             text = file.render(prompt.message_dicts(), variables, name)
         except ModelError as error:
             return f"in the file, {error}"
-        if (found := _difference(model, model.encode(prompt), _tokens(file, text), file, name)) is not None:
+        if (found := _difference(model, model.encode(prompt), file.prompt_tokens(text), file, name)) is not None:
             return found
     return None
 
@@ -111,16 +110,10 @@ def _difference(
     """Where the tokens of two prompts start to differ; ``None`` if they are equal."""
     if trained == given:
         return None
-    same = sum(takewhile(bool, map(eq, trained, given)))
+    same = common_length(trained, given)
     ours = "".join(map(model.token_text, trained[same:]))
     theirs = file.post("/detokenize", {"tokens": given[same:]}).json()["content"]
     return f"for {about}, after {same} equal tokens the model gets {ours[:_SHOWN]!r} and the file {theirs[:_SHOWN]!r}"
-
-
-def _tokens(file: RunningModel, prompt: str) -> list[int]:
-    """The tokens that the model gets for a prompt, including any that llama.cpp adds."""
-    answer = file.post("/tokenize", {"content": prompt, "parse_special": True, "add_special": True})
-    return list(answer.raise_for_status().json()["tokens"])
 
 
 def _ends_at(file: RunningModel, token: int) -> bool:

@@ -43,6 +43,8 @@ from typing import Any
 from halo_forge.errors import Cancelled, EngineError, ModelError, NoToolCalls, TemplateRefused
 from halo_forge.models import fim, negligible_tokens, prompting, token_healing
 from halo_forge.models.base import (
+    LLAMACPP_NAMES,
+    LLAMACPP_SAMPLER_ORDER,
     OFF,
     Capabilities,
     ModelInfo,
@@ -64,7 +66,6 @@ from halo_forge.models.request_pool import ThreadRequestPool
 from halo_forge.types import JSONObject, PromptStyle, thinking
 
 _SLOTS, _GPU_SLOTS = 16, 64
-_LLAMA_CPP_NAMES = {"repetition_penalty": "repeat_penalty"}  # of settings that llama.cpp calls differently
 _SAMPLES_PER_REQUEST = 4  # they share the processing of their prompt
 _CACHE_SHARE = 0.25  # of the machine's memory, for the keys and values of all slots
 _GPU_CACHE_SHARE = 0.5  # of the GPUs' memory that the weights leave free
@@ -372,10 +373,10 @@ def _generate(
 def sampler_fields(settings: SamplingSettings) -> JSONObject:
     """The request's fields for llama.cpp's samplers. Only those that are listed are applied, in their order."""
     return {
-        "samplers": ["penalties", "temperature", "top_k", "top_p", "min_p"],
+        "samplers": list(LLAMACPP_SAMPLER_ORDER),
         "temperature": settings.temperature,
         "top_p": settings.top_p,
-        **{_LLAMA_CPP_NAMES.get(name, name): value for name, value in (OFF | settings.in_use(OFF)).items()},
+        **{LLAMACPP_NAMES.get(name, name): value for name, value in (OFF | settings.in_use(OFF)).items()},
         **negligible_tokens.dropped_first(settings, penalties=True),
     }
 

@@ -98,18 +98,15 @@ class LlamaOptions:
     @property
     def shown(self) -> str:
         """The options that affect the model's output, as a suffix for the engine version: ``, cache_type=q8_0``."""
-        parts = []
-        if self.context is not None:
-            parts.append(f", context={self.context}")
-        if self.cache_type not in (None, "f16"):
-            parts.append(f", cache_type={self.cache_type}")
-        if self.flash_attention is not None:
-            parts.append(f", flash_attention={'on' if self.flash_attention else 'off'}")
-        if self.ubatch_size is not None:
-            parts.append(f", ubatch_size={self.ubatch_size}")
-        if self.template is not None:
-            parts.append(f", chat_template={hashlib.sha256(self.template.encode()).hexdigest()[:8]}")
-        return "".join(parts)
+        template = self.template
+        values = {
+            "context": self.context,
+            "cache_type": None if self.cache_type == "f16" else self.cache_type,
+            "flash_attention": {True: "on", False: "off", None: None}[self.flash_attention],
+            "ubatch_size": self.ubatch_size,
+            "chat_template": None if template is None else hashlib.sha256(template.encode()).hexdigest()[:8],
+        }
+        return "".join(f", {name}={value}" for name, value in values.items() if value is not None)
 
     def for_long_prompts(self) -> LlamaOptions:
         """The options for long conversations on a CPU, whose defaults give up what makes a seed fix a text.

@@ -31,7 +31,7 @@ class GgufPrompts:
         self._settings = settings
         self._template = gguf_template(header, options.template or header.chat_template or "")
         if options.chat_template is not None:  # whoever gives a template wants it used
-            choice = choose(settings, WITH_TEMPLATE, lambda: WITH_TEMPLATE)
+            choice = choose(settings, WITH_TEMPLATE)
         else:
             by_template = WITH_TEMPLATE if header.has_chat_template else WITHOUT_TEMPLATE
             choice = choose(settings, by_template, partial(gguf_evidence, path, header, self._template))

@@ -11,25 +11,19 @@ from collections import defaultdict
 from dataclasses import dataclass, field
 from typing import Any
 
+from halo_forge.models.messages import as_object
 from halo_forge.models.remote.failures import AnswerFailed, count_in, reports_loop
 from halo_forge.models.remote.token_counts import read_usage
 from halo_forge.models.remote.tool_calls import CallReader
 from halo_forge.models.wire import anthropic, responses
-from halo_forge.models.wire.chat import EchoReader
+from halo_forge.models.wire.chat import THINKING_BLOCK_FIELDS, EchoReader
 from halo_forge.types import JSONObject
 
 # The finish reasons which say that the model tried to call a tool.
 BROKEN_CALLS = ("malformed_function_call", "function_call_filter", "unexpected_tool_call", "schema_enforcement_failed")
 _NATIVE_FAILURE = re.compile("error|abort|cancel|timeout|insufficient", re.IGNORECASE)
 # A server may have the same reasoning in several of these.
-_REASONING_FIELDS = (
-    "reasoning_content",
-    "reasoning",
-    "reasoning_text",
-    "thinking",
-    "reasoning_details",
-    "thinking_blocks",
-)
+_REASONING_FIELDS = ("reasoning_content", "reasoning", "reasoning_text", "thinking", *THINKING_BLOCK_FIELDS)
 _THINKING_PARTS = ("thinking", "reasoning")
 LOOPED = "repetition"  # the finish reason of an answer that was aborted because it repeats one token
 _LOOP_TOKENS = 30  # equal tokens in a row, after which older versions of Ollama end a reply without an error
@@ -88,7 +82,7 @@ class Received:
         """Read what all APIs but Messages have beside their answers."""
         self.model = event.get("model") or self.model
         self.provider = event.get("provider") or self.provider
-        self.usage = _object(event.get("usage")) or self.usage
+        self.usage = as_object(event.get("usage")) or self.usage
 
 
 class ApiReader:
@@ -161,7 +155,7 @@ class CompletionsReader(ApiReader):
 
     @staticmethod
     def _read_choice(choice: JSONObject, pieces: Pieces) -> None:
-        pieces.add(_object(choice.get("delta") or choice.get("message") or choice))
+        pieces.add(as_object(choice.get("delta") or choice.get("message") or choice))
         if isinstance(ids := choice.get("token_ids"), list) and all(type(one) is int for one in ids):
             pieces.token_ids = [] if pieces.token_ids is None else pieces.token_ids
             pieces.token_ids += ids
@@ -182,7 +176,7 @@ class ResponsesReader(ApiReader):
 
     def read(self, event: JSONObject) -> None:
         if event.get("type") == _ITEM_EVENT:
-            self._streamed_items += (_object(event.get("item")),)
+            self._streamed_items += (as_object(event.get("item")),)
         response = _unwrapped(event)
         self._received.add_envelope(response)
         if "output" in response:
@@ -190,14 +184,14 @@ class ResponsesReader(ApiReader):
 
     def _read_response(self, response: JSONObject, pieces: Pieces) -> None:
         listed = response["output"] if isinstance(response["output"], list) else ()
-        items = tuple(map(_object, listed)) or self._streamed_items  # some gateways do not repeat them at the end
+        items = tuple(map(as_object, listed)) or self._streamed_items  # some gateways do not repeat them at the end
         pieces.other_echo = responses.echo_of(items)
         for item in items:
             if item.get("type") == "reasoning":
                 pieces.add({"reasoning": item.get("content") or item.get("summary")})
             else:
                 pieces.add(item)
-        pieces.reason = _object(response.get("incomplete_details")).get("reason") or response.get("status")
+        pieces.reason = as_object(response.get("incomplete_details")).get("reason") or response.get("status")
         if pieces.reason == "completed" and (read_usage(self._received.usage).completion or 0) >= self._max_tokens:
             pieces.reason = "max_output_tokens"  # llama-server and Ollama call every response complete
 
@@ -211,7 +205,9 @@ class OllamaReader(ApiReader):
     def read(self, event: JSONObject) -> None:
         self._received.add_envelope(event)
         pieces = self._received.answers[0]
-        pieces.add(_object(event.get("message")) or {"text": event.get("response"), "thinking": event.get("thinking")})
+        pieces.add(
+            as_object(event.get("message")) or {"text": event.get("response"), "thinking": event.get("thinking")}
+        )
         pieces.reason = event.get("done_reason") or ("stop" if event["done"] else None)
         if event["done"]:
             counts = {"prompt_tokens": event.get("prompt_eval_count"), "completion_tokens": event.get("eval_count")}
@@ -230,17 +226,17 @@ def delta_of(event: JSONObject) -> JSONObject:
     if kind == "response.reasoning_text.delta":
         return {"reasoning": delta}
     if kind == "content_block_delta":  # of Messages, with the field ``text`` or ``thinking``
-        return _object(delta)
+        return as_object(delta)
     if event.get("done") is False:  # Ollama's
-        return _object(event.get("message"))
+        return as_object(event.get("message"))
     choices = event.get("choices")
-    choice = _object(choices[0]) if isinstance(choices, list) and choices else {}
-    return {} if choice.get("finish_reason") else _object(choice.get("delta"))  # after the last one come the counts
+    choice = as_object(choices[0]) if isinstance(choices, list) and choices else {}
+    return {} if choice.get("finish_reason") else as_object(choice.get("delta"))  # after the last one come the counts
 
 
 def _unwrapped(event: JSONObject) -> JSONObject:
     """The response in the last event of a Responses stream, or else the event itself."""
-    return _object(event.get("response")) if event.get("type") in _LAST_RESPONSE_EVENTS else event
+    return as_object(event.get("response")) if event.get("type") in _LAST_RESPONSE_EVENTS else event
 
 
 def _split_content(content: object) -> tuple[str, str]:
@@ -257,7 +253,3 @@ def _split_content(content: object) -> tuple[str, str]:
         else:
             text += part_text
     return thoughts, text
-
-
-def _object(value: object) -> JSONObject:
-    return value if isinstance(value, dict) else {}

@@ -150,12 +150,10 @@ class OpenAIEngine:
 
     @property
     def omitted_settings(self) -> tuple[str, ...]:
-        """The sampling settings that the server refused, so that its own defaults apply."""
         return self._asker.format.omitted
 
     @property
     def outage_s(self) -> float | None:
-        """For how long the server has been down; ``None`` while it works."""
         return self._client.outage_s
 
     @property
@@ -247,10 +245,7 @@ def default_sampling(address: Address, key: str | None) -> dict[str, float] | No
 
 
 def _ask_with_short_retries(address: Address, key: str | None, ask: Callable[[ServerClient], Awaitable[T]]) -> T:
-    """Call `ask` with a client that retries briefly, so that an unreachable server is reported soon.
-
-    The retries are enough for a server that is just starting.
-    """
+    """Call `ask` with a client that retries briefly: a starting server gets time, and a dead one is reported soon."""
 
     async def asked() -> T:
         client = ServerClient(

@@ -15,6 +15,7 @@ from typing import Any
 import httpx
 
 from halo_forge.errors import EngineError
+from halo_forge.models.messages import as_object, as_objects
 from halo_forge.types import JSONObject
 
 _MAX_MESSAGE_CHARS = 300  # characters of a server's message
@@ -177,9 +178,8 @@ def reported_error(event: JSONObject) -> JSONObject | None:
     """The part of a reply with HTTP status 200, or of one event of a stream, that reports an error under ``error``."""
     if event.get("type") == "error" and "error" not in event:  # the Responses API
         return {"error": event}
-    choices = event.get("choices")
-    parts = (event, event.get("response"), *(choices if isinstance(choices, list) else ()))
-    return next((part for part in parts if isinstance(part, dict) and part.get("error")), None)
+    parts = (event, as_object(event.get("response")), *as_objects(event.get("choices")))
+    return next((part for part in parts if part.get("error")), None)
 
 
 def reports_loop(event: JSONObject | None) -> bool:
@@ -205,8 +205,7 @@ def failure(response: httpx.Response, content: JSONObject | None, key: str | Non
     Args:
         content: the body; for HTTP status 200, its `reported_error`.
     """
-    details = None if content is None else content.get("error")
-    details = details if isinstance(details, dict) else {}
+    details = as_object(as_object(content).get("error"))
     status = response.status_code
     if response.is_success:  # gateways and streams report an error this way, with the HTTP status as its code
         status = details["code"] if type(details.get("code")) is int else httpx.codes.BAD_GATEWAY
@@ -269,8 +268,8 @@ def _message(response: httpx.Response, content: JSONObject | None) -> str:
     error: Any = content
     provider_messages = []
     while isinstance(error, dict):  # the message may be nested several objects deep
-        metadata = error.get("metadata")
-        provider_messages += [metadata["raw"]] if isinstance(metadata, dict) and "raw" in metadata else []  # OpenRouter
+        if "raw" in as_object(error.get("metadata")):  # OpenRouter passes on its provider's message
+            provider_messages.append(error["metadata"]["raw"])
         error = next((error[key] for key in ("error", "message", "detail") if error.get(key)), None)
     if error is not None:
         return one_line(" ".join(map(str, [error, *provider_messages])))

@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import Any
 
 from halo_forge.models.gguf import part_names
+from halo_forge.models.messages import as_objects
 from halo_forge.models.remote.http import ServerClient
 from halo_forge.models.remote.server_kinds import LLAMACPP, SGLANG, VLLM, ServedModel
 from halo_forge.types import JSONObject
@@ -122,9 +123,9 @@ async def _continuation(client: ServerClient, model: ServedModel) -> _Steps:
 
 
 async def _ollama_digest(client: ServerClient, name: str) -> str | None:
-    listed = (await client.look_up(f"{client.root}/api/tags")).get("models")
-    for model in listed if isinstance(listed, list) else ():
-        if isinstance(model, dict) and model.get("name") in (name, f"{name}:latest") and model.get("digest"):
+    tags = await client.look_up(f"{client.root}/api/tags")
+    for model in as_objects(tags.get("models")):
+        if model.get("name") in (name, f"{name}:latest") and model.get("digest"):
             return str(model["digest"])
     return None
 

@@ -159,7 +159,7 @@ class ServerClient:
         failures_alone = 0  # while other requests were answered
         while True:
             try:
-                answer = await self._send(url, body, self._headers(as_anthropic=as_anthropic), reader())
+                return await self.request_once(url, body, reader(), as_anthropic=as_anthropic)
             except TransientError as error:
                 if on_failure is not None:
                     await on_failure(error)
@@ -186,11 +186,10 @@ class ServerClient:
                     self._warned_at = time.monotonic()  # no further warning until the server answers again
                     _log.warning("the server at %s fails (%s); trying again", self.base, error)
                 await asyncio.sleep(error.retry_after_s + retry.delay_s(failures))
-            else:
-                self._last_answer = self._last_event = time.monotonic()
-                return answer
 
-    async def request_once(self, url: str, body: JSONObject, reader: Reader[T], *, as_anthropic: bool = False) -> T:
+    async def request_once(
+        self, url: str, body: JSONObject | None, reader: Reader[T], *, as_anthropic: bool = False
+    ) -> T:
         """Like `request`, but with one attempt. Raises `RequestRejected` or `TransientError`."""
         answer = await self._send(url, body, self._headers(as_anthropic=as_anthropic), reader)
         self._last_answer = self._last_event = time.monotonic()

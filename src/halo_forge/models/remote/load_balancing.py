@@ -25,7 +25,7 @@ from halo_forge.models.base import (
     outage_s,
     split_requests,
 )
-from halo_forge.models.fim import KnowsTokens
+from halo_forge.models.fim import known_tokens
 from halo_forge.models.messages import NOTHING_YET, Reply, Request
 from halo_forge.models.prompt_style import PromptChoice, prompt_choice
 from halo_forge.models.remote.address import Address
@@ -67,8 +67,7 @@ class SeveralServers:
         return prompt_choice(self._engines[0])
 
     def known_tokens(self, texts: Sequence[str]) -> Collection[str] | None:
-        first = self._engines[0]
-        return first.known_tokens(texts) if isinstance(first, KnowsTokens) else None
+        return known_tokens(self._engines[0], texts)
 
     def fingerprint(self) -> JSONObject:
         """The first server's fingerprint. Raises `ModelError` if another server has other weights."""
@@ -81,7 +80,6 @@ class SeveralServers:
 
     @property
     def omitted_settings(self) -> tuple[str, ...]:
-        """The sampling settings that are left out of requests, because a server refused them."""
         return tuple(dict.fromkeys(name for engine in self._engines for name in omitted_settings(engine)))
 
     @property
@@ -98,11 +96,9 @@ class SeveralServers:
         return replace(each[0], lanes=sum(one.lanes for one in each), context=context, tells_context_later=later)
 
     def reply(self, requests: Iterable[Request], cancel: threading.Event) -> Iterator[Reply]:
-        """Yield the replies to `requests`, from whichever servers answer."""
         yield from _Dispatcher(self._engines, requests, cancel).samples()
 
     def close(self) -> None:
-        """Close the engines of all servers."""
         for engine in self._engines:
             engine.close()
 

@@ -18,6 +18,7 @@ from halo_forge.models import fim
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.chat_template import OTHER_RENDERING, QUESTION, ChatTemplate, thinking_in_effect
 from halo_forge.models.gguf import read_header
+from halo_forge.models.messages import as_object
 from halo_forge.models.prompt_style import (
     WITH_TEMPLATE,
     WITHOUT_TEMPLATE,
@@ -62,7 +63,7 @@ async def find_prompts(client: ServerClient, model: ServedModel, settings: Sampl
     by_template = await _of_vllm(client, model) if model.kind is VLLM else _UNKNOWN
     if by_template.style is PromptStyle.COMPLETION and settings.prompt_style is PromptStyle.CHAT:
         by_template = _UNKNOWN  # the server will refuse the first request in its own words
-    return ServedPrompts(replace(choose(settings, by_template, lambda: by_template), thinking=settings.thinking))
+    return ServedPrompts(replace(choose(settings, by_template), thinking=settings.thinking))
 
 
 async def _of_llama_server(
@@ -117,15 +118,14 @@ async def _of_ollama(client: ServerClient, model: ServedModel, settings: Samplin
     shown = await client.look_up(f"{client.root}/api/show", {"model": model.name})
     template, capabilities = shown.get("template"), shown.get("capabilities")
     if not isinstance(template, str) or not isinstance(capabilities, list):
-        return replace(choose(settings, _UNKNOWN, lambda: _UNKNOWN), thinking=settings.thinking)
+        return replace(choose(settings, _UNKNOWN), thinking=settings.thinking)
     chats = (
         bool(_NOT_OF_A_CHAT.sub("", template))
         or _BUILT_IN_TEMPLATE.search(str(shown.get("modelfile"))) is not None
         or any(name in capabilities for name in _OF_CHAT_MODELS)
     )
     bare = PromptChoice(PromptStyle.COMPLETION, "Ollama has no chat template for it")
-    metadata = shown.get("model_info")
-    trained = described_choice(metadata) if isinstance(metadata, dict) else None
+    trained = described_choice(as_object(shown.get("model_info")))
     choice = choose(settings, WITH_TEMPLATE, lambda: (trained or WITH_TEMPLATE) if chats else bare)
     # Ollama lets every model think that can, whatever the model's own template does by default.
     by_default = True if "thinking" in capabilities and settings.reasoning_effort is None else None
@@ -147,9 +147,7 @@ async def known_tokens(client: ServerClient, model: ServedModel, texts: Sequence
     """Those of `texts` that are single tokens of a server's model; ``None`` if the server does not show its tokens."""
     if model.kind is OLLAMA:
         shown = await client.look_up(f"{client.root}/api/show", {"model": model.name, "verbose": True})
-        tokens = (
-            metadata.get("tokenizer.ggml.tokens") if isinstance(metadata := shown.get("model_info"), dict) else None
-        )
+        tokens = as_object(shown.get("model_info")).get("tokenizer.ggml.tokens")
         return fim.in_vocabulary(texts, set(map(str, tokens))) if isinstance(tokens, list) and tokens else None
     if model.kind not in (LLAMACPP, VLLM):
         return None

@@ -15,12 +15,7 @@ from dataclasses import dataclass, field, replace
 
 from halo_forge.models.messages import ToolCall
 from halo_forge.models.remote.api_readers import BROKEN_CALLS, LOOPED, READERS, Pieces, Received, delta_of
-from halo_forge.models.remote.failures import (
-    AnswerFailed,
-    EmptyAnswer,
-    one_line,
-    reports_server_fault,
-)
+from halo_forge.models.remote.failures import AnswerFailed, EmptyAnswer, one_line, reports_server_fault
 from halo_forge.models.remote.token_counts import read_timings, read_usage
 from halo_forge.models.remote.tool_calls import UNPARSED_CALL
 from halo_forge.types import FinishReason, JSONObject
@@ -95,7 +90,6 @@ class ReplyReader:
         self._readers = [reader(self._received, max_tokens) for reader in READERS]
 
     def feed(self, event: JSONObject) -> None:
-        """Parse one JSON object from the server: the next event of a streamed reply, or a whole unstreamed reply."""
         if self._ends_here is not None and (delta := delta_of(event)):
             self._streamed.add(delta)
             self._timings = event.get("timings")

@@ -194,9 +194,8 @@ class Asker:
         while (echo := form.echo.after(rejected, request.prompt, self._accepted_echo)) is not None:
             form = replace(form, echo=echo)
             try:
-                choices = await self._within_context(
-                    request, form, RefusalTest(partial(self._answers_control, request))
-                )
+                test = RefusalTest(partial(self._answers_control, request))
+                choices = await self._within_context(request, form, test)
             except RequestRejected as again:
                 rejected = again
                 continue

@@ -4,14 +4,12 @@ from __future__ import annotations
 
 from enum import Enum, auto
 
-from halo_forge.errors import ModelError
+from halo_forge.errors import ModelError, option_of
 from halo_forge.models import fim, negligible_tokens
-from halo_forge.models.base import OFF, SamplingSettings
+from halo_forge.models.base import LLAMACPP_NAMES, LLAMACPP_SAMPLER_ORDER, OFF, SamplingSettings
 from halo_forge.models.remote.server_kinds import LLAMACPP, OLLAMA, SGLANG, VLLM, Api, ServedModel
 from halo_forge.types import JSONObject
 
-_LLAMACPP_NAMES = {"repetition_penalty": "repeat_penalty"}  # Ollama's too
-_LLAMACPP_ORDER = ["penalties", "temperature", "top_k", "top_p", "min_p"]
 _LONG_CONTEXT = 131_072
 _MIN_THINK_BUDGET = 1024  # tokens of thinking; Anthropic takes no fewer
 
@@ -41,7 +39,7 @@ class ThinkingField(Enum):
 def optional_fields(model: ServedModel, api: Api, settings: SamplingSettings, thinking: ThinkingField) -> JSONObject:
     """The request fields that may be dropped if the server rejects them."""
     kind, left = model.kind, settings.left_to_server or ()
-    unsent = {*left, *(_LLAMACPP_NAMES.get(name) for name in left), *(["samplers"] if left else [])}
+    unsent = {*left, *(LLAMACPP_NAMES.get(name) for name in left), *(["samplers"] if left else [])}
     fields = {
         name: value
         for name, value in kind.extra_fields.items()
@@ -58,7 +56,7 @@ def optional_fields(model: ServedModel, api: Api, settings: SamplingSettings, th
         fields["skip_special_tokens"] = False
     if settings.fim_template is not None and api.is_ollamas:
         # Ollama 0.24 penalises repeated tokens by default, and the code in a gap repeats the names around it.
-        fields["options"] = {_LLAMACPP_NAMES.get(name, name): off for name, off in OFF.items() if name not in left}
+        fields["options"] = {LLAMACPP_NAMES.get(name, name): off for name, off in OFF.items() if name not in left}
     if settings.stop_after_code and kind is LLAMACPP:
         fields["timings_per_token"] = True  # a stream that is closed never gets the counts at its end
     if settings.reuses_prompts and (api is Api.MESSAGES or model.is_openrouter):
@@ -93,7 +91,7 @@ def chosen_fields(model: ServedModel, api: Api, settings: SamplingSettings) -> d
     """
     chosen: dict[str, JSONObject] = {}
     for name, value in settings.in_use(OFF).items():
-        chosen[f"--{name.replace('_', '-')}"] = _sampler_fields(model, api, name, value)
+        chosen[option_of(name)] = _sampler_fields(model, api, name, value)
     if settings.thinking is not None and model.kind.renders_template:
         chosen["--thinking"] = {"chat_template_kwargs": settings.template_arguments}
     elif settings.thinking is not None and api.is_ollamas:
@@ -108,19 +106,19 @@ def chosen_fields(model: ServedModel, api: Api, settings: SamplingSettings) -> d
 def _sampler_fields(model: ServedModel, api: Api, name: str, value: float) -> JSONObject:
     if model.kind is OLLAMA and not api.is_ollamas and name != "presence_penalty":
         raise ModelError(
-            f"Ollama ignores --{name.replace('_', '-')} at /v1, and its own interface (/api) cannot be reached; "
+            f"Ollama ignores {option_of(name)} at /v1, and its own interface (/api) cannot be reached; "
             "leave it out, or give the address of Ollama itself"
         )
     if api is Api.MESSAGES and name != "top_k":
         raise ModelError(
-            f"the Messages API has no --{name.replace('_', '-')}; leave it out, or end the address in {Api.CHAT.value}"
+            f"the Messages API has no {option_of(name)}; leave it out, or end the address in {Api.CHAT.value}"
         )
     if model.kind is not LLAMACPP and not api.is_ollamas:
         return {name: value}
-    fields: JSONObject = {_LLAMACPP_NAMES.get(name, name): value}
+    fields: JSONObject = {LLAMACPP_NAMES.get(name, name): value}
     if name.endswith("_penalty"):
         fields["repeat_last_n"] = model.context or _LONG_CONTEXT  # by default only the last 64 tokens
-    return {"options": fields} if api.is_ollamas else {**fields, "samplers": _LLAMACPP_ORDER}
+    return {"options": fields} if api.is_ollamas else {**fields, "samplers": list(LLAMACPP_SAMPLER_ORDER)}
 
 
 def _effort_fields(model: ServedModel, api: Api, effort: str) -> JSONObject:

@@ -108,6 +108,4 @@ class ServedModel:
     template: ChatTemplate | None = None  # `chat_template`, with the special tokens that it may print
     file: Path | None = None  # the GGUF file of a llama-server on this machine
     facts: Mapping[str, object] = field(default_factory=dict)  # what the server lists about the weights themselves
-    template_defaults: Mapping[str, object] = field(
-        default_factory=dict
-    )  # see `halo_forge.models.remote.prompts.ServedPrompts`
+    template_defaults: Mapping[str, object] = field(default_factory=dict)  # see `prompts.ServedPrompts`

@@ -20,9 +20,10 @@ from typing import Any
 from urllib.parse import quote
 
 from halo_forge.errors import EngineError, ModelError, did_you_mean
-from halo_forge.models.base import SamplingSettings
+from halo_forge.models.base import LLAMACPP_NAMES, OFF, SamplingSettings
 from halo_forge.models.chat_template import ChatTemplate
 from halo_forge.models.gguf import file_size
+from halo_forge.models.messages import as_object, as_objects
 from halo_forge.models.remote.address import API_KEY, Address
 from halo_forge.models.remote.failures import RequestRejected, count_in
 from halo_forge.models.remote.http import ANTHROPIC_HOST, ServerClient
@@ -44,14 +45,6 @@ _MAX_HEADER_BYTES = 32 * 2**20  # of a GGUF file, with its vocabulary
 _OPENROUTER_HOST = "openrouter.ai"
 _OLLAMA_FREES_ITS_SLOT = (0, 33)  # the first version that does so after an error of its parser
 _UNLOAD_POLLS, _UNLOAD_POLL_S = 100, 0.1
-_LLAMACPP_DEFAULTS = {
-    "temperature": "temperature",
-    "top_p": "top_p",
-    "top_k": "top_k",
-    "min_p": "min_p",
-    "presence_penalty": "presence_penalty",
-    "repetition_penalty": "repeat_penalty",
-}
 
 
 def accepted_settings(settings: SamplingSettings, style: PromptStyle, model: ServedModel) -> SamplingSettings:
@@ -121,11 +114,9 @@ async def find_served_model(
 
 async def default_sampling(client: ServerClient, address: Address) -> dict[str, float] | None:
     """The sampling settings that llama-server applies by default; ``None`` for other servers."""
-    params = (await _props(client, address.model)).get("default_generation_settings")
-    params = params.get("params", params) if isinstance(params, dict) else None
-    if not isinstance(params, dict):
-        return None
-    values = {setting: params.get(name) for setting, name in _LLAMACPP_DEFAULTS.items()}
+    defaults = as_object((await _props(client, address.model)).get("default_generation_settings"))
+    params = as_object(defaults.get("params", defaults))
+    values = {name: params.get(LLAMACPP_NAMES.get(name, name)) for name in ("temperature", "top_p", *OFF)}
     # llama-server stores them as 32-bit floats, and shows 0.8 as 0.800000011920929.
     return {setting: round(value, 6) for setting, value in values.items() if isinstance(value, int | float)} or None
 
@@ -150,9 +141,9 @@ async def free_ollama_slot(client: ServerClient, model: ServedModel) -> None:
 
 
 async def _loaded_model(client: ServerClient, name: str) -> JSONObject | None:
-    loaded = (await client.look_up(f"{client.root}/api/ps")).get("models")
-    for model in loaded if isinstance(loaded, list) else ():
-        if isinstance(model, dict) and {model.get("name"), model.get("model")} & {name, f"{name}:latest"}:
+    loaded = await client.look_up(f"{client.root}/api/ps")
+    for model in as_objects(loaded.get("models")):
+        if {model.get("name"), model.get("model")} & {name, f"{name}:latest"}:
             return model
     return None
 
@@ -240,8 +231,7 @@ async def _list_models(client: ServerClient) -> list[dict[str, Any]]:
             cards = (await client.get(url, about, as_anthropic=True)).get("data")
         except (RequestRejected, EngineError):
             raise rejected from None
-    cards = cards if isinstance(cards, list) else []
-    return [card for card in cards if isinstance(card, dict) and isinstance(card.get("id"), str)]
+    return [card for card in as_objects(cards) if isinstance(card.get("id"), str)]
 
 
 async def _send_test_request(client: ServerClient, model: str, style: PromptStyle) -> str | None:

@@ -9,7 +9,13 @@ from halo_forge.types.usage import Usage
 
 def read_usage(usage: JSONObject) -> Usage:
     """The token counts in a reply's ``usage``."""
-    return Usage(*_tokens(usage), cached=_cached_tokens(usage), cache_write=_written_tokens(usage))
+    details = usage.get("prompt_tokens_details") or usage.get("input_tokens_details")
+    cached = count_in(details, "cached_tokens")  # OpenAI
+    if cached is None:
+        cached = count_in(usage, "prompt_cache_hit_tokens", "cache_read_input_tokens")  # DeepSeek, Anthropic
+    # OpenRouter and Anthropic also count the tokens that were written to the cache.
+    written = count_in(details, "cache_write_tokens") or count_in(usage, "cache_creation_input_tokens")
+    return Usage(*_tokens(usage), cached=cached, cache_write=written or None)
 
 
 def read_timings(timings: object) -> Usage:
@@ -38,15 +44,3 @@ def _tokens(usage: JSONObject) -> tuple[int | None, int | None, int | None]:
     if generated is not None and reasoning is not None and reasoning > generated:
         generated += reasoning
     return prompt, generated, reasoning
-
-
-def _cached_tokens(usage: JSONObject) -> int | None:
-    """The prompt tokens that came from a cache, as OpenAI, DeepSeek or Anthropic report them."""
-    cached = count_in(usage.get("prompt_tokens_details") or usage.get("input_tokens_details"), "cached_tokens")
-    return count_in(usage, "prompt_cache_hit_tokens", "cache_read_input_tokens") if cached is None else cached
-
-
-def _written_tokens(usage: JSONObject) -> int | None:
-    """The prompt tokens that were written to a cache, as OpenRouter or Anthropic report them; ``None`` for none."""
-    details = usage.get("prompt_tokens_details") or usage.get("input_tokens_details")
-    return count_in(details, "cache_write_tokens") or count_in(usage, "cache_creation_input_tokens") or None

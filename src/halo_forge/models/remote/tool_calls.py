@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from itertools import groupby, pairwise
 from typing import Any
 
-from halo_forge.models.messages import ToolCall
+from halo_forge.models.messages import ToolCall, as_object, as_objects
 from halo_forge.models.remote.failures import count_in
 from halo_forge.models.wire.chat import SIGNATURE
 from halo_forge.types import JSONObject
@@ -67,13 +67,11 @@ class CallReader:
             self._add_chunk({"index": len(self._calls), "id": message.get("call_id"), "function": message})
         if isinstance(message.get("function_call"), dict):  # the form before ``tool_calls``
             self._add_chunk({"index": 0, "function": message["function_call"]})
-        calls = message.get("tool_calls")
-        for call in calls if isinstance(calls, list) else ():
-            if isinstance(call, dict):
-                self._add_chunk(call)
+        for call in as_objects(message.get("tool_calls")):
+            self._add_chunk(call)
 
     def _add_chunk(self, chunk: dict[str, Any]) -> None:
-        function = chunk["function"] if isinstance(chunk.get("function"), dict) else {}
+        function = as_object(chunk.get("function"))
         index = count_in(chunk, "index")
         call_id = str(chunk.get("id") or "")
         name = str(function.get("name") or "")

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
-from halo_forge.models.messages import Message, Prompt, ToolCall
+from halo_forge.models.messages import Message, Prompt, ToolCall, as_object
 from halo_forge.types import JSONObject
 
 BLOCKS = "content_blocks"  # the key in an echo
@@ -76,20 +76,20 @@ class MessageReader:
         """Read an object of one of the types in `EVENTS`."""
         kind = event["type"]
         if kind == "content_block_start":
-            self._blocks[str(event.get("index"))] = dict(_object(event.get("content_block")))
+            self._blocks[str(event.get("index"))] = dict(as_object(event.get("content_block")))
         elif kind == "content_block_delta":
-            self._add_delta(self._blocks.setdefault(str(event.get("index")), {}), _object(event.get("delta")))
+            self._add_delta(self._blocks.setdefault(str(event.get("index")), {}), as_object(event.get("delta")))
         elif kind == "message_delta":
-            self._add_message({**_object(event.get("delta")), "usage": event.get("usage")})
+            self._add_message({**as_object(event.get("delta")), "usage": event.get("usage")})
         else:
-            self._add_message(_object(event.get("message", event)))
+            self._add_message(as_object(event.get("message", event)))
 
     def _add_message(self, message: JSONObject) -> None:
         self.model = message.get("model") or self.model
         self.stop_reason = message.get("stop_reason") or self.stop_reason
-        self._usage |= {name: count for name, count in _object(message.get("usage")).items() if count is not None}
+        self._usage |= {name: count for name, count in as_object(message.get("usage")).items() if count is not None}
         if isinstance(content := message.get("content"), list):
-            self._blocks |= {str(index): dict(_object(block)) for index, block in enumerate(content)}
+            self._blocks |= {str(index): dict(as_object(block)) for index, block in enumerate(content)}
 
     @staticmethod
     def _add_delta(block: JSONObject, delta: JSONObject) -> None:
@@ -125,7 +125,3 @@ class MessageReader:
         parts = [self._usage.get(f"{part}input_tokens") for part in ("", "cache_read_", "cache_creation_")]
         counted = [count for count in parts if type(count) is int]
         return {**self._usage, "prompt_tokens": sum(counted) if counted else None}
-
-
-def _object(value: object) -> JSONObject:
-    return value if isinstance(value, dict) else {}

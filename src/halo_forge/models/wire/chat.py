@@ -6,14 +6,14 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from halo_forge.models.messages import Message, Prompt
+from halo_forge.models.messages import Message, Prompt, as_objects
 from halo_forge.models.wire.anthropic import BLOCKS
 from halo_forge.models.wire.responses import ITEMS
 from halo_forge.types import JSONObject
 
 REASONING_CONTENT = "reasoning_content"
 _TEXTS = (REASONING_CONTENT, "reasoning", "thinking")  # of DeepSeek and llama.cpp, of vLLM, and of Ollama
-_LISTS = ("reasoning_details", "thinking_blocks")  # of OpenRouter, and of LiteLLM
+THINKING_BLOCK_FIELDS = ("reasoning_details", "thinking_blocks")  # of OpenRouter, and of LiteLLM
 SIGNATURE = "extra_content"  # Gemini's signature of its thinking, in a message or in a call
 # The types of blocks that are streamed in pieces, each with the key of its text. Encrypted blocks come whole.
 _TEXT_KEYS = {"reasoning.text": "text", "reasoning.summary": "summary", "thinking": "thinking"}
@@ -40,7 +40,7 @@ def request_fields(prompt: Prompt, *, is_ollamas: bool = False, fills_reasoning:
 
 def _with_own_echo(message: Message) -> Message:
     echo = {name: value for name, value in (message.echo or {}).items() if name not in (ITEMS, BLOCKS)}
-    for name in echo.keys() & _LISTS:
+    for name in echo.keys() & THINKING_BLOCK_FIELDS:
         echo[name] = _joined(echo[name])
     return replace(message, echo=echo)
 
@@ -50,16 +50,16 @@ def thinking_in(echo: JSONObject | None) -> str:
     echo = echo or {}
     if plain := next((echo[name] for name in _TEXTS if echo.get(name)), None):
         return str(plain)
-    blocks = [*echo.get(BLOCKS, ()), *(block for name in _LISTS for block in echo.get(name, ()))]
+    blocks = [*echo.get(BLOCKS, ()), *(block for name in THINKING_BLOCK_FIELDS for block in echo.get(name, ()))]
     return "".join(str(block.get(_TEXT_KEYS.get(str(block.get("type")))) or "") for block in blocks)
 
 
 def without_signed_thinking(echo: JSONObject) -> JSONObject:
     """An echo without Claude's thinking, whose signature covers all that came before it. Gemini's has to stay."""
     return {
-        name: [block for block in value if not _is_signed(block)] if name in (BLOCKS, *_LISTS) else value
+        name: [block for block in value if not _is_signed(block)] if name in (BLOCKS, *THINKING_BLOCK_FIELDS) else value
         for name, value in echo.items()
-        if name not in (BLOCKS, *_LISTS) or not all(map(_is_signed, value))
+        if name not in (BLOCKS, *THINKING_BLOCK_FIELDS) or not all(map(_is_signed, value))
     }
 
 
@@ -79,7 +79,7 @@ class EchoReader:
     """Collects what a server wants back from a message, or from the deltas of a streamed one."""
 
     _fields: JSONObject = field(default_factory=dict)
-    _content: list[Any] = field(default_factory=list)
+    _content: list[JSONObject] = field(default_factory=list)
 
     def add(self, message: JSONObject) -> None:
         """Read a message or a delta."""
@@ -87,17 +87,16 @@ class EchoReader:
             # DeepSeek wants its key back even if it is empty.
             if isinstance(text := message.get(name), str) and (text or name == REASONING_CONTENT):
                 self._fields[name] = self._fields.get(name, "") + text
-        for name in _LISTS:
+        for name in THINKING_BLOCK_FIELDS:
             if isinstance(pieces := message.get(name), list) and pieces:
                 self._fields[name] = _joined([*self._fields.get(name, ()), *pieces])
         if message.get(SIGNATURE):
             self._fields[SIGNATURE] = message[SIGNATURE]
-        if isinstance(parts := message.get("content"), list):
-            self._content += parts
+        self._content += as_objects(message.get("content"))
 
     def finish(self, text: str, thinking: str) -> JSONObject:
         """The fields to send back, given the message's whole text and thinking."""
-        if not any(isinstance(part, dict) and part.get("type") == "thinking" for part in self._content):
+        if not any(part.get("type") == "thinking" for part in self._content):
             return self._fields
         # Mistral has its thinking as a part of the content.
         thought = {"type": "thinking", "thinking": [{"type": "text", "text": thinking}]}
