@@ -22,7 +22,7 @@ from halo_forge.models.gguf import read_header
 from halo_forge.models.gguf_export.compare import compare_prompts
 from halo_forge.models.gguf_export.convert import check_writer, write_gguf
 from halo_forge.models.gguf_export.tools import LlamaCppTools
-from halo_forge.models.prompt_style import described_choice, record_style
+from halo_forge.models.prompt_style import choice_from_metadata, record_style
 from halo_forge.models.registry import EngineRequest, find_model, open_engine
 from halo_forge.solvers.single import SingleTurn
 from halo_forge.training.enums import Layers
@@ -108,7 +108,7 @@ def test_a_family_goes_the_whole_way(name: str, model_directory: Path, tmp_path:
     write_gguf(Checkpoint(merged), file, "F32", None, LlamaCppTools(folder, NEVER), lambda stage: None)
     header = read_header(file)
     assert header.layers - 1 == 4  # without a layer for multi-token prediction, which the weights lack
-    assert described_choice(header.values).style is PromptStyle.CHAT
+    assert choice_from_metadata(header.values).style is PromptStyle.CHAT
     differences = compare_prompts(file, load_tokenizer(merged, GREEDY)).differences
     assert ["a system message" in one for one in differences] == (
         [True] if name == "Olmo 3" else []

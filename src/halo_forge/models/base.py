@@ -121,13 +121,13 @@ class SamplingSettings:
 
     @property
     def has_first_prompts(self) -> bool:
-        """Whether the model is prompted as version 1.0 did it."""
+        """Whether the run uses the first revision of the prompts, which is that of halo-forge 1.0."""
         return self.prompt_revision == FIRST_PROMPT_REVISION
 
     def takes_for_code(self, problem: Problem) -> bool:
         """Whether the model gets the problem's prompt as code to complete, and not as a request in prose."""
-        is_only_as_marked = self.has_first_prompts or self.protocol is not None
-        return problem.prompt_is_code if is_only_as_marked else problem.prompt_starts_program
+        needs_explicit_mark = self.has_first_prompts or self.protocol is not None
+        return problem.prompt_is_code if needs_explicit_mark else problem.prompt_starts_program
 
     @property
     def max_total_tokens(self) -> int:
@@ -138,25 +138,25 @@ class SamplingSettings:
         """The values of those settings in `names` that are not ``None``, by name."""
         return {name: value for name in names if (value := getattr(self, name)) is not None}
 
-    def of(self, asked: Prompt | Problem) -> SamplingSettings:
+    def of(self, prompt: Prompt | Problem) -> SamplingSettings:
         """The settings for a prompt or a problem, whose own settings override the run's."""
-        own = {name: value for name, value in asdict(asked.sampling).items() if value is not None}
+        own = {name: value for name, value in asdict(prompt.sampling).items() if value is not None}
         return replace(self, **own) if own else self
 
-    def identity(self, **of_solver: JSONObject) -> JSONObject:
+    def identity(self, **solver_settings: JSONObject) -> JSONObject:
         """The settings as part of a run's identity. Settings added in later versions are left out if unused.
 
         The protocol is left out too: it has its own entry in the run's identity, because it also affects verdicts.
 
         Args:
-            of_solver: the solver's own settings, which are stored among these.
+            solver_settings: the solver's own settings, which are stored among these.
         """
         shots = None if self.few_shot is None else self.few_shot.identity()
         named = {**asdict(replace(self, few_shot=None, protocol=None)), "few_shot": shots}
         for name in _NOT_IN_IDENTITY:
             del named[name]
         used = {key: value for key, value in named.items() if value is not None or key == "system_prompt"}
-        return used | of_solver | dict.fromkeys(self.left_to_server or ())
+        return used | solver_settings | dict.fromkeys(self.left_to_server or ())
 
 
 @dataclass(frozen=True, slots=True)
@@ -178,11 +178,11 @@ class ModelInfo:
     engine_version: str  # version of the engine's library
     # hash of the weights file; for several files, hash of a list with a line ``SHA-256 NAME`` for each
     sha256: str | None = None
-    # hash of such a list for the configuration, tokenizer and chat template beside the weights
+    # hash of such a list for the configuration, tokenizer and chat template in the weights' directory
     config_sha256: str | None = None
     deterministic: bool = True  # whether the same seed gives the same text, whatever else is in the batch
-    size_bytes: int | None = None  # of the files with the weights
-    stages: tuple[str, ...] = ()  # of its training, see `halo_forge.models.directories.Checkpoint.stages`
+    size_bytes: int | None = None  # total size of the weights files
+    stages: tuple[str, ...] = ()  # ids of the stages of its training; see `directories.Checkpoint.stages`
 
 
 @dataclass(frozen=True, slots=True)
@@ -190,12 +190,12 @@ class Capabilities:
     """What an engine can do in long conversations, as it states in its optional attribute ``capabilities``.
 
     Attributes:
-        lanes: how many conversations should run side by side.
-        context: the most tokens of a conversation; ``None`` if a server does not say.
+        lanes: how many conversations should run in parallel.
+        context: the context length in tokens; ``None`` if a server does not say.
         tool_advice: what to do if tool calls do not work; ``None`` if the engine never returns any.
-        polls: whether the engine takes `halo_forge.models.messages.NOTHING_YET` among its requests.
+        polls: whether the engine accepts the placeholder `messages.NOTHING_YET` among its requests, and asks again.
         tells_context_later: whether `context` is known only after the first reply.
-        is_hosted: whether the model is a service's, which probably charges for tokens.
+        is_hosted: whether the model runs at a hosted service, which probably charges for tokens.
     """
 
     lanes: int = 4
@@ -241,10 +241,10 @@ class LoadsModel(Protocol):
 
 @runtime_checkable
 class ServesWeights(Protocol):
-    """An engine whose model is behind a server, which may get other weights under the same name."""
+    """An engine whose model is behind a server. The server may later load other weights under the same name."""
 
     def fingerprint(self) -> JSONObject:
-        """What can be seen of the weights; see `halo_forge.models.remote.fingerprint`."""
+        """Facts that identify the weights; see `halo_forge.models.remote.fingerprint`."""
 
 
 class Engine(Protocol):
@@ -305,9 +305,9 @@ def outage_s(engine: Engine | Sampler) -> float | None:
 
 
 def capabilities(engine: Engine | Sampler) -> Capabilities:
-    """What an engine can do in long conversations."""
-    stated: Capabilities | None = _compat.renamed_attribute(engine, "capabilities")
-    return Capabilities() if stated is None else stated
+    """The `Capabilities` that an engine declares, or else the defaults."""
+    declared: Capabilities | None = _compat.renamed_attribute(engine, "capabilities")
+    return Capabilities() if declared is None else declared
 
 
 def sample_seed(run_seed: int, problem: Problem, index: int) -> int:
@@ -315,8 +315,8 @@ def sample_seed(run_seed: int, problem: Problem, index: int) -> int:
 
     Seeds of one problem are consecutive, because llama.cpp gives request ``seed + i`` to the i-th of ``n`` choices.
     """
-    later = f"\0{len(problem.history)}" if problem.history else ""
-    digest = hashlib.sha256(f"{run_seed}\0{problem.id}\0{problem.hash}{later}".encode()).digest()
+    try_suffix = f"\0{len(problem.history)}" if problem.history else ""
+    digest = hashlib.sha256(f"{run_seed}\0{problem.id}\0{problem.hash}{try_suffix}".encode()).digest()
     return (int.from_bytes(digest[:4], "big") + index) % SEED_SPACE
 
 

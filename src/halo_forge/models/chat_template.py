@@ -20,13 +20,13 @@ from halo_forge.models.base import SamplingSettings, common_length
 from halo_forge.types import JSONObject
 
 QUESTION: list[JSONObject] = [{"role": "user", "content": "a question"}]
-OTHER_RENDERING = "%s renders the chat template differently from transformers, which may change the score: %s"
+RENDERING_WARNING = "%s renders the chat template differently from transformers, which may change the score: %s"
 _ANSWER = "an answer"
 _OWN_DATE = re.compile(r"""set date_string = ["']([^"']+)["']""")  # set date_string = "26 Jul 2024"
 _SHOWN = 40  # characters of each side of a difference
 
 Render = Callable[[JSONObject], str | None]
-"""The template's variables -> the prompt for `QUESTION`; ``None`` if the template raises an error."""
+"""Renders `QUESTION` with the given template variables. Returns ``None`` if the template raises an error."""
 
 
 class ChatTemplate:
@@ -37,16 +37,16 @@ class ChatTemplate:
         self._tokens = {"bos_token": bos_token, "eos_token": eos_token}
 
     @property
-    def own_date(self) -> JSONObject:
-        """The variable for a template's fixed date, as Llama 3.1 has one. llama.cpp would replace it by today's."""
-        found = None if "strftime_now" in self._source else _OWN_DATE.search(self._source)
-        return {} if found is None else {"date_string": found[1]}
+    def fixed_date(self) -> JSONObject:
+        """The variable that keeps a template's hard-coded date (Llama 3.1), which llama.cpp would set to today."""
+        match = None if "strftime_now" in self._source else _OWN_DATE.search(self._source)
+        return {} if match is None else {"date_string": match[1]}
 
     def question(self, variables: JSONObject) -> str | None:
-        """A `Render`."""
+        """The prompt for the test conversation `QUESTION`; ``None`` if the template raises an error."""
         return self._render(QUESTION, {**variables, "add_generation_prompt": True})
 
-    def after_answer(self) -> str:
+    def text_after_answer(self) -> str:
         """The text with which the template ends an answer, without the white space around it; may be empty."""
         text = self._render([*QUESTION, {"role": "assistant", "content": _ANSWER}], {"add_generation_prompt": False})
         return text.rpartition(_ANSWER)[2].strip() if text is not None and _ANSWER in text else ""
@@ -56,7 +56,7 @@ class ChatTemplate:
         reference = self.question(variables)
         if reference is None:
             return None
-        # llama.cpp takes this token out of the text if its tokenizer adds it.
+        # llama.cpp removes the BOS token from the text if its tokenizer adds it.
         ours, theirs = (text.removeprefix(self._tokens["bos_token"]) for text in (reference, rendered))
         if ours == theirs:
             return None

@@ -63,13 +63,13 @@ def _values(source: ModelSource) -> Mapping[str, Any] | None:
         return default_sampling(source.address, api_key(os.environ))
     path = source.path if source.hub_id is None else fetch(source.hub_id)
     if path is not None and path.is_dir():
-        return _of_checkpoint(resolve(path, fetch))
+        return _checkpoint_values(resolve(path, fetch))
     if path is not None and path.suffix == ".gguf":
         return {_GGUF_NAMES.get(name, name): value for name, value in read_header(path).sampling.items()}
     return {}
 
 
-def _of_checkpoint(weights: Checkpoint) -> dict[str, Any]:
+def _checkpoint_values(weights: Checkpoint) -> dict[str, Any]:
     """The sampling settings in ``generation_config.json``, from the last adapter that has one or from the base."""
     files = (directory / _FILE for directory in (*reversed(weights.adapters), weights.base))
     file = next(filter(Path.is_file, files), None)

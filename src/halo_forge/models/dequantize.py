@@ -110,7 +110,7 @@ def _read(gguf: Path, isolated: Path) -> tuple[Any, Any]:
     transformers.logging.set_verbosity_error()  # important messages become errors
     transformers.logging.disable_progress_bar()
     with contextlib.redirect_stderr(io.StringIO()):  # hides a progress bar that no setting switches off
-        model, found = transformers.AutoModelForCausalLM.from_pretrained(
+        model, loading_info = transformers.AutoModelForCausalLM.from_pretrained(
             isolated.parent,
             gguf_file=isolated.name,
             dtype=torch.float32,
@@ -118,11 +118,11 @@ def _read(gguf: Path, isolated: Path) -> tuple[Any, Any]:
             output_loading_info=True,
             quantization_config=transformers.GgufConfig(dequantize=True),  # otherwise the weights stay quantised
         )
-    if missing := sorted(found["missing_keys"]):
+    if missing := sorted(loading_info["missing_keys"]):
         raise ValueError(f"{len(missing)} tensors are missing ({missing[0]}, …)")
     if sum(weights.numel() for weights in model.parameters()) != sum(int(tensor.n_elements) for tensor in file.tensors):
         raise ValueError("it ignores some of the tensors")
-    # every id that ends a text; transformers itself takes at most one from the file
+    # Collect every id that ends a text, because transformers takes at most one from the file.
     named = {value(f"tokenizer.ggml.{key}") for key in _END_KEYS} - {None}
     named |= {token for name, token in tokenizer.get_added_vocab().items() if name in _END_NAMES}
     ends = PromptTokenizer(tokenizer, {int(i) for i in named}, SamplingSettings(), model.name_or_path).eos_token_ids
@@ -134,13 +134,13 @@ def _read(gguf: Path, isolated: Path) -> tuple[Any, Any]:
     return model, tokenizer
 
 
-def _tokenizer(gguf: Path, pre: str | None) -> Any:
+def _tokenizer(gguf: Path, pre_tokenizer_name: str | None) -> Any:
     import transformers
     from tokenizers import pre_tokenizers
 
     tokenizer = transformers.AutoTokenizer.from_pretrained(gguf.parent, gguf_file=gguf.name, local_files_only=True)
     del tokenizer.init_kwargs["local_files_only"]  # it would be saved as a setting of the tokenizer
-    if pre == "smollm":  # transformers does not know this rule, and would not split digits
+    if pre_tokenizer_name == "smollm":  # transformers does not know this rule, and would not split digits
         tokenizer.backend_tokenizer.pre_tokenizer = pre_tokenizers.Sequence(
             [pre_tokenizers.Digits(individual_digits=True), pre_tokenizers.ByteLevel(add_prefix_space=False)]
         )

@@ -26,7 +26,7 @@ ADAPTER_FILE = "adapter_config.json"
 STYLE_FILE = "halo_forge.json"  # says which prompts the model needs, and how it was trained
 STAGES_KEY = "stages"  # in `STYLE_FILE`
 _RESULT_DIRECTORIES = ("final_model", "adapter")  # where a training run stores its result; merged weights come first
-_CYCLE = re.compile(r"(cycle_\d+)_final")
+_CYCLE = re.compile(r"(cycle_\d+)_final")  # cycle_5_final
 _BASE = "base_model_name_or_path"
 _WEIGHTS = ("*.safetensors", "*.bin")
 # Files besides the weights that affect the samples, under the names that transformers uses.
@@ -46,11 +46,13 @@ _CONFIG = (
     "chat_template.json",
     "tekken.json",
 )
-_HUB_ID = re.compile(r"[\w-][\w.-]*/[\w-][\w.-]*", re.ASCII)
+_HUB_ID = re.compile(r"[\w-][\w.-]*/[\w-][\w.-]*", re.ASCII)  # Qwen/Qwen2.5-Coder-0.5B
 
 
 @dataclass(frozen=True, slots=True)
 class Checkpoint:
+    """A model on disk: a directory of full weights, and any LoRA adapters on top of it."""
+
     base: Path  # directory of a full model
     adapters: tuple[Path, ...] = ()  # directories of adapters, in the order in which they are applied
 
@@ -117,8 +119,10 @@ def model_directory(path: Path) -> Path | None:
     candidates = [path, *(path / name for name in _RESULT_DIRECTORIES)]
     if (cycle := _CYCLE.fullmatch(path.name)) is not None:
         candidates.append(path.with_name(cycle[1]) / _RESULT_DIRECTORIES[0])
-    files = ((directory, directory / name) for directory in candidates for name in (ADAPTER_FILE, MODEL_FILE))
-    return next((directory for directory, file in files if os.path.isfile(file)), None)
+    for directory in candidates:
+        if os.path.isfile(directory / ADAPTER_FILE) or os.path.isfile(directory / MODEL_FILE):
+            return directory
+    return None
 
 
 def models_in(path: Path) -> list[Path]:

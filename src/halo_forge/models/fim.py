@@ -29,30 +29,30 @@ _SEPARATORS = (
     "<EOT>",
 )  # fmt: skip
 _PLACEHOLDER = re.compile(r"\{(prefix|suffix)\}")
-_TOKEN = re.compile(r"<[^<>\s]+>|\[[A-Z]+\]")
+_TOKEN = re.compile(r"<[^<>\s]+>|\[[A-Z]+\]")  # <|fim_prefix|> or [PREFIX]
 _OPTION = "--fim-template"
 
 
 @runtime_checkable
 class KnowsTokens(Protocol):
-    """An engine that may be able to look at its model's vocabulary."""
+    """An engine that may have access to its model's vocabulary."""
 
     def known_tokens(self, texts: Sequence[str]) -> Collection[str] | None:
         """Those of `texts` that are single tokens of the model; ``None`` if that cannot be found out."""
 
 
-def parse_template(given: str) -> str:
-    """A user's template, by its name if it has one. Raises `UserError` if it is neither a name nor a template."""
-    if given in TEMPLATES or "{prefix}" in given:
-        return next((name for name, text in TEMPLATES.items() if text == given), given)
+def parse_template(template: str) -> str:
+    """Check the value of ``--fim-template``. The text of a known template is replaced by that template's name."""
+    if template in TEMPLATES or "{prefix}" in template:
+        return next((name for name, text in TEMPLATES.items() if text == template), template)
     advice = f"give one of {', '.join(TEMPLATES)}, or a text with {{prefix}} and {{suffix}}"
-    raise UserError(f"{_OPTION} {quote(given)}{did_you_mean(given, list(TEMPLATES))}: {advice}")
+    raise UserError(f"{_OPTION} {quote(template)}{did_you_mean(template, list(TEMPLATES))}: {advice}")
 
 
 def render(template: str, prefix: str, suffix: str) -> str:
-    """The prompt for a gap. `template` is a name or a text."""
+    """The prompt for a gap. `template` is a name in `TEMPLATES`, or the text of a template."""
     parts = {"prefix": prefix, "suffix": suffix}
-    return _PLACEHOLDER.sub(lambda found: parts[found[1]], TEMPLATES.get(template, template))
+    return _PLACEHOLDER.sub(lambda match: parts[match[1]], TEMPLATES.get(template, template))
 
 
 def tokens_of(template: str) -> list[str]:
@@ -66,7 +66,7 @@ def end_tokens(template: str | None) -> tuple[str, ...]:
 
 
 def in_vocabulary(texts: Sequence[str], vocabulary: Collection[str]) -> list[str]:
-    """Those of `texts` that are among some tokens. Code Llama's start with SentencePiece's mark for a space."""
+    """Those of `texts` that are in `vocabulary`, also after SentencePiece's mark for a space, as in Code Llama."""
     return [text for text in texts if text in vocabulary or f"\u2581{text}" in vocabulary]
 
 

@@ -13,13 +13,13 @@ from halo_forge.models.messages import Reply, Request
 from halo_forge.version import __version__
 
 ModelFunction = Callable[[list[dict[str, str]]], str]
-"""Messages, each with ``role`` and ``content`` -> the answer"""
+"""Takes the messages of a chat, each with ``role`` and ``content``, and returns the answer."""
 
-ITS_OWN_SETTINGS = ("temperature", "top_p", "max_tokens", "seed")
+ITS_OWN_SETTINGS = ("temperature", "top_p", "max_tokens", "seed")  # the function decides these itself
 
 
 class FunctionEngine:
-    """Calls the function for one sample after another."""
+    """An `Engine` that calls the user's function once for each sample."""
 
     def __init__(self, function: ModelFunction, settings: SamplingSettings, name: str) -> None:
         self.info = ModelInfo(name, name, "function", __version__, deterministic=False)

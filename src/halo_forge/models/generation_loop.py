@@ -1,8 +1,8 @@
-"""The sampling loop of the engines that choose each token themselves. It processes samples side by side in slots.
+"""The sampling loop of the engines ``transformers`` and ``openvino``, which batches several samples in slots.
 
 A free slot goes to the next sample at once, and a prompt is processed once for all of its samples. Each sample has its
 own random numbers and the sampling settings of its prompt. When a sample has used up its budget for thinking, the
-tokens of the closing mark replace the sampled ones. When memory runs out, the loop continues with half of the slots and
+tokens of the closing tag replace the sampled ones. When memory runs out, the loop continues with half of the slots and
 restarts the unfinished samples, which gives the same texts.
 
 The model itself is behind the protocol `Decoder`.
@@ -58,7 +58,7 @@ class Decoder(Protocol):
         """Limit on the tokens of prompt and answer together."""
 
     def prefill(self, tokens: list[int]) -> Any:
-        """Process a single prompt, apart from a long start that the last one had too.
+        """Process a single prompt. A long prefix that it shares with the previous prompt is not computed again.
 
         The result can be placed in slots until the next call.
         """
@@ -240,17 +240,17 @@ class _GenerationLoop:
 
     def _halve_slots(self, error: BaseException) -> None:
         """After memory has run out, restart the unfinished samples with half as many slots."""
-        had = 1 if self._slots is None else self._slots.count
-        if had == 1:
+        count = 1 if self._slots is None else self._slots.count
+        if count == 1:
             raise EngineError(
                 "there is not enough memory for a single sample; give a smaller --max-tokens or a smaller model"
             ) from error
-        _log.warning("memory ran out with %d samples at once; continuing with %d", had, had // 2)
+        _log.warning("memory ran out with %d samples at once; continuing with %d", count, count // 2)
         self._waiting.extend(sequence.request for sequence in self._running)
         self._running = []
         self._prompt = None
         self._slots = None  # frees the memory for the new slots
-        self._slots = self._decoder.fewer_slots(had // 2)
+        self._slots = self._decoder.fewer_slots(count // 2)
 
 
 def _next_tokens(logits: Any, running: list[_Sequence]) -> list[int]:

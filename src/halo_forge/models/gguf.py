@@ -23,15 +23,15 @@ if TYPE_CHECKING:
     import numpy as np
     from numpy.typing import NDArray
 
-_UINT32, _STRING, _ARRAY, _UINT64 = 4, 8, 9, 10
+_UINT32, _STRING, _ARRAY, _UINT64 = 4, 8, 9, 10  # GGUF's numbers for the types of values
 _FORMATS = {0: "B", 1: "b", 2: "H", 3: "h", 4: "I", 5: "i", 6: "f", 7: "?", 10: "Q", 11: "q", 12: "d"}
 _LONGEST_STRING = 64 * 1024 * 1024
 _ALIGNMENT = 32  # of the tensors' data, unless the file states another
-_PLAIN_FLOATS = (0, 1)  # of llama.cpp's `llama_ftype`
+_FLOAT_FILE_TYPES = (0, 1)  # F32 and F16 in llama.cpp's `llama_ftype`
 _SPECIAL_TYPES = (3, 4)  # CONTROL and USER_DEFINED of llama.cpp's `llama_token_type`
 _END_KEYS = ("tokenizer.ggml.eos_token_id", "tokenizer.ggml.eot_token_id", "tokenizer.ggml.eom_token_id")
 _SAMPLING = "general.sampling."
-_SPLIT = re.compile(r"(.*)-\d{5}-of-(?!00000)(\d{5})\.gguf")
+_SPLIT = re.compile(r"(.*)-\d{5}-of-(?!00000)(\d{5})\.gguf")  # model-00001-of-00003.gguf
 _COPY_AGAIN = "download or copy it again"
 
 
@@ -41,18 +41,17 @@ class GGUFHeader:
 
     architecture: str
     context_length: int | None  # the context that it was trained for, in tokens; `None` if the file does not say
-    layers: int  # that llama.cpp can put on a GPU, including the output layer
+    layers: int  # the number of layers that llama.cpp can put on a GPU, including the output layer
     chat_template: str | None  # `None` for a base model
     has_plain_floats: bool  # whether most weights are float32 or float16
     sampling: Mapping[str, Any]  # its own sampling settings, under llama.cpp's names
     end_tokens: tuple[str, ...]  # the texts of the tokens EOS, EOT and EOM that the file names, without repeats
     special_tokens: Mapping[str, int]  # text -> id, of all control tokens and user-defined tokens
     values: Mapping[str, Any]  # every value that is not an array, by its full key
-    arrays: Mapping[str, Sequence[Any]]  # those of the architecture, such as the heads of each layer, by their full key
+    arrays: Mapping[str, Sequence[Any]]  # the architecture's arrays, such as the heads of each layer, by full key
 
     @property
     def has_chat_template(self) -> bool:
-        """Whether it is a chat model."""
         return self.chat_template is not None
 
 
@@ -62,17 +61,17 @@ class _Tensor:
     ggml_type: int
     offset: int  # from the start of all tensors' data
 
-    def bytes_of(self, numbers: int) -> int:
-        """The size of so many of its numbers; 0 for a type that is newer than the ``gguf`` package."""
+    def bytes_of(self, count: int) -> int:
+        """The size of `count` of its elements; 0 for a type that is newer than the ``gguf`` package."""
         from gguf import GGML_QUANT_SIZES
 
         sizes: Mapping[Any, tuple[int, int]] = GGML_QUANT_SIZES
-        block_numbers, block_bytes = sizes.get(self.ggml_type, (1, 0))
-        return numbers // block_numbers * block_bytes
+        block_elements, block_bytes = sizes.get(self.ggml_type, (1, 0))
+        return count // block_elements * block_bytes
 
 
 @dataclass(frozen=True, slots=True)
-class _Part:
+class _FileHeader:
     """The header of one file. A split model has its values in the first part, and its tensors in any."""
 
     path: Path
@@ -110,7 +109,8 @@ def sha256_of(path: Path) -> str:
 
 def read_header(path: Path) -> GGUFHeader:
     """Raises `ModelError` if the file or one of its parts is missing, cut off, or not in this format."""
-    first, *_ = (_read_part(part) for part in _part_paths(path))
+    headers = [_read_part(part) for part in _part_paths(path)]  # this also checks the later parts
+    first = headers[0]
     if first.path != path:
         raise ModelError(f"{path} is a later part of a split file; give the first part, {first.path.name}")
     arrays = {key: value for key, value in first.values.items() if isinstance(value, tuple)}
@@ -131,7 +131,7 @@ def read_header(path: Path) -> GGUFHeader:
         context_length=context if context > 0 else None,
         layers=number("block_count", 1) + 1,
         chat_template=values.get("tokenizer.chat_template"),
-        has_plain_floats=values.get("general.file_type", 0) in _PLAIN_FLOATS,
+        has_plain_floats=values.get("general.file_type", 0) in _FLOAT_FILE_TYPES,
         sampling={name.removeprefix(_SAMPLING): value for name, value in values.items() if name.startswith(_SAMPLING)},
         end_tokens=tuple(_text(tokens[token]) for token in dict.fromkeys(end_ids)),
         special_tokens={_text(tokens[token]): token for token in special_ids},
@@ -173,7 +173,7 @@ def _unreadable(path: Path, why: object) -> ModelError:
     return ModelError(f"{path} is not a readable GGUF file ({why}); give the path of a .gguf model")
 
 
-def _read_part(path: Path) -> _Part:
+def _read_part(path: Path) -> _FileHeader:
     """Read one file's header, and check that the file is long enough for its tensors."""
     try:
         with path.open("rb") as file:
@@ -185,8 +185,9 @@ def _read_part(path: Path) -> _Part:
         raise ModelError(f"{path} is cut off: it ends within its header; {_COPY_AGAIN}") from None
     except (ValueError, TypeError, RecursionError) as error:
         raise _unreadable(path, error) from error
-    ends = (part.data_start + one.offset + one.bytes_of(math.prod(one.shape)) for one in part.tensors.values())
-    if parser.size < (needed := max(ends, default=0)):
+    ends = (tensor.offset + tensor.bytes_of(math.prod(tensor.shape)) for tensor in part.tensors.values())
+    needed = max((part.data_start + end for end in ends), default=0)
+    if parser.size < needed:
         raise ModelError(f"{path} is cut off: it has {parser.size:,} of {needed:,} bytes; {_COPY_AGAIN}")
     return part
 
@@ -202,7 +203,7 @@ class _Parser:
         self._file = file
         self.size = os.fstat(file.fileno()).st_size
 
-    def header(self, path: Path) -> _Part:
+    def header(self, path: Path) -> _FileHeader:
         if self._file.read(4) != b"GGUF":
             raise ValueError("it does not begin with GGUF" if self.size else "it is empty")
         if (version := self._value(_UINT32)) not in (2, 3):
@@ -211,7 +212,7 @@ class _Parser:
         values = {self._value(_STRING): self._value(self._value(_UINT32)) for _ in range(value_count)}
         tensors = {self._value(_STRING): self._tensor() for _ in range(tensor_count)}
         alignment = values.get("general.alignment") or _ALIGNMENT
-        return _Part(path, values, tensors, math.ceil(self._file.tell() / alignment) * alignment)
+        return _FileHeader(path, values, tensors, math.ceil(self._file.tell() / alignment) * alignment)
 
     def _tensor(self) -> _Tensor:
         shape = self._numbers(_UINT64, self._value(_UINT32))

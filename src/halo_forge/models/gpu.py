@@ -20,8 +20,8 @@ from halo_forge._util.child import python_module
 from halo_forge.errors import first_line, last_line
 
 STRIX_HALO = "gfx1151"
-_ROOT = Path("/")
-_AMD = "0x1002"  # as a vendor of PCI devices
+_ROOT = Path("/")  # tests replace it
+_AMD = "0x1002"  # its PCI vendor id
 _PROBE_TIMEOUT_S = 180.0  # for the first import of torch, and a driver's start
 
 
@@ -57,7 +57,8 @@ def machine_gpu() -> MachineGpu | None:
     if any(_ROOT.glob("dev/nvidia[0-9]*")):
         return _nvidia()
     devices = (_ROOT / "sys/class/drm" / node.name / "device" for node in sorted(_ROOT.glob("dev/dri/renderD*")))
-    if (device := next((one for one in devices if _text(one / "vendor") == _AMD), None)) is not None:
+    device = next((device for device in devices if _text(device / "vendor") == _AMD), None)
+    if device is not None:
         return MachineGpu(Vendor.AMD, _text(device / "product_name") or None, _amd_target(), obstacle=_kfd_obstacle())
     return _nvidia() if (_ROOT / "usr/lib/wsl/lib/libcuda.so.1").exists() else None
 
@@ -67,21 +68,21 @@ def _nvidia() -> MachineGpu:
     with suppress(Exception):  # a driver may raise anything, and its GPU is still there
         nvml = importlib.import_module("pynvml")
         nvml.nvmlInit()
-        major, rest = divmod(int(nvml.nvmlSystemGetCudaDriverVersion()), 1000)
+        major, rest = divmod(int(nvml.nvmlSystemGetCudaDriverVersion()), 1000)  # 12080 means CUDA 12.8
         cuda = major, rest // 10
         product = str(nvml.nvmlDeviceGetName(nvml.nvmlDeviceGetHandleByIndex(0)))
     return MachineGpu(Vendor.NVIDIA, product, cuda=cuda)
 
 
 def _amd_target() -> str | None:
-    """The architecture of the largest GPU that ROCm's driver knows. A card usually has an integrated GPU beside it."""
-    found = []
+    """The architecture of the largest GPU that ROCm's driver knows. There often is an integrated GPU too."""
+    sizes_and_names = []
     for file in _ROOT.glob("sys/class/kfd/kfd/topology/nodes/*/properties"):
         values = {name: int(value) for name, value in re.findall(r"^(\w+) (\d+)$", _text(file), re.MULTILINE)}
-        if version := values.get("gfx_target_version"):
+        if version := values.get("gfx_target_version"):  # 110501 means gfx1151
             name = f"gfx{version // 10_000}{version // 100 % 100:x}{version % 100:x}"
-            found.append((values.get("simd_count", 0), name))
-    return max(found)[1] if found else None
+            sizes_and_names.append((values.get("simd_count", 0), name))
+    return max(sizes_and_names)[1] if sizes_and_names else None
 
 
 def _kfd_obstacle() -> str | None:
@@ -102,12 +103,12 @@ def _text(path: Path) -> str:
 
 @dataclass(frozen=True, slots=True)
 class TorchStatus:
-    """What the installed torch makes of the machine.
+    """Whether the installed torch can use the machine's GPU.
 
     Attributes:
         cuda, rocm: the version that it was built for.
-        gpu: the name of the GPU on which it has computed.
-        reason: otherwise why it could not, in torch's own words.
+        gpu: the name of the GPU, if a test computation on it has worked.
+        reason: torch's error message, if that test has failed.
     """
 
     version: str | None = None

@@ -15,22 +15,22 @@ from halo_forge.models.packages import not_installed
 
 MANUAL = "docs/reference/engines.md"
 _PYPI_CUDA = (13, 0)
-_OLDEST_CUDA = (12, 0)  # of a driver that runs a build of torch 2.9
+_OLDEST_CUDA = (12, 0)  # older drivers run no build of torch 2.9
 _TORCH_INDEX = "https://download.pytorch.org/whl"
 _ROCM_INDEX = "https://stable.repo.amd.com/rocm/whl-next/"
 _VLLM_ROCM_INDEX = "https://wheels.vllm.ai/rocm/"
 _XLLAMACPP_INDEX = "https://xorbitsai.github.io/xllamacpp/whl"
-# They are built for one build of torch, and transformers imports them if they are there.
-_WITH_TORCH = ("torch", "torchvision", "torchaudio", "triton")
+# These packages work with only one build of torch, and transformers imports them if they are installed.
+_TIED_TO_TORCH = ("torch", "torchvision", "torchaudio", "triton")
 
 
-def require_training_packages(packages: Iterable[str], what: str) -> None:
+def require_training_packages(packages: Iterable[str], message_start: str) -> None:
     """Raise `ModelError` if packages for training, or for the conversion of weights, are not installed.
 
-    The message begins with `what`, such as ``training needs``.
+    The message begins with `message_start`, such as ``training needs``.
     """
     if names := not_installed(packages):
-        raise ModelError(f"{what} {', '.join(names)}; run: {install_extra('train', machine_gpu())}")
+        raise ModelError(f"{message_start} {', '.join(names)}; run: {install_extra('train', machine_gpu())}")
 
 
 def install_extra(extra: str, gpu: MachineGpu | None) -> str:
@@ -38,8 +38,8 @@ def install_extra(extra: str, gpu: MachineGpu | None) -> str:
     if extra == "vllm":
         return _install_vllm(gpu)
     install = pip_install(f"halo-forge[{extra}]")
-    first = _install_torch(gpu) if not_installed(["torch"]) else None
-    return install if first is None else f"{first} && {install}"
+    install_torch = _install_torch(gpu) if not_installed(["torch"]) else None
+    return install if install_torch is None else f"{install_torch} && {install}"
 
 
 def _install_vllm(gpu: MachineGpu | None) -> str:
@@ -69,7 +69,7 @@ def _install_torch(gpu: MachineGpu | None) -> str | None:
 
 
 def torch_remedy(gpu: MachineGpu, torch: TorchStatus) -> str | None:
-    """What makes a torch that can't use the GPU use it; ``None`` if nothing was found that explains it."""
+    """Advice for a torch that cannot use the GPU; ``None`` if no cause was found."""
     if gpu.cuda is not None and gpu.cuda < _OLDEST_CUDA:
         return "update NVIDIA's driver to 580 or newer (CUDA 13)"
     if gpu.vendor is Vendor.AMD:
@@ -78,9 +78,11 @@ def torch_remedy(gpu: MachineGpu, torch: TorchStatus) -> str | None:
         is_other_build = torch.cuda is None or (gpu.cuda is not None and int(torch.cuda.split(".")[0]) > gpu.cuda[0])
     steps = []
     if is_other_build:
-        uninstall = pip_command("uninstall", "--yes", *_WITH_TORCH)
+        uninstall = pip_command("uninstall", "--yes", *_TIED_TO_TORCH)
         steps.append(f"{uninstall} && {_install_torch(gpu) or pip_install('torch')}")
-    return "; also, ".join([*steps, *filter(None, [gpu.obstacle])]) or None
+    if gpu.obstacle:
+        steps.append(gpu.obstacle)
+    return "; also, ".join(steps) or None
 
 
 def install_xllamacpp(gpu: MachineGpu) -> str:

@@ -25,7 +25,7 @@ _TIMEOUT_S = 20
 class CachedModel(NamedTuple):
     """A model in the hub's cache, whichever program downloaded it."""
 
-    hub_id: str  # with its type, for a GGUF model
+    hub_id: str  # for a GGUF model, with its quantisation type: owner/name:Q4_K_M
     size_bytes: int
     path: Path
 
@@ -109,7 +109,7 @@ def cached() -> list[CachedModel]:
 
 @contextmanager
 def _errors(hub_id: str) -> Iterator[None]:
-    """Word the hub's errors. If it has not found the model, the id may be a mistyped path such as models/tuned."""
+    """Turn the hub's errors into `ModelError`. An id that is not found may be a mistyped path such as models/tuned."""
     from huggingface_hub.errors import GatedRepoError, LocalEntryNotFoundError, RepositoryNotFoundError
 
     try:
@@ -140,7 +140,7 @@ def _cached_listings(repository: str) -> list[tuple[str, Files]]:
 def find_gguf(model: HubGGUF) -> GGUFDownload:
     """The files of a GGUF model. If the hub does not list them, they are looked for in the cache."""
 
-    def among(commit: str, files: Files) -> GGUFDownload:
+    def download_from(commit: str, files: Files) -> GGUFDownload:
         return GGUFDownload(model.repository, commit, {part: files[part] for part in model.parts_among(files)})
 
     try:
@@ -148,9 +148,9 @@ def find_gguf(model: HubGGUF) -> GGUFDownload:
     except ModelError:
         for listing in _cached_listings(model.repository):
             with suppress(ModelError):
-                return among(*listing)
+                return download_from(*listing)
         raise
-    return among(*listing)
+    return download_from(*listing)
 
 
 def refuse_gguf_repository(hub_id: str) -> None:
@@ -202,7 +202,6 @@ def progress_bar(progress: Callable[[int], None], cancel: threading.Event | None
 
 
 def cache_directory() -> str:
-    """The directory of the hub's cache."""
     from huggingface_hub.constants import HF_HUB_CACHE
 
     return str(HF_HUB_CACHE)

@@ -1,7 +1,7 @@
-"""Choose the files that ``owner/name:TYPE`` refers to among those of a hub's repository. `hub` downloads them.
+"""Choose the GGUF files of a hub's repository that ``--model owner/name:Q4_K_M`` means. `hub` downloads them.
 
-As in llama.cpp's ``-hf``, the type is searched for in the files' paths, in any case. But llama.cpp takes the first path
-that contains it, which may be ``BF16`` for ``F16``. Here it has to be a whole word, and to name only one model.
+As in llama.cpp's ``-hf``, the quantisation type is searched for in the paths, ignoring letter case. llama.cpp takes the
+first path that contains it, which may be ``BF16`` for ``F16``. Here it has to be a whole word that names one model.
 """
 
 from __future__ import annotations
@@ -16,9 +16,9 @@ from halo_forge.errors import ModelError
 from halo_forge.models.directories import is_hub_id
 from halo_forge.models.gguf import part_names
 
-_TAG = re.compile(r"[\w.+/-]+", re.ASCII)
-_EXTENSION = re.compile(r"(-\d{5}-of-\d{5})?\.gguf$")
-_TYPE = re.compile(r"(?<![a-z\d])(UD-)?(I?Q|TQ|B?F|(MX|NV)?FP)\d\w*$", re.IGNORECASE)
+_TAG = re.compile(r"[\w.+/-]+", re.ASCII)  # Q4_K_M or folder/model.gguf
+_EXTENSION = re.compile(r"(-\d{5}-of-\d{5})?\.gguf$")  # .gguf or -00001-of-00003.gguf
+_TYPE = re.compile(r"(?<![a-z\d])(UD-)?(I?Q|TQ|B?F|(MX|NV)?FP)\d\w*$", re.IGNORECASE)  # UD-Q4_K_XL, BF16, MXFP4
 # Files that accompany a model, and that llama.cpp skips too: for images, for quantising, and for drafting tokens.
 _NOT_A_MODEL = re.compile(r"(?i:mmproj)|imatrix|mtp-|eagle3-|dflash-|dspark-")
 
@@ -44,7 +44,7 @@ class HubGGUF:
 
     @property
     def short_name(self) -> str:
-        """A name for tables, such as ``Coder-Q4_K_M``. A stored run records it, so the type's case must not count."""
+        """A name for tables, such as ``Coder-Q4_K_M``. A stored run records it, so q4_k_m must give the same name."""
         if self.tag.endswith(".gguf"):
             return _stem(self.tag)
         name = re.sub(r"[-_.]gguf$", "", self.repository.partition("/")[2], flags=re.IGNORECASE)
@@ -52,12 +52,12 @@ class HubGGUF:
 
     def parts_among(self, files: Files) -> list[str]:
         """The model's file, or all its parts in order. Raises `ModelError` unless it refers to exactly one model."""
-        found = _matching(self.tag, _first_parts(files))
-        if len(found) == 1:
-            return part_names(found[0])
-        if found:
+        matches = _matching(self.tag, _first_parts(files))
+        if len(matches) == 1:
+            return part_names(matches[0])
+        if matches:
             raise ModelError(
-                f"'{self}' matches {', '.join(found)}; name one file, such as {self.repository}:{found[0]}"
+                f"'{self}' matches {', '.join(matches)}; name one file, such as {self.repository}:{matches[0]}"
             )
         if not _first_parts(files):
             raise ModelError(f"the hub's '{self.repository}' has no GGUF model; leave ':{self.tag}' out")
@@ -109,5 +109,5 @@ def _stem(path: str) -> str:
 
 def _type(path: str) -> str:
     """The type at the end of a file's name, such as ``UD-Q4_K_XL``; the whole path if there is none."""
-    found = _TYPE.search(_stem(path))
-    return path if found is None else found[0]
+    match = _TYPE.search(_stem(path))
+    return path if match is None else match[0]

@@ -23,7 +23,7 @@ _SURROGATE = re.compile("[\ud800-\udfff]")
 
 
 def encodable(value: Any) -> Any:
-    """A JSON value without lone surrogates, which no request or shell takes. NaN and infinity become texts."""
+    """A JSON value without lone surrogates, which no request or shell accepts. NaN and infinity become strings."""
     return json.loads(_SURROGATE.sub("\ufffd", json.dumps(value, ensure_ascii=False)), parse_constant=str)
 
 
@@ -53,16 +53,12 @@ class Tool:
 
 @dataclass(frozen=True, slots=True)
 class ToolCall:
-    """A model's call of a tool. The message with the tool's result refers to it by `id`, which may be empty in a reply.
-
-    Attributes:
-        echo: see `Message.echo`.
-    """
+    """A model's call of a tool. The message with its result refers to it by `id`, which may be empty in a reply."""
 
     id: str
     name: str
     arguments: Mapping[str, Any] = field(hash=False)
-    echo: JSONObject | None = field(default=None, hash=False)
+    echo: JSONObject | None = field(default=None, hash=False)  # see `Message.echo`
 
     @property
     def encoded_arguments(self) -> str:
@@ -77,7 +73,7 @@ class Message:
     Attributes:
         tool_calls: the calls that an assistant's message makes.
         tool_call_id: in a message with the role ``tool``, the id of the call whose result `content` is.
-        echo: further fields that the server sent with this message, and wants back: usually the model's thinking.
+        echo: extra fields that the server sent with this message and expects in later requests, usually the thinking.
     """
 
     role: Role
@@ -118,15 +114,15 @@ class Prompt:
         seed: the seed of sample 0; see `seed_of`.
         sampling: the settings that override those of the engine for this prompt.
         chat_stop, completion_stop: the stop sequences for each of the two forms.
-        lane: numbers the conversations that run side by side, from 0. Prompts of one lane go to the same slot or
-            server, which has the earlier turns in its cache.
+        lane: the index of this prompt's conversation among those that run in parallel. Prompts with the same index
+            go to the same slot or server, which has the earlier turns in its cache.
         in_conversation: whether the model's own replies make up the prompt, or will. If a server or a chat template
             keeps refusing such a prompt, the reply has `FinishReason.REFUSED`, and is not an error.
         ends_before_code: whether `text` ends with white space that leads to a word or to an indented line. An engine
             may then leave that white space to the model; see `halo_forge.models.token_healing`.
         program_end: cuts a chat answer after its program; ``None`` lets the model end it.
-        own_part: the text of the prompt that follows a long start which other prompts have too, such as a source file
-            or solved examples; empty if there is no such start.
+        own_part: if many prompts share a long prefix, such as a source file or solved examples, the text that follows
+            that prefix in this prompt; otherwise empty.
     """
 
     id: str
@@ -151,7 +147,7 @@ class Prompt:
 
     @property
     def has_replies(self) -> bool:
-        """Whether the conversation has got beyond its system message and its first question."""
+        """Whether this is a conversation in which the model has already replied."""
         return self.in_conversation and sum(message.role != "system" for message in self.messages) > 1
 
     def seed_of(self, index: int) -> int:
@@ -162,16 +158,15 @@ class Prompt:
         """The strings at which an answer is cut."""
         return self.chat_stop if style is PromptStyle.CHAT else self.completion_stop
 
-    def ending(self, style: PromptStyle) -> ProgramEnd | None:
+    def program_end_for(self, style: PromptStyle) -> ProgramEnd | None:
         """The `program_end`, if it applies. A completion ends at its stop sequences instead."""
         return self.program_end if style is PromptStyle.CHAT else None
 
     def shared_start(self, text: str | None = None) -> str:
-        """The start that other prompts have too, of `text` or else of the completion prompt; it may be empty."""
+        """The prefix of `text` (by default the completion prompt) that comes before `own_part`; it may be empty."""
         return (self.text if text is None else text).rpartition(self.own_part)[0] if self.own_part else ""
 
     def message_dicts(self, *, encode_arguments: bool = True) -> list[JSONObject]:
-        """The messages as dicts; see `Message.as_dict`."""
         return [message.as_dict(encode_arguments=encode_arguments) for message in self.messages]
 
     def tool_fields(self) -> JSONObject:
@@ -189,22 +184,21 @@ class Request:
 
     @property
     def indices(self) -> range:
-        """The indices of the requested samples."""
         return range(self.first_index, self.first_index + self.count)
 
-    def refused(self, words: str) -> list[Reply]:
-        """The replies to a request that a server or a chat template refuses with these words."""
+    def refused(self, message: str) -> list[Reply]:
+        """The replies to a request that a server or a chat template has refused with the error `message`."""
         counts: dict[str, Any] = {"n_tokens": 0, "prompt_tokens": 0, "think_tokens": 0}
         return [
-            Reply(self.prompt.id, index, "", finish_reason=FinishReason.REFUSED, refusal=words, **counts)
+            Reply(self.prompt.id, index, "", finish_reason=FinishReason.REFUSED, refusal=message, **counts)
             for index in self.indices
         ]
 
 
 NOTHING_YET = Request(Prompt("", ()), count=0)
-"""Stands in an iterable of requests while none is ready. The engine continues its work, and asks again later.
+"""A placeholder that an iterable of requests yields while none is ready. The engine keeps working, and asks again.
 
-An engine that has no work left may end its pass instead. Only engines with `Capabilities.polls` get it.
+An engine without any work left may return from `Engine.reply` instead. Only engines with `Capabilities.polls` get it.
 """
 
 

@@ -1,7 +1,7 @@
-"""Making llama.cpp's samplers faster, without changing what they draw.
+"""Speeds up llama.cpp's sampling by filtering out very improbable tokens first, without changing what it draws.
 
-One thread samples for all slots, and computing the probabilities of a whole vocabulary limits the speed of a GPU. So if
-min-p is free, it first drops the negligible tokens, which needs only a comparison for each.
+One thread samples for all slots, and its softmax over the whole vocabulary limits the speed of a GPU. So if the user
+has not set min-p, a tiny min-p is applied first, which needs only one comparison for each token.
 """
 
 from __future__ import annotations
@@ -10,13 +10,14 @@ from halo_forge.models.base import SamplingSettings
 from halo_forge.sandbox.environment import speedups_enabled
 from halo_forge.types import JSONObject
 
-# Tokens that are this much less probable than the first choice. A million of them are less than float32 can add to 1.
+# Relative to the most probable token. Even a million such tokens together vanish in the rounding of float32.
 _NEGLIGIBLE = 2.0**-44
 
 
-def dropped_first(settings: SamplingSettings, *, penalties: bool) -> JSONObject:
-    """The request's fields that drop those tokens. Empty if the settings use min-p or top-k."""
+def prefilter_fields(settings: SamplingSettings, *, penalties: bool) -> JSONObject:
+    """The request fields that set up this filter. Empty if the settings use min-p or top-k."""
     if settings.min_p is not None or settings.top_k is not None or not speedups_enabled():
         return {}
-    ratio = _NEGLIGIBLE**settings.temperature  # before the temperature is applied
-    return {"samplers": [*(["penalties"] if penalties else []), "min_p", "temperature", "top_p"], "min_p": ratio}
+    ratio = _NEGLIGIBLE**settings.temperature  # the filter runs before the temperature is applied
+    samplers = ["min_p", "temperature", "top_p"]
+    return {"samplers": ["penalties", *samplers] if penalties else samplers, "min_p": ratio}

@@ -1,4 +1,4 @@
-"""What can be said about a model before it runs: what has to be downloaded, and its device and context."""
+"""Describes a model for a dry run: what would have to be downloaded, and its device and context length."""
 
 from __future__ import annotations
 
@@ -28,12 +28,12 @@ def missing_download(source: ModelSource) -> Download | None:
         size = hub.find_gguf(source.hub_gguf).missing_bytes
         return Download(f"model {source.hub_gguf}", size, hub.cache_directory()) if size else None
     try:
-        path = source.path if source.hub_id is None else _cached(source.hub_id)
+        path = source.path if source.hub_id is None else _cached_or_raise(source.hub_id)
         if path is not None and path.is_dir():
-            resolve(path, _cached)
+            resolve(path, _cached_or_raise)
     except _NotCached as missing:
-        found: Download = missing.args[0]
-        return found
+        needed: Download = missing.args[0]
+        return needed
     return None
 
 
@@ -44,7 +44,7 @@ def local_path(source: ModelSource) -> Path | None:
     return source.path if source.built_in is None else built_in.cached(source.built_in)
 
 
-def _cached(hub_id: str) -> Path:
+def _cached_or_raise(hub_id: str) -> Path:
     if size := hub.missing_bytes(hub_id):
         raise _NotCached(Download(f"model {hub_id}", size, hub.cache_directory()))
     return hub.fetch(hub_id)

@@ -4,7 +4,7 @@ A chat template does not make a chat model: Qwen's base models ship one that the
 does not name the template's end-of-turn token as an end. Some fine-tuned chat models don't either, so the weights
 decide: a token that a model has never seen has nearly the same row in the output layer as the other unused tokens.
 
-Limits: LoRA leaves that row alone. A base model with a merged chat adapter is recognised only if it names the token,
+Limits: LoRA does not change that row. A base model with a merged chat adapter is recognised only if it names the token,
 or comes with its trainer's files.
 """
 
@@ -29,12 +29,12 @@ if TYPE_CHECKING:
 STYLE_KEY = "prompt_style"  # in `STYLE_FILE`
 # llama.cpp's converter accepts only the standard keys, and Ollama shows this one.
 GGUF_STYLE_KEY = "general.description"
-_TRAINER_FILES = ("training_args.bin", "trainer_state.json")  # that transformers' Trainer leaves beside a model
-_OUTPUT_LAYERS = ("lm_head.weight", "embed_tokens.weight", "tok_embeddings.weight", "wte.weight")  # first found counts
+_TRAINER_FILES = ("training_args.bin", "trainer_state.json")  # transformers' Trainer saves them with a model
+_OUTPUT_LAYERS = ("lm_head.weight", "embed_tokens.weight", "tok_embeddings.weight", "wte.weight")  # by preference
 _STORED_AS = {"F32": "<f4", "F16": "<f2", "BF16": "<u2"}  # numpy has no bfloat16
 _MAX_COMPARED_ROWS = 512
-# The distance to the nearest other special token, relative to the row's length. It is 0.01 and 0.07 for SmolLM2's
-# base models, and 0.14 and 0.16 for the chat models that were trained from them.
+# A token counts as untrained if its row is this close to that of another special token, relative to its length. The
+# distance is 0.01 and 0.07 for SmolLM2's base models, and 0.14 and 0.16 for their chat versions.
 UNTRAINED_WITHIN = 0.1
 
 
@@ -69,8 +69,8 @@ def choose(
     """The prompts for a model. The user's choice comes first.
 
     Args:
-        by_template: the choice of other harnesses and of version 1.0, which only ask whether there is a template.
-        evidence: finds the choice that suits a model with a template. It may read weights.
+        by_template: chat if the model has a template, and otherwise completion. Other harnesses and 1.0 choose so.
+        evidence: finds out whether a model with a template really is a chat model. It may read weights.
 
     Raises:
         ModelError: an option needs chat prompts, and the model has no template.
@@ -80,12 +80,12 @@ def choose(
     if settings.fim_template is not None:
         return PromptChoice(style, "the problems have a gap to fill")
     if settings.prompt_style is not PromptStyle.AUTO:
-        is_protocols = protocol is not None and protocol.prompt_style is style
-        return PromptChoice(style, "the protocol has them" if is_protocols else "--prompt-style asks for them")
+        is_from_protocol = protocol is not None and protocol.prompt_style is style
+        return PromptChoice(style, "the protocol has them" if is_from_protocol else "--prompt-style asks for them")
     if style is PromptStyle.COMPLETION or evidence is None:
         return by_template
-    found = evidence()
-    if found.style is style:
+    by_evidence = evidence()
+    if by_evidence.style is style:
         return by_template
     if (option := prompting.option_for_chat(settings)) is not None:
         reason, advice = f"{option} needs them", "a chat model would do better"
@@ -93,8 +93,8 @@ def choose(
         by = "revision 1" if protocol is None else f"--protocol {protocol.name}"
         reason, advice = f"{by} gives them to every model with a chat template", "try --prompt-style completion"
     else:
-        return found
-    return PromptChoice(style, reason, warning=f"chat prompts may not suit this model: {found.reason}; {advice}")
+        return by_evidence
+    return PromptChoice(style, reason, warning=f"chat prompts may not suit this model: {by_evidence.reason}; {advice}")
 
 
 def gguf_template(header: gguf.GGUFHeader, source: str) -> ChatTemplate:
@@ -106,9 +106,9 @@ def gguf_template(header: gguf.GGUFHeader, source: str) -> ChatTemplate:
 
 def gguf_evidence(path: Path, header: gguf.GGUFHeader, template: ChatTemplate) -> PromptChoice:
     """The prompts that suit a GGUF file that has this template."""
-    if (trained := described_choice(header.values)) is not None:
+    if (trained := choice_from_metadata(header.values)) is not None:
         return trained
-    after = template.after_answer()
+    after = template.text_after_answer()
     turn_end = max((text for text in header.special_tokens if text and after.startswith(text)), key=len, default=None)
     if turn_end is None or turn_end in header.end_tokens:
         return WITH_TEMPLATE
@@ -157,7 +157,7 @@ def style_description(style: PromptStyle) -> str:
     return f"This model needs {style} prompts (halo-forge)."
 
 
-def described_choice(metadata: Mapping[str, Any]) -> PromptChoice | None:
+def choice_from_metadata(metadata: Mapping[str, Any]) -> PromptChoice | None:
     """The prompts that the metadata of a GGUF file asks for; ``None`` unless halo-forge has written them."""
     for style in (PromptStyle.CHAT, PromptStyle.COMPLETION):
         if metadata.get(GGUF_STYLE_KEY) == style_description(style):
@@ -174,12 +174,13 @@ def _compared_tokens(turn_end: int, special: Iterable[int]) -> list[int]:
 
 
 def _by_weights(turn_end: str, rows: NDArray[Any] | None) -> PromptChoice:
-    """The choice by the output layer's rows: first that of the token `turn_end`, and then those of other tokens."""
+    """Completion prompts if the token `turn_end` looks untrained. `rows` of the output layer start with its row."""
     import numpy as np
 
-    if rows is None or not any(
-        np.linalg.norm(rows[1:] - rows[0], axis=1) <= UNTRAINED_WITHIN * np.linalg.norm(rows[0])
-    ):
+    if rows is None:
+        return WITH_TEMPLATE
+    distances = np.linalg.norm(rows[1:] - rows[0], axis=1)
+    if not any(distances <= UNTRAINED_WITHIN * np.linalg.norm(rows[0])):
         return WITH_TEMPLATE
     return PromptChoice(PromptStyle.COMPLETION, f"it is a base model, which has not learned its template's {turn_end}")
 
@@ -192,7 +193,7 @@ def _output_rows(directory: Path, tokens: Sequence[int]) -> NDArray[Any] | None:
     try:
         files = sorted(directory.glob("*.safetensors"))
         tensors = {name: tensor for file in files for name, tensor in SafetensorsLocal(file).tensors.items()}
-        layer = next((tensors[name] for ending in _OUTPUT_LAYERS for name in tensors if name.endswith(ending)), None)
+        layer = next((tensors[name] for suffix in _OUTPUT_LAYERS for name in tensors if name.endswith(suffix)), None)
         if layer is None or layer.dtype not in _STORED_AS:
             return None
         rows = layer.mmap_bytes().view(_STORED_AS[layer.dtype]).reshape(layer.shape)[list(tokens)]

@@ -18,9 +18,9 @@ from halo_forge.models.messages import Prompt, Reply, Request
 from halo_forge.models.prompt_style import WITH_TEMPLATE, WITHOUT_TEMPLATE, PromptChoice, choose, directory_evidence
 from halo_forge.types import FinishReason, JSONObject, PromptStyle, thinking
 
-_CONTEXT = 8  # preceding tokens that may affect how a text's first token is decoded (a leading space)
+_DECODE_CONTEXT = 8  # preceding tokens that may affect how a text's first token is decoded (a leading space)
 _ANCHORS = ("\n", "\ue000", "0")  # characters that few tokens continue; the second is from a private-use area
-_MARK_TOKENS = 32  # enough for any mark that opens the thinking, even if each character is a token
+_MAX_TAG_TOKENS = 32  # enough for any tag that opens the thinking, even if each character is a token
 
 
 class PromptTokenizer:
@@ -37,7 +37,7 @@ class PromptTokenizer:
         """Determine the prompt style and the tokens that end an answer.
 
         Args:
-            weights: show whether a model with a chat template is a base model. Without them, it is a chat model.
+            weights: used to detect a base model that ships a chat template. Without them, it counts as a chat model.
 
         Attributes:
             eos_token_ids: ids that end an answer.
@@ -49,15 +49,15 @@ class PromptTokenizer:
         self._is_mistrals = type(tokenizer).__name__ == "MistralCommonBackend"
         chats = self._is_mistrals or bool(tokenizer.chat_template)
         self.can_chat = chats
-        own = set() if tokenizer.eos_token_id is None else {tokenizer.eos_token_id}
+        tokenizer_eos = set() if tokenizer.eos_token_id is None else {tokenizer.eos_token_id}
         turn_end = self._turn_end() if chats else set()
-        evidence = partial(self._evidence, weights, turn_end - eos_token_ids - own)
+        evidence = partial(self._evidence, weights, turn_end - eos_token_ids - tokenizer_eos)
         self._choice = choose(settings, WITH_TEMPLATE if chats else WITHOUT_TEMPLATE, evidence)
         self.style = self._choice.style
         if self.style is PromptStyle.CHAT and not chats:
             raise ModelError(f"{model_name} has no chat template, so it is a base model; leave --prompt-style chat out")
-        self.eos_token_ids = frozenset(eos_token_ids | own | turn_end | self._gap_ends())
-        preferred = turn_end if self.style is PromptStyle.CHAT else own
+        self.eos_token_ids = frozenset(eos_token_ids | tokenizer_eos | turn_end | self._fim_end_tokens())
+        preferred = turn_end if self.style is PromptStyle.CHAT else tokenizer_eos
         self.eos_token_id = min(preferred or self.eos_token_ids, default=None)
         special = _special_tokens(tokenizer)
         marks = {token for token, text in special.items() if thinking.is_mark(text)} - self.eos_token_ids
@@ -65,10 +65,9 @@ class PromptTokenizer:
         prompting.check_switches(settings, self._render_with, model_name)
 
     def known_tokens(self, texts: Sequence[str]) -> list[str]:
-        """See `halo_forge.models.fim.KnowsTokens`."""
         return fim.in_vocabulary(texts, self._tokenizer.get_vocab())
 
-    def _gap_ends(self) -> set[int]:
+    def _fim_end_tokens(self) -> set[int]:
         """The tokens that end the filling of a gap. Decoding drops special tokens, so no stop sequence finds them."""
         ends = fim.end_tokens(self.settings.fim_template)
         return {token for token, text in _special_tokens(self._tokenizer).items() if text.lstrip("\u2581") in ends}
@@ -169,7 +168,7 @@ class PromptTokenizer:
 
     @property
     def has_template(self) -> bool:
-        """Whether a chat prompt's tokens are those of its text, so that `render_messages` is of use."""
+        """Whether chat prompts are rendered as text first, so that `render_messages` can be used."""
         return not self._is_mistrals
 
     def render_messages(
@@ -214,12 +213,12 @@ class PromptTokenizer:
 
     def spells(self, ids: Sequence[int], text: str) -> bool:
         """Whether these tokens are decoded to exactly `text` where they follow other tokens."""
-        head = self._some_tokens
+        head = self._dummy_prefix
         decode = partial(self._tokenizer.decode, skip_special_tokens=False, clean_up_tokenization_spaces=False)
         return bool(decode([*head, *ids]) == decode(head) + text)
 
     @cached_property
-    def _some_tokens(self) -> list[int]:
+    def _dummy_prefix(self) -> list[int]:
         return self.encode_answer("x")
 
     def token_text(self, token: int) -> str:
@@ -228,7 +227,7 @@ class PromptTokenizer:
 
     def decode(self, prompt: Sequence[int], answer: Sequence[int]) -> str:
         """Decode the tokens of `answer`, dropping special tokens except for thinking tags such as ``<think>``."""
-        before = list(prompt[-_CONTEXT:])
+        before = list(prompt[-_DECODE_CONTEXT:])
         head, whole = self._decode_ids(before), self._decode_ids([*before, *answer])
         return whole.removeprefix(head) if whole.startswith(head) else self._decode_ids(answer)
 
@@ -245,11 +244,11 @@ class PromptTokenizer:
         """
         if self.style is not PromptStyle.CHAT:
             return ""
-        return thinking.opened_by(self._decode_ids(prompt[-_MARK_TOKENS:]))
+        return thinking.opened_by(self._decode_ids(prompt[-_MAX_TAG_TOKENS:]))
 
     @cached_property
     def thinking_marks(self) -> thinking.Marks | None:
-        """The marks around the model's thinking; ``None`` if it does not think with these settings.
+        """The tags around the model's thinking; ``None`` if it does not think with these settings.
 
         A model thinks if its template opens the thinking, or if the template has a switch for thinking that is on.
         """
@@ -275,7 +274,7 @@ class PromptTokenizer:
 
         The tokens of the opening tag do not count against the budget.
         """
-        if not budget <= len(answer) <= budget + _MARK_TOKENS:
+        if not budget <= len(answer) <= budget + _MAX_TAG_TOKENS:
             return []
         text = self.whole_text(prompt, answer)
         marks = thinking.marks_of(text)
@@ -292,19 +291,19 @@ class PromptTokenizer:
 
     def cut_at_stop(self, prompt: Sequence[int], answer: Sequence[int], stops: Sequence[str]) -> str | None:
         """The text before the first of `stops`, if the last token of `answer` completed one."""
-        reach = max(len(stop.encode()) for stop in stops) + _CONTEXT
-        tail = self._decode_ids(answer[-reach:])  # decoding the whole text each time would get slower and slower
+        tail_tokens = max(len(stop.encode()) for stop in stops) + _DECODE_CONTEXT
+        tail = self._decode_ids(answer[-tail_tokens:])  # decoding the whole text each time would get slower and slower
         if not any(stop in tail for stop in stops):
             return None
         cut = prompting.truncate_at_stop(self.whole_text(prompt, answer), stops)
         return None if cut is None else cut.removeprefix(self.think_prefix(prompt))
 
-    def cut_after_code(self, asked: Prompt, prompt: Sequence[int], answer: Sequence[int]) -> str | None:
-        """The text up to the end of its program, if `asked` wants that and the last token of `answer` has ended it."""
-        ending = asked.ending(self.style)
-        if ending is None or not FENCE_AND_LINE_BREAK.search(self._decode_ids(answer[-prompting.FENCE_TOKENS :])):
+    def cut_after_code(self, request_prompt: Prompt, prompt: Sequence[int], answer: Sequence[int]) -> str | None:
+        """The text up to the end of its program, if ``--stop-after-code`` applies and the last token has ended it."""
+        program_end = request_prompt.program_end_for(self.style)
+        if program_end is None or not FENCE_AND_LINE_BREAK.search(self._decode_ids(answer[-prompting.FENCE_TOKENS :])):
             return None
-        cut = ending.cut(self.whole_text(prompt, answer))
+        cut = program_end.cut(self.whole_text(prompt, answer))
         return None if cut is None else cut.removeprefix(self.think_prefix(prompt))
 
     def to_reply(
@@ -314,7 +313,7 @@ class PromptTokenizer:
         prefix = self.think_prefix(prompt) if answer else ""
         think_tokens = 0
         if thinking.thinks(prefix + self.decode(prompt, answer)):
-            # the fewest tokens that contain the closing mark, or all tokens if it is missing
+            # the fewest tokens that contain the closing tag, or all tokens if it is missing
             think_tokens = bisect_left(
                 range(len(answer)), True, key=lambda n: bool(thinking.answer_start(self.whole_text(prompt, answer[:n])))
             )
@@ -343,7 +342,7 @@ class PromptTokenizer:
         except Exception:  # a template may reject these messages; then only the configured ids are used
             return set()
         after = self.encode_answer(text.rpartition(answer)[2].strip())
-        # No configuration may name the token, and it may not even be marked as special.
+        # The token may be missing from every configuration, and may not even be marked as special.
         return set(after[:1]) & {*self._tokenizer.all_special_ids, *self._tokenizer.added_tokens_decoder}
 
 

@@ -35,13 +35,13 @@ def style_of(settings: SamplingSettings, model_style: PromptStyle) -> PromptStyl
 
 def option_for_chat(settings: SamplingSettings) -> str | None:
     """An option in use that needs chat prompts; ``None`` if there is none."""
-    of_chat = {
+    chat_options = {
         "--think-budget": settings.think_budget,
         "--thinking": settings.thinking,
         "--reasoning-effort": settings.reasoning_effort,
         "--tries": settings.tries,
     }
-    return next((option for option, value in of_chat.items() if value is not None), settings.needs_chat)
+    return next((option for option, value in chat_options.items() if value is not None), settings.needs_chat)
 
 
 def check_switches(
@@ -105,8 +105,8 @@ def truncate_at_stop(text: str, stops: Iterable[str]) -> str | None:
     start = thinking.answer_start(text)
     if start is None:
         return None
-    found = [at for stop in stops if (at := text.find(stop, start)) >= 0]
-    return text[: min(found)] if found else None
+    positions = [at for stop in stops if (at := text.find(stop, start)) >= 0]
+    return text[: min(positions)] if positions else None
 
 
 def may_end_code(pieces: Sequence[str]) -> bool:

@@ -1,6 +1,6 @@
 """Find the model that ``--model`` refers to, and open the engine that runs it.
 
-To add an engine, add a module beside this one and a line in `ENGINES`, or an entry point in the group
+To add an engine, add a module to this package and a line in `ENGINES`, or an entry point in the group
 ``halo_forge.engines``. Several engines can run a directory of weights: `_for_weights` chooses the fastest one that is
 installed.
 """
@@ -47,7 +47,7 @@ _log = logging.getLogger(__name__)
 
 ENTRY_POINTS = "halo_forge.engines"
 AUTO = "auto"
-SERVER = "openai"
+SERVER = "openai"  # the engine for every server, whichever API it speaks
 _TORCH_PACKAGES = ("torch", "transformers", "peft")
 EXTRAS: Mapping[str, tuple[str, ...]] = {
     "openvino": ("openvino", *_TORCH_PACKAGES),
@@ -63,7 +63,7 @@ _WITH_OPTIONS = (*GGUF_ENGINES, "vllm")
 _LATER_SETTINGS = (*OFF, "thinking", "reasoning_effort", "request_fields", "stop_after_code")
 _IN_PROCESS = (*GGUF_ENGINES, "scripted", *_DIRECTORY_ENGINES)
 _LONGEST_SHOWN = 200
-_HUB_PREFIX = re.compile(r"^(hf|huggingface)\.co/", re.IGNORECASE)  # as Ollama writes a hub's model
+_HUB_PREFIX = re.compile(r"^(hf|huggingface)\.co/", re.IGNORECASE)  # Ollama's form: hf.co/owner/name
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,6 +85,8 @@ class ModelSource:
 
 @dataclass(frozen=True, slots=True)
 class EngineRequest:
+    """Everything that is needed to open an engine."""
+
     source: ModelSource
     settings: SamplingSettings
     longest_prompt: int  # bytes (UTF-8) of the longest prompt
@@ -151,9 +153,9 @@ def _scripted(request: EngineRequest) -> Sampler:
     return ScriptedSampler.from_file(request.source.path, request.settings)
 
 
-def _openai(request: EngineRequest) -> Engine:
+def _remote(request: EngineRequest) -> Engine:
     from halo_forge.models.remote.engine import OpenAIEngine
-    from halo_forge.models.remote.load_balancing import open_several
+    from halo_forge.models.remote.load_balancing import open_load_balancer
 
     first, further = request.source.address, request.source.further_addresses
     assert first is not None
@@ -170,14 +172,14 @@ def _openai(request: EngineRequest) -> Engine:
             dry_run=request.dry_run,
         )
 
-    return open_several(open_one, (first, *further)) if further else open_one(first)
+    return open_load_balancer(open_one, (first, *further)) if further else open_one(first)
 
 
 ENGINES: Mapping[str, Callable[[EngineRequest], Engine | Sampler]] = {
     **dict.fromkeys(GGUF_ENGINES, _llamacpp),
     "scripted": _scripted,
     **dict.fromkeys(_DIRECTORY_ENGINES, _directory_engine),
-    SERVER: _openai,
+    SERVER: _remote,
 }
 
 
@@ -269,16 +271,16 @@ def open_engine(request: EngineRequest) -> Engine | Sampler:
         open_plugin: Callable[[EngineRequest], Engine | Sampler] = point.load()
         return _checked_plugin(open_plugin(request), request)
     try:
-        sampler = _with_engine(request)
+        sampler = _open_built_in_engine(request)
     except EngineUnfit as unfit:
-        sampler = _with_engine(with_fallback(request, unfit))
+        sampler = _open_built_in_engine(with_fallback(request, unfit))
     if (line := unused_gpu(sampler, _gguf_has_gpu if source.engine in GGUF_ENGINES else _has_gpu)) is not None:
         _log.warning("%s", line)
     return sampler
 
 
 def fallback(request: EngineRequest) -> EngineRequest | None:
-    """The same request for the engine that ``auto`` takes second; ``None`` if there is none for it."""
+    """The same request for the second choice of ``--engine auto``; ``None`` if there is none."""
     source = request.source
     has_own_options = request.options and source.engine not in GGUF_ENGINES
     if source.otherwise is None or has_own_options:
@@ -306,7 +308,7 @@ def _checked_plugin(sampler: Engine | Sampler, request: EngineRequest) -> Engine
     return sampler
 
 
-def _with_engine(request: EngineRequest) -> Engine | Sampler:
+def _open_built_in_engine(request: EngineRequest) -> Engine | Sampler:
     engine = request.source.engine
     try:
         return ENGINES[engine](request)
@@ -320,23 +322,23 @@ def _with_engine(request: EngineRequest) -> Engine | Sampler:
 def _for_gguf(source: ModelSource) -> ModelSource:
     """Choose the engine for a GGUF file: the user's llama-server if it has a GPU, and our own build has none.
 
-    It is also chosen for weights that do not fit, because it knows best what to leave on the CPU.
+    llama-server is also chosen for weights that do not fit the GPU, because it knows best what to leave on the CPU.
     """
     if shutil.which("llama-server") is None:
         return source
     from halo_forge.models.llamacpp import program
-    from halo_forge.models.llamacpp.build import gpu_room, used_gpus
+    from halo_forge.models.llamacpp.build import usable_gpu_bytes, used_gpus
 
     if not program.gpus():
         return source
-    own = _own_gpus()
-    if own and (source.path is None or file_size(source.path) <= gpu_room(used_gpus(own))):
+    built_in_gpus = _built_in_build_gpus()
+    if built_in_gpus and (source.path is None or file_size(source.path) <= usable_gpu_bytes(used_gpus(built_in_gpus))):
         return source
-    why = "this build can split it between GPU and CPU" if own else "this build has a GPU"
+    why = "this build can split it between GPU and CPU" if built_in_gpus else "this build has a GPU"
     return replace(source, engine=program.NAME, why=f"{source.why}; {why}", otherwise=source.engine)
 
 
-def _own_gpus() -> list[Gpu]:
+def _built_in_build_gpus() -> list[Gpu]:
     from halo_forge.models.llamacpp import library
 
     try:
@@ -348,7 +350,7 @@ def _own_gpus() -> list[Gpu]:
 def _gguf_has_gpu() -> bool:
     from halo_forge.models.llamacpp import program
 
-    return bool(_own_gpus() or program.gpus())
+    return bool(_built_in_build_gpus() or program.gpus())
 
 
 def _for_weights(name: str, why: str, path: Path | None = None, hub_id: str | None = None) -> ModelSource:
@@ -392,15 +394,15 @@ def _local_or_hub_model(model: str) -> ModelSource:
     path = Path(model)
     if os.path.isfile(path) and path.suffix == ".gguf":  # unlike Path.is_file, it accepts any string
         return ModelSource(path.stem, "llamacpp", path, why="a GGUF file")
-    if (found := model_directory(path)) is not None:
-        return _for_weights(short_name(found), f"a model's directory, {found}", found)
+    if (directory := model_directory(path)) is not None:
+        return _for_weights(short_name(directory), f"a model's directory, {directory}", directory)
     if not os.path.exists(path) and (source := _hub_model(model)) is not None:
         return source
     raise ModelError(_unknown_model_message(model, path))
 
 
 def _hub_model(model: str) -> ModelSource | None:
-    """The hub's model of that name; ``None`` if it is rather a mistyped path."""
+    """The hub's model of that name; ``None`` if the name looks more like a mistyped path."""
     name = _HUB_PREFIX.sub("", model)
     if (gguf := HubGGUF.parse(name)) is not None:
         return ModelSource(gguf.short_name, "llamacpp", hub_gguf=gguf, why="a GGUF file of the hub")
@@ -428,7 +430,7 @@ def _unknown_model_message(model: str, path: Path) -> str:
         return f"model '{model}' is a directory without config.json or adapter_config.json; {advice}"
     if os.path.isfile(path):
         return f"model '{model}' is not a .gguf file; give {known}"
-    if re.match(r"[\w.-]+:\d+(/|#|$)", model):
+    if re.match(r"[\w.-]+:\d+(/|#|$)", model):  # localhost:8000/v1
         return f"model '{model[:_LONGEST_SHOWN]}' looks like a server's address; put http:// before it"
     near = list(MODELS)
     if os.path.isdir(path.parent):

@@ -31,7 +31,7 @@ PREFIX = "scripted:"
 _COUNTS = ("n_tokens", "prompt_tokens", "think_tokens")
 
 Script = Callable[[Problem, int, int], str]
-"""(problem, index, seed) -> text"""
+"""Takes the problem, the sample's index and its seed, and returns the answer."""
 
 
 class ScriptedSampler:
@@ -78,10 +78,10 @@ class ScriptedSampler:
         """Do nothing: there are no resources to free."""
 
     def _stopped_after_code(self, problem: Problem, sample: Sample) -> Sample:
-        is_asked = self._settings.stop_after_code and self._style is PromptStyle.CHAT
-        ending = ProgramEnd.of(problem) if is_asked else None
-        cut = None if ending is None else ending.cut(sample.text)
-        # The script's count is that of the whole text.
+        applies = self._settings.stop_after_code and self._style is PromptStyle.CHAT
+        program_end = ProgramEnd.of(problem) if applies else None
+        cut = None if program_end is None else program_end.cut(sample.text)
+        # The script's `n_tokens` counts the whole text, so it is dropped if the text is cut.
         return sample if cut is None else replace(sample, text=cut, finish_reason=FinishReason.CODE, n_tokens=None)
 
     def _sample(self, problem: Problem, index: int) -> Sample:
@@ -110,8 +110,8 @@ def _line(path: Path, number: int, raw: bytes) -> dict[str, Any]:
     if not isinstance(line, dict):
         raise ModelError(f'{path}:{number}: not an object; write {{"problem_id": …, "text": …}}')
     if line.get("finish_reason", "stop") not in set(FinishReason):
-        given = line["finish_reason"]
-        raise ModelError(f"{path}:{number}: unknown finish_reason {given!r}; give one of {', '.join(FinishReason)}")
+        reason = line["finish_reason"]
+        raise ModelError(f"{path}:{number}: unknown finish_reason {reason!r}; give one of {', '.join(FinishReason)}")
     for key in _COUNTS:
         count = line.get(key)
         if count is not None and (type(count) is not int or count < 0):

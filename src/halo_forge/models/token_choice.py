@@ -54,9 +54,9 @@ def sample_tokens(logits: Any, settings: SamplingSettings, uniforms: list[float]
             scaled, ids = scaled.topk(settings.top_k, dim=-1)
         total = scaled.logsumexp(-1, keepdim=True)
         draws = torch.tensor(uniforms, dtype=torch.float64, device=scaled.device)
-        tokens, missing = _draw(scaled, total, settings, draws, min(_CANDIDATES, scaled.shape[-1]))
-        if bool(missing.any()):
-            rows = missing.nonzero()[:, 0]
+        tokens, needs_more = _draw(scaled, total, settings, draws, min(_CANDIDATES, scaled.shape[-1]))
+        if bool(needs_more.any()):
+            rows = needs_more.nonzero()[:, 0]
             tokens[rows], _ = _draw(scaled[rows], total[rows], settings, draws[rows], scaled.shape[-1])
         if ids is not None:
             tokens = ids.gather(-1, tokens[:, None])[:, 0]
@@ -70,15 +70,15 @@ def _draw(scaled: Any, total: Any, settings: SamplingSettings, draws: Any, count
     Returns the token ids, and a mask of the rows for which `count` was too small, so that their token is not valid.
     """
     best, ids = scaled.topk(count, dim=-1)
-    mass = (best - total).double().exp().cumsum(-1)
-    ends = []  # for each truncation, the index of the last token that it keeps; `count` if that may lie further on
+    cumulative = (best - total).double().exp().cumsum(-1)
+    cutoffs = []  # for each truncation, the index of the last token that it keeps; `count` if that may lie further on
     if settings.top_p < 1:
-        ends.append((mass < settings.top_p).sum(-1))
+        cutoffs.append((cumulative < settings.top_p).sum(-1))
     if settings.min_p is not None:
         kept = (best >= best[:, :1] + math.log(settings.min_p)).sum(-1)
-        ends.append(torch.where(kept < count, kept - 1, count))
-    if ends:
-        last = torch.stack(ends).amin(0)
-        draws = draws * mass.gather(-1, last.clamp(max=count - 1)[:, None])[:, 0]
-    index = (mass <= draws[:, None]).sum(-1)
-    return ids.gather(-1, index.clamp(max=count - 1)[:, None])[:, 0], (last if ends else index) >= count
+        cutoffs.append(torch.where(kept < count, kept - 1, count))
+    if cutoffs:
+        last = torch.stack(cutoffs).amin(0)
+        draws = draws * cumulative.gather(-1, last.clamp(max=count - 1)[:, None])[:, 0]
+    index = (cumulative <= draws[:, None]).sum(-1)
+    return ids.gather(-1, index.clamp(max=count - 1)[:, None])[:, 0], (last if cutoffs else index) >= count

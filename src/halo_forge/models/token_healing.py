@@ -1,4 +1,4 @@
-"""Ends a base model's prompt where its tokenizer lets it continue ("token healing").
+"""Token healing: removes white space from the end of a base model's prompt, so that the model writes it itself.
 
 Tokenizers join a space with the word after it, and some join a line break with the indentation after it. A model that
 gets such white space as a token of its own concludes that no word, or no indented line, follows: after the last line
@@ -20,7 +20,7 @@ from halo_forge.types import FinishReason
 
 PROBES = ("x\n", "x\n   ")
 """Two texts that have equally many tokens if the tokenizer joins a line break with the indentation after it."""
-PROBE_TOKENS = range(2, 5)  # that the first of them can have, with a token for the start of a text
+PROBE_TOKENS = range(2, 5)  # the plausible token counts of the first probe, with or without BOS
 _INDENTATION = "    "
 
 
@@ -39,7 +39,7 @@ def healed(prompt: Prompt, *, joins: bool) -> Prompt:
     if not prompt.ends_before_code or (depends_on_tokenizer(prompt) and not joins):
         return prompt
     text = prompt.text.rstrip() if depends_on_tokenizer(prompt) else prompt.text[:-1]
-    # These would end the answer while the model still writes what was held back. `restored` applies them instead.
+    # A stop sequence inside the removed white space would end the answer too early. `restored` applies it later.
     start = prompt.text[len(text) :] + _INDENTATION
     stops = tuple(stop for stop in prompt.completion_stop if stop not in start)
     return replace(prompt, text=text, completion_stop=stops, ends_before_code=False)
@@ -51,7 +51,7 @@ def held_back(prompt: Prompt, sent: Prompt) -> str:
 
 
 def restored(reply: Reply, prompt: Prompt, sent: Prompt) -> Reply:
-    """The reply to the `healed` prompt `sent`, as a continuation of `prompt`."""
+    """Turn the reply to the `healed` prompt `sent` into a continuation of the original `prompt`."""
     if sent is prompt:
         return reply
     rewritten = held_back(prompt, sent)

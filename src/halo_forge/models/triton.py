@@ -10,7 +10,7 @@ from pathlib import Path
 
 def advice() -> str | None:
     """What has to be installed for Triton; ``None`` if nothing is missing."""
-    missing = {}
+    missing = {}  # what is missing -> its apt package
     if not any(shutil.which(name) for name in (os.environ.get("CC", "gcc"), "gcc", "clang")):
         missing["a C compiler"] = "gcc"
     if not Path(sysconfig.get_path("include"), "Python.h").exists():

@@ -16,7 +16,7 @@ from halo_forge.models.remote import load_balancing
 from halo_forge.models.remote.address import Address, parse_addresses
 from halo_forge.models.remote.engine import OpenAIEngine
 from halo_forge.models.remote.http import RetryPolicy
-from halo_forge.models.remote.load_balancing import open_several
+from halo_forge.models.remote.load_balancing import open_load_balancer
 from halo_forge.solvers.single import SingleTurn
 from halo_forge.types import Language, Problem, Sample
 from support.serving import Act, Body, Server, answer, serving
@@ -44,7 +44,7 @@ def draw(servers: list[Server], between: Iterator[None] | None = None) -> list[S
     requests = [GenerationRequest(problem, 0, SAMPLES) for problem in PROBLEMS]
     found = []
     addresses = parse_addresses(",".join(server.url for server in servers), {})
-    with closing(SingleTurn(open_several(opened, addresses))) as sampler:
+    with closing(SingleTurn(open_load_balancer(opened, addresses))) as sampler:
         for sample in sampler.generate(requests, threading.Event()):
             found.append(sample)
             next(between or iter(()), None)

@@ -1,5 +1,5 @@
 """Writes models as GGUF files.
 
-`write` is halo-forge's own writer. `convert` adds adapters and llama.cpp's `tools`, for all types and architectures.
+`convert` is the entry point. It merges adapters, and uses halo-forge's own writer (`write`) or llama.cpp's `tools`.
 `compare` checks a file's prompts against its model, and `modelfile` describes the file to Ollama.
 """

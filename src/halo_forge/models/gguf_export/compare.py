@@ -1,4 +1,4 @@
-"""Compares how a GGUF file and the model that it was made from are prompted, and where their answers end.
+"""Checks after an export that the GGUF file gets the same prompts as the original model, and stops at the same tokens.
 
 A file with another chat template, tokenizer or end token loads without an error and writes worse, or never stops. So
 llama.cpp itself is asked, as an engine would ask it. Equal templates are not enough: its Jinja and its tokenizer are
@@ -25,15 +25,15 @@ from halo_forge.types import JSONObject, PromptStyle
 
 _CONTEXT = 256  # tokens; hardly anything is generated
 _SHOWN = 40  # characters of each side of a difference
-_CERTAIN = 1000.0  # a logit bias that leaves no other choice
+_FORCING_BIAS = 1000.0  # a logit bias that leaves no other choice
 
 _SYSTEM, _QUESTION = Message("system", "Answer briefly."), Message("user", "Write `add(a, b)` in Python.")
-_LATER = (Message("assistant", "```python\ndef add(a, b):\n    return a - b\n```"), Message("user", "It fails."))
+_FOLLOW_UP = (Message("assistant", "```python\ndef add(a, b):\n    return a - b\n```"), Message("user", "It fails."))
 CONVERSATIONS = {
     "a question": (_QUESTION,),
     "a question with a system message": (_SYSTEM, _QUESTION),
-    "a second turn": (_QUESTION, *_LATER),
-    "a third turn with a system message": (_SYSTEM, _QUESTION, *_LATER, *_LATER),
+    "a second turn": (_QUESTION, *_FOLLOW_UP),
+    "a third turn with a system message": (_SYSTEM, _QUESTION, *_FOLLOW_UP, *_FOLLOW_UP),
 }
 
 
@@ -105,19 +105,19 @@ def _prompt_difference(
 
 
 def _difference(
-    model: PromptTokenizer, trained: list[int], given: list[int], file: RunningModel, about: str
+    model: PromptTokenizer, model_tokens: list[int], file_tokens: list[int], file: RunningModel, about: str
 ) -> str | None:
     """Where the tokens of two prompts start to differ; ``None`` if they are equal."""
-    if trained == given:
+    if model_tokens == file_tokens:
         return None
-    same = common_length(trained, given)
-    ours = "".join(map(model.token_text, trained[same:]))
-    theirs = file.post("/detokenize", {"tokens": given[same:]}).json()["content"]
+    same = common_length(model_tokens, file_tokens)
+    ours = "".join(map(model.token_text, model_tokens[same:]))
+    theirs = file.post("/detokenize", {"tokens": file_tokens[same:]}).json()["content"]
     return f"for {about}, after {same} equal tokens the model gets {ours[:_SHOWN]!r} and the file {theirs[:_SHOWN]!r}"
 
 
 def _ends_at(file: RunningModel, token: int) -> bool:
     """Whether llama.cpp ends an answer at this token. The model is forced to write it."""
-    request = {"prompt": "x", "n_predict": 2, "temperature": 0, "logit_bias": [[token, _CERTAIN]]}
+    request = {"prompt": "x", "n_predict": 2, "temperature": 0, "logit_bias": [[token, _FORCING_BIAS]]}
     answer = file.post("/completion", request).json()
     return (answer.get("stop_type"), answer.get("tokens_predicted")) == ("eos", 1)

@@ -20,7 +20,7 @@ from halo_forge.models.prompt_style import GGUF_STYLE_KEY, record_style, style_d
 from halo_forge.store import files
 
 _CONTEXT = 256  # tokens, to load a file
-_ALWAYS_PREDICT = ("qwen3_next", "qwen3_5")  # the converter expects prediction layers, whatever the configuration says
+_ALWAYS_MTP = ("qwen3_next", "qwen3_5")  # for these, the converter always expects multi-token prediction (MTP) layers
 _LOSSLESS = {"bfloat16": "bf16", "float16": "f16", "float32": "f32"}  # torch's type -> the GGUF type that holds it
 
 
@@ -38,7 +38,7 @@ def write_gguf(
     stage: Callable[[str], None],
     tokenizer_from: Path | None = None,
 ) -> None:
-    """Write the file `target`, which appears complete or not at all. `stage` is told each long step.
+    """Write the file `target`, which appears complete or not at all. `stage` is called with the name of each step.
 
     Args:
         tokenizer_from: the GGUF file that the model was trained from, if any.
@@ -51,7 +51,8 @@ def write_gguf(
     config = read_config(weights)
     is_plain = not weights.adapters and quantization_of(config) is None and any(weights.base.glob("*.safetensors"))
     quantizes = needs_quantizer(quantization, imatrix)
-    _check_room(target.parent, weight_bytes(weights.base) * (1 + (not is_plain) + quantizes / 2))
+    copies = 1 + (not is_plain) + quantizes / 2  # the converted file, the merged weights, and the quantised file
+    _check_disk_space(target.parent, weight_bytes(weights.base) * copies)
     dtype = stored_dtype_name(config)
     file_type = _LOSSLESS.get(dtype, "f32") if quantizes else quantization.lower()
     with files.store_errors(target), tempfile.TemporaryDirectory(prefix=".export-", dir=target.parent) as name:
@@ -63,7 +64,7 @@ def write_gguf(
         try:
             export_gguf(directory, file, file_type, tokenizer_from)
         except NeedsConverter as error:
-            options = [*_style_options(directory, Path(name)), *_prediction_options(directory, config)]
+            options = [*_style_options(directory, Path(name)), *_mtp_options(directory, config)]
             tools.convert(directory, file, file_type, f"{weights.top}: {error.reason}", options)
             _check_output_layer(directory, file, weights.top)
             _check_loads(file, weights.top)
@@ -95,13 +96,13 @@ def _style_options(directory: Path, folder: Path) -> list[str]:
     return ["--metadata", str(metadata.absolute())]
 
 
-def _prediction_options(directory: Path, config: Any) -> list[str]:
+def _mtp_options(directory: Path, config: Any) -> list[str]:
     """For some architectures, the converter declares layers for multi-token prediction that the weights lack."""
     from halo_forge.models.transformers.adapters import tensor_shapes
     from halo_forge.models.transformers.save import PREDICTION_LAYERS
 
     text = config.get_text_config()
-    if not (text.model_type.startswith(_ALWAYS_PREDICT) or any(hasattr(text, key) for key in PREDICTION_LAYERS)):
+    if not (text.model_type.startswith(_ALWAYS_MTP) or any(hasattr(text, key) for key in PREDICTION_LAYERS)):
         return []
     last = text.num_hidden_layers
     names = tensor_shapes(weight_files(directory))
@@ -128,7 +129,7 @@ def _check_output_layer(directory: Path, file: Path, model: Path) -> None:
         )
 
 
-def _check_room(folder: Path, needed: float) -> None:
+def _check_disk_space(folder: Path, needed: float) -> None:
     if (free := free_bytes(folder)) < needed:
         raise ModelError(
             f"{folder} has room for {free / 1e9:.1f} GB, and the export needs about {needed / 1e9:.1f} GB while it "

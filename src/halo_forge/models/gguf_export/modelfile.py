@@ -35,8 +35,9 @@ def go_template(model: PromptTokenizer, added_text: str) -> str | None:
     if model.style is not PromptStyle.CHAT:
         return "{{ .Prompt }}"
     separators = _separators(model)
-    if any(_joined(separators, one.messages) != model.render(one) for _, one in accepted_conversations(model)):
+    if any(_joined(separators, prompt.messages) != model.render(prompt) for _, prompt in accepted_conversations(model)):
         return None
+    # Each line is like: {{- if and (eq $last "user") (eq .Role "assistant") }}{{ "<|im_end|>…" }}{{ end }}
     between, end = [], ""
     for (before, after), text in separators.items():
         literal = _go_string(text.removeprefix(added_text) if before == _EDGE else text)
@@ -51,7 +52,8 @@ def go_template(model: PromptTokenizer, added_text: str) -> str | None:
 
 
 def _separators(model: PromptTokenizer) -> Separators:
-    found: Separators = {}
+    """Render test conversations, and take the text between their messages."""
+    separators: Separators = {}
     for roles in _PROBES:
         messages = tuple(Message(role, f"MESSAGE{number}TEXT") for number, role in enumerate(roles))
         try:
@@ -59,9 +61,9 @@ def _separators(model: PromptTokenizer) -> Separators:
         except ModelError:  # some templates refuse a system message
             continue
         for before, message in zip((_EDGE, *roles), messages, strict=False):
-            found[before, message.role], _, rest = rest.partition(message.content)
-        found[roles[-1], _EDGE] = rest
-    return found
+            separators[before, message.role], _, rest = rest.partition(message.content)
+        separators[roles[-1], _EDGE] = rest
+    return separators
 
 
 def _joined(separators: Separators, messages: Sequence[Message]) -> str:

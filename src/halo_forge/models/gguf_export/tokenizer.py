@@ -1,8 +1,7 @@
 """Write a tokenizer to a GGUF file: tokens and their types, merges, special ids, pre-tokenizer, chat template.
 
-llama.cpp has the rules for splitting text before the merges built in, and a GGUF file contains only the rule's name.
-The name is looked up by the rule in the directory's tokenizer. `halo_forge.models.llamacpp.same_tokens` then checks
-that both split text alike.
+llama.cpp has the pre-tokenizers (the rules that split text before BPE) built in, and a GGUF file only names one. So the
+rule in ``tokenizer.json`` is looked up in `_RULES`. `llamacpp.same_tokens` later checks that both split text alike.
 
 Limits: byte-level BPE with one of the rules in `_RULES`. A tokenizer copied from another GGUF file can be of any kind.
 """
@@ -18,6 +17,7 @@ from typing import Any
 from halo_forge.errors import ModelError
 from halo_forge.models.gguf import read_header
 
+# The pre-tokenizer pattern of Qwen2 and Llama 3. They differ only in how many digits make a piece, which replaces %s.
 _SPLIT = r"(?i:'s|'t|'re|'ve|'m|'ll|'d)|[^\r\n\p{L}\p{N}]?\p{L}+|%s| ?[^\s\p{L}\p{N}]+[\r\n]*|\s*[\r\n]+|\s+(?!\S)|\s+"
 _RULES: Mapping[tuple[str, ...], str] = {
     ("digits", "words"): "smollm",
@@ -94,18 +94,18 @@ def add_tokenizer(writer: Any, directory: Path, tokenizer: Vocabulary | Path, ro
     if isinstance(tokenizer, Path):
         _copy_tokenizer(writer, directory, rows, tokenizer)
         return
-    read = tokenizer.definition
-    name = _RULES.get(_rule(read))
-    if read["model"]["type"] != "BPE" or name is None:
+    definition = tokenizer.definition
+    name = _RULES.get(_rule(definition))
+    if definition["model"]["type"] != "BPE" or name is None:
         raise NeedsConverter(
             directory, f"its tokenizer is not byte-level BPE of a known kind ({', '.join(_RULES.values())})"
         )
     writer.add_tokenizer_model("gpt2")
     writer.add_tokenizer_pre(name)
-    tokens, kinds = _tokens(read, rows)
+    tokens, kinds = _tokens(definition, rows)
     writer.add_token_list(tokens)
     writer.add_token_types(kinds)
-    merges = read["model"]["merges"]
+    merges = definition["model"]["merges"]
     writer.add_token_merges([pair if isinstance(pair, str) else " ".join(pair) for pair in merges])
     writer.add_add_space_prefix(False)
     for special, token in tokenizer.special.items():
@@ -132,33 +132,33 @@ def _copy_tokenizer(writer: Any, directory: Path, rows: int, tokenizer_from: Pat
             writer.add_key_value(name, field.contents(), field.types[0], sub_type=kind)
 
 
-def _tokens(read: dict[str, Any], rows: int) -> tuple[list[str], list[int]]:
+def _tokens(definition: dict[str, Any], rows: int) -> tuple[list[str], list[int]]:
     """Every token and its type, by id. Some models have more rows than tokens; the extra rows are marked unused."""
     import gguf
 
-    kinds = gguf.TokenType
+    token_type = gguf.TokenType
     tokens = [f"[PAD{number}]" for number in range(rows)]
-    kind = [int(kinds.UNUSED)] * rows
-    for text, number in read["model"]["vocab"].items():
-        tokens[number], kind[number] = text, int(kinds.NORMAL)
-    for added in read["added_tokens"]:
+    types = [int(token_type.UNUSED)] * rows
+    for text, number in definition["model"]["vocab"].items():
+        tokens[number], types[number] = text, int(token_type.NORMAL)
+    for added in definition["added_tokens"]:
         tokens[added["id"]] = added["content"]
-        kind[added["id"]] = int(kinds.CONTROL if added["special"] else kinds.USER_DEFINED)
-    return tokens, kind
+        types[added["id"]] = int(token_type.CONTROL if added["special"] else token_type.USER_DEFINED)
+    return tokens, types
 
 
-def _rule(read: dict[str, Any]) -> tuple[str, ...]:
+def _rule(definition: dict[str, Any]) -> tuple[str, ...]:
     """The steps by which a tokenizer splits text, or an empty tuple if one is unknown."""
-    before = read["pre_tokenizer"] or {}
-    found = []
-    for step in before.get("pretokenizers", [before]):
+    pre_tokenizer = definition["pre_tokenizer"] or {}
+    steps = []
+    for step in pre_tokenizer.get("pretokenizers", [pre_tokenizer]):
         match step:
             case {"type": "Digits", "individual_digits": True}:
-                found.append("digits")
+                steps.append("digits")
             case {"type": "Split", "pattern": {"Regex": pattern}, "behavior": "Isolated", "invert": False}:
-                found.append(pattern)
+                steps.append(pattern)
             case {"type": "ByteLevel", "add_prefix_space": False, "use_regex": splits}:
-                found += ["words"] if splits else []
+                steps += ["words"] if splits else []
             case _:
                 return ()
-    return tuple(found)
+    return tuple(steps)

@@ -20,7 +20,7 @@ from halo_forge.errors import Cancelled, ModelError, did_you_mean, last_line, pi
 QUANTIZER, CONVERTER = "llama-quantize", "convert_hf_to_gguf.py"
 NO_PREDICTION_LAYERS = "--no-mtp"
 _POLL_S = 0.2
-_TYPE = re.compile(r"^\s*\d+\s+or\s+(\w+)\s*:", re.MULTILINE)
+_TYPE = re.compile(r"^\s*\d+\s+or\s+(\w+)\s*:", re.MULTILINE)  # a line of --help: "  15  or  Q4_K_M  :  4.58G, …"
 _MISSING_MODULE = re.compile(r"No module named '(\w+)")
 _CAUSE = re.compile(rb"^.*(?:failed to quantize:|ERROR|Error:).*", re.MULTILINE)
 _REFUSES_OPTION = re.compile(rb"not supported for|unrecognized arguments")
@@ -63,7 +63,7 @@ class LlamaCppTools:
             raise ModelError(f"{QUANTIZER} failed: {_cause(log, status)}")
 
     def converter(self, why: str) -> str:
-        """The path of llama.cpp's converter. `why` says why halo-forge's writer will not do."""
+        """The path of llama.cpp's converter. `why` says why halo-forge's own writer cannot be used."""
         found = self._find(CONVERTER, os.R_OK)
         if found is None:
             raise ModelError(f"{why}, so it needs llama.cpp's {CONVERTER}; {clone_advice()}")
@@ -75,7 +75,8 @@ class LlamaCppTools:
         status, log = self._run([sys.executable, self.converter(why), *files, "--outtype", file_type, *options])
         if status and NO_PREDICTION_LAYERS in options and _REFUSES_OPTION.search(log):
             # Only some architectures take this option, and older converters do not know it.
-            self.convert(directory, target, file_type, why, [one for one in options if one != NO_PREDICTION_LAYERS])
+            other_options = [option for option in options if option != NO_PREDICTION_LAYERS]
+            self.convert(directory, target, file_type, why, other_options)
         elif status:
             cause = _cause(log, status)
             missing = _MISSING_MODULE.search(cause)

@@ -215,11 +215,11 @@ def has_own_output_layer(directory: Path) -> bool:
     """
     from gguf.utility import SafetensorsLocal
 
-    stored = {
-        key: one for file in directory.glob("*.safetensors") for key, one in SafetensorsLocal(file).tensors.items()
-    }
-    output = next((one for key, one in stored.items() if key.endswith(_OUTPUT)), None)
-    embeddings = next((one for key, one in stored.items() if key.endswith(_EMBEDDINGS)), None)
+    stored: dict[str, Any] = {}
+    for file in directory.glob("*.safetensors"):
+        stored |= SafetensorsLocal(file).tensors
+    output = next((tensor for key, tensor in stored.items() if key.endswith(_OUTPUT)), None)
+    embeddings = next((tensor for key, tensor in stored.items() if key.endswith(_EMBEDDINGS)), None)
     if output is None or embeddings is None:
         return False
     return output.dtype != embeddings.dtype or not np.array_equal(output.mmap_bytes(), embeddings.mmap_bytes())
@@ -231,11 +231,11 @@ def _tensors(directory: Path, file_type: str, config: Any) -> list[_Tensor]:
 
     architectures = {name: number for number, name in gguf.MODEL_ARCH_NAMES.items()}
     names = gguf.get_tensor_name_map(architectures[config.model_type], config.num_hidden_layers)
-    wanted = gguf.GGMLQuantizationType[file_type.upper()]
-    block, _ = gguf.GGML_QUANT_SIZES[wanted]
+    requested_type = gguf.GGMLQuantizationType[file_type.upper()]
+    block, _ = gguf.GGML_QUANT_SIZES[requested_type]
     reordered = {".q_proj.": config.num_attention_heads, ".k_proj.": config.num_key_value_heads}
     shares_embeddings = config.tie_word_embeddings and not has_own_output_layer(directory)
-    found = []
+    tensors = []
     for file in sorted(directory.glob("*.safetensors")):
         for key, stored in SafetensorsLocal(file).tensors.items():
             if key == _OUTPUT and shares_embeddings:
@@ -249,13 +249,13 @@ def _tensors(directory: Path, file_type: str, config: Any) -> list[_Tensor]:
                 raise ModelError(f"{file}: {key} is stored as {stored.dtype}; give the weights before quantisation")
             heads = next((heads for part, heads in reordered.items() if part in key), 0)
             # rows that do not fill whole blocks are stored as F16, as llama.cpp's converter does
-            kind = wanted if stored.shape[-1] % block == 0 else gguf.GGMLQuantizationType.F16
+            kind = requested_type if stored.shape[-1] % block == 0 else gguf.GGMLQuantizationType.F16
             if len(stored.shape) == 1:
                 kind = gguf.GGMLQuantizationType.F32
-            found.append(_Tensor(name, kind, file, key, stored, heads if config.model_type == "llama" else 0))
-    if not found or not (config.tie_word_embeddings or any(tensor.key == _OUTPUT for tensor in found)):
-        raise ModelError(f"{directory} has no {_OUTPUT if found else 'safetensors'}; copy the whole directory")
-    return found
+            tensors.append(_Tensor(name, kind, file, key, stored, heads if config.model_type == "llama" else 0))
+    if not tensors or not (config.tie_word_embeddings or any(tensor.key == _OUTPUT for tensor in tensors)):
+        raise ModelError(f"{directory} has no {_OUTPUT if tensors else 'safetensors'}; copy the whole directory")
+    return tensors
 
 
 def _rope_factors(config: Any) -> Array | None:

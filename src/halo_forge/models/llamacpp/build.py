@@ -19,9 +19,9 @@ from halo_forge.models.llamacpp.options import LlamaOptions
 from halo_forge.types import JSONObject
 
 _REQUEST_TIMEOUT_S = 60
-_GPU_RESERVE = 3 * 2**29  # bytes of each GPU: llama.cpp's own margin of 1 GiB, and its buffers for computing
-_LOG_LEVEL = re.compile(r"[\d.]+ ([DIWE]) +")  # a time and a level; older builds print neither
-_CAUSE = re.compile(r"error|failed|out of memory|unknown|invalid|couldn't", re.IGNORECASE)
+_GPU_RESERVE = 3 * 2**29  # 1.5 GiB of each GPU: llama.cpp's own margin of 1 GiB, and its buffers for computing
+_LOG_LEVEL = re.compile(r"[\d.]+ ([DIWE]) +")  # "0.01.234.567 E ", a time and a level; older builds print neither
+_ERROR_HINT = re.compile(r"error|failed|out of memory|unknown|invalid|couldn't", re.IGNORECASE)
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,7 +46,7 @@ def used_gpus(listed: Sequence[Gpu]) -> tuple[Gpu, ...]:
     return tuple(gpu for gpu in preferred if gpu.backend == preferred[0].backend)
 
 
-def gpu_room(gpus: Sequence[Gpu]) -> int:
+def usable_gpu_bytes(gpus: Sequence[Gpu]) -> int:
     """The bytes that these GPUs have for weights and the KV cache."""
     return sum(max(0, gpu.free_bytes - _GPU_RESERVE) for gpu in gpus)
 
@@ -63,7 +63,7 @@ def logged_error(log: bytes) -> str | None:
     """The first error in a log of llama.cpp. The later ones only say which callers gave up."""
     for line in log.decode(errors="replace").splitlines():
         level = _LOG_LEVEL.match(line)
-        is_error = _CAUSE.search(line) if level is None else level[1] == "E"
+        is_error = _ERROR_HINT.search(line) if level is None else level[1] == "E"
         if is_error:
             return " ".join(_LOG_LEVEL.sub("", line, count=1).split())
     return None
@@ -78,7 +78,7 @@ class RunningModel(ABC):
     """A running llama.cpp server with one GGUF file. It listens on loopback and requires the API key `key`.
 
     Attributes:
-        snapshots: the directory in which the server saves the cache of a slot; ``None`` if it cannot do that.
+        snapshots: the directory in which the server saves the KV cache of a slot; ``None`` if it cannot do that.
     """
 
     placement = Placement()

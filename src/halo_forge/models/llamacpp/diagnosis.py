@@ -1,7 +1,7 @@
 """Load a model with llama.cpp's errors shown. `library` runs this module as a child process after a load has failed.
 
 xllamacpp raises the same exception for every cause, and llama.cpp logs its reason only to the standard error of the
-whole process, where it would mix with other output. The standard input has a pickled function for the parameters.
+whole process, where it would mix with other output. Standard input has a pickled function that builds the parameters.
 """
 
 from __future__ import annotations

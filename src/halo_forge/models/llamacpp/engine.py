@@ -1,8 +1,8 @@
 """Generate samples from a GGUF file with llama.cpp.
 
 Each sample is a request in a slot of its own, and all slots share each step of the model (continuous batching).
-`prompt_cache` computes a prompt once for all its samples. Only to repeat the texts of version 1.0, a few samples share
-one request instead, which computes their prompt.
+`prompt_cache` computes a prompt once for all its samples. Only with the prompts of version 1.0, whose texts have to be
+reproduced, a few samples share one request instead.
 
 On a CPU, a sample's text depends only on its seed, not on the rest of the batch. This needs three settings, and each
 was measured to be necessary: no flash attention; a separate KV cache for each slot (``kv_unified`` off, and no reuse of
@@ -13,14 +13,14 @@ With weights in float32 or float16, and on a GPU, the order of llama.cpp's sums 
 step, so `ModelInfo.deterministic` is false. A GPU gets flash attention, all prompts at once, and a unified cache. With
 separate caches, a pass of the model covers only slots with consecutive numbers, so each idle slot would add a pass.
 
-`SamplingSettings.reuses_prompts` gives all three up for speed, so that texts depend on more than the seed. Each
-conversation then keeps one slot.
+`SamplingSettings.reuses_prompts` gives up these three settings for speed, so that texts depend on more than the seed.
+Each conversation then keeps one slot.
 
 The temperature is applied before the truncations, as in transformers and vLLM. By default llama.cpp would truncate
 first, and would apply top-k 40 and min-p 0.05.
 
 A conversation is rendered by llama.cpp and then continued as plain text, because llama.cpp's parser of chat answers
-removes some of the marks around thinking. llama.cpp ends the thinking when its budget is used up. The chat parser is
+removes some of the tags around thinking. llama.cpp ends the thinking when its budget is used up. The chat parser is
 only used for tool calls, and with a thinking budget for ``<think>``, because it closes the tag with the same white
 space as the template.
 
@@ -57,7 +57,7 @@ from halo_forge.models.gguf import file_size, read_header, sha256_of
 from halo_forge.models.llamacpp import library
 from halo_forge.models.llamacpp.build import Build, Gpu, RunningModel, used_gpus
 from halo_forge.models.llamacpp.options import LlamaOptions
-from halo_forge.models.llamacpp.prompt_cache import PromptCache, Snapshot, Stage
+from halo_forge.models.llamacpp.prompt_cache import CachedPrefix, PromptCache, Snapshot
 from halo_forge.models.llamacpp.prompts import GgufPrompts
 from halo_forge.models.llamacpp.stream import Stream
 from halo_forge.models.messages import Prompt, Reply, Request, Tool
@@ -65,7 +65,7 @@ from halo_forge.models.prompt_style import PromptChoice
 from halo_forge.models.request_pool import ThreadRequestPool
 from halo_forge.types import JSONObject, PromptStyle, thinking
 
-_SLOTS, _GPU_SLOTS = 16, 64
+_SLOTS, _GPU_SLOTS = 16, 64  # the most slots on a CPU and on a GPU
 _SAMPLES_PER_REQUEST = 4  # they share the processing of their prompt
 _CACHE_SHARE = 0.25  # of the machine's memory, for the keys and values of all slots
 _GPU_CACHE_SHARE = 0.5  # of the GPUs' memory that the weights leave free
@@ -76,7 +76,7 @@ _TEST_TOOL = Tool("test", "Shows whether the template prints tools", {"type": "o
 
 @dataclass(frozen=True, slots=True)
 class _CachedRequest(Request):
-    """A request for one sample. `snapshots` keep the start that its prompt shares with others, and the prompt."""
+    """A request for one sample, with two KV cache snapshots: of the prefix that prompts share, and of its prompt."""
 
     snapshots: tuple[Snapshot, Snapshot] = field(default_factory=lambda: (Snapshot(), Snapshot()))
 
@@ -119,8 +119,8 @@ class LlamaCppEngine:
         self._slots = options.slots or _slots(slot_bytes, file_size(path), gpus)
         self._prompts = GgufPrompts(path, header, options, settings)
         self._style = self._prompts.choice.style
-        # Whether a token's sums are kept independent of the batch. That costs little, also where it is not promised.
-        self._keeps_sums = not (gpus or options.flash_attention or options.kv_unified)
+        # Whether a token's logits are kept independent of the batch. That is cheap, even if determinism isn't promised.
+        self._is_batch_invariant = not (gpus or options.flash_attention or options.kv_unified)
         backend = f"[{gpus[0].backend}]" if gpus else ""
         self.capabilities = Capabilities(self._slots, self._context, _TOOL_ADVICE, polls=True)
         self.info = ModelInfo(
@@ -129,14 +129,14 @@ class LlamaCppEngine:
             engine=build.engine,
             engine_version=f"{build.program}{backend} {build.version}{options.shown}",
             sha256=sha256_of(path),
-            deterministic=build.is_pinned and self._keeps_sums and not header.has_plain_floats,
+            deterministic=build.is_pinned and self._is_batch_invariant and not header.has_plain_floats,
         )
         self._model: RunningModel | None = None
         self._cache: PromptCache | None = None  # not for conversations, which have their slots
-        self._shared_start = "", Snapshot()  # that of the latest prompt
+        self._shared_prefix = "", Snapshot()  # the latest prompt's shared prefix, and its snapshot
         self._mark_tokens: dict[thinking.Marks, list[str]] = {}
         self._parser_knows_think = False
-        self._turn_ends: list[str] = []  # that llama.cpp does not know
+        self._turn_ends: list[str] = []  # end-of-turn tokens at which llama.cpp would not stop by itself
         self._has_checked_tools = False
         self._joins_indentation = False
 
@@ -153,7 +153,7 @@ class LlamaCppEngine:
             self.on_processors = self._model.placement.device == "CPU"
             repeats_first_texts = self.info.deterministic and self.settings.has_first_prompts
             if not (self.settings.reuses_prompts or repeats_first_texts):
-                self._cache = PromptCache(self._model, self._slots, is_exact=self._keeps_sums)
+                self._cache = PromptCache(self._model, self._slots, is_batch_invariant=self._is_batch_invariant)
         return self._model.placement
 
     def reply(self, requests: Iterable[Request], cancel: threading.Event) -> Iterator[Reply]:
@@ -174,7 +174,7 @@ class LlamaCppEngine:
         if self._model is not None:
             self._model.close()
         self._model = self._cache = None
-        self._shared_start = "", Snapshot()
+        self._shared_prefix = "", Snapshot()
 
     def _load(self, cancel: threading.Event) -> RunningModel:
         model = self._build.load(self._path, self._context, self._slots, self._options, cancel)
@@ -211,30 +211,32 @@ class LlamaCppEngine:
         """
         prompt = request.prompt
         if self._cache is not None and request.count and prompt.lane is None:
-            if (start := prompt.shared_start()) != self._shared_start[0]:
-                self._shared_start = start, Snapshot()
-            snapshots = self._shared_start[1], Snapshot(is_wanted=request.count > 1)
+            if (start := prompt.shared_start()) != self._shared_prefix[0]:
+                self._shared_prefix = start, Snapshot()
+            snapshots = self._shared_prefix[1], Snapshot(is_reused=request.count > 1)
             return (_CachedRequest(prompt, index, 1, snapshots) for index in request.indices)
-        may_end_early = self._own_stops(prompt) or prompt.ending(self._style) is not None
+        may_end_early = self._client_side_stops(prompt) or prompt.program_end_for(self._style) is not None
         size = min(_SAMPLES_PER_REQUEST, self._slots) if self._build.is_pinned and not may_end_early else 1
         return split_requests([request], lambda: size)
 
-    def _stages(self, model: RunningModel, request: _CachedRequest, text: str) -> list[Stage]:
-        """What the cache is to compute of a prompt: the start that it shares, and then all but its last token."""
-        (of_start, of_prompt), start = request.snapshots, request.prompt.shared_start(text)
-        # If a seed has to fix the text, the way of computing must not depend on the number of samples.
+    def _prefixes_to_cache(self, model: RunningModel, request: _CachedRequest, text: str) -> list[CachedPrefix]:
+        """The parts of a prompt to cache: the prefix that it shares with others, and then all but its last token."""
+        prefix_snapshot, prompt_snapshot = request.snapshots
+        start = request.prompt.shared_start(text)
+        # For reproducible texts, the way in which a prompt is computed must not depend on the number of samples.
         is_sampled = self.settings.of(request.prompt).temperature > 0
-        is_repeated = is_sampled if self._keeps_sums else of_prompt.is_wanted
+        is_repeated = is_sampled if self._is_batch_invariant else prompt_snapshot.is_reused
         if not start and not is_repeated:
             return []
         tokens = model.prompt_tokens(text)
         if not 1 < len(tokens) < self._context:
             return []
-        # A token may span the end of the start.
+        # Tokens are compared, because one may span the end of the prefix.
         shared = common_length(model.prompt_tokens(start), tokens[:-2]) if start else 0
-        return [*([(tokens[:shared], of_start)] if shared else []), (tokens[:-1], of_prompt)]
+        whole_prompt = (tokens[:-1], prompt_snapshot)
+        return [(tokens[:shared], prefix_snapshot), whole_prompt] if shared else [whole_prompt]
 
-    def _own_stops(self, prompt: Prompt) -> tuple[str, ...]:
+    def _client_side_stops(self, prompt: Prompt) -> tuple[str, ...]:
         """The stop sequences that halo-forge applies itself, because llama.cpp would apply them to the thinking too.
 
         Empty if the model cannot think.
@@ -252,13 +254,13 @@ class LlamaCppEngine:
         stopped: Callable[[], bool],
     ) -> None:
         """Generate the samples of one request, and pass each to `deliver`. This is a `request_pool.AnswerRequest`."""
-        asked = prompt = request.prompt
+        original = prompt = request.prompt
         if self._style is PromptStyle.COMPLETION:
-            prompt = token_healing.healed(asked, joins=self._joins_indentation)
+            prompt = token_healing.healed(original, joins=self._joins_indentation)
             request = replace(request, prompt=prompt)
 
         def deliver_restored(reply: Reply) -> None:
-            deliver(token_healing.restored(reply, asked, prompt))
+            deliver(token_healing.restored(reply, original, prompt))
 
         try:
             text = self._rendered(model, prompt)
@@ -268,31 +270,31 @@ class LlamaCppEngine:
                 deliver(refusal)
             return
         prompt_fields, opened = self._prompt_fields(prompt, text)
-        stream = Stream(request, self._style, deliver_restored, opened, self._own_stops(prompt))
+        stream = Stream(request, self._style, deliver_restored, opened, self._client_side_stops(prompt))
         body = self._body(request) | prompt_fields | {"timings_per_token": stream.ends_early or bool(prompt.tools)}
         next_prompt_may_start = cache(prefill_done)  # so that it is called only once
         if not self.on_processors or self.settings.reuses_prompts:
             next_prompt_may_start()
         with ExitStack() as reserved:
             if self._cache is not None and isinstance(request, _CachedRequest):
-                stages = self._stages(model, request, text)
-                slot = reserved.enter_context(self._cache.slot_with(stages))
-                body |= {"id_slot": slot, "cache_prompt": bool(stages) or not self._keeps_sums}
-                if stages and self._cache.may_overlap(slot):
+                prefixes = self._prefixes_to_cache(model, request, text)
+                slot = reserved.enter_context(self._cache.slot_with(prefixes))
+                body |= {"id_slot": slot, "cache_prompt": bool(prefixes) or not self._is_batch_invariant}
+                if prefixes and self._cache.may_overlap(slot):
                     next_prompt_may_start()
             if not stopped():
                 _generate(model, body, stream, next_prompt_may_start, stopped)
 
     def _body(self, request: Request) -> JSONObject:
         prompt, settings = request.prompt, self.settings.of(request.prompt)
-        has_own_stops = bool(self._own_stops(prompt))
+        has_client_side_stops = bool(self._client_side_stops(prompt))
         return {
             "n": request.count,
             "seed": prompt.seed_of(request.first_index),  # choice i gets seed + i
             "max_tokens": settings.max_total_tokens,
             **sampler_fields(settings),
             "repeat_last_n": self._context,  # for both penalties; 64 by default
-            "stop": [*(() if has_own_stops else prompt.stop(self._style)), *self._turn_ends],
+            "stop": [*(() if has_client_side_stops else prompt.stop(self._style)), *self._turn_ends],
             "preserved_tokens": [
                 *itertools.chain(*self._mark_tokens.values()),
                 *self._turn_ends,
@@ -306,7 +308,7 @@ class LlamaCppEngine:
         }
 
     def _rendered(self, model: RunningModel, prompt: Prompt) -> str:
-        """The prompt's text, also where llama.cpp renders the chat itself: only here is an error the template's."""
+        """The prompt's text. A chat is always rendered here first, so that an error can be blamed on the template."""
         if self._style is PromptStyle.COMPLETION:
             return prompt.text
         about = f"problem '{prompt.id}'"
@@ -377,7 +379,7 @@ def sampler_fields(settings: SamplingSettings) -> JSONObject:
         "temperature": settings.temperature,
         "top_p": settings.top_p,
         **{LLAMACPP_NAMES.get(name, name): value for name, value in (OFF | settings.in_use(OFF)).items()},
-        **negligible_tokens.dropped_first(settings, penalties=True),
+        **negligible_tokens.prefilter_fields(settings, penalties=True),
     }
 
 
@@ -393,6 +395,7 @@ def _unknown_turn_ends(model: RunningModel, arguments: JSONObject) -> list[str]:
     if not after or thinking.is_mark(after[0][1]) or not model.is_special(after[0][1]):
         return []
     token, piece = after[0]
+    # Force the model to write that token, and see whether llama.cpp stops there.
     forced = {"prompt": "?", "n_predict": 2, "temperature": 0, "logit_bias": [[token, 1e4]], "cache_prompt": False}
     return [piece] if model.post("/completion", forced).json().get("stop_type") == "limit" else []
 
@@ -400,10 +403,8 @@ def _unknown_turn_ends(model: RunningModel, arguments: JSONObject) -> list[str]:
 def _mark_tokens(model: RunningModel) -> dict[thinking.Marks, list[str]]:
     """The kinds of thinking tags that the model has tokens for, each with those tokens.
 
-    llama.cpp would drop these special tokens from the text unless a request lists them.
-
-    The tokens of other kinds of tags are left out, because one of them may be the model's EOS, as ``<|end|>`` is for
-    Phi.
+    llama.cpp would drop these special tokens from the text unless a request lists them. The tokens of other kinds of
+    tags are left out, because one of them may be the model's EOS, as ``<|end|>`` is for Phi.
     """
 
     def tokens(text: str) -> list[str]:
@@ -434,9 +435,9 @@ def _context(chosen: int | None, needed: int, trained: int | None) -> int:
 
 def _slots(slot_bytes: int, weight_bytes: int, gpus: Sequence[Gpu]) -> int:
     """The number of concurrent samples: as many as are fast and have room for their keys and values."""
-    most, room = _SLOTS, _CACHE_SHARE * os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES")
+    max_slots, cache_bytes = _SLOTS, _CACHE_SHARE * os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES")
     if gpus:
         free = sum(gpu.free_bytes for gpu in gpus)
         # If the weights do not fit, llama.cpp keeps some layers on the CPU, and each slot moves more of them there.
-        most, room = _GPU_SLOTS, max(_GPU_CACHE_SHARE * (free - weight_bytes), free / 10)
-    return max(1, min(most, int(room / max(1, slot_bytes))))
+        max_slots, cache_bytes = _GPU_SLOTS, max(_GPU_CACHE_SHARE * (free - weight_bytes), free / 10)
+    return max(1, min(max_slots, int(cache_bytes / max(1, slot_bytes))))

@@ -22,12 +22,12 @@ def slot_bytes(header: GGUFHeader, context: int, *, number_bytes: float, batch: 
     """The size of the KV cache and the recurrent states for one slot of `context` tokens.
 
     Args:
-        number_bytes: the size of one number in the KV cache.
+        number_bytes: the size of one element of the KV cache.
         batch: how many tokens are computed at once.
     """
     layers = [_Layer(header, index) for index in range(header.layers - 1)]
     # Without flash attention, llama.cpp gives every layer room for the widest values of any layer.
-    least_width = 0 if flash_attention else max((layer.width("value") for layer in layers), default=0)
+    min_value_width = 0 if flash_attention else max((layer.width("value") for layer in layers), default=0)
     total = 0.0
     for layer in layers:
         if layer.is_recurrent:
@@ -35,8 +35,8 @@ def slot_bytes(header: GGUFHeader, context: int, *, number_bytes: float, batch: 
         elif layer.has_own_cache:
             tokens = min(context, layer.window + batch) if layer.window else context
             width = layer.width("key")
-            if not layer.number("attention.key_length_mla"):  # latent attention finds its values in the keys
-                width += max(layer.width("value"), least_width)
+            if not layer.hparam("attention.key_length_mla"):  # latent attention finds its values in the keys
+                width += max(layer.width("value"), min_value_width)
             total += math.ceil(tokens / _PADDING) * _PADDING * width * number_bytes
     return int(total)
 
@@ -47,23 +47,23 @@ class _Layer:
     def __init__(self, header: GGUFHeader, index: int) -> None:
         self._header, self._index = header, index
 
-    def number(self, name: str, default: int = 0) -> int:
+    def hparam(self, name: str, default: int = 0) -> int:
         """A setting of the architecture, which the file has either once or for each layer."""
         key = f"{self._header.architecture}.{name}"
-        each = self._header.arrays.get(key, ())
-        value = each[self._index] if self._index < len(each) else self._header.values.get(key)
+        per_layer = self._header.arrays.get(key, ())
+        value = per_layer[self._index] if self._index < len(per_layer) else self._header.values.get(key)
         return value if isinstance(value, int) else default
 
     @property
     def heads(self) -> int:
-        return self.number("attention.head_count_kv", self.number("attention.head_count", 1))
+        return self.hparam("attention.head_count_kv", self.hparam("attention.head_count", 1))
 
     def width(self, kind: str) -> int:
-        """The numbers that one token has in this layer's keys or values. `kind` is ``key`` or ``value``."""
-        usual = self.number("embedding_length") // max(self.number("attention.head_count"), 1)
-        length = self.number(f"attention.{kind}_length", usual)
+        """The number of elements per token in this layer's keys or values. `kind` is ``key`` or ``value``."""
+        usual = self.hparam("embedding_length") // max(self.hparam("attention.head_count"), 1)
+        length = self.hparam(f"attention.{kind}_length", usual)
         if self.window:
-            length = self.number(f"attention.{kind}_length_swa", length)
+            length = self.hparam(f"attention.{kind}_length_swa", length)
         return self.heads * length
 
     @property
@@ -71,28 +71,28 @@ class _Layer:
         """The tokens of its sliding window; 0 for full attention."""
         architecture, name = self._header.architecture, "attention.sliding_window_pattern"
         if f"{architecture}.{name}" in self._header.arrays:
-            slides = bool(self.number(name))
+            slides = bool(self.hparam(name))
         else:
-            slides = not self._is_every(self.number(name, _FULL_ATTENTION_EVERY.get(architecture, 1)))
-        return self.number("attention.sliding_window") if slides else 0
+            slides = not self._is_multiple_of(self.hparam(name, _FULL_ATTENTION_EVERY.get(architecture, 1)))
+        return self.hparam("attention.sliding_window") if slides else 0
 
     @property
     def has_own_cache(self) -> bool:
-        """The last layers may use the cache of earlier ones, or only predict further tokens, which is not used."""
-        without = self.number("attention.shared_kv_layers") + self.number("nextn_predict_layers")
-        return self.heads > 0 and self._index < self.number("block_count", 1) - without
+        """False for the last layers if they share the cache of earlier ones, or are for multi-token prediction."""
+        layers_without_cache = self.hparam("attention.shared_kv_layers") + self.hparam("nextn_predict_layers")
+        return self.heads > 0 and self._index < self.hparam("block_count", 1) - layers_without_cache
 
     @property
     def is_recurrent(self) -> bool:
-        by_interval = not self._is_every(self.number("full_attention_interval", 1))
-        return not self.heads or bool(self.number("attention.recurrent_layers", by_interval))
+        by_interval = not self._is_multiple_of(self.hparam("full_attention_interval", 1))
+        return not self.heads or bool(self.hparam("attention.recurrent_layers", by_interval))
 
     @property
     def state_size(self) -> int:
-        """The numbers in the state of a recurrent layer: those of its convolution, and those of its state space."""
-        inner, state = self.number("ssm.inner_size"), self.number("ssm.state_size")
-        channels = inner + 2 * self.number("ssm.group_count") * state
-        return max(self.number("ssm.conv_kernel") - 1, 0) * channels + inner * state
+        """The number of elements in the state of a recurrent layer: its convolution plus its state space."""
+        inner, state = self.hparam("ssm.inner_size"), self.hparam("ssm.state_size")
+        channels = inner + 2 * self.hparam("ssm.group_count") * state
+        return max(self.hparam("ssm.conv_kernel") - 1, 0) * channels + inner * state
 
-    def _is_every(self, period: int) -> bool:
+    def _is_multiple_of(self, period: int) -> bool:
         return period > 0 and (self._index + 1) % period == 0

@@ -1,4 +1,4 @@
-"""llama.cpp's own server inside this process (package xllamacpp): its devices, loading, tokenizer and chat template.
+"""Runs llama.cpp's server inside this process, through the package xllamacpp. This is engine ``llamacpp``.
 
 Limits: the server also listens on a free loopback port, which xllamacpp cannot switch off. Tokenizing and rendering
 templates are only available through that port. A random key that is never shared keeps other programs out.
@@ -26,10 +26,10 @@ from halo_forge.models.llamacpp.build import (
     Build,
     Gpu,
     RunningModel,
-    gpu_room,
     logged_error,
     placement,
     snapshot_directory,
+    usable_gpu_bytes,
     used_gpus,
 )
 from halo_forge.models.llamacpp.options import LlamaOptions
@@ -153,14 +153,14 @@ def _logged_reason(new_parameters: Callable[[], Any]) -> str | None:
 
 def build() -> Build:
     """The build of llama.cpp that is installed with halo-forge (the package xllamacpp)."""
-    found = tuple(gpus())
+    listed = tuple(gpus())
 
     def load(path: Path, context: int, slots: int, options: LlamaOptions, cancel: threading.Event) -> LoadedModel:
-        if found and options.gpu_layers != 0:
-            return _load_on_gpus(path, context, slots, options, used_gpus(found))
+        if listed and options.gpu_layers != 0:
+            return _load_on_gpus(path, context, slots, options, used_gpus(listed))
         return LoadedModel(path, context, slots, options=options)
 
-    return Build("llamacpp", "xllamacpp", version("xllamacpp"), found, load, is_pinned=True)
+    return Build("llamacpp", "xllamacpp", version("xllamacpp"), listed, load, is_pinned=True)
 
 
 def _load_on_gpus(path: Path, context: int, slots: int, options: LlamaOptions, used: tuple[Gpu, ...]) -> LoadedModel:
@@ -168,7 +168,7 @@ def _load_on_gpus(path: Path, context: int, slots: int, options: LlamaOptions, u
 
     llama.cpp's own fitting gives up in xllamacpp, which does not provide the buffer that it needs.
     """
-    header, weights, room = read_header(path), file_size(path), gpu_room(used)
+    header, weights, gpu_bytes = read_header(path), file_size(path), usable_gpu_bytes(used)
 
     def load(layers: int) -> LoadedModel:
         model = LoadedModel(path, context, slots, on_gpu=True, options=replace(options, gpu_layers=layers))
@@ -177,8 +177,8 @@ def _load_on_gpus(path: Path, context: int, slots: int, options: LlamaOptions, u
 
     if options.gpu_layers is not None:
         return load(options.gpu_layers)
-    fitting = header.layers * room // (weights + slots * options.cache_bytes(context, header, on_gpu=True))
-    if fitting < header.layers and weights <= room:
+    fitting = header.layers * gpu_bytes // (weights + slots * options.cache_bytes(context, header, on_gpu=True))
+    if fitting < header.layers and weights <= gpu_bytes:
         with suppress(ModelError):  # the estimate of the cache is too high for layers of an unknown kind
             return load(header.layers)
     return load(min(fitting, header.layers))
@@ -196,5 +196,5 @@ def same_tokens(gguf: Path, tokenizer: Any) -> bool:
     Both read some tokenizers wrongly without an error. A model that gets different tokens from those it was trained on
     writes worse, and nothing reports it. So this check runs whenever a model is converted from one format to the other.
     """
-    found: list[int] = tokenizer(PROBE, add_special_tokens=False)["input_ids"]
-    return found == tokenize(gguf, PROBE)
+    tokens: list[int] = tokenizer(PROBE, add_special_tokens=False)["input_ids"]
+    return tokens == tokenize(gguf, PROBE)

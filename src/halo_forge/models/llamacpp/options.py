@@ -24,7 +24,7 @@ CACHE_BYTES = {
     "q4_0": 18 / 32,
     "iq4_nl": 18 / 32,
 }
-"""The types of llama.cpp's KV cache, each with the bytes that one number takes."""
+"""The types of llama.cpp's KV cache, each with the bytes that one element takes."""
 
 _RANGES = {
     "context": (16, 2**24),
@@ -75,11 +75,11 @@ class LlamaOptions:
     kv_unified: bool | None = None
 
     @classmethod
-    def parse(cls, given: Mapping[str, str]) -> LlamaOptions:
+    def parse(cls, options: Mapping[str, str]) -> LlamaOptions:
         """Parse the user's ``--engine-option`` values. Raises `ModelError` for an unknown key or an invalid value."""
         known = [field.name for field in fields(cls)]
         values: dict[str, Any] = {}
-        for key, text in given.items():
+        for key, text in options.items():
             name = key.replace("-", "_")
             name = _LLAMA_CPP_NAMES.get(name, name)
             if name not in known:
@@ -109,7 +109,7 @@ class LlamaOptions:
         return "".join(f", {name}={value}" for name, value in values.items() if value is not None)
 
     def for_long_prompts(self) -> LlamaOptions:
-        """The options for long conversations on a CPU, whose defaults give up what makes a seed fix a text.
+        """The options for long conversations on a CPU. Their defaults give up reproducible texts for speed.
 
         Small batches can make a prompt ten times as slow, and attention without flash needs gigabytes for a long one.
         """

@@ -1,4 +1,4 @@
-"""The user's own ``llama-server`` on the ``PATH`` (Vulkan, ROCm, CUDA), as a process that ends with the run.
+"""Runs the user's own ``llama-server`` from the ``PATH`` (Vulkan, ROCm, CUDA) as a child process for one run.
 
 It listens on loopback and takes only a random key, which it gets through its environment.
 
@@ -57,6 +57,7 @@ _LOG_TAIL_BYTES, _LOG_BYTES = 16_384, 16 * 2**20
 # From this build on, the layers are only logged at level 4. In older ones, that level has lines for every token.
 _QUIET_BUILD = 9222
 _OFFLOADED = re.compile(rb"offloaded (\d+)/(\d+) layers to GPU")
+# "  Vulkan0: AMD Radeon 8060S (98304 MiB, 98000 MiB free)"
 _DEVICE = re.compile(r"^\s+(\w+): (.*) \((\d+) MiB, (\d+) MiB free\)", re.MULTILINE)
 _NO_GPU = re.compile(r"^(CPU|BLAS|RPC)|llvmpipe")
 # The list does not mark integrated GPUs. Vulkan's log does, if it is shown; otherwise they are recognised by name.
@@ -79,34 +80,35 @@ def build() -> Build:
         raise EngineUnfit(
             f"there is no {NAME} on the PATH; install llama.cpp (docs/reference/engines.md), or leave --engine out"
         )
-    stated = re.search(r"^version: (.*)", _output(program, "--version"), re.MULTILINE)
-    version = "-".join(re.findall(r"[\w.]+", stated[1])) if stated else "0"
+    version_line = re.search(r"^version: (.*)", _output(program, "--version"), re.MULTILINE)
+    version = "-".join(re.findall(r"[\w.]+", version_line[1])) if version_line else "0"
     if files := _config_files():
         version += f", config.ini {hashlib.sha256(b''.join(files.values())).hexdigest()[:8]}"
-    found = listed_gpus(_output(program, "--list-devices"))
-    number = re.search(r"^\d+(?= )|(?<=build )\d+", stated[1]) if stated else None
+    listed = listed_gpus(_output(program, "--list-devices"))
+    # The build number: 9222 in "9222 (1a2b3c4)" or in "… (build 9222, …".
+    number = re.search(r"^\d+(?= )|(?<=build )\d+", version_line[1]) if version_line else None
     is_quiet = number is None or not 1 < int(number[0]) < _QUIET_BUILD  # a build without git's history has 0 or 1
-    return Build(NAME, NAME, version, found, partial(_load, program, found, is_quiet), is_pinned=False)
+    return Build(NAME, NAME, version, listed, partial(_load, program, listed, is_quiet), is_pinned=False)
 
 
 def listed_gpus(listing: str) -> tuple[Gpu, ...]:
     """The GPUs in the output of ``--list-devices``."""
-    sharing = {f"Vulkan{number}" for number in _SHARES_MEMORY.findall(listing)}
+    integrated = {f"Vulkan{number}" for number in _SHARES_MEMORY.findall(listing)}
     return tuple(
-        Gpu(name, int(free_mb) << 20, name in sharing or _INTEGRATED.search(about) is not None, about)
-        for name, about, total_mb, free_mb in _DEVICE.findall(listing)
-        if int(total_mb) and not _NO_GPU.search(f"{name} {about}")
+        Gpu(name, int(free_mb) << 20, name in integrated or _INTEGRATED.search(product) is not None, product)
+        for name, product, total_mb, free_mb in _DEVICE.findall(listing)
+        if int(total_mb) and not _NO_GPU.search(f"{name} {product}")
     )
 
 
 def _config_files() -> dict[Path, bytes]:
     """The ``config.ini`` files that newer versions of llama-server read options from, with their contents."""
-    found = {}
+    contents = {}
     for directory in ("/etc", os.environ.get("XDG_CONFIG_HOME") or os.path.expanduser("~/.config")):
         path = Path(directory, "llama.cpp", "config.ini")
         with suppress(OSError):
-            found[path] = path.read_bytes()
-    return found
+            contents[path] = path.read_bytes()
+    return contents
 
 
 def gpus() -> tuple[Gpu, ...]:
@@ -133,8 +135,8 @@ class _StartedModel(RunningModel):
         environment = {**_environment(), "LLAMA_API_KEY": key}
         self._child = Child([*command, *listening], stdout=self._log, stderr=self._log, env=environment)
         self.process = self._child.process
-        self._awaited = {threading.get_ident()}  # the threads that wait for the server
-        self._watch = HangWatch(self._child, self._log.fileno(), lambda: bool(self._awaited))
+        self._waiting_threads = {threading.get_ident()}  # the server can only hang while one waits
+        self._watch = HangWatch(self._child, self._log.fileno(), lambda: bool(self._waiting_threads))
 
     def wait_until_loaded(self, cancel: threading.Event) -> bool:
         """Wait until the model is loaded, and return False if the server exits first.
@@ -145,7 +147,7 @@ class _StartedModel(RunningModel):
         while self.process.poll() is None:
             with suppress(httpx.HTTPError):
                 if self._alias in self._client.get("/v1/models").text and self._client.get("/health").is_success:
-                    self._awaited.clear()
+                    self._waiting_threads.clear()
                     return True
             if cancel.wait(min(_LONGEST_POLL_S, max(_POLL_S, (time.monotonic() - started) / 10))):
                 raise Cancelled("stopped")
@@ -153,14 +155,14 @@ class _StartedModel(RunningModel):
 
     def offloaded(self) -> tuple[int, int] | tuple[None, None]:
         """How many layers are on the GPU, and of how many. The log's earlier lines are about attempts to fit them."""
-        found = _OFFLOADED.findall(os.pread(self._log.fileno(), _LOG_BYTES, 0))
-        return (int(found[-1][0]), int(found[-1][1])) if found else (None, None)
+        matches = _OFFLOADED.findall(os.pread(self._log.fileno(), _LOG_BYTES, 0))
+        return (int(matches[-1][0]), int(matches[-1][1])) if matches else (None, None)
 
     def generate(self, body: JSONObject, receive: Callable[[JSONObject], bool]) -> None:
         route = "/v1/chat/completions" if "messages" in body else "/v1/completions"
         if os.fstat(self._log.fileno()).st_size > _LOG_BYTES:
             self._log.truncate(0)
-        self._awaited.add(threading.get_ident())
+        self._waiting_threads.add(threading.get_ident())
         try:
             # No timeout: a long prompt may take any time. A server that dies or hangs closes the connection.
             with self._client.stream("POST", route, json=body, timeout=None) as response:
@@ -175,7 +177,7 @@ class _StartedModel(RunningModel):
         except httpx.HTTPError as error:
             raise EngineError(self.failure_reason(error)) from error
         finally:
-            self._awaited.discard(threading.get_ident())
+            self._waiting_threads.discard(threading.get_ident())
 
     def failure_reason(self, error: httpx.HTTPError) -> str:
         with suppress(subprocess.TimeoutExpired):
@@ -238,7 +240,7 @@ def _arguments(help_text: str, options: LlamaOptions, *, on_gpu: bool) -> list[s
 
     They correspond to the settings in `halo_forge.models.llamacpp.library.parameters`.
     """
-    wanted: dict[str, list[str]] = {
+    defaults: dict[str, list[str]] = {
         "--jinja": [],
         "--reasoning-format": ["none"],
         "--kv-unified" if options.kv_unified else "--no-kv-unified": [],
@@ -248,14 +250,14 @@ def _arguments(help_text: str, options: LlamaOptions, *, on_gpu: bool) -> list[s
         "--no-ui" if "--no-ui" in help_text else "--no-webui": [],
     }
     if not on_gpu:
-        wanted["--threads"] = [str(len(os.sched_getaffinity(0)))]
-        wanted["--ubatch-size"] = [str(_BLAS_BATCH - 1)]
-        wanted |= {"--flash-attn": ["off"]} if "--flash-attn [on" in help_text else {}
+        defaults["--threads"] = [str(len(os.sched_getaffinity(0)))]
+        defaults["--ubatch-size"] = [str(_BLAS_BATCH - 1)]
+        defaults |= {"--flash-attn": ["off"]} if "--flash-attn [on" in help_text else {}
     elif "--fit" not in help_text:  # newer versions put as much on the GPU as fits, older ones nothing
-        wanted["--n-gpu-layers"] = ["999"]
-    known = {option: values for option, values in wanted.items() if option in help_text}
+        defaults["--n-gpu-layers"] = ["999"]
+    supported = {option: values for option, values in defaults.items() if option in help_text}
     arguments = []
-    for option, values in (known | _chosen_arguments(help_text, options)).items():
+    for option, values in (supported | _chosen_arguments(help_text, options)).items():
         arguments += [option, *values]
     return arguments
 

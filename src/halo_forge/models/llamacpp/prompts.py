@@ -1,4 +1,4 @@
-"""Gives a GGUF file the prompts that transformers gives the same weights, and warns where llama.cpp cannot."""
+"""Chooses the prompt style and the template variables for a GGUF file, so that it is prompted as in transformers."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from pathlib import Path
 
 from halo_forge.errors import TemplateRefused
 from halo_forge.models.base import SamplingSettings
-from halo_forge.models.chat_template import OTHER_RENDERING, QUESTION, thinking_in_effect
+from halo_forge.models.chat_template import QUESTION, RENDERING_WARNING, thinking_in_effect
 from halo_forge.models.gguf import GGUFHeader
 from halo_forge.models.llamacpp.build import RunningModel
 from halo_forge.models.llamacpp.options import LlamaOptions
@@ -30,7 +30,7 @@ class GgufPrompts:
     def __init__(self, path: Path, header: GGUFHeader, options: LlamaOptions, settings: SamplingSettings) -> None:
         self._settings = settings
         self._template = gguf_template(header, options.template or header.chat_template or "")
-        if options.chat_template is not None:  # whoever gives a template wants it used
+        if options.chat_template is not None:  # a user who gives a template wants chat prompts
             choice = choose(settings, WITH_TEMPLATE)
         else:
             by_template = WITH_TEMPLATE if header.has_chat_template else WITHOUT_TEMPLATE
@@ -41,13 +41,13 @@ class GgufPrompts:
         else:
             self.variables = replace(settings, thinking=thinking).template_arguments
         if not settings.has_first_prompts:
-            self.variables |= self._template.own_date
+            self.variables |= self._template.fixed_date
         self.choice = replace(choice, thinking=thinking)
 
     def _thinks_in_llama_cpp(self) -> bool | None:
         """Whether thinking is on if the request does not say, so that llama.cpp sets ``enable_thinking`` itself."""
         return thinking_in_effect(
-            self._settings, lambda given: self._template.question({"enable_thinking": True} | given)
+            self._settings, lambda variables: self._template.question({"enable_thinking": True} | variables)
         )
 
     def warn_of_other_rendering(self, model: RunningModel) -> None:
@@ -57,4 +57,4 @@ class GgufPrompts:
         except TemplateRefused:  # the first prompt will say why
             return
         if (difference := self._template.difference(self._settings.template_arguments, rendered)) is not None:
-            _log.warning(OTHER_RENDERING, "llama.cpp", difference)
+            _log.warning(RENDERING_WARNING, "llama.cpp", difference)

@@ -22,7 +22,7 @@ class Stream:
     """Collects the streamed chunks of one request, and delivers each sample when it is finished.
 
     Attributes:
-        opened: the mark with which the chat template opened the thinking. Each text begins with it.
+        opening_tag: the thinking tag with which the chat template ended the prompt, if any. Each text starts with it.
         stops: stop sequences that llama.cpp was not given. The request has to be for one sample then, and to ask for
             ``timings_per_token``. The same holds if the answer is to end after its program.
         missing: number of samples that are not delivered yet.
@@ -31,7 +31,7 @@ class Stream:
     request: Request
     style: PromptStyle
     deliver: Callable[[Reply], None]
-    opened: str = ""
+    opening_tag: str = ""
     stops: tuple[str, ...] = ()
     missing: int = field(init=False)
     _pieces: list[list[str]] = field(init=False)
@@ -45,7 +45,6 @@ class Stream:
         self._pieces = [[] for _ in range(self.request.count)]
 
     def receive(self, chunk: dict[str, Any]) -> None:
-        """Process one chunk that llama.cpp has streamed."""
         if not self.missing:
             return
         if "error" in chunk:
@@ -57,10 +56,11 @@ class Stream:
             self._echo.add(choice.get("delta") or {})
             offset = choice["index"]
             pieces = self._pieces[offset]
-            if text := choice["delta"].get("content") if "delta" in choice else choice.get("text"):
+            text = choice["delta"].get("content") if "delta" in choice else choice.get("text")
+            if text:
                 has_opening = pieces or ("delta" in choice and thinking.thinks(text))  # some chat parsers add the tag
-                pieces.append(text if has_opening else self.opened + text)
-                if (ended := self._ended_here(pieces)) is not None:
+                pieces.append(text if has_opening else self.opening_tag + text)
+                if (ended := self._early_end(pieces)) is not None:
                     cut, reason_of_cut = ended
                     counts = chunk["timings"]
                     prompt_tokens = counts["prompt_n"] + counts.get("cache_n", 0)
@@ -74,30 +74,30 @@ class Stream:
             )
 
     def _finish_failed(self, error: dict[str, Any]) -> None:
-        """Deliver the replies that an error of llama.cpp stands for. Raises `EngineError` if it is llama.cpp's own."""
-        prompt, words = self.request.prompt, str(error.get("message", error))
+        """Deliver the replies that an error of llama.cpp stands for. Raises `EngineError` if llama.cpp is at fault."""
+        prompt, message = self.request.prompt, str(error.get("message", error))
         if error.get("type") == _OVERFLOW:
             for offset in range(self.request.count):
                 self._finish(offset, FinishReason.CONTEXT, 0, error.get("n_prompt_tokens"))
-        elif prompt.tools and reports_broken_call(words):
+        elif prompt.tools and reports_broken_call(message):
             self._finish_unparsed()
-        elif self.missing == 1 == self.request.count and _is_about_the_text(words, prompt):
+        elif self.missing == 1 == self.request.count and _is_caused_by_model_text(message, prompt):
             self.missing = 0
-            self.deliver(self.request.refused(words)[0])
+            self.deliver(self.request.refused(message)[0])
         else:
-            raise EngineError(f"llama.cpp refused problem '{prompt.id}': {words}")
+            raise EngineError(f"llama.cpp refused problem '{prompt.id}': {message}")
 
     @property
     def ends_early(self) -> bool:
         """Whether the answer may end before llama.cpp ends it, so that the request has to be aborted."""
-        return bool(self.stops) or self.request.prompt.ending(self.style) is not None
+        return bool(self.stops) or self.request.prompt.program_end_for(self.style) is not None
 
-    def _ended_here(self, pieces: list[str]) -> tuple[str, FinishReason] | None:
+    def _early_end(self, pieces: list[str]) -> tuple[str, FinishReason] | None:
         """The answer's text and why it ends, if its last piece completed a stop sequence or its program."""
         if self.stops and (cut := self._cut(pieces)) is not None:
             return cut, FinishReason.STOP
-        ending = self.request.prompt.ending(self.style)
-        if ending is not None and prompting.may_end_code(pieces) and (cut := ending.cut("".join(pieces))) is not None:
+        end = self.request.prompt.program_end_for(self.style)
+        if end is not None and prompting.may_end_code(pieces) and (cut := end.cut("".join(pieces))) is not None:
             return cut, FinishReason.CODE
         return None
 
@@ -162,6 +162,6 @@ class Stream:
         )
 
 
-def _is_about_the_text(words: str, prompt: Prompt) -> bool:
+def _is_caused_by_model_text(message: str, prompt: Prompt) -> bool:
     """Whether an error is about what the model wrote: now, or earlier in a conversation that llama.cpp had taken."""
-    return reports_broken_call(words) or (prompt.has_replies and not reports_server_fault(words))
+    return reports_broken_call(message) or (prompt.has_replies and not reports_server_fault(message))

@@ -92,10 +92,10 @@ class _OpenVinoDecoder:
         return self._graph.prefill(tokens)
 
     def slots(self, prompt: PrefilledBlocks) -> PagedSlots:
-        if self._slots is not None:  # of an earlier pass
+        if self._slots is not None:  # from an earlier call of `reply`
             self._slots.release()
-        room = int(_CACHE_SHARE * free_memory("cpu") / (self._graph.bytes_per_token * self._longest))
-        return self._new_slots(min(max_slots(), max(1, room)) if self._count is None else self._count)
+        by_memory = int(_CACHE_SHARE * free_memory("cpu") / (self._graph.bytes_per_token * self._longest))
+        return self._new_slots(min(max_slots(), max(1, by_memory)) if self._count is None else self._count)
 
     def fewer_slots(self, count: int) -> PagedSlots:
         self._slots = None

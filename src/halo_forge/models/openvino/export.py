@@ -1,10 +1,8 @@
-"""Export weights to an OpenVINO graph, once per model. The user's cache keeps it under a hash of its input.
-
-Only the most recently used graphs are kept.
+"""Export weights to an OpenVINO graph, once per model. The user's cache keeps the most recently used graphs.
 
 The graph is traced from transformers with an attention function in which each token sees only itself. This gives plain
 `ScaledDotProductAttention` nodes, which can be saved to a file; `graph` replaces them by paged attention when it loads
-the graph. What the nodes cannot express (windows, heads) is stored beside the graph as JSON.
+the graph. What the nodes cannot express (windows, heads) is stored in a JSON file.
 
 A new graph is compared with torch before its first use, because a fast engine with wrong results is useless.
 
@@ -50,7 +48,7 @@ _CHECK_TOKENS, _LONGEST_CHECK = 48, 1200
 _MAX_LOGPROB_ERROR = 0.01  # nats; float32 rounding causes less than a hundredth of this
 
 Logits = Callable[[Path, list[int]], Any]
-"""(directory of a graph, tokens) -> logits after each token, shape (tokens, vocabulary)"""
+"""Runs the graph in a directory on some tokens, and returns the logits, of shape (tokens, vocabulary)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,8 +72,8 @@ def export_obstacle(weights: Checkpoint, config: Any) -> str | None:
     kinds = {str(ropes.get("rope_type", "default"))} | {
         str(part.get("rope_type", "default")) for part in ropes.values() if isinstance(part, dict)
     }
-    if growing := kinds - _FIXED_ROPES:
-        return f"its positions change with the length of the text (rope {', '.join(sorted(growing))})"
+    if dynamic := kinds - _FIXED_ROPES:
+        return f"its positions change with the length of the text (rope {', '.join(sorted(dynamic))})"
     if (needed := float32_bytes(weights, config)) > _MEMORY_SHARE * free_memory("cpu"):
         return f"its weights take {needed / 1e9:.0f} GB in float32"
     return None
@@ -86,14 +84,14 @@ def exported(weights: Checkpoint, sha256: str, logits: Logits) -> Path:
     versions = [openvino.get_version(), torch.__version__, transformers.__version__]
     # configurations can change a model with the same weights: a longer rope, a scaled adapter
     files = [weights.base / MODEL_FILE, *(adapter / ADAPTER_FILE for adapter in weights.adapters)]
-    made_of = [sha256, [hashlib.sha256(file.read_bytes()).hexdigest() for file in files], _FORMAT, versions]
-    return cached_directory("openvino", made_of, partial(_export, weights, logits), _cache_error)
+    cache_key = [sha256, [hashlib.sha256(file.read_bytes()).hexdigest() for file in files], _FORMAT, versions]
+    return cached_directory("openvino", cache_key, partial(_export, weights, logits), _cache_error)
 
 
 def _export(weights: Checkpoint, logits: Logits, work: Path) -> None:
     _log.warning("exporting %s for OpenVINO, once", weights.top)
     model = load(weights, "cpu", "float32")
-    expected, tokens = _expected(model)
+    expected, tokens = _reference_logits(model)
     layers = _write(model, work)
     del model
     actual = torch.as_tensor(logits(work, tokens))
@@ -144,8 +142,8 @@ def _write(model: Any, directory: Path) -> int:
         layers[module.layer_idx] = Layer(groups, width, value_width, 0 if sliding_window is None else sliding_window)
         # query heads that share a key take the place of tokens, so the node needs no grouped attention
         grouped = query.reshape(-1, groups, heads // groups, width)
-        seen = torch.nn.functional.scaled_dot_product_attention(grouped, key, value, scale=scaling)
-        return seen.reshape(-1, 1, heads, value_width), None
+        attended = torch.nn.functional.scaled_dot_product_attention(grouped, key, value, scale=scaling)
+        return attended.reshape(-1, 1, heads, value_width), None
 
     ALL_ATTENTION_FUNCTIONS.register(_ATTENTION, attend)
     ALL_MASK_ATTENTION_FUNCTIONS.register(_ATTENTION, lambda *_, **__: None)
@@ -169,7 +167,7 @@ def _write(model: Any, directory: Path) -> int:
     return len(layers)
 
 
-def _expected(model: Any) -> tuple[Any, list[int]]:
+def _reference_logits(model: Any) -> tuple[Any, list[int]]:
     """Reference logits from torch for some random tokens, and those tokens.
 
     There are more tokens than the model's sliding window holds, unless that window is very long.

@@ -1,4 +1,4 @@
-"""Load a graph of `export` with paged attention, compile it for the CPU, and run sequences in slots.
+"""Load a graph that `export` has written, give it paged attention, compile it for the CPU, and run it.
 
 Keys and values are stored in blocks of 32 tokens, and each slot has a table of its blocks. Sequences of any length can
 share a step without padding. Everything is in float32, because lower precisions fail the fidelity test.
@@ -42,10 +42,9 @@ Prompt = PrefilledBlocks  # the released name
 
 
 class Graph:
-    """The compiled graph and its pool of blocks for keys and values."""
+    """A graph from `export.exported`, compiled, and its pool of blocks for keys and values."""
 
     def __init__(self, directory: Path) -> None:
-        """Load and compile the graph in `directory`, which `export.exported` made."""
         core = openvino.Core()
         model = core.read_model(directory / GRAPH)
         layers = [Layer(**layer) for layer in json.loads((directory / LAYERS).read_text())]
@@ -64,7 +63,7 @@ class Graph:
         self._prompt_tokens: list[int] = []
 
     def prefill(self, tokens: list[int]) -> PrefilledBlocks:
-        self._prompt = self.fitted(self._prompt, len(tokens))
+        self._prompt = self.extended_table(self._prompt, len(tokens))
         # Only whole chunks of the last prompt are kept, so that the sums are the same as without them.
         kept = common_length(tokens, self._prompt_tokens) // _CHUNK * _CHUNK
         self._prompt_tokens = []
@@ -75,14 +74,14 @@ class Graph:
 
     def logits(self, tokens: list[int]) -> Any:
         """The logits after each token of a text. The second half is processed token by token, as in sampling."""
-        table = self.fitted([], len(tokens))
+        table = self.extended_table([], len(tokens))
         half = len(tokens) // 2
-        found = [self.run(tokens[:half], [0], [table]).copy()]
-        found += [self.run([tokens[i]], [i], [table]).copy() for i in range(half, len(tokens))]
+        parts = [self.run(tokens[:half], [0], [table]).copy()]
+        parts += [self.run([tokens[i]], [i], [table]).copy() for i in range(half, len(tokens))]
         self.release(table)
-        return np.concatenate(found)
+        return np.concatenate(parts)
 
-    def fitted(self, table: list[int], tokens: int) -> list[int]:
+    def extended_table(self, table: list[int], tokens: int) -> list[int]:
         """A copy of the block table `table`, with enough free blocks added to hold `tokens` tokens."""
         missing = -(-tokens // self.block) - len(table)
         if missing > len(self._free):
@@ -112,14 +111,14 @@ class Graph:
             self._request.set_tensor(port, openvino.Tensor(port.element_type, _shape_of(port, 0)))
 
     def _grow(self, more: int) -> None:
-        had, self.blocks = self.blocks, self.blocks + max(more, self.blocks // 4)
+        old_blocks, self.blocks = self.blocks, self.blocks + max(more, self.blocks // 4)
         for port in self._caches:
             # zeros, not uninitialised memory: masked values have weight 0, but 0 times infinity is NaN
             grown = openvino.Tensor(np.zeros(list(_shape_of(port, self.blocks)), dtype=np.float32))
-            if had:
-                grown.data[:had] = self._request.get_tensor(port).data
+            if old_blocks:
+                grown.data[:old_blocks] = self._request.get_tensor(port).data
             self._request.set_tensor(port, grown)
-        self._free += range(had, self.blocks)
+        self._free += range(old_blocks, self.blocks)
 
     def run(self, tokens: list[int], past: list[int], tables: list[list[int]]) -> Any:
         """Run the graph on one token for each of ``len(past)`` texts, or on several tokens of a single text.
@@ -127,15 +126,15 @@ class Graph:
         The logits have the shape (len(tokens), vocabulary) and are valid until the next run.
         """
         texts = len(past)
-        each = len(tokens) // texts
-        lengths = [start + each for start in past]
+        tokens_per_text = len(tokens) // texts
+        lengths = [start + tokens_per_text for start in past]
         used = [table[: -(-length // self.block)] for table, length in zip(tables, lengths, strict=True)]
-        positions = [start + i for start in past for i in range(each)]
+        positions = [start + i for start in past for i in range(tokens_per_text)]
         inputs = {
             "input_ids": np.array(tokens, dtype=np.int64)[:, None],
             "position_ids": np.array(positions, dtype=np.int64)[:, None],
             "past_lens": np.array(past, dtype=np.int32),
-            "subsequence_begins": np.arange(0, len(tokens) + 1, each, dtype=np.int32),
+            "subsequence_begins": np.arange(0, len(tokens) + 1, tokens_per_text, dtype=np.int32),
             "block_indices": np.array([block for table in used for block in table], dtype=np.int32),
             "block_indices_begins": np.array([0, *accumulate(len(table) for table in used)], dtype=np.int32),
             "max_context_len": np.array(max(lengths), dtype=np.int32),
@@ -154,10 +153,10 @@ class PagedSlots:
         self.count = count
         self._graph = graph
         self._tables: list[list[int]] = [[] for _ in range(count)]
-        self._idle = graph.fitted([], 1)
+        self._idle = graph.extended_table([], 1)
 
     def place(self, row: int, prompt: PrefilledBlocks, tokens: int) -> None:
-        self._tables[row] = self._graph.fitted(self._tables[row], tokens)
+        self._tables[row] = self._graph.extended_table(self._tables[row], tokens)
         self._graph.copy(prompt.table[: -(-prompt.tokens // self._graph.block)], self._tables[row])
 
     def move(self, source: int, target: int) -> None:

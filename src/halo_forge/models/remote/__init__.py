@@ -1,1 +1,1 @@
-"""Engine ``openai``: a model on a server with an OpenAI-compatible API. The engine's class is in `engine`."""
+"""Engine ``openai``: a model on a server that speaks the API of OpenAI, Anthropic or Ollama. Start in `engine`."""

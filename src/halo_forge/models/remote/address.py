@@ -20,7 +20,7 @@ from halo_forge.models.remote.server_kinds import Api
 BASE_URL, API_KEY = "OPENAI_BASE_URL", "OPENAI_API_KEY"
 EXAMPLE = "http://localhost:8000/v1"
 _LOOPBACK = ("localhost", "127.0.0.1", "::1")
-_SELECTABLE = (Api.CHAT, Api.RESPONSES, Api.MESSAGES)
+_APIS_IN_URL = (Api.CHAT, Api.RESPONSES, Api.MESSAGES)
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,11 +50,14 @@ def parse_addresses(model: str, environment: Mapping[str, str]) -> tuple[Address
 
     If the addresses contain only one model name (``#MODEL``), that name applies to all of them.
     """
-    is_several = is_url(model) or model.startswith("@")
-    texts = read_urls(model, "--model") if is_several else [model]
-    found = tuple(dict.fromkeys(parse_address(text, environment) for text in texts))
-    named = {address.model for address in found} - {None}
-    return tuple(replace(address, model=next(iter(named))) for address in found) if len(named) == 1 else found
+    is_url_list = is_url(model) or model.startswith("@")
+    texts = read_urls(model, "--model") if is_url_list else [model]
+    addresses = tuple(dict.fromkeys(parse_address(text, environment) for text in texts))
+    names = {address.model for address in addresses} - {None}
+    if len(names) != 1:
+        return addresses
+    (name,) = names
+    return tuple(replace(address, model=name) for address in addresses)
 
 
 def read_urls(typed: str, option: str) -> list[str]:
@@ -103,7 +106,7 @@ def _parsed(url: str, where: str) -> Address:
     if not host or (not has_port and parts.netloc.endswith(":")) or " " in parts.netloc:
         raise ModelError(f"{where}: not a valid server URL; write for example {EXAMPLE}")
     path = parts.path.rstrip("/") or "/v1"  # the default path of OpenAI-compatible servers
-    api = next((api for api in _SELECTABLE if path.endswith(api.value)), None)
+    api = next((api for api in _APIS_IN_URL if path.endswith(api.value)), None)
     if api is not None:
         path = path.removesuffix(api.value)
     return Address(f"{parts.scheme}://{parts.netloc}{path}", parts.fragment or None, host in _LOOPBACK, api)

@@ -2,9 +2,9 @@
 
 llama-server gives a request the idle slot whose cache has the most of its prompt, but no slot can use the cache of a
 busy one. So the samples of a prompt are sent one after another, and as many prompts run side by side as the server has
-slots. Prompts that share a long start follow each other in the same way.
+slots. Prompts that share a long prefix follow each other in the same way.
 
-A second slot joins a prompt only where waiting would cost much more than computing the prompt again.
+A prompt gets a second slot only where waiting would cost much more than computing the prompt again.
 """
 
 from __future__ import annotations
@@ -16,95 +16,95 @@ from dataclasses import dataclass, replace
 from halo_forge.models.messages import NOTHING_YET, Reply, Request
 from halo_forge.types import SampleKey
 
-_MANY_SAMPLES = 32  # of one prompt that are still waiting
-_MANY_PROMPTS = 6  # with one start that are waiting
+_SAMPLES_TO_SPLIT = 32  # a prompt gets another slot if this many of its samples are waiting
+_PROMPTS_TO_SPLIT = 6  # a prefix gets another slot if this many prompts with it are waiting
 
 
 @dataclass(eq=False, slots=True)
-class _Lane:
+class _SlotQueue:
     """Samples that follow each other in one slot.
 
     Attributes:
-        start: the start that its prompt shares with others.
+        prefix: the text at the start of its prompt that other prompts have too.
         waiting: the samples of its prompt that are not sent yet.
-        running: the sample that the server has.
+        running: the sample that the server is generating.
     """
 
-    start: str
+    prefix: str
     waiting: Request
     running: SampleKey | None = None
 
 
 class SlotAffinity:
-    """An iterator of requests for single samples, which gives `NOTHING_YET` while all have to wait.
+    """An iterator of requests for single samples. It yields `NOTHING_YET` while every sample waits for its slot.
 
-    It has to be told of each reply.
+    The caller has to pass each reply to `finished`.
     """
 
     def __init__(self, requests: Iterable[Request], slots: int) -> None:
         self._requests = iter(requests)
         self._slots = slots
-        self._lanes: list[_Lane] = []
-        self._postponed: list[tuple[str, Request]] = []  # each with its start, which a lane is working on
-        self._prompts = 0
+        self._queues: list[_SlotQueue] = []
+        self._postponed: list[tuple[str, Request]] = []  # (prefix, request) while another slot has that prefix
+        self._prompt_count = 0
         self._is_drained = False
 
     def __iter__(self) -> SlotAffinity:
         return self
 
     def __next__(self) -> Request:
-        lane = self._idle_lane() or self._new_lane()
-        if lane is None:
+        queue = self._idle_queue() or self._new_queue()
+        if queue is None:
             return NOTHING_YET
-        request = replace(lane.waiting, count=1)
-        lane.waiting = replace(request, first_index=request.first_index + 1, count=lane.waiting.count - 1)
-        lane.running = (request.prompt.id, request.first_index)
+        request = replace(queue.waiting, count=1)
+        queue.waiting = replace(request, first_index=request.first_index + 1, count=queue.waiting.count - 1)
+        queue.running = (request.prompt.id, request.first_index)
         return request
 
     def finished(self, reply: Reply) -> None:
         """Note that the slot of a sample is free."""
-        for lane in self._lanes:
-            if lane.running == reply.key:
-                lane.running = None
+        for queue in self._queues:
+            if queue.running == reply.key:
+                queue.running = None
 
-    def _idle_lane(self) -> _Lane | None:
-        """A lane whose slot is free and has the next sample's prompt or start. Lanes without work are removed."""
-        for lane in [lane for lane in self._lanes if lane.running is None]:
-            same_start = [waiting for waiting in self._postponed if waiting[0] == lane.start]
-            if not lane.waiting.count and same_start:
-                self._postponed.remove(same_start[0])
-                lane.waiting = same_start[0][1]
-            if lane.waiting.count:
-                return lane
-            self._lanes.remove(lane)
+    def _idle_queue(self) -> _SlotQueue | None:
+        """A queue whose slot is free, and has cached the next sample's prompt or prefix. Empty queues are removed."""
+        for queue in [queue for queue in self._queues if queue.running is None]:
+            same_prefix = [request for prefix, request in self._postponed if prefix == queue.prefix]
+            if not queue.waiting.count and same_prefix:
+                queue.waiting = same_prefix[0]
+                self._postponed.remove((queue.prefix, queue.waiting))
+            if queue.waiting.count:
+                return queue
+            self._queues.remove(queue)
         return None
 
-    def _new_lane(self) -> _Lane | None:
-        lane = self._with_next_prompt() or self._with_part_of_a_prompt()
-        if lane is not None:
-            self._lanes.append(lane)
-        return lane
+    def _new_queue(self) -> _SlotQueue | None:
+        queue = self._queue_for_next_prompt() or self._split_longest_queue()
+        if queue is not None:
+            self._queues.append(queue)
+        return queue
 
-    def _with_next_prompt(self) -> _Lane | None:
+    def _queue_for_next_prompt(self) -> _SlotQueue | None:
         while (request := next(self._requests, None)) is not None and request is not NOTHING_YET:
-            self._prompts += 1
-            start = request.prompt.shared_start()
-            is_in_use = bool(start) and any(lane.start == start for lane in self._lanes)
-            if not is_in_use or sum(start == other for other, _ in self._postponed) >= _MANY_PROMPTS:
-                return _Lane(start, request)
-            self._postponed.append((start, request))
+            self._prompt_count += 1
+            prefix = request.prompt.shared_start()
+            is_in_use = bool(prefix) and any(queue.prefix == prefix for queue in self._queues)
+            if not is_in_use or sum(prefix == other for other, _ in self._postponed) >= _PROMPTS_TO_SPLIT:
+                return _SlotQueue(prefix, request)
+            self._postponed.append((prefix, request))
         self._is_drained = request is None
         return None
 
-    def _with_part_of_a_prompt(self) -> _Lane | None:
-        """A lane that takes over half of the waiting samples of another one, once no new prompt is left."""
-        if not self._is_drained or not self._lanes:
+    def _split_longest_queue(self) -> _SlotQueue | None:
+        """A queue that takes over half of the waiting samples of another one, once no new prompt is left."""
+        if not self._is_drained or not self._queues:
             return None
-        longest = max(self._lanes, key=lambda lane: lane.waiting.count)
+        longest = max(self._queues, key=lambda queue: queue.waiting.count)
         waiting = longest.waiting
-        has_few_prompts = self._prompts <= self._slots // 2  # most slots would stay idle for the whole run
-        if waiting.count < (1 if has_few_prompts else _MANY_SAMPLES):
+        has_few_prompts = self._prompt_count <= self._slots // 2  # most slots would stay idle for the whole run
+        if waiting.count < (1 if has_few_prompts else _SAMPLES_TO_SPLIT):
             return None
         taken = math.ceil(waiting.count / 2)
         longest.waiting = replace(waiting, count=waiting.count - taken)
-        return _Lane(longest.start, replace(waiting, first_index=waiting.indices.stop - taken, count=taken))
+        return _SlotQueue(longest.prefix, replace(waiting, first_index=waiting.indices.stop - taken, count=taken))

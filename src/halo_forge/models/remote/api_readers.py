@@ -1,7 +1,7 @@
-"""Collects what a server sends, with one reader for each API: chat and text completions, Responses, Messages, Ollama.
+"""Parses a server's replies, with one reader for each API: OpenAI's completions and Responses, Anthropic's, Ollama's.
 
-Each reader says by an event's shape whether it is of its API, because gateways do not always reply in the API that was
-asked. `halo_forge.models.remote.reply` decides what the collected pieces mean.
+Each reader recognises the events of its API by their keys, because a gateway does not always reply in the API of the
+request. The readers only collect pieces; `halo_forge.models.remote.reply` turns them into answers.
 """
 
 from __future__ import annotations
@@ -27,6 +27,7 @@ _REASONING_FIELDS = ("reasoning_content", "reasoning", "reasoning_text", "thinki
 _THINKING_PARTS = ("thinking", "reasoning")
 LOOPED = "repetition"  # the finish reason of an answer that was aborted because it repeats one token
 _LOOP_TOKENS = 30  # equal tokens in a row, after which older versions of Ollama end a reply without an error
+# A text that starts with that many spaces or equal tokens, such as "ab ab ab …". It is matched against reversed text.
 _LOOP_AT_START = re.compile(rf"\s{{{_LOOP_TOKENS}}}|\s*(\S{{1,40}}?)(?:\s*\1){{{_LOOP_TOKENS - 1}}}")
 
 _ITEM_EVENT = "response.output_item.done"
@@ -34,7 +35,7 @@ _LAST_RESPONSE_EVENTS = ("response.completed", "response.incomplete", "response.
 
 
 @dataclass(slots=True)
-class Pieces:
+class PartialAnswer:
     """The parts of one answer that have been received so far."""
 
     text: list[str] = field(default_factory=list)
@@ -43,7 +44,7 @@ class Pieces:
     reason: str | None = None
     calls: CallReader = field(default_factory=CallReader)
     chat_echo: EchoReader = field(default_factory=EchoReader)
-    other_echo: JSONObject | None = None  # of an API that has a form of its own
+    other_echo: JSONObject | None = None  # the `Message.echo` of the Responses or the Messages API
 
     def add(self, message: dict[str, Any]) -> None:
         """Add a message or a delta, in the terms of chat completions."""
@@ -65,7 +66,7 @@ class Pieces:
 
 
 @dataclass(slots=True)
-class Received:
+class PartialReply:
     """What has arrived of a reply so far.
 
     Attributes:
@@ -73,22 +74,22 @@ class Received:
         usage, model, provider: as the server has written them.
     """
 
-    answers: dict[int, Pieces] = field(default_factory=lambda: defaultdict(Pieces))
+    answers: dict[int, PartialAnswer] = field(default_factory=lambda: defaultdict(PartialAnswer))
     usage: JSONObject = field(default_factory=dict)
     model: object = None
     provider: object = None
 
     def add_envelope(self, event: JSONObject) -> None:
-        """Read what all APIs but Messages have beside their answers."""
+        """Read the model, the provider and the usage, which every API except Anthropic's has at the top level."""
         self.model = event.get("model") or self.model
         self.provider = event.get("provider") or self.provider
         self.usage = as_object(event.get("usage")) or self.usage
 
 
 class ApiReader:
-    """Reads the events of one API into `Received`. A whole reply that was not streamed is one event."""
+    """Reads the events of one API into `PartialReply`. A whole reply that was not streamed is one event."""
 
-    def __init__(self, received: Received, max_tokens: int) -> None:
+    def __init__(self, received: PartialReply, max_tokens: int) -> None:
         self._received = received
         self._max_tokens = max_tokens
 
@@ -154,9 +155,9 @@ class CompletionsReader(ApiReader):
                 self._read_choice(choice, self._received.answers[position if index is None else index])
 
     @staticmethod
-    def _read_choice(choice: JSONObject, pieces: Pieces) -> None:
+    def _read_choice(choice: JSONObject, pieces: PartialAnswer) -> None:
         pieces.add(as_object(choice.get("delta") or choice.get("message") or choice))
-        if isinstance(ids := choice.get("token_ids"), list) and all(type(one) is int for one in ids):
+        if isinstance(ids := choice.get("token_ids"), list) and all(type(token) is int for token in ids):
             pieces.token_ids = [] if pieces.token_ids is None else pieces.token_ids
             pieces.token_ids += ids
         if reason := choice.get("finish_reason"):
@@ -167,7 +168,7 @@ class CompletionsReader(ApiReader):
 
 
 class ResponsesReader(ApiReader):
-    """OpenAI's Responses API. The last event of a stream repeats all that came before, so its deltas are not read."""
+    """OpenAI's Responses API. The last event of a stream repeats the whole response, so the deltas are ignored."""
 
     _streamed_items: tuple[JSONObject, ...] = ()
 
@@ -182,7 +183,7 @@ class ResponsesReader(ApiReader):
         if "output" in response:
             self._read_response(response, self._received.answers[0])
 
-    def _read_response(self, response: JSONObject, pieces: Pieces) -> None:
+    def _read_response(self, response: JSONObject, pieces: PartialAnswer) -> None:
         listed = response["output"] if isinstance(response["output"], list) else ()
         items = tuple(map(as_object, listed)) or self._streamed_items  # some gateways do not repeat them at the end
         pieces.other_echo = responses.echo_of(items)
@@ -231,7 +232,7 @@ def delta_of(event: JSONObject) -> JSONObject:
         return as_object(event.get("message"))
     choices = event.get("choices")
     choice = as_object(choices[0]) if isinstance(choices, list) and choices else {}
-    return {} if choice.get("finish_reason") else as_object(choice.get("delta"))  # after the last one come the counts
+    return {} if choice.get("finish_reason") else as_object(choice.get("delta"))  # a finished stream is read to its end
 
 
 def _unwrapped(event: JSONObject) -> JSONObject:

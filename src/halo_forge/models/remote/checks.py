@@ -17,9 +17,9 @@ from halo_forge.types import Anomaly, FinishReason, thinking
 
 _log = logging.getLogger(__name__)
 
-_WORD = re.compile(r"[^\W_]+")
+_WORD = re.compile(r"[^\W_]+")  # a run of letters and digits
 _TOKENS_PER_WORD = 0.8  # less than any tokenizer needs
-_SHORTEST_CUT = 200  # a truncated prompt keeps at least this many tokens; a lower count has another cause
+_MIN_TRUNCATED_TOKENS = 200  # a truncated prompt keeps at least this many tokens; a lower count has another cause
 _SLACK = 4  # servers may stop this many tokens before or after the end of their context
 _EMPTY_THINKING = 4  # tokens of the thinking tags with nothing between them
 _WHOLE = (FinishReason.STOP, FinishReason.CODE)  # such an answer has got past any thinking
@@ -68,14 +68,14 @@ class AnswerChecks:
         if choice.finish in (FinishReason.CONTEXT, FinishReason.ERROR):
             return ()
         name = self.model_of(choice)
-        found = {
+        results = {
             Anomaly.OTHER_MODEL: name is not None and self._is_other_model(name),
             Anomaly.PROMPT_CUT: not choice.is_estimated and self._is_prompt_cut(choice, prompt),
             Anomaly.CONTEXT_FULL: self._is_context_full(choice, max_tokens),
             Anomaly.THOUGHT_ANYWAY: self._thought_anyway(choice),
             Anomaly.TOKENS_ESTIMATED: choice.is_estimated,
         }
-        return tuple(anomaly for anomaly, is_found in found.items() if is_found)
+        return tuple(anomaly for anomaly, applies in results.items() if applies)
 
     def _is_other_model(self, name: str) -> bool:
         model = self._model
@@ -88,7 +88,7 @@ class AnswerChecks:
         """Whether the server truncated the prompt: it counted too few tokens, or exceeded its own context length."""
         if (tokens := choice.usage.prompt) is None:
             return False
-        is_cut = _SHORTEST_CUT <= tokens < _TOKENS_PER_WORD * len(_WORD.findall(prompt))
+        is_cut = _MIN_TRUNCATED_TOKENS <= tokens < _TOKENS_PER_WORD * len(_WORD.findall(prompt))
         if self.context is not None:
             is_cut = is_cut or tokens + (choice.usage.completion or 0) > self.context + _SLACK
         if is_cut:
@@ -119,11 +119,12 @@ class AnswerChecks:
         # A hosted model may skip thinking at a low effort, and refuses an effort that it does not have.
         has_effort = settings.reasoning_effort not in (None, "none") and self._model.kind is not OTHER
         if (settings.thinking or has_effort) and not self._switch_works:
+            # More tokens than the text has bytes: the server hides the thinking.
             hidden = (choice.usage.completion or 0) > len(choice.text.encode(errors="replace")) + _EMPTY_THINKING
             self._switch_works = hidden or _has_thought(choice)
             # If the chat template opened the thinking, only the closing tag shows that the model thought.
-            is_whole = choice.finish in _WHOLE or self._model.chat_template is not None
-            self._answers_without_thinking += is_whole
+            would_show_thinking = choice.finish in _WHOLE or self._model.chat_template is not None
+            self._answers_without_thinking += would_show_thinking
             if self._answers_without_thinking >= _TRIES_TO_THINK and (error := self.missing_thinking_error) is not None:
                 raise error
         return False

@@ -1,7 +1,8 @@
-"""Adapts what goes back of the model's earlier replies to a server that does not take it as it sent it.
+"""Rewrites the thinking in the model's earlier replies, for servers that reject their own format.
 
-One server refuses the field in which it sent the thinking, and another wants that field in every message. Nothing is
-sent here: `halo_forge.models.remote.requesting` keeps new rules only if the server answers with them.
+In a conversation, the model's thinking is sent back with its messages (`Message.echo`). One server refuses the field in
+which it sent the thinking itself, and another requires that field in every message. This module only proposes other
+rules: `halo_forge.models.remote.requesting` tries them, and keeps the first ones that the server accepts.
 """
 
 from __future__ import annotations
@@ -14,15 +15,15 @@ from halo_forge.models.messages import Message, Prompt, ToolCall
 from halo_forge.models.remote.failures import RequestRejected
 from halo_forge.models.wire.chat import REASONING_CONTENT
 
-_Part = TypeVar("_Part", Message, ToolCall)
+_MessageOrCall = TypeVar("_MessageOrCall", Message, ToolCall)
 
 
 @dataclass(frozen=True, slots=True)
 class EchoRules:
-    """How a server takes `Message.echo`.
+    """How the fields of `Message.echo` have to be sent to one server.
 
     Attributes:
-        left_out: the fields that it refuses.
+        left_out: the fields that the server refuses.
         fills_reasoning: whether every message of the model needs the key ``reasoning_content``.
     """
 
@@ -39,15 +40,15 @@ class EchoRules:
         )
         return replace(prompt, messages=tuple(messages))
 
-    def _without(self, part: _Part) -> _Part:
+    def _without(self, part: _MessageOrCall) -> _MessageOrCall:
         return replace(part, echo={key: value for key, value in (part.echo or {}).items() if key not in self.left_out})
 
-    def after(self, rejected: RequestRejected, prompt: Prompt, accepted: Set[str]) -> EchoRules | None:
+    def after_rejection(self, rejected: RequestRejected, prompt: Prompt, accepted: Set[str]) -> EchoRules | None:
         """The rules to try after a rejection; ``None`` if there are no others.
 
         Args:
-            accepted: the fields that the server has taken before. They are never left out, so that one refused
-                conversation does not cost all the others their thinking.
+            accepted: the fields that the server has accepted before. They are never left out, so that one refused
+                conversation does not remove the thinking from all the others.
         """
         if rejected.status not in (400, 404, 422) or rejected.is_about_context or rejected.is_about_policy:
             return None
@@ -57,11 +58,14 @@ class EchoRules:
         if may_fill and rejected.names(REASONING_CONTENT):
             return replace(self, fills_reasoning=True)
         suspects = self.sent_fields(prompt) - accepted
-        left_out = self.left_out | (set(filter(rejected.names, suspects)) or suspects)
-        return EchoRules(left_out, self.fills_reasoning and REASONING_CONTENT not in left_out) if suspects else None
+        if not suspects:
+            return None
+        named_in_error = {field for field in suspects if rejected.names(field)}
+        left_out = self.left_out | (named_in_error or suspects)
+        return EchoRules(left_out, self.fills_reasoning and REASONING_CONTENT not in left_out)
 
     def sent_fields(self, prompt: Prompt) -> set[str]:
-        """The names of the fields that go back with this prompt."""
+        """The names of the echoed fields that are sent with this prompt."""
         echoes = [message.echo for message in prompt.messages]
         echoes += [call.echo for message in prompt.messages for call in message.tool_calls]
         return {name for echo in echoes for name in echo or ()} - self.left_out

@@ -1,10 +1,10 @@
 """Ends a server's answer after its program, by closing the stream (``--stop-after-code``).
 
-Two things have to be known first, so the first answers of a run may be read whole and cut afterwards. A chat template
-may open the thinking, which the text then shows only at its end. And a service may hide the thinking, whose tokens only
-the end of a stream reports; its streams are never closed.
+A code block in the thinking must not end the answer. But if the chat template writes ``<think>``, the text shows that
+only when ``</think>`` arrives. So until that is known, answers are read whole and cut afterwards. The streams of a
+service that hides the thinking are never closed, because only their last event counts the hidden tokens.
 
-Limits: a server that is not told of the closed connection, such as one behind a proxy, goes on generating.
+Limits: a server that is not told of the closed connection, such as one behind a proxy, keeps generating.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ class EarlyStop:
             self._opens_thinking = False
         elif model.template is not None and (question := model.template.question(template_variables)) is not None:
             self._opens_thinking = bool(thinking.opened_by(question))
-        self._tokens_per_byte = 1 / 3  # of a prompt, until the server has counted one
+        self._tokens_per_byte = 1 / 3  # a guess, until the server has counted the tokens of a prompt
 
     def ends_here(self, prompt: Prompt, pieces: list[str], has_reasoning: bool) -> bool:
         """Whether the last of the streamed `pieces` has completed the program."""
@@ -48,14 +48,14 @@ class EarlyStop:
         return choice if cut is None else replace(choice, text=cut, finish=FinishReason.CODE)
 
     def _cut(self, prompt: Prompt, text: str, has_reasoning: bool) -> str | None:
-        ending = prompt.ending(PromptStyle.CHAT)
+        program_end = prompt.program_end_for(PromptStyle.CHAT)
         shows_thinking = has_reasoning or thinking.thinks(text) or thinking.THINK.end in text
-        if ending is None or not (shows_thinking or self._opens_thinking is False):
+        if program_end is None or not (shows_thinking or self._opens_thinking is False):
             return None
-        return ending.cut(text)
+        return program_end.cut(text)
 
     def _learn(self, prompt: Prompt, choice: Choice) -> None:
-        """Note what a whole answer shows of the server."""
+        """Learn from a complete answer how the server shows the thinking, and how many tokens a prompt has."""
         has_tags = thinking.thinks(choice.text)
         if not has_tags and thinking.THINK.end in choice.text:
             self._opens_thinking = True

@@ -1,11 +1,11 @@
-"""Engine ``openai``: a model behind a server with OpenAI's interface (vLLM, llama-server, SGLang, Ollama, hosted ones).
+"""Engine ``openai``: a model behind a server, such as vLLM, llama-server, SGLang, Ollama, OpenAI or Anthropic.
 
 Each sample is a separate request with its own seed, so that a finished sample is delivered even if others fail. Only
 vLLM returns several samples of a prompt for one request: its choice i gets the seed plus i, as in `Prompt.seed_of`, and
 it reports the token ids of each choice. For a llama-server, `affinity` orders the samples so that its cache is of use.
 
-`asking` gets the samples of one request, `request_format` and `reply` write and read it, and `http` retries it. This
-module decides whether failures concern single samples or the whole run.
+`requesting` gets the samples of one request, `form` and `reply` write and read it in the server's API, and
+`http` retries it. This module decides whether failures concern single samples or the whole run.
 
 Limits: no server guarantees that a sample is independent of the other requests that it processes, so
 `ModelInfo.deterministic` is false. ``Sample.seed`` is ``None`` if the server accepts no seed. Servers other than
@@ -39,7 +39,7 @@ from halo_forge.models.remote.fingerprint import take_fingerprint
 from halo_forge.models.remote.http import RetryPolicy, ServerClient
 from halo_forge.models.remote.prompts import ServedPrompts, find_prompts, known_tokens
 from halo_forge.models.remote.request_format import RequestFormat
-from halo_forge.models.remote.requesting import Asker
+from halo_forge.models.remote.requesting import Requester
 from halo_forge.models.remote.server_kinds import OLLAMA, OTHER, Api, ServedModel
 from halo_forge.models.request_pool import AsyncRequestPool, EventLoopThread
 from halo_forge.types import JSONObject, PromptStyle
@@ -49,7 +49,7 @@ T = TypeVar("T")
 _GREEDY = 1e-5  # below this temperature vLLM decodes greedily, and then refuses several samples in one request
 _BASE_TIMEOUT_S = 300.0  # a request times out after this many seconds without data …
 _TIMEOUT_PER_TOKEN_S = 0.2  # … plus this many for each token, since a server may not stream them
-_OUTAGE_WITH_OTHERS_S = 30.0
+_OUTAGE_WITH_OTHERS_S = 30.0  # a server that is down is given up this soon if other servers can take over
 _STARTUP_OUTAGE_S, _STARTUP_ATTEMPTS = 2.0, 3
 # If this many problems in a row get no answer, the server is at fault and not the prompts. Failures arrive sooner than
 # answers, so this many rounds of concurrent requests have to fail too.
@@ -57,6 +57,8 @@ _FAILED_PROBLEMS, _FAILED_ROUNDS = 10, 3
 
 
 class OpenAIEngine:
+    """The `Engine` for one server. It also implements `ServesWeights` and `fim.KnowsTokens`."""
+
     def __init__(
         self,
         address: Address,
@@ -86,8 +88,8 @@ class OpenAIEngine:
             retry = replace(retry, max_outage_s=_OUTAGE_WITH_OTHERS_S) if has_others else retry
 
         async def find(client: ServerClient) -> tuple[ServedModel, ServedPrompts]:
-            found = await servers.find_served_model(client, address, style, dry_run=dry_run)
-            return found, await find_prompts(client, found, settings)
+            served = await servers.find_served_model(client, address, style, dry_run=dry_run)
+            return served, await find_prompts(client, served, settings)
 
         model, prompts = _ask_with_short_retries(address, key, find)
         model = replace(model, template_defaults=prompts.template_defaults)
@@ -99,11 +101,11 @@ class OpenAIEngine:
         self._has_others = has_others
         self._lanes = _lanes(model, address) if concurrency is None else concurrency
         # A request that waits in the server's queue would get any slot, and not the one that has its prompt.
-        self._keeps_slots = model.slots is not None and self._lanes <= model.slots and not settings.reuses_prompts
-        self._concurrency = self._lanes if self._keeps_slots else concurrency or model.kind.concurrency
+        self._uses_affinity = model.slots is not None and self._lanes <= model.slots and not settings.reuses_prompts
+        self._concurrency = self._lanes if self._uses_affinity else concurrency or model.kind.concurrency
         self._is_hosted = model.kind is OTHER and not address.is_local and key is not None
         self._client = ServerClient(address, key, retry)
-        self._asker = Asker(self._client, form, self.settings, chosen or {}, self._concurrency)
+        self._requester = Requester(self._client, form, self.settings, chosen or {}, self._concurrency)
         self.info = ModelInfo(
             # llama-server names a model by its path
             name=PurePath(model.name).stem if model.name.endswith(".gguf") else model.name,
@@ -116,14 +118,14 @@ class OpenAIEngine:
 
     def reply(self, requests: Iterable[Request], cancel: threading.Event) -> Iterator[Reply]:
         with closing(self._replies(requests, cancel)) as samples:
-            yield from self._unless_all_fail(self._once_thinking_works(samples, cancel), cancel)
+            yield from self._unless_all_fail(self._held_until_thinking_works(samples, cancel), cancel)
 
     def _replies(self, requests: Iterable[Request], cancel: threading.Event) -> Generator[Reply, None, None]:
-        affinity = SlotAffinity(requests, self._concurrency) if self._keeps_slots else None
+        affinity = SlotAffinity(requests, self._concurrency) if self._uses_affinity else None
         groups = affinity or chain.from_iterable(
             split_requests([request], partial(self._group_size, request.prompt)) for request in requests
         )
-        pool = AsyncRequestPool(self._loop, groups, self._asker.answer, self._concurrency, cancel)
+        pool = AsyncRequestPool(self._loop, groups, self._requester.answer, self._concurrency, cancel)
         with closing(pool.samples()) as samples:
             for sample in samples:
                 if affinity is not None:
@@ -137,20 +139,18 @@ class OpenAIEngine:
     @property
     def prompt_choice(self) -> PromptChoice:
         """The prompts in use. A server may say only in reply to the first request that it has no chat template."""
-        return self._choice if self._asker.format.style is self._choice.style else WITHOUT_TEMPLATE
+        return self._choice if self._requester.format.style is self._choice.style else WITHOUT_TEMPLATE
 
     def known_tokens(self, texts: Sequence[str]) -> list[str] | None:
-        """See `halo_forge.models.fim.KnowsTokens`."""
-        return self._loop.start(known_tokens(self._client, self._asker.format.model, texts)).result()
+        return self._loop.start(known_tokens(self._client, self._requester.format.model, texts)).result()
 
     def fingerprint(self) -> JSONObject:
-        """See `halo_forge.models.base.ServesWeights`."""
-        taken = take_fingerprint(self._client, self._asker.format.model, may_generate=not self._dry_run)
+        taken = take_fingerprint(self._client, self._requester.format.model, may_generate=not self._dry_run)
         return self._loop.start(taken).result()
 
     @property
     def omitted_settings(self) -> tuple[str, ...]:
-        return self._asker.format.omitted
+        return self._requester.format.omitted
 
     @property
     def outage_s(self) -> float | None:
@@ -160,10 +160,10 @@ class OpenAIEngine:
     def capabilities(self) -> Capabilities:
         return Capabilities(
             lanes=self._lanes,
-            context=self._asker.checks.context,
-            tool_advice=self._asker.format.model.kind.tool_advice,
+            context=self._requester.checks.context,
+            tool_advice=self._requester.format.model.kind.tool_advice,
             polls=True,
-            tells_context_later=self._asker.needs_context,
+            tells_context_later=self._requester.needs_context,
             is_hosted=self._is_hosted,
         )
 
@@ -171,9 +171,9 @@ class OpenAIEngine:
         settings = self.settings.of(prompt)
         may_be_greedy = settings.temperature < _GREEDY or "temperature" in (settings.left_to_server or ())
         may_end_early = prompt.program_end is not None  # closing a stream ends all its samples
-        return 1 if may_be_greedy or may_end_early else min(self._asker.format.group, self._concurrency)
+        return 1 if may_be_greedy or may_end_early else min(self._requester.format.group, self._concurrency)
 
-    def _once_thinking_works(self, samples: Iterable[Reply], cancel: threading.Event) -> Iterator[Reply]:
+    def _held_until_thinking_works(self, samples: Iterable[Reply], cancel: threading.Event) -> Iterator[Reply]:
         """Yield the samples, but delay them while the server may be ignoring the thinking setting.
 
         If the server does ignore it, an error is raised and none of these samples is stored.
@@ -181,10 +181,10 @@ class OpenAIEngine:
         held: list[Reply] = []
         for sample in samples:
             held.append(sample)
-            if self._asker.checks.missing_thinking_error is None:
+            if self._requester.checks.missing_thinking_error is None:
                 yield from held
                 held = []
-        if held and not cancel.is_set() and (error := self._asker.checks.missing_thinking_error) is not None:
+        if held and not cancel.is_set() and (error := self._requester.checks.missing_thinking_error) is not None:
             raise error
 
     def _unless_all_fail(self, samples: Iterable[Reply], cancel: threading.Event) -> Iterator[Reply]:
@@ -198,22 +198,22 @@ class OpenAIEngine:
             if sample.error is None:
                 yield from (*failed, sample)
                 failed, problems = [], set()
-            elif sample.prompt_id in self._asker.moderated:
+            elif sample.prompt_id in self._requester.moderated:
                 yield sample
             else:
                 failed.append(sample)
                 problems.add(sample.prompt_id)
                 if len(problems) >= _FAILED_PROBLEMS and len(failed) >= _FAILED_ROUNDS * self._concurrency:
-                    raise self._gave_up(failed)
+                    raise self._final_error(failed)
         if cancel.is_set():
             return
-        if failed and not self._asker.has_answered and (self._asker.refusal is not None or self._has_others):
-            raise self._gave_up(failed)
+        if failed and not self._requester.has_answered and (self._requester.refusal is not None or self._has_others):
+            raise self._final_error(failed)
         yield from failed
 
-    def _gave_up(self, failed: list[Reply]) -> Exception:
-        if self._asker.refusal is not None and not self._asker.has_answered:
-            return self._asker.refusal
+    def _final_error(self, failed: list[Reply]) -> Exception:
+        if self._requester.refusal is not None and not self._requester.has_answered:
+            return self._requester.refusal
         last = failed[-1]
         return EngineError(
             f"the server at {self._client.base} gave no answer for {len(failed)} samples in a row, the last of problem "
@@ -231,7 +231,7 @@ def _first_format(
 
 
 def _lanes(model: ServedModel, address: Address) -> int:
-    """How many conversations can run side by side without driving each other out of the server's cache."""
+    """How many conversations can run in parallel without evicting each other from the server's cache."""
     if model.kind is not OLLAMA:
         return min(model.kind.concurrency, model.slots or model.kind.concurrency)
     # Ollama has one slot unless this variable gives it more, and its API does not say how many it has.
@@ -247,7 +247,7 @@ def default_sampling(address: Address, key: str | None) -> dict[str, float] | No
 def _ask_with_short_retries(address: Address, key: str | None, ask: Callable[[ServerClient], Awaitable[T]]) -> T:
     """Call `ask` with a client that retries briefly: a starting server gets time, and a dead one is reported soon."""
 
-    async def asked() -> T:
+    async def ask_and_close() -> T:
         client = ServerClient(
             address, key, RetryPolicy(30.0, max_outage_s=_STARTUP_OUTAGE_S, max_attempts=_STARTUP_ATTEMPTS)
         )
@@ -257,4 +257,4 @@ def _ask_with_short_retries(address: Address, key: str | None, ask: Callable[[Se
             await client.close()
 
     with closing(EventLoopThread()) as loop:
-        return loop.start(asked()).result()
+        return loop.start(ask_and_close()).result()

@@ -1,7 +1,7 @@
 """Classify a server's errors as rejections, temporary errors or failures of the model. Nothing is retried here.
 
-Limits: there is no common form for errors, so most kinds are told apart by the words in the server's message. An error
-in unknown words is left to `halo_forge.models.remote.refusals`, which tests the server instead.
+Limits: there is no common form for errors, so most kinds are told apart by the words in the server's message. An
+unknown message is left to `halo_forge.models.remote.refusals`, which tests the server instead.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from halo_forge.types import JSONObject
 
 _MAX_MESSAGE_CHARS = 300  # characters of a server's message
 _MAX_PAGE_BYTES = 10_000
-_TAGS = re.compile(r"<(style|script)\b.*?</\1>|<[^>]*>", re.DOTALL | re.IGNORECASE)  # of a page in HTML
+_TAGS = re.compile(r"<(style|script)\b.*?</\1>|<[^>]*>", re.DOTALL | re.IGNORECASE)
 _RETRIED = frozenset({408, 409, 425, 429})  # HTTP statuses that are retried, besides 5xx
 _NO_QUOTA = "insufficient_quota"  # an HTTP 429 that waiting does not resolve
 _RATE_LIMITS = ("rate_limit_exceeded", "rate_limit_error", "too_many_requests")  # in a reply with HTTP status 200
@@ -33,6 +33,7 @@ _CONTEXT = re.compile(
     r"|maximum (allowed )?(input|prompt) (length|tokens)|exceeds the maximum allowed length"
     r"|prompt token count .{0,20}exceeds|input tokens exceed"
 )
+# Signs that a context error is about this request's own length: it mentions the prompt, or a number of tokens.
 _NAMES_A_LENGTH = re.compile(r"prompt|input|messages|context_length_exceeded|request_too_large|\d\d")
 _CONTEXT_LENGTH = re.compile(r"(?:max_model_len=(?:max_total_tokens=)?|maximum context length is )(\d+)")
 _POLICY = re.compile(
@@ -56,11 +57,11 @@ _SERVER_FAULT = re.compile(
     r"|resource.?exhausted|insufficient.system"
     r"|\bcredits?\b|quota|\bbalance\b|billing"  # no money
 )
-_QUOTED_INPUT = re.compile(r"""input_value=|["']input["']:|\braw=""")  # the conversation follows, with any words in it
-_STARTS_QUOTATION = re.compile(r"""(?=: | ['"`])""")
-_ESCAPED_SPACE = re.compile(r"\\++[nrt]")  # in JSON, which the arguments of a call are once more
+_QUOTED_INPUT = re.compile(r"""input_value=|["']input["']:|\braw=""")  # starts a copy of the request in an error
+_STARTS_QUOTATION = re.compile(r"""(?=: | ['"`])""")  # the position before a colon or an opening quotation mark
+_ESCAPED_SPACE = re.compile(r"\\++[nrt]")  # \n in JSON, or \\n in the arguments of a tool call, which are encoded twice
 # HTTP statuses that say by themselves that the request is not at fault: the key, the account, time, or load.
-_OF_THE_SERVER = frozenset({401, 402, 408, 429, 504, 524, 529})
+_SERVER_FAULT_STATUSES = frozenset({401, 402, 408, 429, 504, 524, 529})
 _ONLY_RESPONSES = re.compile(r"v1/responses|responses api|not a chat model|operation (does not work|is unsupported)")
 
 
@@ -84,14 +85,14 @@ class RequestRejected(Exception):
         self.code: str = next((details[key] for key in ("code", "type") if isinstance(details.get(key), str)), "")
         self.param = details.get("param")
         self.prompt_tokens = count_in(details, "n_prompt_tokens")
-        self._own_words = _without_quotations(message, request)
-        stated = _CONTEXT_LENGTH.search(self._own_words)
+        self._unquoted_message = _without_quotations(message, request)
+        stated = _CONTEXT_LENGTH.search(self._unquoted_message)
         self.context = int(stated[1]) if stated else count_in(details, "n_ctx")
-        self._searched_text = f"{self.code} {self._own_words.partition(': ')[2]}".lower()
+        self._searched_text = f"{self.code} {self._unquoted_message.partition(': ')[2]}".lower()
 
     def names(self, field: str) -> bool:
         """Whether the server's error mentions this field of the request."""
-        return self.param == field or re.search(rf"\b{re.escape(field)}\b", self._own_words) is not None
+        return self.param == field or re.search(rf"\b{re.escape(field)}\b", self._unquoted_message) is not None
 
     @property
     def lacks_chat_template(self) -> bool:
@@ -135,8 +136,8 @@ class RequestRejected(Exception):
 
     @property
     def may_be_refusal(self) -> bool:
-        """Whether this request may be the cause. It is not if the server has crashed, or is down, busy or unpaid."""
-        return self.status not in _OF_THE_SERVER and not reports_server_fault(self._searched_text)
+        """Whether this request may be the cause. It is not if the server is down, busy or out of credit."""
+        return self.status not in _SERVER_FAULT_STATUSES and not reports_server_fault(self._searched_text)
 
     @property
     def asks_for_responses_api(self) -> bool:
@@ -195,8 +196,8 @@ def reports_broken_call(message: str) -> bool:
 
 def reports_server_fault(message: str) -> bool:
     """Whether a server's error message says that it has crashed, or is down, overloaded or out of credit."""
-    own_words = _QUOTED_INPUT.split(message.lower())[0]
-    return _SERVER_FAULT.search(own_words) is not None
+    unquoted = _QUOTED_INPUT.split(message.lower())[0]
+    return _SERVER_FAULT.search(unquoted) is not None
 
 
 def failure(response: httpx.Response, content: JSONObject | None, key: str | None) -> Exception:
@@ -232,16 +233,16 @@ def unreadable(body: bytes, key: str | None, kind: type[TransientError]) -> Tran
 
 def _without_quotations(message: str, request: str) -> str:
     """An error's message without the parts that repeat the request. Such a part follows a colon or a quotation mark."""
-    status, separator, words = message.partition(": ")
-    first, *later = _STARTS_QUOTATION.split(words)
-    if not later:
+    status, separator, text = message.partition(": ")
+    first, *quoted_parts = _STARTS_QUOTATION.split(text)
+    if not quoted_parts:
         return message
-    sent = _plain_words(_ESCAPED_SPACE.sub(" ", request))
-    kept = (part for part in later if " " not in _plain_words(part) or _plain_words(part) not in sent)
+    sent = _normalized(_ESCAPED_SPACE.sub(" ", request))
+    kept = (part for part in quoted_parts if " " not in _normalized(part) or _normalized(part) not in sent)
     return status + separator + first + "".join(kept)
 
 
-def _plain_words(text: str) -> str:
+def _normalized(text: str) -> str:
     return " ".join(re.findall(r"\w+", text.lower()))
 
 

@@ -1,6 +1,6 @@
 """Recognises the weights behind a server, so that a run does not resume with another checkpoint of the same name.
 
-A fingerprint has what the server offers of these:
+A fingerprint consists of the following, as far as the server provides them:
 
 - facts that change only with the weights: Ollama's digest, llama-server's sizes, a hash of its file on this machine;
 - the log-probabilities with which the model continues a fixed text. Another GPU, build or cache type moves them a
@@ -23,11 +23,11 @@ from halo_forge.models.remote.server_kinds import LLAMACPP, SGLANG, VLLM, Served
 from halo_forge.types import JSONObject
 
 # Never change the text or the way of hashing: stored runs have their results.
-_TEXT = "Write a function that returns the largest of some numbers.\n\n```python\ndef"
-_TOKENS, _CANDIDATES = 8, 5
-_BLOCKS, _BLOCK_BYTES = 256, 16 * 1024  # that are hashed of a file, which may have hundreds of gigabytes
+_TEST_PROMPT = "Write a function that returns the largest of some numbers.\n\n```python\ndef"
+_TOKENS, _CANDIDATES = 8, 5  # tokens to generate, and log-probabilities to request for each
+_BLOCKS, _BLOCK_BYTES = 256, 16 * 1024  # only these blocks are hashed, because a file may have hundreds of gigabytes
 _UNLIKELY = -4.0  # a candidate with a lower log-probability is too noisy to compare
-_EQUAL_WITHIN, _OTHER_FROM = 0.002, 1.0  # mean differences of log-probabilities
+_SAME_UP_TO, _DIFFERENT_FROM = 0.002, 1.0  # mean differences of log-probabilities
 _FACT_NAMES = {
     "digest": "Ollama's digest of the model",
     "n_params": "the number of parameters",
@@ -35,9 +35,9 @@ _FACT_NAMES = {
     "size": "the size of the weights",
     "file": "the content of its file",
 }
-_CONCLUSIVE = ("digest", "file")
+_CONCLUSIVE = ("digest", "file")  # the facts whose equality proves that the weights are the same
 
-_Steps = list[dict[str, float]]
+_Logprobs = list[dict[str, float]]
 """For each generated token, the log-probabilities of the likeliest candidates."""
 
 
@@ -60,70 +60,71 @@ class Finding:
 
 async def take_fingerprint(client: ServerClient, model: ServedModel, *, may_generate: bool) -> JSONObject:
     """The fingerprint of a server's model; empty if the server shows nothing. Hosted models are not asked."""
-    found: JSONObject = dict(model.facts)
+    fingerprint: JSONObject = dict(model.facts)
     if model.file is not None and (sampled := _sampled_hash(model.file)) is not None:
-        found["file"] = sampled
+        fingerprint["file"] = sampled
     if model.has_ollama_api and (digest := await _ollama_digest(client, model.name)) is not None:
-        found["digest"] = digest
-    if may_generate and (steps := await _continuation(client, model)):
-        found["logprobs"] = steps
-    return found
+        fingerprint["digest"] = digest
+    if may_generate and (logprobs := await _test_logprobs(client, model)):
+        fingerprint["logprobs"] = logprobs
+    return fingerprint
 
 
 def compare_fingerprints(before: JSONObject, now: JSONObject) -> Finding:
     """Whether a server still has the weights of an earlier fingerprint."""
     shared = before.keys() & now.keys()
-    if changed := [words for name, words in _FACT_NAMES.items() if name in shared and before[name] != now[name]]:
+    if changed := [label for name, label in _FACT_NAMES.items() if name in shared and before[name] != now[name]]:
         return Finding(Match.OTHER, f"{changed[0]} differs")
     has_same_weights = not shared.isdisjoint(_CONCLUSIVE)
     if "logprobs" not in shared:
         return Finding(Match.SAME if has_same_weights else Match.UNKNOWN)
     distance = _distance(before["logprobs"], now["logprobs"])
-    if distance <= _EQUAL_WITHIN:
+    if distance <= _SAME_UP_TO:
         return Finding(Match.SAME)
     observed = f"its log-probabilities for a test prompt differ by {distance:.2g} on average"
     if has_same_weights:
         observed = f"its file is the same, but {observed}"
-    return Finding(Match.OTHER if distance >= _OTHER_FROM else Match.UNSURE, observed)
+    return Finding(Match.OTHER if distance >= _DIFFERENT_FROM else Match.UNSURE, observed)
 
 
-def _distance(before: _Steps, now: _Steps) -> float:
+def _distance(before: _Logprobs, now: _Logprobs) -> float:
     differences = list(_differences(before, now))
     return sum(differences) / len(differences) if differences else 0.0
 
 
-def _differences(before: _Steps, now: _Steps) -> Iterator[float]:
-    """The difference for each likely candidate, up to the token at which the two texts part."""
-    for one, other in zip(before, now, strict=False):
-        for token in one.keys() | other.keys():
-            if max(one.get(token, _UNLIKELY), other.get(token, _UNLIKELY)) > _UNLIKELY:
+def _differences(before: _Logprobs, now: _Logprobs) -> Iterator[float]:
+    """The difference for each likely candidate, up to the token at which the two texts diverge."""
+    for old, new in zip(before, now, strict=False):
+        for token in old.keys() | new.keys():
+            if max(old.get(token, _UNLIKELY), new.get(token, _UNLIKELY)) > _UNLIKELY:
                 # A candidate that is not listed is at most as likely as the last one that is.
-                yield abs(one.get(token, min(one.values())) - other.get(token, min(other.values())))
-        if max(one, key=one.__getitem__) != max(other, key=other.__getitem__):
+                yield abs(old.get(token, min(old.values())) - new.get(token, min(new.values())))
+        if max(old, key=old.__getitem__) != max(new, key=new.__getitem__):
             return
 
 
-async def _continuation(client: ServerClient, model: ServedModel) -> _Steps:
-    """How the model continues `_TEXT`; empty if the server does not say."""
-    body = {"model": model.name, "prompt": _TEXT, "temperature": 0}
+async def _test_logprobs(client: ServerClient, model: ServedModel) -> _Logprobs:
+    """How the model continues `_TEST_PROMPT`; empty if the server does not say."""
+    body = {"model": model.name, "prompt": _TEST_PROMPT, "temperature": 0}
     steps: list[Any] = []
     try:
         if model.kind is LLAMACPP:
-            own = {"n_predict": _TOKENS, "n_probs": _CANDIDATES, "cache_prompt": False, "samplers": ["temperature"]}
-            reply = await client.look_up(f"{client.root}/completion", body | own)
+            fields = {"n_predict": _TOKENS, "n_probs": _CANDIDATES, "cache_prompt": False, "samplers": ["temperature"]}
+            reply = await client.try_json(f"{client.root}/completion", body | fields)
             listed = (step["top_logprobs"] for step in reply["completion_probabilities"])
-            steps = [{one["id"]: one["logprob"] for one in candidates} for candidates in listed]
+            steps = [{token["id"]: token["logprob"] for token in candidates} for candidates in listed]
         elif model.kind in (VLLM, SGLANG):
-            own = {"max_tokens": _TOKENS, "logprobs": _CANDIDATES}
-            reply = await client.look_up(f"{client.base}/completions", body | own)
+            fields = {"max_tokens": _TOKENS, "logprobs": _CANDIDATES}
+            reply = await client.try_json(f"{client.base}/completions", body | fields)
             steps = reply["choices"][0]["logprobs"]["top_logprobs"]
-        return [{str(token): round(max(float(value), -99), 4) for token, value in one.items()} for one in steps if one]
+        # JSON cannot store minus infinity, so -99 is the lowest value.
+        return [{str(token): round(max(float(p), -99), 4) for token, p in step.items()} for step in steps if step]
     except (LookupError, TypeError, ValueError, AttributeError):  # a reply without log-probabilities, or none
         return []
 
 
 async def _ollama_digest(client: ServerClient, name: str) -> str | None:
-    tags = await client.look_up(f"{client.root}/api/tags")
+    tags = await client.try_json(f"{client.root}/api/tags")
     for model in as_objects(tags.get("models")):
         if model.get("name") in (name, f"{name}:latest") and model.get("digest"):
             return str(model["digest"])

@@ -73,7 +73,7 @@ class RetryPolicy:
 class Reader(Protocol[T_co]):
     """Parses one reply of a server. Both methods raise `TransientError` if the reply is broken."""
 
-    is_done: bool  # whether the rest of a stream is not wanted
+    is_done: bool  # whether the stream can be closed before its end
 
     def feed(self, event: JSONObject) -> None:
         """Parse one JSON object from the server: the next event of a streamed reply, or a whole unstreamed reply."""
@@ -114,7 +114,7 @@ class ServerClient:
         self.host = urlsplit(address.base).hostname
         self.retry = retry
         self._last_answer = self._last_event = time.monotonic()
-        self._streams = 0  # answers that are arriving
+        self._open_streams = 0  # answers that are arriving
         self._failing_since = -math.inf  # the first failure after the server last sent anything
         self._key = key
         self._warned_at = -math.inf
@@ -145,7 +145,7 @@ class ServerClient:
             body: sent by POST; ``None`` sends a GET request.
             about: describes the request in error messages.
             as_anthropic: add the headers of Anthropic's native API.
-            on_failure: is told of each failed attempt that may be repeated, and may raise an exception to end them.
+            on_failure: is called after each temporary failure. It may raise an exception to end the retries.
 
         Raises:
             RequestRejected: the server rejected the request.
@@ -156,7 +156,7 @@ class ServerClient:
         last_attempt = time.monotonic()
         first_failure: float | None = None
         failures = failed_answers = 0
-        failures_alone = 0  # while other requests were answered
+        failures_while_up = 0  # failures of this request while others were answered
         while True:
             try:
                 return await self.request_once(url, body, reader(), as_anthropic=as_anthropic)
@@ -167,21 +167,21 @@ class ServerClient:
                 first_failure = now if first_failure is None else first_failure
                 failures += 1
                 failed_answers += isinstance(error, AnswerFailed)
-                failures_alone += self._last_answer > last_attempt and not error.busy
+                failures_while_up += self._last_answer > last_attempt and not error.busy
                 last_attempt = now
-                if failures_alone >= retry.max_attempts or failed_answers >= retry.max_failed_answers:
+                if failures_while_up >= retry.max_attempts or failed_answers >= retry.max_failed_answers:
                     raise NoAnswer(f"the server failed each time it was asked: {error}") from error
-                is_up = self._streams or isinstance(error, AnswerFailed)
+                is_up = self._open_streams or isinstance(error, AnswerFailed)
                 if not is_up and self.outage_s is None:
                     self._failing_since = now
                 outage_s = 0.0 if is_up else now - max(first_failure, self._last_answer)
-                how = None
+                duration = None
                 if outage_s >= retry.max_outage_s:
-                    how = f"for {outage_s:.0f} s"
+                    duration = f"for {outage_s:.0f} s"
                 elif error.retry_after_s > retry.max_outage_s:
-                    how = f"and asks for a pause of {error.retry_after_s:.0f} s"
-                if how is not None:
-                    raise EngineError(f"the server at {self.base} failed {how} on {about}: {error}") from error
+                    duration = f"and asks for a pause of {error.retry_after_s:.0f} s"
+                if duration is not None:
+                    raise EngineError(f"the server at {self.base} failed {duration} on {about}: {error}") from error
                 if failures == _FAILURES_BEFORE_WARNING and self._warned_at <= self._last_answer:
                     self._warned_at = time.monotonic()  # no further warning until the server answers again
                     _log.warning("the server at %s fails (%s); trying again", self.base, error)
@@ -199,7 +199,7 @@ class ServerClient:
         """Send a GET request, with retries, and return the JSON object of the reply. See `request`."""
         return await self.request(url, None, about, _ObjectReader, as_anthropic=as_anthropic)
 
-    async def look_up(self, url: str, body: JSONObject | None = None, *, raises: bool = False) -> JSONObject:
+    async def try_json(self, url: str, body: JSONObject | None = None, *, raises: bool = False) -> JSONObject:
         """Get the JSON object at a URL that the server may not have. Tries once, and returns ``{}`` on failure.
 
         With `raises`, a rejection raises `RequestRejected` instead.
@@ -228,7 +228,7 @@ class ServerClient:
         attempt = _Attempt(time.monotonic())
         try:
             async with asyncio.timeout(None) as timeout:
-                watch = asyncio.create_task(self._end_after_silence(attempt, timeout))
+                watch = asyncio.create_task(self._time_out_when_silent(attempt, timeout))
                 try:
                     method = "GET" if body is None else "POST"
                     async with client.stream(method, url, json=body, headers=headers) as response:
@@ -241,10 +241,10 @@ class ServerClient:
                 text = f"nothing arrived for {self.retry.timeout_s:.0f} s"
             raise (AnswerFailed if attempt.is_streaming else TransientError)(text) from error
         finally:
-            self._streams -= attempt.is_streaming
+            self._open_streams -= attempt.is_streaming
             self._idle.append(client)
 
-    async def _end_after_silence(self, attempt: _Attempt, timeout: asyncio.Timeout) -> None:
+    async def _time_out_when_silent(self, attempt: _Attempt, timeout: asyncio.Timeout) -> None:
         while True:
             active_at = attempt.active_at if attempt.is_streaming else max(attempt.active_at, self._last_event)
             left_s = active_at + self.retry.timeout_s - time.monotonic()
@@ -264,7 +264,7 @@ class ServerClient:
                 self._feed(response, reader, raw)
                 return reader.finish(streamed=False)
         async for raw in _events(response):
-            self._streams += not attempt.is_streaming
+            self._open_streams += not attempt.is_streaming
             attempt.is_streaming = True
             attempt.active_at = self._last_event = time.monotonic()
             self._feed(response, reader, raw, broken=AnswerFailed)

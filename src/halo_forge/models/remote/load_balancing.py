@@ -1,4 +1,4 @@
-"""One model on several servers. Each server gets work as fast as it answers.
+"""Balances requests over several servers that have the same model. Each server gets work as fast as it answers.
 
 A sample's seed does not depend on the server, so a run can be resumed with other servers. A server that fails is
 dropped if others still answer, and they take over its requests. If no server answers, all are retried for some minutes.
@@ -38,19 +38,15 @@ _SAMPLES_PER_REQUEST = 16  # samples of a problem that go to the same server, wh
 _QUEUE_SIZE = 256  # samples that may wait for the consumer
 _POLL_S = 0.1
 _OTHERS_ANSWER_S = 30.0  # if no server has delivered a sample for this long, all are assumed to be failing
-_MAX_OUTAGE_S = 300.0  # of all servers together
-_MAX_OPENING = 32  # servers that are connected to at the same time
+_MAX_OUTAGE_S = 300.0  # the run fails when no server has answered for this long
+_MAX_PARALLEL_CONNECTS = 32  # servers that are connected to at the same time
 
 
-class SeveralServers:
+class LoadBalancer:
     """An `Engine` that distributes requests over several servers with the same model."""
 
     def __init__(self, engines: Sequence[Engine]) -> None:
-        """Combine the engines, which are closed with this one.
-
-        Raises:
-            ModelError: they do not have the same model, or are of different kinds.
-        """
+        """Take over the engines. Raises `ModelError` if their models or their kinds of server differ."""
         first = engines[0].info
         for other in (engine.info for engine in engines[1:]):
             if replace(other, source=first.source) != first:
@@ -71,11 +67,11 @@ class SeveralServers:
 
     def fingerprint(self) -> JSONObject:
         """The first server's fingerprint. Raises `ModelError` if another server has other weights."""
-        first, *others = (one.fingerprint() if isinstance(one, ServesWeights) else {} for one in self._engines)
+        first, *others = (server.fingerprint() if isinstance(server, ServesWeights) else {} for server in self._engines)
         for engine, other in zip(self._engines[1:], others, strict=True):
-            if (finding := compare_fingerprints(first, other)).match is Match.OTHER:
+            if (comparison := compare_fingerprints(first, other)).match is Match.OTHER:
                 sources = f"{engine.info.source} has other weights than {self._engines[0].info.source}"
-                raise ModelError(f"the servers differ: {sources} ({finding.observed})")
+                raise ModelError(f"the servers differ: {sources} ({comparison.observed})")
         return first
 
     @property
@@ -90,10 +86,13 @@ class SeveralServers:
 
     @property
     def capabilities(self) -> Capabilities:
-        each = [capabilities(engine) for engine in self._engines]
-        context = min((one.context for one in each if one.context is not None), default=None)
-        later = all(one.tells_context_later for one in each)
-        return replace(each[0], lanes=sum(one.lanes for one in each), context=context, tells_context_later=later)
+        servers = [capabilities(engine) for engine in self._engines]
+        return replace(
+            servers[0],
+            lanes=sum(server.lanes for server in servers),
+            context=min((server.context for server in servers if server.context is not None), default=None),
+            tells_context_later=all(server.tells_context_later for server in servers),
+        )
 
     def reply(self, requests: Iterable[Request], cancel: threading.Event) -> Iterator[Reply]:
         yield from _Dispatcher(self._engines, requests, cancel).samples()
@@ -103,15 +102,11 @@ class SeveralServers:
             engine.close()
 
 
-def open_several(open_one: Callable[[Address], Engine], addresses: Sequence[Address]) -> SeveralServers:
-    """Open an engine for each address. Servers that do not answer are left out, unless none does.
-
-    Raises:
-        ModelError: no server can be used, or they differ.
-    """
+def open_load_balancer(open_one: Callable[[Address], Engine], addresses: Sequence[Address]) -> LoadBalancer:
+    """Open an engine for each address. Servers that do not answer are left out, unless none does."""
     engines: list[Engine] = []
     errors: list[ModelError] = []
-    with ThreadPoolExecutor(min(_MAX_OPENING, len(addresses))) as threads:
+    with ThreadPoolExecutor(min(_MAX_PARALLEL_CONNECTS, len(addresses))) as threads:
         for opening in [threads.submit(open_one, address) for address in addresses]:
             try:
                 engines.append(opening.result())
@@ -122,7 +117,7 @@ def open_several(open_one: Callable[[Address], Engine], addresses: Sequence[Addr
     for left_out in errors:
         _log.warning("left out: %s", left_out)
     try:
-        return SeveralServers(engines)
+        return LoadBalancer(engines)
     except ModelError:
         for engine in engines:
             engine.close()
@@ -136,8 +131,8 @@ class _Dispatcher:
         self._engines = engines
         self._requests = split_requests(requests, lambda: _SAMPLES_PER_REQUEST)
         self._stopped = _LinkedEvent(cancel)
-        self._unassigned: list[Request] = []  # those of servers that failed, and those that wait for their server
-        self._working = list(engines)  # the servers that have not failed
+        self._unassigned: list[Request] = []  # requeued after a failure, or waiting for a particular server
+        self._healthy = list(engines)  # the servers that have not failed
         self._is_drained = False
         self._all_pending: dict[SampleKey, Request] = {}
         self._changed = threading.Condition()
@@ -181,15 +176,16 @@ class _Dispatcher:
                 try:
                     self._ask(engine, pending)
                 except EngineError:
+                    # Drop this server if others answer. If none does, retry until the outage has lasted too long.
                     silent_s = time.monotonic() - self._last_sample
                     if not _OTHERS_ANSWER_S < silent_s < _MAX_OUTAGE_S:
                         raise
                 finally:
-                    self._take_back(pending)
+                    self._requeue(pending)
         except BaseException as error:
             result = error
         with self._changed:
-            self._working.remove(engine)
+            self._healthy.remove(engine)
             self._changed.notify_all()
         self._put(result)
 
@@ -201,7 +197,7 @@ class _Dispatcher:
                 del pending[sample.key], self._all_pending[sample.key]
                 self._changed.notify_all()
 
-    def _take_back(self, pending: dict[SampleKey, Request]) -> None:
+    def _requeue(self, pending: dict[SampleKey, Request]) -> None:
         """Make the requests that one server has not answered available to all servers again."""
         with self._changed:
             self._unassigned += pending.values()
@@ -220,7 +216,7 @@ class _Dispatcher:
                 if (request := self._take(engine)) is not None and request is not NOTHING_YET:
                     self._unassigned.append(request)
                     return True
-                # All servers end the pass together, because a conversation's next request may be for any of them.
+                # All servers stop together, because a conversation's next request may be for any of them.
                 self._is_drained = not (self._unassigned or self._all_pending)
                 if self._is_drained:
                     self._changed.notify_all()
@@ -243,8 +239,8 @@ class _Dispatcher:
     def _may_answer(self, engine: Engine, request: Request) -> bool:
         """A conversation stays with the server that has its earlier turns in its cache, unless that has failed."""
         lane = request.prompt.lane
-        own = engine if lane is None else self._engines[lane % len(self._engines)]
-        return own is engine or own not in self._working
+        assigned = engine if lane is None else self._engines[lane % len(self._engines)]
+        return assigned is engine or assigned not in self._healthy
 
     def _assigned_requests(self, engine: Engine, pending: dict[SampleKey, Request]) -> Iterator[Request]:
         """Yield requests for one server, and record each of their samples as pending."""
@@ -254,8 +250,8 @@ class _Dispatcher:
                 if request is None:
                     return
                 for index in request.indices:
-                    one = Request(request.prompt, index, 1)
-                    pending[request.prompt.id, index] = self._all_pending[request.prompt.id, index] = one
+                    single = Request(request.prompt, index, 1)
+                    pending[request.prompt.id, index] = self._all_pending[request.prompt.id, index] = single
             yield request
 
     def _put(self, item: Reply | BaseException | None) -> None:

@@ -11,19 +11,20 @@ import re
 
 _FAMILIES = r"gpt|claude|gemini|gemma|grok|qwen|llama|deepseek|[a-z]+tral|phi|smollm|glm|kimi|minimax|granite|starcoder"
 _TIERS = r"mini|nano|flash|lite|pro|haiku|sonnet|opus"
-_FAMILY = re.compile(rf"(?<![a-z])(?:{_FAMILIES})(?![a-z])")
-_TIER = re.compile(rf"(?<![a-z])(?:{_TIERS})(?![a-z])")
+_FAMILY = re.compile(rf"(?<![a-z])(?:{_FAMILIES})(?![a-z])")  # "qwen" in qwen2.5-coder-7b
+_TIER = re.compile(rf"(?<![a-z])(?:{_TIERS})(?![a-z])")  # "mini" in gpt-4o-mini
+# "2.5" in qwen2.5-coder, but not the size in qwen-7b
 _VERSION = re.compile(rf"(?<![a-z])(?:{_FAMILIES}|{_TIERS})-?v?(\d(?:[.p-]?\d)?)(?!\d|[\d.]*[bm]\b)")
-_SIZE = re.compile(r"(?<![a-z\d.])(?:(\d+)\.)?(\d+b|\d\d+m)\b")
-_DATE = re.compile(r"(?<!\d)(?:20\d\d-?\d\d-?\d\d|\d{4})(?![\d])")
+_SIZE = re.compile(r"(?<![a-z\d.])(?:(\d+)\.)?(\d+b|\d\d+m)\b")  # 7b, 1.5b, 135m
+_DATE = re.compile(r"(?<!\d)(?:20\d\d-?\d\d-?\d\d|\d{4})(?![\d])")  # 2024-08-06, 20240806, 0613
 _WORD = re.compile(r"[a-z]+|\d+")
 _GENERIC_WORDS = frozenset({"latest", "gguf", "ggml", "model", "hf"})
-_UNNAMED_FILE = re.compile(r"(ggml-)?model([-.](b?f\d\d|i?q\d[-\w]*))?(\.gguf)?|sha256-\w+")
+_UNNAMED_FILE = re.compile(r"(ggml-)?model([-.](b?f\d\d|i?q\d[-\w]*))?(\.gguf)?|sha256-\w+")  # ggml-model-q4_0.gguf
 
 
-def is_other_model(asked: str, answered: str, *, answers_any_name: bool) -> bool:
+def is_other_model(requested: str, answered: str, *, answers_any_name: bool) -> bool:
     """Whether the model name in a reply (`answered`) clearly means a different model from the requested one."""
-    first, second = _base_name(asked), _base_name(answered)
+    first, second = _base_name(requested), _base_name(answered)
     if first == second:
         return False
     if _contradict(first, second):
@@ -44,8 +45,8 @@ def _words(name: str) -> set[str]:
 
 def _contradict(first: str, second: str) -> bool:
     """Whether two model names state different families, versions or sizes, or different tiers such as mini and pro."""
-    for facts in (_families, _versions, _sizes):
-        if facts(first) and facts(second) and facts(first).isdisjoint(facts(second)):
+    for extract in (_families, _versions, _sizes):
+        if extract(first) and extract(second) and extract(first).isdisjoint(extract(second)):
             return True
     tiers, other_tiers = set(_TIER.findall(first)), set(_TIER.findall(second))
     are_exact = _versions(first) and _versions(second)  # gpt-4o is not gpt-4o-mini, but deepseek-chat may be any tier

@@ -1,4 +1,4 @@
-"""Finds out how a server's model has to be prompted, from what the server shows of it.
+"""Chooses chat or completion prompts for a server's model, from what the server reveals about it.
 
 llama-server shows its chat template, and on this machine also its file, so it gets the prompts of engine ``llamacpp``.
 Ollama shows its template and the file's metadata, and vLLM whether it has a template. Any other model counts as a chat
@@ -16,15 +16,15 @@ from functools import partial
 from halo_forge.errors import ModelError
 from halo_forge.models import fim
 from halo_forge.models.base import SamplingSettings
-from halo_forge.models.chat_template import OTHER_RENDERING, QUESTION, ChatTemplate, thinking_in_effect
+from halo_forge.models.chat_template import QUESTION, RENDERING_WARNING, ChatTemplate, thinking_in_effect
 from halo_forge.models.gguf import read_header
 from halo_forge.models.messages import as_object
 from halo_forge.models.prompt_style import (
     WITH_TEMPLATE,
     WITHOUT_TEMPLATE,
     PromptChoice,
+    choice_from_metadata,
     choose,
-    described_choice,
     gguf_evidence,
 )
 from halo_forge.models.remote.failures import RequestRejected
@@ -35,11 +35,11 @@ from halo_forge.types import JSONObject, PromptStyle
 _log = logging.getLogger(__name__)
 
 _UNKNOWN = PromptChoice(PromptStyle.CHAT, "the server does not show whether this is a base model")
-# What a Go template has besides the text of a chat: actions without a string, such as {{ .Prompt }}, and tokens such as
-# <|fim_prefix|>.
-_NOT_OF_A_CHAT = re.compile(r'\{\{[^"`]*?\}\}|<[^<>]*fim[^<>]*>|<(?:PRE|SUF|MID)>|\s')
-_BUILT_IN_TEMPLATE = re.compile(r"^(?:RENDERER|PARSER) ", re.MULTILINE)
-_OF_CHAT_MODELS = ("tools", "thinking", "vision")  # among Ollama's capabilities
+# Ollama's Go template is for chats if anything is left without these: white space, actions without a string such as {{
+# .Prompt }}, and tokens such as <|fim_prefix|>.
+_NOT_CHAT_MARKUP = re.compile(r'\{\{[^"`]*?\}\}|<[^<>]*fim[^<>]*>|<(?:PRE|SUF|MID)>|\s')
+_BUILT_IN_TEMPLATE = re.compile(r"^(?:RENDERER|PARSER) ", re.MULTILINE)  # a line of a Modelfile
+_CHAT_CAPABILITIES = ("tools", "thinking", "vision")  # among Ollama's capabilities
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,34 +57,35 @@ class ServedPrompts:
 async def find_prompts(client: ServerClient, model: ServedModel, settings: SamplingSettings) -> ServedPrompts:
     """Choose the prompts for a server's model. No text is generated."""
     if model.kind is LLAMACPP and model.template is not None:
-        return await _of_llama_server(client, model, model.template, settings)
+        return await _llama_server_prompts(client, model, model.template, settings)
     if model.kind is OLLAMA and model.has_ollama_api:
-        return ServedPrompts(await _of_ollama(client, model, settings))
-    by_template = await _of_vllm(client, model) if model.kind is VLLM else _UNKNOWN
+        return ServedPrompts(await _ollama_choice(client, model, settings))
+    by_template = await _vllm_choice(client, model) if model.kind is VLLM else _UNKNOWN
     if by_template.style is PromptStyle.COMPLETION and settings.prompt_style is PromptStyle.CHAT:
-        by_template = _UNKNOWN  # the server will refuse the first request in its own words
+        by_template = _UNKNOWN  # the server will refuse the first request with its own message
     return ServedPrompts(replace(choose(settings, by_template), thinking=settings.thinking))
 
 
-async def _of_llama_server(
+async def _llama_server_prompts(
     client: ServerClient, model: ServedModel, template: ChatTemplate, settings: SamplingSettings
 ) -> ServedPrompts:
     by_template = _UNKNOWN if model.file is None else WITH_TEMPLATE
-    choice = choose(settings, by_template, partial(_by_file, model, template, by_template))
+    choice = choose(settings, by_template, partial(_choice_by_file, model, template, by_template))
     if choice.style is not PromptStyle.CHAT:
         return ServedPrompts(choice)
 
-    # A server whose thinking is off has been told so by its owner. One whose thinking is on has llama.cpp's default.
+    # llama.cpp switches thinking on by default, so requests switch it off if the template's own default is off. If the
+    # server has it off, its owner has chosen that, and it stays off.
     by_default = thinking_in_effect(settings, template.question)
     switches_off = settings.thinking is None and by_default is False and not settings.has_first_prompts
-    defaults = {} if settings.has_first_prompts else template.own_date
+    defaults = {} if settings.has_first_prompts else template.fixed_date
     if switches_off:
         defaults |= SamplingSettings(thinking=False).template_arguments
 
     async def rendered(thinking: bool | None) -> str | None:
         variables = defaults | replace(settings, thinking=thinking).template_arguments
         body = {"model": model.name, "messages": QUESTION, "chat_template_kwargs": variables}
-        prompt = (await client.look_up(f"{client.root}/apply-template", body)).get("prompt")
+        prompt = (await client.try_json(f"{client.root}/apply-template", body)).get("prompt")
         return prompt if isinstance(prompt, str) else None
 
     thinking = False if switches_off else settings.thinking
@@ -93,11 +94,11 @@ async def _of_llama_server(
         thinking = prompt == await rendered(True)
     reference = replace(settings, thinking=thinking).template_arguments
     if prompt is not None and (difference := template.difference(reference, prompt)) is not None:
-        _log.warning(OTHER_RENDERING, f"the server at {client.base}", difference)
+        _log.warning(RENDERING_WARNING, f"the server at {client.base}", difference)
     return ServedPrompts(replace(choice, thinking=thinking), defaults)
 
 
-def _by_file(model: ServedModel, template: ChatTemplate, otherwise: PromptChoice) -> PromptChoice:
+def _choice_by_file(model: ServedModel, template: ChatTemplate, otherwise: PromptChoice) -> PromptChoice:
     if model.file is None:
         return otherwise
     try:
@@ -114,18 +115,18 @@ def _is_fallback(template: ChatTemplate) -> bool:
     return template.question({}) == f"<|im_start|>user\n{QUESTION[0]['content']}<|im_end|>\n<|im_start|>assistant\n"
 
 
-async def _of_ollama(client: ServerClient, model: ServedModel, settings: SamplingSettings) -> PromptChoice:
-    shown = await client.look_up(f"{client.root}/api/show", {"model": model.name})
+async def _ollama_choice(client: ServerClient, model: ServedModel, settings: SamplingSettings) -> PromptChoice:
+    shown = await client.try_json(f"{client.root}/api/show", {"model": model.name})
     template, capabilities = shown.get("template"), shown.get("capabilities")
     if not isinstance(template, str) or not isinstance(capabilities, list):
         return replace(choose(settings, _UNKNOWN), thinking=settings.thinking)
     chats = (
-        bool(_NOT_OF_A_CHAT.sub("", template))
+        bool(_NOT_CHAT_MARKUP.sub("", template))
         or _BUILT_IN_TEMPLATE.search(str(shown.get("modelfile"))) is not None
-        or any(name in capabilities for name in _OF_CHAT_MODELS)
+        or any(name in capabilities for name in _CHAT_CAPABILITIES)
     )
     bare = PromptChoice(PromptStyle.COMPLETION, "Ollama has no chat template for it")
-    trained = described_choice(as_object(shown.get("model_info")))
+    trained = choice_from_metadata(as_object(shown.get("model_info")))
     choice = choose(settings, WITH_TEMPLATE, lambda: (trained or WITH_TEMPLATE) if chats else bare)
     # Ollama lets every model think that can, whatever the model's own template does by default.
     by_default = True if "thinking" in capabilities and settings.reasoning_effort is None else None
@@ -133,10 +134,10 @@ async def _of_ollama(client: ServerClient, model: ServedModel, settings: Samplin
     return replace(choice, thinking=thinking if choice.style is PromptStyle.CHAT else None)
 
 
-async def _of_vllm(client: ServerClient, model: ServedModel) -> PromptChoice:
+async def _vllm_choice(client: ServerClient, model: ServedModel) -> PromptChoice:
     body = {"model": model.name, "messages": QUESTION}
     try:
-        await client.look_up(f"{client.root}/tokenize", body, raises=True)
+        await client.try_json(f"{client.root}/tokenize", body, raises=True)
     except RequestRejected as rejected:
         if rejected.lacks_chat_template:
             return WITHOUT_TEMPLATE
@@ -146,16 +147,17 @@ async def _of_vllm(client: ServerClient, model: ServedModel) -> PromptChoice:
 async def known_tokens(client: ServerClient, model: ServedModel, texts: Sequence[str]) -> list[str] | None:
     """Those of `texts` that are single tokens of a server's model; ``None`` if the server does not show its tokens."""
     if model.kind is OLLAMA:
-        shown = await client.look_up(f"{client.root}/api/show", {"model": model.name, "verbose": True})
+        shown = await client.try_json(f"{client.root}/api/show", {"model": model.name, "verbose": True})
         tokens = as_object(shown.get("model_info")).get("tokenizer.ggml.tokens")
         return fim.in_vocabulary(texts, set(map(str, tokens))) if isinstance(tokens, list) and tokens else None
     if model.kind not in (LLAMACPP, VLLM):
         return None
     known = []
     for text in texts:
-        asked = {"content": text} if model.kind is LLAMACPP else {"prompt": text, "add_special_tokens": False}
-        tokens = (await client.look_up(f"{client.root}/tokenize", {"model": model.name, **asked})).get("tokens")
+        fields = {"content": text} if model.kind is LLAMACPP else {"prompt": text, "add_special_tokens": False}
+        tokens = (await client.try_json(f"{client.root}/tokenize", {"model": model.name, **fields})).get("tokens")
         if not isinstance(tokens, list):
             return None
-        known += [text] if len(tokens) == 1 else []
+        if len(tokens) == 1:
+            known.append(text)
     return known

@@ -1,7 +1,7 @@
-"""Finds out by experiment whether a server refuses one request, or fails in general. No error is read here.
+"""Finds out by experiment whether a server refuses one particular request, or fails in general.
 
-A request that keeps failing alternates with a control request. If the server answers every control and fails every
-time in between, the request is the cause, whatever the status and the words of the error.
+A request that keeps failing is sent in turns with a harmless control request. If the server answers every control and
+fails every time in between, the request is the cause, whatever the error's status and message say.
 """
 
 from __future__ import annotations
@@ -11,11 +11,11 @@ from collections.abc import Awaitable, Callable
 from halo_forge.models.remote.failures import RequestRejected, TransientError
 
 _FAILURES_BEFORE_CONTROL = 3  # most failures pass by themselves, and need no further request
-_CONTROLS = 2
+_CONTROLS = 2  # control requests in a row that have to be answered
 
 
 class Refused(Exception):
-    """A server keeps refusing one request while it answers others. The message has the server's words."""
+    """A server keeps refusing one request while it answers others. The message is the server's own."""
 
     def __init__(self, last: RequestRejected | TransientError) -> None:
         super().__init__(str(last))
@@ -23,7 +23,7 @@ class Refused(Exception):
 
 
 class RefusalTest:
-    """Follows the failures of one request. `control` sends a control request, and returns whether it was answered."""
+    """Tracks the failures of one request. `control` sends a control request, and returns whether it was answered."""
 
     def __init__(self, control: Callable[[], Awaitable[bool]]) -> None:
         self._control = control

@@ -14,7 +14,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 
 from halo_forge.models.messages import ToolCall
-from halo_forge.models.remote.api_readers import BROKEN_CALLS, LOOPED, READERS, Pieces, Received, delta_of
+from halo_forge.models.remote.api_readers import BROKEN_CALLS, LOOPED, READERS, PartialAnswer, PartialReply, delta_of
 from halo_forge.models.remote.failures import AnswerFailed, EmptyAnswer, one_line, reports_server_fault
 from halo_forge.models.remote.token_counts import read_timings, read_usage
 from halo_forge.models.remote.tool_calls import UNPARSED_CALL
@@ -22,7 +22,7 @@ from halo_forge.types import FinishReason, JSONObject
 from halo_forge.types.thinking import THINK, thinks
 from halo_forge.types.usage import Usage
 
-_OF_CALLS = ("tool_calls", "tool_use", "function_call", *BROKEN_CALLS)
+_TOOL_CALL_REASONS = ("tool_calls", "tool_use", "function_call", *BROKEN_CALLS)
 # Servers invent their own finish reasons for failures, so any reason that is not listed here counts as a failure.
 _FINISH_REASONS = {
     word: reason
@@ -31,14 +31,14 @@ _FINISH_REASONS = {
         FinishReason.LENGTH: "length max_tokens max_output_tokens model_length model_context_window_exceeded",
         FinishReason.FILTERED: "content_filter content_filtered safety recitation refusal sensitive blocklist spii "
         "prohibited_content guardrail_intervened",
-        FinishReason.UNKNOWN: " ".join((*_OF_CALLS, LOOPED)),
+        FinishReason.UNKNOWN: " ".join((*_TOOL_CALL_REASONS, LOOPED)),
     }.items()
     for word in names.split()
 }
 _END_OF_CONTEXT = ("model_length", "model_context_window_exceeded")  # Mistral, Anthropic
-_INTERRUPTED = re.compile("abort|cancel|timeout")  # by the server, for reasons of its own
+_INTERRUPTED = re.compile("abort|cancel|timeout")  # finish reasons for which the request is not at fault
 _LONGEST_NAME = 200
-_MOST_BYTES_PER_TOKEN = 4  # on average, in an answer with code
+_MAX_BYTES_PER_TOKEN = 4  # on average, in an answer with code
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,7 +57,7 @@ class Choice:
     broken_call: str | None = None
     broken_call_text: str | None = None
     echo: JSONObject | None = None
-    is_estimated: bool = False  # whether the server has not counted `usage`
+    is_estimated: bool = False  # whether `usage` is our estimate, because the server sent no counts
 
 
 class ReplyReader:
@@ -76,9 +76,9 @@ class ReplyReader:
         has_tools: bool = False,
         ends_here: Callable[[list[str], bool], bool] | None = None,
     ) -> None:
-        """`ends_here` gets the pieces of a single answer and whether it has reasoning, and may end its stream."""
+        """`ends_here` gets the text pieces so far and whether there is reasoning. True ends the stream."""
         self._ends_here = ends_here
-        self._streamed = Pieces()  # of that answer
+        self._streamed = PartialAnswer()  # the deltas so far, for `ends_here`
         self._timings: object = None  # llama-server's counts so far
         self.is_done = False
         self._has_tools = has_tools
@@ -86,7 +86,7 @@ class ReplyReader:
         self._max_tokens = max_tokens
         self._is_chat = is_chat
         self._is_ollama = is_ollama
-        self._received = Received()
+        self._received = PartialReply()
         self._readers = [reader(self._received, max_tokens) for reader in READERS]
 
     def feed(self, event: JSONObject) -> None:
@@ -109,7 +109,7 @@ class ReplyReader:
         usage = read_usage(self._received.usage)
         answers = [pieces for _, pieces in sorted(self._received.answers.items())]
         if not answers and usage.completion:
-            answers = [Pieces() for _ in range(self._count)]  # Gemini, if the model only thought
+            answers = [PartialAnswer() for _ in range(self._count)]  # Gemini, if the model only thought
         if len(answers) < self._count:
             why = f"the reply has {len(answers)} of {self._count} answers" if answers else "the reply has no answer"
             raise AnswerFailed(why, may_be_refusal=not answers)
@@ -128,7 +128,7 @@ class ReplyReader:
         is_estimated = usage.completion is None and ids is None
         if usage.completion is None:
             # Most servers send an event for each token, and hosted ones an event for several.
-            at_least = len((reasoning + text).encode(errors="replace")) // _MOST_BYTES_PER_TOKEN
+            at_least = len((reasoning + text).encode(errors="replace")) // _MAX_BYTES_PER_TOKEN
             usage = replace(usage, completion=max(len(pieces.text), at_least) if ids is None else len(ids))
         return Choice(
             text,
@@ -141,19 +141,19 @@ class ReplyReader:
             is_estimated=is_estimated,
         )
 
-    def _choice(self, pieces: Pieces, usage: Usage) -> Choice:
+    def _choice(self, pieces: PartialAnswer, usage: Usage) -> Choice:
         """One answer, given the `usage` of the whole reply."""
-        finish = _stated_finish(pieces.reason)
+        finish = _parse_finish_reason(pieces.reason)
         token_ids = None if pieces.token_ids is None else tuple(pieces.token_ids)
         if self._count > 1:  # the usage is that of all answers together
             usage = replace(usage, completion=None if token_ids is None else len(token_ids), thinking=None)
         text, reasoning = "".join(pieces.text), "".join(pieces.reasoning)
         reasoning = reasoning if reasoning.strip() else ""  # templates write empty thinking if it is switched off
         calls, broken_call = pieces.calls.finish()
-        if not pieces.calls and _reason_word(pieces.reason) in _OF_CALLS:
+        if not pieces.calls and _normalized_reason(pieces.reason) in _TOOL_CALL_REASONS:
             broken_call = UNPARSED_CALL
         if pieces.reason is None and self._is_chat and not calls:
-            finish = self._unstated_finish(text, usage.completion, has_thought=bool(reasoning or usage.thinking))
+            finish = self._inferred_finish(text, usage.completion, has_thought=bool(reasoning or usage.thinking))
 
         choice = Choice(
             text,
@@ -167,9 +167,9 @@ class ReplyReader:
         )
         if self._has_tools:
             echo = pieces.other_echo or pieces.chat_echo.finish(text, reasoning)
-            sent = broken_call and pieces.calls.as_text()
+            call_text = broken_call and pieces.calls.as_text()
             choice = replace(
-                choice, tool_calls=calls, broken_call=broken_call, broken_call_text=sent, echo=echo or None
+                choice, tool_calls=calls, broken_call=broken_call, broken_call_text=call_text, echo=echo or None
             )
         if text.strip() or choice.tool_calls or choice.broken_call or finish is FinishReason.FILTERED:
             return choice
@@ -190,7 +190,7 @@ class ReplyReader:
         thinking = f"{THINK.start}\n{choice.reasoning or ''}"  # the server may hide it
         return replace(choice, text=thinking, reasoning=None, usage=replace(usage, thinking=usage.completion))
 
-    def _unstated_finish(self, text: str, n_tokens: int | None, *, has_thought: bool) -> FinishReason:
+    def _inferred_finish(self, text: str, n_tokens: int | None, *, has_thought: bool) -> FinishReason:
         """Infer the finish reason of a chat answer for which the server gave none.
 
         A token count does not prove that the answer is complete: gateways also count the tokens of an interrupted one.
@@ -205,18 +205,18 @@ class ReplyReader:
         return FinishReason.UNKNOWN
 
 
-def _stated_finish(reason: str | None) -> FinishReason:
+def _parse_finish_reason(reason: str | None) -> FinishReason:
     """What a server's finish reason means. Raises `AnswerFailed` if the server has aborted the answer."""
     if reason is None:
         return FinishReason.UNKNOWN
-    word = _reason_word(reason)
+    word = _normalized_reason(reason)
     if word not in _FINISH_REASONS:
         why = f"the server aborted the reply (finish reason {_name(str(reason))})"
         raise AnswerFailed(why, may_be_refusal=not (reports_server_fault(word) or _INTERRUPTED.search(word)))
     return _FINISH_REASONS[word]
 
 
-def _reason_word(reason: str | None) -> str:
+def _normalized_reason(reason: str | None) -> str:
     return str(reason).lower().partition(":")[0]  # Gemini has "content_filter: RECITATION"
 
 

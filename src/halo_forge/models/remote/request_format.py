@@ -1,7 +1,8 @@
 """Build request bodies in the format that a server accepts, and adapt the format when the server rejects a field.
 
-The interfaces: https://platform.openai.com/docs/api-reference and https://docs.ollama.com/api. A setting that the user
-chose is never left out. A server of an unknown kind gets nothing beyond OpenAI's interface unless the user asks for it.
+The APIs are OpenAI's (https://platform.openai.com/docs/api-reference), Ollama's (https://docs.ollama.com/api) and
+Anthropic's. A setting that the user chose is never left out. A server of an unknown kind gets nothing beyond OpenAI's
+API unless the user asks for it.
 """
 
 from __future__ import annotations
@@ -16,11 +17,11 @@ from halo_forge.models.messages import Prompt, Request
 from halo_forge.models.remote.earlier_replies import EchoRules
 from halo_forge.models.remote.failures import RequestRejected, count_in
 from halo_forge.models.remote.sampling_fields import ThinkingField, chosen_fields, optional_fields
-from halo_forge.models.remote.server_kinds import FEW_TOKENS, OLLAMA, Api, ServedModel
+from halo_forge.models.remote.server_kinds import MIN_TOKEN_LIMIT, OLLAMA, Api, ServedModel
 from halo_forge.models.wire import anthropic, chat, responses
 from halo_forge.types import JSONObject, PromptStyle
 
-_FEW_STOPS = 4  # the original interface accepts no more
+_OPENAI_MAX_STOPS = 4  # stop sequences that OpenAI's API accepts
 _UNSUPPORTED = ("not support", "unsupported", "instead", "extra", "unrecognized", "unknown", "not permitted")
 _SETTINGS = ("top_p", "temperature", "seed", "max_tokens")  # in the order in which they are dropped
 _OTHER_NAMES = {"max_tokens": "max_completion_tokens", "seed": "random_seed"}  # OpenAI's and Mistral's
@@ -71,9 +72,9 @@ class RequestFormat:
         return (*refused, "stop") if self.stops == 0 else refused
 
     @property
-    def fewest_tokens(self) -> int:
+    def min_token_limit(self) -> int:
         """The lowest token limit that the API takes."""
-        return FEW_TOKENS if self.api is Api.RESPONSES else 1
+        return MIN_TOKEN_LIMIT if self.api is Api.RESPONSES else 1
 
     def sent_stops(self, prompt: Prompt) -> tuple[str, ...]:
         """The stop sequences to send to the server. None are sent if the model may think.
@@ -107,9 +108,9 @@ def request_body(request: Request, settings: SamplingSettings, form: RequestForm
         "top_p": settings.top_p,
         "seed": prompt.seed_of(request.first_index),
     }
-    left = {name for name in settings.left_to_server or () if getattr(prompt.sampling, name, None) is None}
+    left_to_server = {name for name in settings.left_to_server or () if getattr(prompt.sampling, name, None) is None}
     sampling: JSONObject = {
-        form.names[name]: values[name] for name in values if name in form.names and name not in left
+        form.names[name]: values[name] for name in values if name in form.names and name not in left_to_server
     }
     if stops := form.sent_stops(prompt):
         sampling["stop_sequences" if form.api is Api.MESSAGES else "stop"] = list(stops)
@@ -139,7 +140,7 @@ def _prompt_fields(prompt: Prompt, form: RequestFormat) -> JSONObject:
     if form.api is Api.MESSAGES:
         return anthropic.request_fields(prompt)
     fields = chat.request_fields(prompt, is_ollamas=form.api.is_ollamas, fills_reasoning=form.echo.fills_reasoning)
-    continuing = form.model.kind.continuing if prompt.answer_start else None
+    continuing = form.model.kind.prefill_fields if prompt.answer_start else None
     return {**fields, **(continuing or {})}
 
 
@@ -189,8 +190,8 @@ def without_rejected(
     refused = {name for name in form.optional(settings) if rejected.names(name)}
     if _BECAUSE_OF_THINKING.search(message):
         refused.discard("thinking")
-    elif (asked_for := _thinking_field(form.thinking, message, settings.thinking)) is not form.thinking:
-        return replace(form, thinking=asked_for)
+    elif (required := _thinking_field(form.thinking, message, settings.thinking)) is not form.thinking:
+        return replace(form, thinking=required)
     if refused:
         return replace(form, dropped=form.dropped | refused, group=1)
     is_unsupported = any(word in message for word in _UNSUPPORTED)
@@ -205,7 +206,7 @@ def without_rejected(
             names = {known: name for known, name in form.names.items() if known != setting}
             return replace(form, names=names, group=1 if setting == "seed" else form.group)
     if form.stops != 0 and rejected.names("stop"):
-        return replace(form, stops=_FEW_STOPS if form.stops is None else 0)  # the client applies the stops too
+        return replace(form, stops=_OPENAI_MAX_STOPS if form.stops is None else 0)  # the client applies the stops too
     return None
 
 

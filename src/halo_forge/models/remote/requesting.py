@@ -37,11 +37,11 @@ _log = logging.getLogger(__name__)
 
 _SAMPLES_PER_REQUEST = 4  # if the server reports the token ids of each
 _PROMPT_SPECIFIC_STATUSES = (400, 413, 422, 451)  # HTTP statuses of rejections that a single prompt may cause
-_REJECTIONS_BEFORE_OTHER_ECHO = 2  # a single one may be chance
+_REJECTIONS_BEFORE_OTHER_ECHO = 2  # then `earlier_replies` is tried; a single rejection may be chance
 _CONTROL = "Reply with OK."
 
 
-class Asker:
+class Requester:
     """Sends requests to one model, and adapts their format whenever the server rejects a part of it.
 
     Attributes:
@@ -87,9 +87,9 @@ class Asker:
         try:
             form, choices = await self._until_answered(request)
         except NoAnswer as error:
-            return self._no_answer(request, str(error))
+            return self._error_replies(request, str(error))
         except Refused as refused:
-            if (choice := _meaning_of(refused, request.prompt)) is None:
+            if (choice := _choice_for_refusal(refused, request.prompt)) is None:
                 return request.refused(str(refused))
             form, choices = self.format, [choice] * request.count
         else:
@@ -116,26 +116,26 @@ class Asker:
             counts = []
             for text in token_healing.PROBES:
                 probe = Request(replace(request.prompt, text=text, ends_before_code=False), request.first_index)
-                (choice,) = await self._send(probe, form, form.fewest_tokens, test)
+                (choice,) = await self._send(probe, form, form.min_token_limit, test)
                 counts.append(choice.usage.prompt)
-            # Other counts are made up, or are not of the raw text.
+            # A count outside that range is made up, or includes a template.
             self._joins_indentation = counts[0] == counts[1] and counts[0] in token_healing.PROBE_TOKENS
 
     async def _until_answered(self, request: Request) -> tuple[RequestFormat, list[Choice]]:
         """The format that the server accepted, and its answers. Raises `NoAnswer` or `Refused` if it gave none."""
         prompt = request.prompt
-        test = RefusalTest(partial(self._answers_control, request))
+        test = RefusalTest(partial(self._passes_control, request))
         rejections = 0
         while True:
             try:
-                async with self._throttle.slot() as width:
+                async with self._throttle.slot() as limit:
                     form = self.format
                     await self._test_tokenizer(request, form, test)
                     choices = await self._within_context(self._as_sent(request, form), form, test)
             except RequestRejected as rejected:
                 if self._adapt(prompt, form, rejected):
                     continue
-                if rejected.is_shared_context_full and self._throttle.narrow(width):
+                if rejected.is_shared_context_full and self._throttle.halve(limit):
                     continue
                 rejections += 1
                 if rejections == _REJECTIONS_BEFORE_OTHER_ECHO:
@@ -161,20 +161,20 @@ class Asker:
                 raise NoAnswer(why)
         await asyncio.sleep(self._client.retry.delay_s(rejections))
 
-    async def _answers_control(self, request: Request) -> bool:
-        """Whether the server answers a request that differs from this one only in what the model has written.
+    async def _passes_control(self, request: Request) -> bool:
+        """Whether the server answers a control request, which would show that it refuses the model's own text.
 
-        For a first question, that is what the model writes now. So the question also has to pass with a limit of one
-        token, or else the prompt is at fault, which is not the model's work.
+        Outside a conversation, that text can only be the new answer. So the prompt first has to pass with the lowest
+        token limit. If it does not, the prompt is at fault, and not the model.
         """
-        form, one = self.format, replace(request, count=1)
-        if not request.prompt.in_conversation and not await self._answers(one, form, form.fewest_tokens):
+        form, single = self.format, replace(request, count=1)
+        if not request.prompt.in_conversation and not await self._gets_answer(single, form, form.min_token_limit):
             return False
-        is_answered = await self._answers(_control_question(request), form)
+        is_answered = await self._gets_answer(_control_question(request), form)
         self.has_answered = self.has_answered or is_answered
         return is_answered
 
-    async def _answers(self, request: Request, form: RequestFormat, max_tokens: int | None = None) -> bool:
+    async def _gets_answer(self, request: Request, form: RequestFormat, max_tokens: int | None = None) -> bool:
         """Whether one attempt at a request gets any answer."""
         max_tokens = max_tokens or self._settings.of(request.prompt).max_total_tokens
         body = request_body(request, self._settings, form, max_tokens)
@@ -191,10 +191,10 @@ class Asker:
         self, request: Request, form: RequestFormat, rejected: RequestRejected
     ) -> tuple[RequestFormat, list[Choice]] | None:
         """Send the model's earlier thinking in other ways, and keep the first way that is answered."""
-        while (echo := form.echo.after(rejected, request.prompt, self._accepted_echo)) is not None:
+        while (echo := form.echo.after_rejection(rejected, request.prompt, self._accepted_echo)) is not None:
             form = replace(form, echo=echo)
             try:
-                test = RefusalTest(partial(self._answers_control, request))
+                test = RefusalTest(partial(self._passes_control, request))
                 choices = await self._within_context(request, form, test)
             except RequestRejected as again:
                 rejected = again
@@ -244,7 +244,7 @@ class Asker:
             if rejected.is_about_a_call and request.prompt.tools:
                 return [Choice("", FinishReason.UNKNOWN, broken_call=UNPARSED_CALL)] * request.count
             # Without tools, it is the answer itself that the server could not parse, unless it parses nothing at all.
-            if rejected.is_about_a_call and await self._answers(_control_question(request), form):
+            if rejected.is_about_a_call and await self._gets_answer(_control_question(request), form):
                 raise Refused(rejected) from rejected
             if rejected.is_cut_in_thought:
                 return [Choice(f"{thinking.THINK.start}\n", FinishReason.LENGTH)] * request.count
@@ -253,7 +253,7 @@ class Asker:
             too_long = rejected
         self.checks.context = context = too_long.context or self.checks.context
         try:
-            (probe,) = await self._send(replace(request, count=1), form, form.fewest_tokens, test)
+            (probe,) = await self._send(replace(request, count=1), form, form.min_token_limit, test)
         except RequestRejected as again:
             if not again.is_about_context or again.is_shared_context_full:
                 raise
@@ -293,9 +293,9 @@ class Asker:
             self.moderated.add(prompt.id)
             return True, why
         if rejected.is_about_context:
-            most = self._settings.of(prompt).max_total_tokens
+            limit = self._settings.of(prompt).max_total_tokens
             why = (
-                f"leaves no room for an answer of {most} tokens (--max-tokens) in the context of the server at {base} "
+                f"leaves no room for an answer of {limit} tokens (--max-tokens) in the context of the server at {base} "
                 f"({rejected.message}); lower it, or give the server a longer one"
             )
             self.refusal = ModelError(f"problem '{prompt.id}' {why}")
@@ -303,7 +303,8 @@ class Asker:
         settings = rejected_settings(form, rejected)
         options = [self._chosen[name] for name in settings if name in self._chosen]
         for option, fields in form.chosen(self._settings).items():
-            options += [option] if any(map(rejected.names, fields)) else []
+            if any(map(rejected.names, fields)):
+                options.append(option)
         if prompt.tools and not self.has_answered and "tool" in rejected.message.lower():
             raise NoToolCalls(f"the server at {base} refuses tools: {rejected.message}") from rejected
         if form.api is Api.OLLAMA_GENERATE and rejected.status in servers.NOT_FOUND:
@@ -317,6 +318,7 @@ class Asker:
         return self.has_answered, why
 
     async def _learn(self, prompt: Prompt, form: RequestFormat, choice: Choice) -> None:
+        """Update the request format and the checks with what a successful answer shows about the server."""
         if choice.finish is FinishReason.CONTEXT:
             return
         self.has_answered = True
@@ -325,20 +327,20 @@ class Asker:
         if form.thinking is not ThinkingField.PLAIN and "thinking" not in form.dropped:
             self.checks.trust_switch()  # the server asked for this format, and Anthropic hides the thinking
         # Token ids give the length of each sample, so later requests may ask for several.
-        has_lengths = form.model.kind.gives_ids and choice.token_ids is not None
+        has_lengths = form.model.kind.returns_token_ids and choice.token_ids is not None
         if has_lengths and form.group == 1 and self.format is form and "seed" in form.names:
             self.format = replace(form, group=_SAMPLES_PER_REQUEST)
         if self.needs_context:  # Ollama reports the context length only once the model is loaded
             self.checks.context = await servers.ollama_context(self._client, form.model.name)
             self.needs_context = False
 
-    def _no_answer(self, request: Request, why: str) -> list[Reply]:
-        nothing = Choice("", FinishReason.ERROR, NO_TOKENS)
-        return [replace(self._reply(request, at, nothing, self.format), error=why) for at in range(request.count)]
+    def _error_replies(self, request: Request, why: str) -> list[Reply]:
+        empty = Choice("", FinishReason.ERROR, NO_TOKENS)
+        return [replace(self._reply(request, offset, empty, self.format), error=why) for offset in range(request.count)]
 
     def _reply(self, request: Request, offset: int, choice: Choice, form: RequestFormat) -> Reply:
         prompt, index, settings = request.prompt, request.first_index + offset, self._settings
-        if prompt.ending(form.style) is not None:
+        if prompt.program_end_for(form.style) is not None:
             choice = self._early_stop.applied(prompt, choice)
         text, finish = choice.text, choice.finish
         if form.style is PromptStyle.CHAT:
@@ -372,7 +374,7 @@ class Asker:
 
 
 def _reader(request: Request, form: RequestFormat, max_tokens: int, stop: EarlyStop | None = None) -> ReplyReader:
-    may_end_early = request.prompt.ending(form.style) is not None
+    may_end_early = request.prompt.program_end_for(form.style) is not None
     return ReplyReader(
         request.count,
         max_tokens,
@@ -389,7 +391,7 @@ def _control_question(request: Request) -> Request:
     return Request(question, request.first_index)
 
 
-def _meaning_of(refused: Refused, prompt: Prompt) -> Choice | None:
+def _choice_for_refusal(refused: Refused, prompt: Prompt) -> Choice | None:
     """The answer that a refusal stands for, if its kind is known."""
     if isinstance(refused.last, EmptyAnswer):
         return Choice("", FinishReason.STOP)

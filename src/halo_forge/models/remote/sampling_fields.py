@@ -1,4 +1,4 @@
-"""The request fields for top-k, penalties and thinking, which OpenAI's interface lacks or servers name differently."""
+"""The request fields for top-k, penalties and thinking, which OpenAI's API lacks or each server names differently."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from halo_forge.models.base import LLAMACPP_NAMES, LLAMACPP_SAMPLER_ORDER, OFF, 
 from halo_forge.models.remote.server_kinds import LLAMACPP, OLLAMA, SGLANG, VLLM, Api, ServedModel
 from halo_forge.types import JSONObject
 
-_LONG_CONTEXT = 131_072
+_LONG_CONTEXT = 131_072  # the window for penalties if the server does not report its context length
 _MIN_THINK_BUDGET = 1024  # tokens of thinking; Anthropic takes no fewer
 
 
@@ -39,7 +39,9 @@ class ThinkingField(Enum):
 def optional_fields(model: ServedModel, api: Api, settings: SamplingSettings, thinking: ThinkingField) -> JSONObject:
     """The request fields that may be dropped if the server rejects them."""
     kind, left = model.kind, settings.left_to_server or ()
-    unsent = {*left, *(LLAMACPP_NAMES.get(name) for name in left), *(["samplers"] if left else [])}
+    unsent = {*left, *(LLAMACPP_NAMES.get(name) for name in left)}
+    if left:
+        unsent.add("samplers")  # that list would switch off the server's own samplers
     fields = {
         name: value
         for name, value in kind.extra_fields.items()
@@ -48,7 +50,7 @@ def optional_fields(model: ServedModel, api: Api, settings: SamplingSettings, th
     # Any other setting could change the order of the samplers, or the temperature that the limit is computed for.
     if kind is LLAMACPP and settings.temperature > 0 and not (left or settings.in_use(OFF) or settings.request_fields):
         # The server's own penalties must stay off, so their sampler is not listed.
-        fields |= negligible_tokens.dropped_first(settings, penalties=False)
+        fields |= negligible_tokens.prefilter_fields(settings, penalties=False)
     # Servers leave special tokens out of the text, where the stop sequences have to find them.
     if settings.fim_template is not None and kind is LLAMACPP:
         fields["preserved_tokens"] = list(fim.end_tokens(settings.fim_template))

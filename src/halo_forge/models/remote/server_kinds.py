@@ -9,7 +9,7 @@ from pathlib import Path
 
 from halo_forge.models.chat_template import ChatTemplate
 
-FEW_TOKENS = 16  # some models refuse a lower limit
+MIN_TOKEN_LIMIT = 16  # some models refuse a lower limit on the tokens of an answer
 
 
 class Api(Enum):
@@ -38,11 +38,11 @@ class ServerKind:
     # request fields that switch off what the server applies by default (top-k, min-p, …)
     extra_fields: Mapping[str, object] = field(default_factory=dict)
     # whether it returns the token ids of each choice, which give the length of each of n choices
-    gives_ids: bool = False
+    returns_token_ids: bool = False
     # the request field that limits a model's thinking, after which the model continues with its answer
     think_budget: str | None = None
     # request fields that make the server continue a prefilled answer; `None` if it is not known to support that
-    continuing: Mapping[str, object] | None = None
+    prefill_fields: Mapping[str, object] | None = None
     # whether it passes ``chat_template_kwargs`` to the model's chat template
     renders_template: bool = False
     tool_advice: str = "choose a model that can call tools"  # what makes tool calls work
@@ -60,7 +60,7 @@ LLAMACPP = ServerKind(
         "cache_prompt": True,  # older builds compute each prompt again without it
     },
     think_budget="thinking_budget_tokens",
-    continuing={},
+    prefill_fields={},
     renders_template=True,
     tool_advice="start it with --jinja, and with --chat-template-file if the model's own template ignores tools",
 )
@@ -70,8 +70,8 @@ VLLM = ServerKind(
     256,
     # by default it applies the model's generation_config.json
     {"top_k": -1, "min_p": 0.0, "repetition_penalty": 1.0, "return_token_ids": True},
-    gives_ids=True,
-    continuing={"add_generation_prompt": False, "continue_final_message": True},
+    returns_token_ids=True,
+    prefill_fields={"add_generation_prompt": False, "continue_final_message": True},
     renders_template=True,
     tool_advice="start it with --enable-auto-tool-choice and the --tool-call-parser that fits the model",
 )
@@ -80,7 +80,7 @@ SGLANG = ServerKind(
     "sglang",
     128,
     {"top_k": -1, "min_p": 0.0, "repetition_penalty": 1.0},
-    continuing={"continue_final_message": True},
+    prefill_fields={"continue_final_message": True},
     renders_template=True,
     tool_advice="start it with the --tool-call-parser that fits the model",
 )

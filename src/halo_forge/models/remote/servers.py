@@ -1,9 +1,8 @@
-"""Find the requested model and the kind of its server.
-
-A server identifies itself in its list of models (``owned_by``).
+"""Find the requested model in a server's list of models, and the kind of server by that list's field ``owned_by``.
 
 The model does not have to be in that list: the list may be incomplete (OpenRouter), use other names (Azure) or be
-missing. An unlisted model is tested with a tiny request, so that a wrong name is reported before a run starts.
+missing. An unlisted model is tested with a tiny request, so that a wrong name is reported before a run starts. A *card*
+is one entry of the list.
 """
 
 from __future__ import annotations
@@ -28,7 +27,7 @@ from halo_forge.models.remote.address import API_KEY, Address
 from halo_forge.models.remote.failures import RequestRejected, count_in
 from halo_forge.models.remote.http import ANTHROPIC_HOST, ServerClient
 from halo_forge.models.remote.reply import ReplyReader
-from halo_forge.models.remote.server_kinds import FEW_TOKENS, KINDS, LLAMACPP, OLLAMA, OTHER, Api, ServedModel
+from halo_forge.models.remote.server_kinds import KINDS, LLAMACPP, MIN_TOKEN_LIMIT, OLLAMA, OTHER, Api, ServedModel
 from halo_forge.types import JSONObject, PromptStyle
 
 _log = logging.getLogger(__name__)
@@ -37,13 +36,13 @@ _SHOWN_MODELS = 20
 NOT_FOUND = (404, 405, 501)
 _UNAUTHORIZED = (401, 403)
 _NO_VALID_KEY, _PAYMENT_REQUIRED = 401, 402
-_ANSWER_ANY_NAME = (LLAMACPP.owned_by, "organization_owner", "koboldcpp")  # the second is LM Studio
+_IGNORE_MODEL_NAME = (LLAMACPP.owned_by, "organization_owner", "koboldcpp")  # the second is LM Studio
 # The keys of a listed model that show the kind of server.
 _SERVER_KEYS = ("id", "owned_by", "type", "display_name", "top_provider")
-_WEIGHT_FACTS = ("n_params", "n_vocab", "size")  # that llama-server lists
+_WEIGHT_FACTS = ("n_params", "n_vocab", "size")  # the keys of a llama-server's card that describe the weights
 _MAX_HEADER_BYTES = 32 * 2**20  # of a GGUF file, with its vocabulary
 _OPENROUTER_HOST = "openrouter.ai"
-_OLLAMA_FREES_ITS_SLOT = (0, 33)  # the first version that does so after an error of its parser
+_OLLAMA_SLOT_FIX = (0, 33)  # the first version that frees a slot after an error of its parser
 _UNLOAD_POLLS, _UNLOAD_POLL_S = 100, 0.1
 
 
@@ -53,7 +52,7 @@ def accepted_settings(settings: SamplingSettings, style: PromptStyle, model: Ser
     if protocol is not None and not protocol.stops_hosted_models and model.kind is OTHER:
         protocol = replace(protocol, chat_stop=())
         settings = replace(settings, protocol=protocol)
-    can_continue = model.kind.continuing is not None
+    can_continue = model.kind.prefill_fields is not None
     if protocol is None or not protocol.answer_start or can_continue or style is PromptStyle.COMPLETION:
         return settings
     if protocol.without_start is None:
@@ -131,9 +130,9 @@ async def free_ollama_slot(client: ServerClient, model: ServedModel) -> None:
 
     All later requests would wait for that slot. The next one loads the model again.
     """
-    if model.ollama_version is None or model.ollama_version >= _OLLAMA_FREES_ITS_SLOT:
+    if model.ollama_version is None or model.ollama_version >= _OLLAMA_SLOT_FIX:
         return
-    if await client.look_up(f"{client.root}/api/generate", {"model": model.name, "keep_alive": 0}):
+    if await client.try_json(f"{client.root}/api/generate", {"model": model.name, "keep_alive": 0}):
         for _ in range(_UNLOAD_POLLS):  # a request that comes too soon would keep the model loaded
             if await _loaded_model(client, model.name) is None:
                 return
@@ -141,7 +140,7 @@ async def free_ollama_slot(client: ServerClient, model: ServedModel) -> None:
 
 
 async def _loaded_model(client: ServerClient, name: str) -> JSONObject | None:
-    loaded = await client.look_up(f"{client.root}/api/ps")
+    loaded = await client.try_json(f"{client.root}/api/ps")
     for model in as_objects(loaded.get("models")):
         if {model.get("name"), model.get("model")} & {name, f"{name}:latest"}:
             return model
@@ -149,12 +148,12 @@ async def _loaded_model(client: ServerClient, name: str) -> JSONObject | None:
 
 
 async def _described(client: ServerClient, card: Mapping[str, Any], cards: Sequence[Mapping[str, Any]]) -> ServedModel:
-    """Build a `ServedModel` from `card`, one of the entries (`cards`) of a server's list of models."""
+    """Build a `ServedModel` from `card`. The other `cards` may list aliases of it."""
     name, owner = card["id"], card.get("owned_by")
     kind = next((kind for kind in KINDS if kind.owned_by == owner), OTHER)
     version = None
     if kind is OLLAMA or (kind is OTHER and name.split("/")[-2:-1] == [owner]):  # Ollama's owner is the namespace
-        version = (await client.look_up(f"{client.root}/api/version")).get("version")
+        version = (await client.try_json(f"{client.root}/api/version")).get("version")
         kind = OLLAMA if version is not None or name.startswith(("hf.co/", "huggingface.co/")) else kind
     aliases = {name, *(map(str, card["aliases"]) if isinstance(card.get("aliases"), list) else ())}
     aliases |= {other["id"] for other in cards if card.get("root") and other.get("root") == card["root"]}
@@ -168,7 +167,7 @@ async def _described(client: ServerClient, card: Mapping[str, Any], cards: Seque
         kind,
         context=count_in(card, "max_model_len", "max_input_tokens") or count_in(card.get("meta"), "n_ctx"),
         aliases=frozenset(aliases),
-        answers_any_name=owner in _ANSWER_ANY_NAME,
+        answers_any_name=owner in _IGNORE_MODEL_NAME,
         has_ollama_api=version is not None,
         ollama_version=None if version is None else tuple(map(int, re.findall(r"\d{1,9}", str(version)))),
         chat_template=template if isinstance(template, str) else None,
@@ -197,9 +196,9 @@ def _local_file(path: object, tensor_bytes: int | None) -> Path | None:
 
 async def _props(client: ServerClient, model: str | None) -> JSONObject:
     """The reply of llama-server's ``/props`` endpoint. A server with several models needs the name of one."""
-    props = await client.look_up(f"{client.root}/props")
+    props = await client.try_json(f"{client.root}/props")
     if props.get("role") == "router" and model is not None:
-        return await client.look_up(f"{client.root}/props?model={quote(model, safe='')}")
+        return await client.try_json(f"{client.root}/props?model={quote(model, safe='')}")
     return props
 
 
@@ -239,8 +238,8 @@ async def _send_test_request(client: ServerClient, model: str, style: PromptStyl
     is_chat = style is PromptStyle.CHAT
     prompt: JSONObject = {"messages": [{"role": "user", "content": "Hi"}]} if is_chat else {"prompt": "Hi"}
     url = client.base + (Api.CHAT if is_chat else Api.COMPLETIONS).value
-    body = {"model": model, "max_tokens": FEW_TOKENS, **prompt}
-    reader = partial(ReplyReader, 1, FEW_TOKENS, is_chat=is_chat)
+    body = {"model": model, "max_tokens": MIN_TOKEN_LIMIT, **prompt}
+    reader = partial(ReplyReader, 1, MIN_TOKEN_LIMIT, is_chat=is_chat)
     (choice,) = await client.request(url, body, f"model '{model}'", reader)
     return choice.model
 

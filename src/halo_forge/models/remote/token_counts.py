@@ -8,7 +8,6 @@ from halo_forge.types.usage import Usage
 
 
 def read_usage(usage: JSONObject) -> Usage:
-    """The token counts in a reply's ``usage``."""
     details = usage.get("prompt_tokens_details") or usage.get("input_tokens_details")
     cached = count_in(details, "cached_tokens")  # OpenAI
     if cached is None:

@@ -23,7 +23,7 @@ _BAD_JSON = "The arguments of the tool call are not a valid JSON object."
 
 
 @dataclass(slots=True)
-class _Chunks:
+class _PartialCall:
     """What has arrived of one call."""
 
     index: int | None
@@ -43,12 +43,12 @@ class _Chunks:
         There are several if the server gave several calls one index and no ids.
         """
         pieces = self.arguments
-        found = _objects_in("".join(pieces))
-        if found is None and all(later.startswith(earlier) for earlier, later in pairwise(pieces)):
-            found = _objects_in(pieces[-1])  # each chunk has all the arguments so far
-        if found is None:
+        parsed = _parse_objects("".join(pieces))
+        if parsed is None and all(later.startswith(earlier) for earlier, later in pairwise(pieces)):
+            parsed = _parse_objects(pieces[-1])  # each chunk has all the arguments so far
+        if parsed is None:
             return None
-        distinct = [one for one, _ in groupby(filter(None, found))]  # without repeats, or `{}` as a placeholder
+        distinct = [value for value, _ in groupby(filter(None, parsed))]  # without repeats, or `{}` as a placeholder
         return None if len(distinct) > max(1, len(self.names)) else distinct or [{}]
 
 
@@ -56,7 +56,7 @@ class _Chunks:
 class CallReader:
     """Collects the calls in a message, or in the deltas of a streamed one."""
 
-    _calls: list[_Chunks] = field(default_factory=list)
+    _calls: list[_PartialCall] = field(default_factory=list)
 
     def __bool__(self) -> bool:
         return bool(self._calls)
@@ -77,7 +77,7 @@ class CallReader:
         name = str(function.get("name") or "")
         call = self._continued_call(index, call_id, has_name=bool(name))
         if call is None:
-            self._calls.append(call := _Chunks(index))
+            self._calls.append(call := _PartialCall(index))
         call.id = call.id or call_id
         if name:
             call.names.append(name)
@@ -86,7 +86,7 @@ class CallReader:
         if SIGNATURE in chunk:
             call.echo = {SIGNATURE: chunk[SIGNATURE]}
 
-    def _continued_call(self, index: int | None, call_id: str, *, has_name: bool) -> _Chunks | None:
+    def _continued_call(self, index: int | None, call_id: str, *, has_name: bool) -> _PartialCall | None:
         """The call that a chunk belongs to; ``None`` if it starts a new one."""
         at_index = [call for call in self._calls if index is None or call.index == index]
         if with_id := [call for call in at_index if call_id and call.id == call_id]:
@@ -100,10 +100,10 @@ class CallReader:
         if index is None:
             return None
         # Gemini gives every call the index 0. But a new id in the middle of a call does not start another one.
-        return None if call_id and call.id and _objects_in("".join(call.arguments)) else call
+        return None if call_id and call.id and _parse_objects("".join(call.arguments)) else call
 
     def finish(self) -> tuple[tuple[ToolCall, ...], str | None]:
-        """The calls and ``None``. If one of them is broken: no calls, and what is wrong."""
+        """Returns ``(calls, None)``, or ``((), what is wrong)`` if one of the calls is broken."""
         calls = []
         for call in self._without_repeats():
             if (objects := call.objects()) is None:
@@ -117,7 +117,7 @@ class CallReader:
         """The name and the unparsed arguments of each call, to show a broken one; ``None`` without calls."""
         return "\n".join(f"{call.name} {''.join(call.arguments)}" for call in self._calls) or None
 
-    def _without_repeats(self) -> Iterator[_Chunks]:
+    def _without_repeats(self) -> Iterator[_PartialCall]:
         """The calls, without the closing chunks that repeat a streamed call under a new id."""
         for earlier, call in zip([None, *self._calls], self._calls, strict=False):
             was_streamed = earlier is not None and earlier.index == call.index and len(earlier.arguments) > 1
@@ -125,7 +125,7 @@ class CallReader:
                 yield call
 
 
-def _objects_in(text: str) -> list[JSONObject] | None:
+def _parse_objects(text: str) -> list[JSONObject] | None:
     """The JSON objects that follow each other in a text; ``None`` if it has anything else."""
     objects = []
     while text := text.lstrip():

@@ -1,4 +1,4 @@
-"""Applies a PEFT adapter to a model, and makes sure that all its tensors arrive.
+"""Applies a PEFT adapter to a model, and checks that each of its tensors is used.
 
 PEFT only warns of tensors that match no layer, and vLLM ignores them. The base model would then be measured under the
 adapter's name.
@@ -19,7 +19,7 @@ from safetensors import safe_open
 from halo_forge.errors import ModelError
 
 _PREFIX = "base_model.model."
-_LORA_PART = re.compile(r"(\.base_layer)*\.lora_.*")
+_LORA_PART = re.compile(r"(\.base_layer)*\.lora_.*")  # ".lora_A.weight" after a layer's name
 # An adapter may have been trained inside a model for images and text, of which only the language model is loaded. It
 # may also be the other way round. Each is a `key_mapping` of PEFT.
 _RENAMINGS = (
@@ -42,7 +42,7 @@ def tensor_shapes(files: Iterable[Path]) -> dict[str, tuple[int, ...]]:
 
 
 def adapted_layers(adapter: Path) -> set[str]:
-    """The names of the layers for text that a LoRA adapter changes, as its tensors give them."""
+    """The names of the language model's layers that a LoRA adapter changes, according to its tensors' names."""
     lora = (name.removeprefix(_PREFIX) for name in adapter_shapes(adapter) if ".lora_" in name)
     return {_LORA_PART.sub("", name) for name in lora if not _NOT_FOR_TEXT.search(name)}
 
@@ -68,18 +68,18 @@ def with_adapter(model: Any, adapter: Path) -> Any:
     config.inference_mode = True
     with _quiet_peft():
         adapted = peft.PeftModel(model, config)
-        found = adapted.load_adapter(
+        load_result = adapted.load_adapter(
             str(adapter),
             "default",
             key_mapping=renaming or getattr(model, "_checkpoint_conversion_mapping", None),
             torch_device="cpu",
             local_files_only=True,
         )
-    lost = [name for name in found.unexpected_keys if not _NOT_FOR_TEXT.search(name)]
-    if lost or len(found.unexpected_keys) >= len(shapes):
-        example = f" ({(lost or found.unexpected_keys)[0]}, …)" if shapes else ""
+    unused = [name for name in load_result.unexpected_keys if not _NOT_FOR_TEXT.search(name)]
+    if unused or len(load_result.unexpected_keys) >= len(shapes):
+        example = f" ({(unused or load_result.unexpected_keys)[0]}, …)" if shapes else ""
         raise ModelError(
-            f"{adapter}: {len(lost) or len(shapes)} of the adapter's {len(shapes)} tensors match no layer{example}; "
+            f"{adapter}: {len(unused) or len(shapes)} of the adapter's {len(shapes)} tensors match no layer{example}; "
             "check 'base_model_name_or_path' and 'target_modules' in its adapter_config.json"
         )
     return adapted.eval()
@@ -122,7 +122,7 @@ def _quiet_peft() -> Iterator[None]:
 
 
 def _renaming(layers: Collection[str], modules: Collection[str]) -> dict[str, str] | None:
-    """The one of `_RENAMINGS` that gives all `layers` the names of `modules`, if they need one."""
+    """The entry of `_RENAMINGS` that maps all `layers` to names in `modules`; ``None`` if none is needed or fits."""
 
     def renamed(name: str, renaming: dict[str, str]) -> str:
         for pattern, replacement in renaming.items():

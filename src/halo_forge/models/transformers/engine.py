@@ -40,7 +40,7 @@ from halo_forge.models.transformers.load import (
 from halo_forge.models.transformers.slots import ROWS, PrefilledCache, TorchSlots, prefill, unsupported_reason
 
 _SLOTS = {"cpu": 64, "cuda": 256}
-_WORTH_SHARING = 256  # tokens; a prompt that shares fewer with the last one is computed whole
+_MIN_SHARED_TOKENS = 256  # tokens; a prompt that shares fewer with the last one is computed whole
 _CACHE_SHARE = 0.25  # of `free_memory` once the weights are loaded, for the keys and values of all slots
 
 
@@ -95,26 +95,26 @@ class _TorchDecoder:
     context: int
     _longest: int  # tokens of the longest sequence
     _count: int | None  # number of slots; `None` means as many as are fast and fit into memory
-    _last: tuple[list[int], PrefilledCache] | None = None  # the last prompt
+    _last: tuple[list[int], PrefilledCache] | None = None  # the last prompt's tokens and KV cache
 
     def prefill(self, tokens: list[int]) -> PrefilledCache:
-        start = self._take_shared_start(tokens)
+        start = self._take_shared_prefix(tokens)
         prompt: PrefilledCache = prefill(self._model, tokens, start)
         self._last = tokens, prompt
         return prompt
 
-    def _take_shared_start(self, tokens: list[int]) -> PrefilledCache | None:
-        """What the last prompt has computed of this one. Otherwise its memory is freed."""
+    def _take_shared_prefix(self, tokens: list[int]) -> PrefilledCache | None:
+        """The KV cache of the prefix that `tokens` share with the last prompt. If it is short, that cache is freed."""
         last, self._last = self._last, None
         shared = 0 if last is None else common_length(tokens[:-1], last[0])
-        return last[1].first(shared) if last is not None and shared >= _WORTH_SHARING else None
+        return last[1].first(shared) if last is not None and shared >= _MIN_SHARED_TOKENS else None
 
     def slots(self, prompt: PrefilledCache) -> TorchSlots:
         if self._count is not None:
             return TorchSlots(self._model, self._count)
         device = self._model.device.type
-        room = int(_CACHE_SHARE * free_memory(device) / prompt.slot_bytes(self._longest))
-        fitting = min(_SLOTS[device], max(1, room))
+        by_memory = int(_CACHE_SHARE * free_memory(device) / prompt.slot_bytes(self._longest))
+        fitting = min(_SLOTS[device], max(1, by_memory))
         return TorchSlots(self._model, fitting - fitting % ROWS if fitting > ROWS else fitting)
 
     def fewer_slots(self, count: int) -> TorchSlots:

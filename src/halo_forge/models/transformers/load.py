@@ -5,8 +5,6 @@ text is given to it. Code that comes with a model (``trust_remote_code``) is nev
 
 Quantised weights (FP8, GPTQ, AWQ, bitsandbytes, …) are numbers with separate scales, so they cannot be cast. They are
 loaded by transformers as they are, or converted to floating-point numbers.
-
-Limits: one device. CUDA and ROCm are used if torch finds such a device, but are untested.
 """
 
 from __future__ import annotations
@@ -62,7 +60,7 @@ def read_prompt_tokenizer(weights: Checkpoint, settings: SamplingSettings, path:
     return PromptTokenizer(read_tokenizer(weights), read_ends(weights), settings, str(path), weights)
 
 
-def tokenizer_place(weights: Checkpoint) -> Path:
+def tokenizer_directory(weights: Checkpoint) -> Path:
     """The directory of the tokenizer: the last adapter that has one, or else the base."""
     directories = [*reversed(weights.adapters), weights.base]
     files = ("tokenizer_config.json", _TEKKEN)
@@ -70,7 +68,7 @@ def tokenizer_place(weights: Checkpoint) -> Path:
 
 
 def read_tokenizer(weights: Checkpoint) -> Any:
-    directory = tokenizer_place(weights)
+    directory = tokenizer_directory(weights)
     with _errors_about(directory):
         tokenizer = transformers.AutoTokenizer.from_pretrained(directory, local_files_only=True)
     if not tokenizer.chat_template and os.path.isfile(directory / _TEKKEN) and find_spec("mistral_common") is None:
@@ -88,10 +86,10 @@ def read_ends(weights: Checkpoint) -> set[int]:
     """The EOS token ids, from ``generation_config.json`` if the file exists, or else from the configuration."""
     with _errors_about(weights.base):
         if os.path.isfile(weights.base / "generation_config.json"):
-            named = transformers.GenerationConfig.from_pretrained(weights.base, local_files_only=True).eos_token_id
+            ids = transformers.GenerationConfig.from_pretrained(weights.base, local_files_only=True).eos_token_id
         else:
-            named = _setting(read_config(weights), "eos_token_id")
-    return {int(i) for i in (named if isinstance(named, list) else [named]) if i is not None}
+            ids = _setting(read_config(weights), "eos_token_id")
+    return {int(i) for i in (ids if isinstance(ids, list) else [ids]) if i is not None}
 
 
 def context_of(config: Any) -> int:
@@ -106,17 +104,17 @@ def _setting(config: Any, name: str) -> Any:
 
 def quantization_of(config: Any) -> str | None:
     """The method by which the weights are quantised, or ``None`` if they are plain floating-point numbers."""
-    found = _setting(config, "quantization_config")
-    return None if found is None else str(found.get("quant_method", _BITSANDBYTES))  # older files do not name it
+    settings = _setting(config, "quantization_config")
+    return None if settings is None else str(settings.get("quant_method", _BITSANDBYTES))  # older files do not name it
 
 
 def can_be_floats(config: Any) -> bool:
     """Whether the weights are floating-point numbers already, or transformers can dequantize them."""
     method = quantization_of(config)
-    return method in (None, _BITSANDBYTES) or _converts_at_loading(config)
+    return method in (None, _BITSANDBYTES) or _dequantizes_on_load(config)
 
 
-def _converts_at_loading(config: Any) -> bool:
+def _dequantizes_on_load(config: Any) -> bool:
     name = quantization_of(config)
     try:
         method = AutoQuantizationConfig.from_dict(_setting(config, "quantization_config"))
@@ -205,16 +203,16 @@ def load(weights: Checkpoint, device: str, dtype: str, *, keep_quantized: bool =
     wanted = getattr(torch, dtype)
     config = read_config(weights)
     quantized = quantization_of(config) is not None
-    converts = quantized and _converts_at_loading(config)
+    converts = quantized and _dequantizes_on_load(config)
     keep = quantized and keep_quantized and not weights.adapters
     with _errors_about(weights.top):
         if quantized and not keep:
-            arguments = _conversion(weights, config, converts)
+            arguments = _dequantize_arguments(weights, config, converts)
         else:  # straight to the GPU, which may have more memory than the machine
             arguments = {} if device == "cpu" and not keep else {"device_map": device}
         if not quantized:
             arguments["use_kernels"] = False  # transformers would download kernels for the device from the hub
-        model, found = _model_class(config).from_pretrained(
+        model, loading_info = _model_class(config).from_pretrained(
             weights.base,
             dtype=torch.promote_types(stored_dtype(config), wanted) if weights.adapters else wanted,  # rounded once
             local_files_only=True,
@@ -226,7 +224,7 @@ def load(weights: Checkpoint, device: str, dtype: str, *, keep_quantized: bool =
         for adapter in weights.adapters:
             model = adapters.merged(adapters.with_adapter(model, adapter))
         model = model.eval() if keep else cast(model, wanted).to(device).eval()
-    if missing := sorted(found["missing_keys"]):
+    if missing := sorted(loading_info["missing_keys"]):
         raise ModelError(
             f"{weights.base}: {len(missing)} tensors are missing ({missing[0]}, …); copy the directory again"
         )
@@ -251,13 +249,13 @@ def cast(model: Any, dtype: Any) -> Any:
 def layer_names(weights: Checkpoint, config: Any) -> set[str]:
     """The names of a model's layers, both in its files and in the class that its configuration names."""
     with _errors_about(weights.base), torch.device("meta"):
-        named = getattr(transformers, (config.architectures or [""])[0], None)
-        model = _model_class(config).from_config(config) if named is None else named(config)
+        declared_class = getattr(transformers, (config.architectures or [""])[0], None)
+        model = _model_class(config).from_config(config) if declared_class is None else declared_class(config)
         stored = adapters.tensor_shapes(weight_files(weights.base))
     return {*dict(model.named_modules()), *(name.rpartition(".")[0] for name in stored)}
 
 
-def _conversion(weights: Checkpoint, config: Any, converts: bool) -> dict[str, Any]:
+def _dequantize_arguments(weights: Checkpoint, config: Any, converts: bool) -> dict[str, Any]:
     """The arguments of ``from_pretrained`` for dequantizing the weights.
 
     `converts` says whether transformers can dequantize this kind of weights while it loads them.

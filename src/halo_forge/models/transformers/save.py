@@ -11,7 +11,7 @@ from typing import Any
 import transformers
 
 from halo_forge.models.directories import MODEL_FILE, Checkpoint
-from halo_forge.models.transformers.load import read_tokenizer, takes_images, tokenizer_place
+from halo_forge.models.transformers.load import read_tokenizer, takes_images, tokenizer_directory
 from halo_forge.types import JSONObject
 
 # These keys of a configuration count the layers for multi-token prediction, which transformers does not load.
@@ -42,9 +42,9 @@ def save_model(model: Any, source: Checkpoint, directory: Path, ends: Collection
 
     read_tokenizer(source).save_pretrained(directory)
     for name in (_SENTENCEPIECE, *(_PROCESSOR if takes_images(model.config) else ())):
-        for place in (source.base, tokenizer_place(source)):
-            if (place / name).is_file():
-                shutil.copyfile(place / name, directory / name)
+        for folder in (source.base, tokenizer_directory(source)):
+            if (folder / name).is_file():
+                shutil.copyfile(folder / name, directory / name)
 
 
 def _generation_settings(model: Any, base: Path) -> JSONObject:

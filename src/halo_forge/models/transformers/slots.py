@@ -21,7 +21,7 @@ from typing import Any
 import torch
 import transformers
 
-ROWS = 8
+ROWS = 8  # the rows of a step are padded to a multiple of this; see above
 _COLUMNS = 64  # widths are multiples of this, so that few different shapes occur
 _FULL, _SLIDING, _LINEAR = "full_attention", "sliding_attention", "linear_attention"
 # transformers gives the layers of state-space models such as Mamba the same name, but their states are different.
@@ -80,7 +80,7 @@ def cache_argument(model: Any) -> str:
 
 @torch.inference_mode()
 def prefill(model: Any, tokens: list[int], start: PrefilledCache | None = None) -> PrefilledCache:
-    """Process a single prompt, so that nothing is padded. `start` has some of its first tokens already."""
+    """Process a single prompt, so that nothing is padded. `start` is the cache of a prefix of it."""
     config = model.config.get_text_config()
     if _LINEAR not in _kinds(config):
         cache = transformers.DynamicCache()  # without a config it keeps all columns, even for sliding windows
@@ -105,7 +105,7 @@ def _run(model: Any, tokens: list[int], cache: Any) -> None:
 
 
 class TorchSlots:
-    """A model and the cache for its sequences."""
+    """The `halo_forge.models.generation_loop.Slots` of a torch model: the model, and the cache for its sequences."""
 
     def __init__(self, model: Any, count: int) -> None:
         """Set up a cache for `count` sequences, one per slot. `place` allocates the memory that is needed."""
@@ -119,7 +119,6 @@ class TorchSlots:
 
     @torch.inference_mode()
     def place(self, row: int, prompt: PrefilledCache, tokens: int) -> None:
-        """Copy a prompt into slot `row`, and reserve room for `tokens` tokens there."""
         if not self._layers:
             self._layers = [
                 (_Linear if index in prompt.linear else _Attention)(parts, self._view)
@@ -136,7 +135,6 @@ class TorchSlots:
 
     @torch.inference_mode()
     def move(self, source: int, target: int) -> None:
-        """Copy slot `source` to slot `target`, which is overwritten."""
         for layer in self._layers:
             layer.move(source, target)
 
@@ -173,12 +171,12 @@ class TorchSlots:
 
     def _mask(self, where: Any, width: int, window: int | None) -> Any:
         columns = torch.arange(width, device=where.device)
-        seen = columns <= where[:, None]
+        visible = columns <= where[:, None]
         if window is not None:
-            seen &= columns > where[:, None] - window
+            visible &= columns > where[:, None] - window
         dtype = self._view.dtype  # the model's own type may be that of quantised weights
-        mask = torch.zeros(seen.shape, dtype=dtype, device=where.device)
-        return mask.masked_fill_(~seen, torch.finfo(dtype).min)[:, None, None, :]
+        mask = torch.zeros(visible.shape, dtype=dtype, device=where.device)
+        return mask.masked_fill_(~visible, torch.finfo(dtype).min)[:, None, None, :]
 
 
 Slots = TorchSlots  # the released name
@@ -210,8 +208,8 @@ class _Attention:
         self.keys, self.values = (_grown(part, rows, columns) for part in (self.keys, self.values))
 
     def place(self, row: int, parts: tuple[Any, Any]) -> None:
-        for ours, given in zip((self.keys, self.values), parts, strict=True):
-            ours[row, :, : given.shape[2]] = given[0]
+        for cache, prompt_part in zip((self.keys, self.values), parts, strict=True):
+            cache[row, :, : prompt_part.shape[2]] = prompt_part[0]
 
     def move(self, source: int, target: int) -> None:
         for part in (self.keys, self.values):
@@ -248,8 +246,8 @@ class _Linear:
         self._states = tuple(_grown(state, rows, state.shape[2]) for state in self._states)
 
     def place(self, row: int, parts: tuple[Any, Any]) -> None:
-        for ours, given in zip(self._states, parts, strict=True):
-            ours[row] = given[0]
+        for state, prompt_state in zip(self._states, parts, strict=True):
+            state[row] = prompt_state[0]
 
     def move(self, source: int, target: int) -> None:
         for state in self._states:

@@ -43,9 +43,9 @@ def main() -> None:
     inbox: queue.SimpleQueue[JSONObject | None] = queue.SimpleQueue()
     threading.Thread(target=_listen, args=(messages, inbox), daemon=True).start()
     try:
-        opening = inbox.get()
-        if opening is not None:
-            _Engine(opening, send).serve(inbox)
+        first_message = inbox.get()
+        if first_message is not None:
+            _Engine(first_message, send).serve(inbox)
     except Exception as error:  # vLLM may raise anything; halo-forge reports it in one line
         traceback.print_exc()
         send({"failed": _reason(error)})
@@ -53,19 +53,19 @@ def main() -> None:
 
 
 class _Engine:
-    def __init__(self, opening: JSONObject, send: Send) -> None:
+    def __init__(self, first_message: JSONObject, send: Send) -> None:
         from vllm.engine.arg_utils import EngineArgs
         from vllm.v1.engine.llm_engine import LLMEngine
 
         self._send = send
-        self._sampling = opening["sampling"]
-        self._watched: dict[int, int] = {}  # request -> the characters of its text that have been searched
-        self._engine = LLMEngine.from_engine_args(EngineArgs(**opening["arguments"]))
+        self._sampling = first_message["sampling"]
+        self._watched: dict[int, int] = {}  # request -> how much of its text was searched for a code fence
+        self._engine = LLMEngine.from_engine_args(EngineArgs(**first_message["arguments"]))
         self._adapter: Any = None
-        if opening["adapter"] is not None:
+        if first_message["adapter"] is not None:
             from vllm.lora.request import LoRARequest
 
-            self._adapter = LoRARequest("adapter", 1, opening["adapter"])
+            self._adapter = LoRARequest("adapter", 1, first_message["adapter"])
             self._engine.add_lora(self._adapter)  # loads it now, so that errors show before the first request
         self._send({"ready": self._engine.model_config.max_model_len})
 
@@ -82,7 +82,7 @@ class _Engine:
                 self._report(output)
 
     def _report(self, output: Any) -> None:
-        """Send a sample that is finished, or one that is watched and may have closed a code block."""
+        """Send a finished sample, or the tokens so far of one with ``watch`` that may have closed a code block."""
         number, answer = int(output.request_id), output.outputs[0]
         if output.finished:
             self._watched.pop(number, None)

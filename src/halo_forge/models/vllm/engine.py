@@ -48,7 +48,7 @@ from halo_forge.models.transformers.load import (
     read_config,
     read_prompt_tokenizer,
     takes_images,
-    tokenizer_place,
+    tokenizer_directory,
 )
 from halo_forge.models.vllm.process import END_S, VllmProcess, engine_options, options_that_fit, shown
 from halo_forge.types import FinishReason, JSONObject, thinking
@@ -58,7 +58,7 @@ _CACHE_SHARE = 0.25  # of the machine's memory, for the KV cache; on a GPU vLLM 
 _UNIFIED_SHARE = 0.6  # of the memory that a GPU shares with the CPU, where compilers and tests need room too
 _BATCH_TOKENS = 2048  # prompt tokens in one step on a CPU, unless a single prompt is longer
 _RANKS = (1, 8, 16, 32, 64, 128, 256, 320, 512)  # values of max_lora_rank that vLLM accepts
-_WHAT_FITS = -1  # as max_model_len: the model's limit, or less if memory is short
+_AUTO_LENGTH = -1  # as max_model_len: the model's limit, or less if memory is short
 _REASON_CHARACTERS = 600
 _OUT_OF_MEMORY = re.compile(
     "out of memory|memory utilization|available memory|available kv cache|can't allocate memory|cache blocks"
@@ -87,39 +87,39 @@ class VllmEngine:
 
         The others are those of `halo_forge.models.registry.EngineRequest`.
         """
-        given = engine_options({} if options is None else options)
+        user_options = engine_options({} if options is None else options)
         weights = resolve(path, fetch)
         config = read_config(weights)
         device = choose_device()
-        dtype = str(given.pop("dtype", None) or _default_dtype(config, weights, device))
+        dtype = str(user_options.pop("dtype", None) or _default_dtype(config, weights, device))
         longest = min(context_of(config), max_sequence_length(longest_prompt, settings, longest_answer))
         self._arguments = {
             "model": str(weights.base),
-            "tokenizer": str(tokenizer_place(weights)),
+            "tokenizer": str(tokenizer_directory(weights)),
             "dtype": dtype,
-            **_device_arguments(device, longest, given),
+            **_device_arguments(device, longest, user_options),
             **_adapter_arguments(weights, config),
             # vLLM would need the processor's files, and would hold memory for images that never come.
             **({"language_model_only": True} if takes_images(config) else {}),
-            **given,
+            **user_options,
         }
         self._adapter = str(weights.top) if weights.adapters else None
         self.device = device
-        self._settled = set(given)  # options that `_start` must not change
+        self._fixed_options = set(user_options)  # options that `_start` must not change
         self._path = path
         self.settings = settings
         self.tokenizer = read_prompt_tokenizer(weights, settings, path)
         self.prompt_choice = self.tokenizer.prompt_choice
-        engine_version = f"{_vllm_version()}, torch {torch.__version__}, {device} {dtype}{shown(given)}"
+        engine_version = f"{_vllm_version()}, torch {torch.__version__}, {device} {dtype}{shown(user_options)}"
         self.info = weights.info(path, name, source, "vllm", engine_version)
         self._process: VllmProcess | None = None
         length = int(self._arguments["max_model_len"])
-        self.context = context_of(config) if length == _WHAT_FITS else length  # vLLM says more once it has started
+        self.context = context_of(config) if length == _AUTO_LENGTH else length  # vLLM says more once it has started
         self.request_ids = itertools.count()  # unique for the life of the engine
 
     @property
     def capabilities(self) -> Capabilities:
-        may_shrink = self._process is None and self._arguments["max_model_len"] == _WHAT_FITS
+        may_shrink = self._process is None and self._arguments["max_model_len"] == _AUTO_LENGTH
         lanes = int(self._arguments["max_num_seqs"])
         return Capabilities(lanes, self.context, polls=True, tells_context_later=may_shrink)
 
@@ -148,15 +148,15 @@ class VllmEngine:
     def close(self) -> None:
         if self._process is not None:
             parallel = self._arguments.keys() & {"tensor_parallel_size", "pipeline_parallel_size"}
-            alone = self.device == "cpu" and not parallel  # a single process can simply be killed
-            self._process.close(0.0 if alone else END_S)
+            is_single_process = self.device == "cpu" and not parallel  # a single process can simply be killed
+            self._process.close(0.0 if is_single_process else END_S)
             self._process = None
 
     def _start(self, cancel: threading.Event) -> VllmProcess:
         """Start vLLM and load the model. If its error says which option would fit, try that once."""
         sampling = {"ignore_eos": True, "stop_token_ids": sorted(self.tokenizer.eos_token_ids)}  # only these end a text
-        opening = {"arguments": self._arguments, "sampling": sampling, "adapter": self._adapter}
-        process = VllmProcess(opening, _environment(self.device))
+        first_message = {"arguments": self._arguments, "sampling": sampling, "adapter": self._adapter}
+        process = VllmProcess(first_message, _environment(self.device))
         with contextlib.ExitStack() as on_failure:
             on_failure.callback(process.close, 0.0)
             while (message := process.receive(POLL_S)) is None:
@@ -167,10 +167,10 @@ class VllmEngine:
                 self.context = message["ready"]
                 return process
         fitting = options_that_fit(message["failed"])
-        if not fitting or not self._settled.isdisjoint(fitting):
+        if not fitting or not self._fixed_options.isdisjoint(fitting):
             raise EngineUnfit(self._why_not_loaded(message["failed"], fitting))
         self._arguments |= fitting
-        self._settled |= fitting.keys()
+        self._fixed_options |= fitting.keys()
         return self._start(cancel)
 
     def _why_not_loaded(self, reason: str, fitting: JSONObject) -> str:
@@ -230,7 +230,7 @@ class _VllmRequestPool(RequestPool):
             "seed": request.prompt.seed_of(request.first_index),
             "stop": stops,
         }
-        is_watched = request.prompt.ending(self._tokenizer.style) is not None
+        is_watched = request.prompt.program_end_for(self._tokenizer.style) is not None
         self._process.send({"ask": request_id, "prompt": prompt, "sampling": sampling, "watch": is_watched})
 
     def _stop(self) -> None:
@@ -268,8 +268,8 @@ class _VllmRequestPool(RequestPool):
     def _stop_after_code(self, number: int, ids: list[int]) -> Reply | None:
         """End a sample if its prompt wants that, and these tokens have a complete program."""
         (request, prompt), tokenizer = self._waiting[number], self._tokenizer
-        ending = request.prompt.ending(tokenizer.style)
-        cut = None if ending is None else ending.cut(tokenizer.whole_text(prompt, ids))
+        program_end = request.prompt.program_end_for(tokenizer.style)
+        cut = None if program_end is None else program_end.cut(tokenizer.whole_text(prompt, ids))
         if cut is None:
             return None
         del self._waiting[number]
@@ -286,7 +286,7 @@ def _default_dtype(config: Any, weights: Checkpoint, device: str) -> str:
     return "bfloat16" if torch.cuda.is_bf16_supported(including_emulation=False) else "float16"
 
 
-def _device_arguments(device: str, longest: int, given: Mapping[str, Any]) -> JSONObject:
+def _device_arguments(device: str, longest: int, user_options: Mapping[str, Any]) -> JSONObject:
     """The default ``EngineArgs`` for a device; the user's options override them."""
     arguments: JSONObject = {
         "generation_config": "vllm",  # ignores the temperature, top-k and penalties in the model's own file
@@ -297,9 +297,9 @@ def _device_arguments(device: str, longest: int, given: Mapping[str, Any]) -> JS
     if device != "cpu":
         if getattr(torch.cuda.get_device_properties(0), "is_integrated", False):
             arguments["gpu_memory_utilization"] = _UNIFIED_SHARE
-        return arguments | {"max_model_len": _WHAT_FITS}
-    length = given.get("max_model_len", longest)
-    if "gpu_memory_utilization" not in given:  # vLLM uses this name on a CPU too
+        return arguments | {"max_model_len": _AUTO_LENGTH}
+    length = user_options.get("max_model_len", longest)
+    if "gpu_memory_utilization" not in user_options:  # vLLM uses this name on a CPU too
         arguments["kv_cache_memory_bytes"] = int(_CACHE_SHARE * free_memory(device))
     return arguments | {
         "enforce_eager": True,  # compiling takes a minute or more at every start

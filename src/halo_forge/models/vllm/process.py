@@ -38,21 +38,21 @@ from halo_forge.types import JSONObject
 
 END_S = 3  # time to exit, so that vLLM's processes can free their shared memory (/dev/shm), which would outlive them
 _LOG_TAIL = 200_000  # bytes at the end of the log that are searched for errors
-_ERROR = re.compile(r"(?:^|\s)(?:[\w.]*\.)?((?:\w+Error|\w*Exception): .+)$")
-# These refer to another error of the log.
+_ERROR = re.compile(r"(?:^|\s)(?:[\w.]*\.)?((?:\w+Error|\w*Exception): .+)$")  # "torch.OutOfMemoryError: CUDA out of …"
+# Errors that only refer to another error in the log.
 _SECONDARY = re.compile("root cause|stack trace|EngineDead|EngineCore failed")
 _TOO_MANY_SEQUENCES = re.compile(r"max_num_seqs \(\d+\) exceeds available Mamba cache blocks \((\d+)\)")
 _TOO_LITTLE_FREE = re.compile(r"Free memory on device \S+ \(([\d.]+)/([\d.]+) GiB\) on startup")
 _HEADROOM = 0.04  # of a GPU's memory, for the programs that share it
-_LONGEST_TEMP = 40  # characters. vLLM's sockets are below that directory, and their paths may have only 107
+_MAX_TEMP_CHARS = 40  # vLLM's sockets are in the temporary directory, and a socket's path has 107 bytes at most
 
 
 class VllmProcess:
     """One vLLM process, from its start to `close`."""
 
-    def __init__(self, opening: JSONObject, environment: Mapping[str, str]) -> None:
+    def __init__(self, first_message: JSONObject, environment: Mapping[str, str]) -> None:
         """Start the process, with additional variables, and send the first message. The model loads meanwhile."""
-        parent = None if len(tempfile.gettempdir()) <= _LONGEST_TEMP else "/tmp"
+        parent = None if len(tempfile.gettempdir()) <= _MAX_TEMP_CHARS else "/tmp"
         self._temp_directory = tempfile.TemporaryDirectory("", "halo-forge-vllm-", parent, ignore_cleanup_errors=True)
         self._log = tempfile.TemporaryFile(dir=self._temp_directory.name)  # noqa: SIM115, closed in `close`
         self._inbox: queue.SimpleQueue[JSONObject | None] = queue.SimpleQueue()
@@ -71,7 +71,7 @@ class VllmProcess:
         self._watch = HangWatch(self._child, self._log.fileno(), lambda: not self._is_ready or bool(self._unanswered))
         self._listener = threading.Thread(target=self._listen, name="halo-forge-vllm", daemon=True)
         self._listener.start()
-        self.send(opening)
+        self.send(first_message)
 
     def send(self, message: JSONObject) -> None:
         """Send a message. If the process has ended, nothing is raised here: `receive` reports it."""
@@ -178,10 +178,10 @@ _PERFORMANCE_OPTIONS = frozenset(
 _PLAIN: Mapping[str, type] = {"bool": bool, "int": int, "float": float, "str": str, "None": type(None)}
 
 
-def engine_options(given: Mapping[str, str]) -> dict[str, Any]:
+def engine_options(options: Mapping[str, str]) -> dict[str, Any]:
     """Validate the user's ``--engine-option`` names for vLLM, and convert each value to the type of its field."""
-    known = _fields() if given else {}
-    return {name.replace("-", "_"): _value(name.replace("-", "_"), text, known) for name, text in given.items()}
+    known = _engine_args_fields() if options else {}
+    return {name.replace("-", "_"): _value(name.replace("-", "_"), text, known) for name, text in options.items()}
 
 
 def shown(options: Mapping[str, Any]) -> str:
@@ -197,7 +197,7 @@ def _value(name: str, text: str, known: Mapping[str, str]) -> Any:
         hint = f"; did you mean '{near[0]}'?" if near else "; see `vllm serve --help`"
         raise ModelError(f"--engine-option {name}: vLLM has no such option{hint}")
     kinds = {kind.strip() for kind in known[name].split("|")}
-    value = text if kinds == {"str"} else _read(text)
+    value = text if kinds == {"str"} else _parse_literal(text)
     if kinds <= _PLAIN.keys():
         accepted = {_PLAIN[kind] for kind in kinds} | ({int} if "float" in kinds else set())
         if type(value) not in accepted:  # isinstance would accept a bool as an int
@@ -207,7 +207,7 @@ def _value(name: str, text: str, known: Mapping[str, str]) -> Any:
     return value
 
 
-def _read(text: str) -> Any:
+def _parse_literal(text: str) -> Any:
     """The value of a JSON or Python literal; any other text is returned as it is."""
     with suppress(ValueError):
         return json.loads(text)
@@ -216,8 +216,8 @@ def _read(text: str) -> Any:
     return text
 
 
-def _fields() -> dict[str, str]:
-    """The fields of ``EngineArgs``: name -> type, as text."""
+def _engine_args_fields() -> dict[str, str]:
+    """The fields of ``EngineArgs``: name -> type, as text. They are read from the source, without importing vLLM."""
     spec = find_spec("vllm")
     assert spec is not None
     assert spec.origin is not None

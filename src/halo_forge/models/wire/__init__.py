@@ -1,5 +1,5 @@
-"""The forms in which chat APIs take a conversation and return a reply, with one module for each API.
+"""Converts conversations and replies to and from the JSON of the chat APIs, with one module for each API.
 
-These modules only map data. Nothing is sent here, and nothing depends on a server's errors. Each API keeps what it
-wants back in `halo_forge.models.messages.Message.echo`, and ignores what another API has put there.
+Nothing is sent here. An API may require fields of a reply, such as signed thinking, in the next request. Its module
+keeps them in `halo_forge.models.messages.Message.echo`, and ignores what another API has put there.
 """

@@ -1,6 +1,6 @@
 """Anthropic's Messages API, in which a message is a list of blocks: thinking, text, tool calls and their results.
 
-A reply's blocks go back in their order, because the signature of its thinking is checked.
+The blocks of an earlier reply are sent back in their original order, because the server checks the signed thinking.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from halo_forge.models.messages import Message, Prompt, ToolCall, as_object
 from halo_forge.types import JSONObject
 
-BLOCKS = "content_blocks"  # the key in an echo
+BLOCKS = "content_blocks"  # the key under which `Message.echo` keeps a reply's blocks
 EVENTS = ("message", "message_start", "message_delta", "content_block_start", "content_block_delta")
 """The types of the objects that `MessageReader` reads: a whole reply, and the events of a stream that have data."""
 # The type of a delta -> the key of the text that it adds to its block.
@@ -60,7 +60,7 @@ def call_block(call: ToolCall) -> JSONObject:
 
 @dataclass(slots=True)
 class MessageReader:
-    """Assembles one reply, and gives it in the terms of chat completions.
+    """Assembles one reply from its events, and converts it to the format of OpenAI's chat completions.
 
     Attributes:
         model: as the server names it.
@@ -116,12 +116,12 @@ class MessageReader:
         }
 
     def echo(self) -> JSONObject:
-        """The blocks to send back. A call keeps only its place, because the message has its calls."""
+        """The blocks to send back. A tool call is only a placeholder here, because `Message.tool_calls` has it."""
         blocks = self._blocks.values()
         return {BLOCKS: [{"type": "tool_use"} if block.get("type") == "tool_use" else block for block in blocks]}
 
     def usage(self) -> JSONObject:
-        """The token counts. Anthropic's ``input_tokens`` lack those that a cache gave or took."""
+        """The token counts. Anthropic's ``input_tokens`` exclude the tokens read from or written to its cache."""
         parts = [self._usage.get(f"{part}input_tokens") for part in ("", "cache_read_", "cache_creation_")]
         counted = [count for count in parts if type(count) is int]
         return {**self._usage, "prompt_tokens": sum(counted) if counted else None}

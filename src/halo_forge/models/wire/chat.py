@@ -1,4 +1,4 @@
-"""OpenAI's chat completions and Ollama's variant of them: the messages, and the thinking that goes back in them."""
+"""OpenAI's chat completions and Ollama's variant: builds the messages, and collects the thinking to send back."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def request_fields(prompt: Prompt, *, is_ollamas: bool = False, fills_reasoning:
     messages = []
     tool_names: dict[str | None, str] = {}
     for message in prompt.messages:
-        sent = _with_own_echo(message).as_dict(encode_arguments=not is_ollamas)
+        sent = _with_chat_echo(message).as_dict(encode_arguments=not is_ollamas)
         tool_names.update((call.id, call.name) for call in message.tool_calls)
         if is_ollamas and message.tool_call_id in tool_names:
             sent["tool_name"] = tool_names[message.tool_call_id]
@@ -38,7 +38,8 @@ def request_fields(prompt: Prompt, *, is_ollamas: bool = False, fills_reasoning:
     return {"messages": messages, **prompt.tool_fields()}
 
 
-def _with_own_echo(message: Message) -> Message:
+def _with_chat_echo(message: Message) -> Message:
+    """The message without the echoed fields of the other APIs."""
     echo = {name: value for name, value in (message.echo or {}).items() if name not in (ITEMS, BLOCKS)}
     for name in echo.keys() & THINKING_BLOCK_FIELDS:
         echo[name] = _joined(echo[name])
@@ -56,11 +57,13 @@ def thinking_in(echo: JSONObject | None) -> str:
 
 def without_signed_thinking(echo: JSONObject) -> JSONObject:
     """An echo without Claude's thinking, whose signature covers all that came before it. Gemini's has to stay."""
-    return {
-        name: [block for block in value if not _is_signed(block)] if name in (BLOCKS, *THINKING_BLOCK_FIELDS) else value
-        for name, value in echo.items()
-        if name not in (BLOCKS, *THINKING_BLOCK_FIELDS) or not all(map(_is_signed, value))
-    }
+    kept = {}
+    for name, value in echo.items():
+        if name not in (BLOCKS, *THINKING_BLOCK_FIELDS):
+            kept[name] = value
+        elif unsigned := [block for block in value if not _is_signed(block)]:
+            kept[name] = unsigned
+    return kept
 
 
 def _is_signed(block: JSONObject) -> bool:
@@ -76,13 +79,12 @@ def without_text(echo: JSONObject) -> JSONObject:
 
 @dataclass(slots=True)
 class EchoReader:
-    """Collects what a server wants back from a message, or from the deltas of a streamed one."""
+    """Collects the `Message.echo` from a message, or from the deltas of a streamed one."""
 
     _fields: JSONObject = field(default_factory=dict)
     _content: list[JSONObject] = field(default_factory=list)
 
     def add(self, message: JSONObject) -> None:
-        """Read a message or a delta."""
         for name in _TEXTS:
             # DeepSeek wants its key back even if it is empty.
             if isinstance(text := message.get(name), str) and (text or name == REASONING_CONTENT):
@@ -123,7 +125,7 @@ def _joined(pieces: Iterable[Any]) -> list[JSONObject]:
 def _continued_by(piece: JSONObject, blocks: Sequence[JSONObject]) -> JSONObject | None:
     """The block that a piece belongs to; ``None`` if it starts a new one."""
     key = _TEXT_KEYS.get(str(piece.get("type")))
-    alike = [one for one in blocks if (one.get("type"), one.get("index")) == (piece.get("type"), piece.get("index"))]
+    alike = [block for block in blocks if all(block.get(name) == piece.get(name) for name in ("type", "index"))]
     if key is None or not alike:
         return None
     signature = alike[-1].get("signature")

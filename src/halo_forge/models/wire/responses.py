@@ -1,7 +1,7 @@
 """OpenAI's Responses API, in which thinking, a text, a tool call and its result are items of their own.
 
-Requests are not stored at the server, so a reply's items go back as they came: the reasoning in its encrypted form, and
-each message with its ``phase``.
+The server is told to store nothing, so the items of an earlier reply are sent back unchanged: the reasoning in its
+encrypted form, and each message with its ``phase``.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from collections.abc import Iterator, Sequence
 from halo_forge.models.messages import Message, Prompt, ToolCall
 from halo_forge.types import JSONObject
 
-ITEMS = "output_items"  # the key in an echo
+ITEMS = "output_items"  # the key under which `Message.echo` keeps a reply's items
 
 
 def request_fields(prompt: Prompt) -> JSONObject:
@@ -23,10 +23,10 @@ def request_fields(prompt: Prompt) -> JSONObject:
 
 
 def echo_of(output: Sequence[JSONObject]) -> JSONObject:
-    """What goes back of a response's items."""
+    """The `Message.echo` for a response: the items to send back in later requests."""
     items = [{name: value for name, value in item.items() if value is not None} for item in output]
     if any(map(_is_only_a_reference, items)):
-        # The server would look that id up in vain, and refuse the ids of the items that follow it.
+        # The server has not stored that reasoning, so it would refuse its id and the ids of the items that follow it.
         kept = (item for item in items if not _is_only_a_reference(item))
         items = [{name: value for name, value in item.items() if name != "id"} for item in kept]
     return {ITEMS: items}

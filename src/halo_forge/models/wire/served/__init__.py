@@ -1,7 +1,7 @@
-"""The other direction of `halo_forge.models.wire`: reads a client's request, and writes the reply that it expects.
+"""The server side of the chat APIs, for the bridge through which an agent program reaches the model.
 
-Nothing is received or sent here. A request is untrusted: `reading` limits it, and reports whatever the model would not
-get. Texts are joined as llama-server joins them.
+Each API's module parses a client's request and builds the reply; the bridge does the HTTP. A request is untrusted:
+`reading` limits its size, and reports whatever the model would not get. Texts are joined as llama-server joins them.
 """
 
 from collections.abc import Callable, Mapping
@@ -16,4 +16,4 @@ APIS: Mapping[str, Callable[[], ServedApi]] = {
     "/responses": ResponsesApi,
     "/messages": MessagesApi,
 }
-"""By their paths below ``/v1``. Each call makes an object for one request."""
+"""The class for each URL path below ``/v1``. An instance handles one request."""

@@ -1,4 +1,4 @@
-"""Serves Anthropic's Messages API."""
+"""The server side of Anthropic's Messages API: parses a request, and writes the reply whole or as a stream."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from halo_forge.models.messages import Message, Reply, Tool, ToolCall
 from halo_forge.models.wire.anthropic import call_block
 from halo_forge.models.wire.served import base
 from halo_forge.models.wire.served.base import MODEL, ContextFull, Format, Incoming, ToolChoice
-from halo_forge.models.wire.served.reading import Fault, Part, RequestReader, Shape, text_of
+from halo_forge.models.wire.served.reading import ContentPart, Fault, RequestObject, RequestReader, text_of
 from halo_forge.types import FinishReason, JSONObject
 
 _SIGNATURE = "halo-forge"  # clients drop thinking that has no signature
@@ -18,24 +18,24 @@ _NOT_CONTENT = ("thinking", "redacted_thinking", "tool_use", "tool_result")
 _ERROR_TYPES = {401: "authentication_error", 404: "not_found_error", 413: "request_too_large", 429: "rate_limit_error"}
 
 
-class _Block(Part):
-    TYPES = (*Part.TYPES, *_NOT_CONTENT)
+class _Block(ContentPart):
+    TYPES = (*ContentPart.TYPES, *_NOT_CONTENT)
 
     thinking: str = ""
-    data: str = ""  # of redacted thinking, which no model can read but the one that wrote it
+    data: str = ""  # redacted thinking, which only the model that wrote it can read
     id: str = ""
     name: str = ""
     input: JSONObject | None = None
     tool_use_id: str = ""
-    content: str | list[Part] | None = None
+    content: str | list[ContentPart] | None = None
 
 
-class _Message(Shape):
+class _Message(RequestObject):
     role: str
     content: str | list[_Block]
 
 
-class _Tool(Shape):
+class _Tool(RequestObject):
     KIND = "tool"
     TYPES = ("custom",)
 
@@ -46,13 +46,13 @@ class _Tool(Shape):
     input_examples: tuple[JSONObject, ...] = ()
 
 
-class _Output(Shape):
+class _Output(RequestObject):
     format: Format | None = None
 
 
-class _Request(Shape):
+class _Request(RequestObject):
     messages: list[_Message]
-    system: str | list[Part] | None = None
+    system: str | list[ContentPart] | None = None
     tools: tuple[_Tool, ...] = ()
     tool_choice: ToolChoice | None = None
     output_config: _Output | None = None
@@ -71,7 +71,7 @@ class MessagesApi:
     def read(self, body: bytes) -> Incoming:
         reader = RequestReader()
         request = reader.request(body, _Request)
-        messages = (message for given in request.messages for message in _messages(given, reader))
+        messages = (message for turn in request.messages for message in _messages(turn, reader))
         return base.incoming(
             reader,
             [Message("system", text_of(request.system, "")), *messages],
@@ -103,7 +103,7 @@ class MessagesApi:
     def _events(self, reply: Reply) -> Iterator[JSONObject]:
         yield from self._start(reply)
         for index, block in enumerate(_blocks(reply)):
-            empty, deltas = _in_pieces(block)
+            empty, deltas = _as_stream(block)
             yield {"type": "content_block_start", "index": index, "content_block": empty}
             yield from ({"type": "content_block_delta", "index": index, "delta": delta} for delta in deltas)
             yield {"type": "content_block_stop", "index": index}
@@ -116,9 +116,10 @@ def _function(tool: _Tool) -> Tool:
     return base.tool_of(tool.name, tool.description + examples, tool.input_schema)
 
 
-def _messages(given: _Message, reader: RequestReader) -> Iterator[Message]:
-    role = base.role_of(given.role, reader)
-    blocks = [_Block(text=given.content)] if isinstance(given.content, str) else given.content
+def _messages(turn: _Message, reader: RequestReader) -> Iterator[Message]:
+    """Convert one of Anthropic's turns. Each tool result in it becomes a message of its own."""
+    role = base.role_of(turn.role, reader)
+    blocks = [_Block(text=turn.content)] if isinstance(turn.content, str) else turn.content
     parts = [block for block in blocks if block.type not in _NOT_CONTENT]
     if role == "assistant":
         uses = (block for block in blocks if block.type == "tool_use")
@@ -141,7 +142,7 @@ def _blocks(reply: Reply) -> Iterator[JSONObject]:
     yield from map(call_block, reply.tool_calls)
 
 
-def _in_pieces(block: JSONObject) -> tuple[JSONObject, list[JSONObject]]:
+def _as_stream(block: JSONObject) -> tuple[JSONObject, list[JSONObject]]:
     """A block as a stream has it: empty at first, and then filled by deltas."""
     if block["type"] == "tool_use":
         return {**block, "input": {}}, [{"type": "input_json_delta", "partial_json": json.dumps(block["input"])}]

@@ -1,4 +1,4 @@
-"""What the served APIs share: the request in our terms, the faults, and the parts that all of them build alike."""
+"""What the served APIs share: the parsed request (`Incoming`), their interface (`ServedApi`), and helpers for both."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from typing import Protocol
 
 from halo_forge.models.messages import Message, Reply, Role, Tool
 from halo_forge.models.wire.chat import REASONING_CONTENT
-from halo_forge.models.wire.served.reading import Fault, RequestReader, Shape, Unknown
+from halo_forge.models.wire.served.reading import Fault, RequestObject, RequestReader, Unknown
 from halo_forge.types import JSONObject
 
 MODEL = "halo-forge"
@@ -18,7 +18,7 @@ _ROLES: dict[str, Role] = {"system": "system", "developer": "system", "user": "u
 
 
 class ContextFull(Fault):
-    """The conversation is too long. Clients recognise that by each API's own words, and may summarise it."""
+    """The conversation is too long. Clients recognise that by each API's own error text, and may summarise it."""
 
     def __init__(self, tokens: int, context: int) -> None:
         super().__init__(400, "the context is full")
@@ -31,7 +31,7 @@ class Incoming:
     """A client's request. Only its first message can be a system message, and thinking is in each `Message.echo`.
 
     Attributes:
-        unknown: what the request has besides, and the model does not get.
+        unknown: the fields and types in the request that were not understood, and that the model does not get.
         values: the number of its JSON values.
     """
 
@@ -51,23 +51,23 @@ class Incoming:
 
 
 class ServedApi(Protocol):
-    """One request in one API. Events are the bytes of a stream of server-sent events."""
+    """Handles one request in one API. The methods for streams return the bytes of server-sent events."""
 
     def read(self, body: bytes) -> Incoming:
-        """The request in our terms. Raises `Fault` if it is not valid."""
+        """Parse the request. Raises `Fault` if it is not valid."""
 
     def whole(self, outcome: Reply | Fault) -> JSONObject:
         """The body of a response that is not streamed."""
 
     def waiting(self) -> bytes:
-        """Events that add nothing to the reply. Some clients do not count a stream's comments as a sign of life."""
+        """Keep-alive events, while the model is still working. Some clients time out if they only get SSE comments."""
 
     def last_events(self, outcome: Reply | Fault) -> bytes:
-        """The rest of the stream."""
+        """The events that deliver the reply or the error, and end the stream."""
 
 
-class Format(Shape):
-    """The form that a reply has to have. Chat completions have the schema one level further down."""
+class Format(RequestObject):
+    """The required format of a reply. Chat completions nest the schema inside `json_schema`."""
 
     KIND = "format"
     TYPES = ("text", "json_object", "json_schema")
@@ -78,8 +78,8 @@ class Format(Shape):
     json_schema: Format | None = None
 
 
-class ToolChoice(Shape):
-    """Which tool a reply has to call. Chat completions have its name one level further down."""
+class ToolChoice(RequestObject):
+    """Which tool a reply has to call. Chat completions nest its name inside `function`."""
 
     KIND = "tool choice"
     TYPES = ("auto", "none", "required", "any", "tool", "function", "custom")
@@ -99,28 +99,28 @@ def incoming(
     stop: Iterable[str],
     is_streamed: bool | None,
 ) -> Incoming:
-    """A request from its parts. Not every engine can enforce a `choice` or a `form`, so the model is told them."""
+    """Build an `Incoming`. Not every engine can enforce a tool choice or a format, so they become instructions."""
     choice = ToolChoice(choice) if isinstance(choice, str) else choice or ToolChoice()
     if choice.type not in ToolChoice.TYPES:
         reader.report(ToolChoice.KIND, choice.type)
     offered = () if choice.type == "none" else tuple(tools)
-    demands = [_demanded_call(choice) if offered else "", _demanded_form(form or Format())]
-    conversation = with_one_system_message([*messages, *(Message("system", one) for one in demands)])
+    instructions = [_tool_choice_instruction(choice) if offered else "", _format_instruction(form or Format())]
+    conversation = with_one_system_message([*messages, *(Message("system", text) for text in instructions)])
     return Incoming(conversation, offered, tuple(stop), bool(is_streamed), reader.unknown, reader.values)
 
 
-def _demanded_call(choice: ToolChoice) -> str:
+def _tool_choice_instruction(choice: ToolChoice) -> str:
     if (name := (choice.function or choice).name) is not None:
         return f"Reply with a call of the tool {full_name(choice.namespace, name)}."
     return "Reply with a call of a tool." if choice.type in ("required", "any") else ""
 
 
-def _demanded_form(form: Format) -> str:
+def _format_instruction(form: Format) -> str:
     if form.type == "text":
         return ""
-    wanted = form.json_schema or form
-    schema = "" if wanted.schema is None else f" It has to follow this schema: {json.dumps(wanted.schema)}"
-    return f"Reply with a JSON object only.{schema} {wanted.description or ''}".rstrip()
+    details = form.json_schema or form
+    schema = "" if details.schema is None else f" It has to follow this schema: {json.dumps(details.schema)}"
+    return f"Reply with a JSON object only.{schema} {details.description or ''}".rstrip()
 
 
 def full_name(namespace: str | None, name: str) -> str:
@@ -128,11 +128,11 @@ def full_name(namespace: str | None, name: str) -> str:
     return f"{namespace}__{name}" if namespace else name
 
 
-def role_of(given: str, reader: RequestReader) -> Role:
-    """The role of a message that is no call's result. An unknown one is reported, and becomes the user's."""
-    if given not in _ROLES:
-        reader.report("role", given)
-    return _ROLES.get(given, "user")
+def role_of(role: str, reader: RequestReader) -> Role:
+    """The role of a message that is not a tool's result. An unknown role is reported, and becomes ``user``."""
+    if role not in _ROLES:
+        reader.report("role", role)
+    return _ROLES.get(role, "user")
 
 
 def thinking_echo(text: str | None) -> JSONObject | None:
@@ -141,7 +141,6 @@ def thinking_echo(text: str | None) -> JSONObject | None:
 
 
 def tool_of(name: str, description: str | None, schema: JSONObject | None) -> Tool:
-    """A function tool."""
     return Tool(name, description or "", schema or {"type": "object", "properties": {}})
 
 

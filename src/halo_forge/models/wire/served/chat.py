@@ -1,4 +1,4 @@
-"""Serves OpenAI's chat completions."""
+"""The server side of OpenAI's chat completions: parses a request, and writes the reply whole or as a stream."""
 
 from __future__ import annotations
 
@@ -9,12 +9,12 @@ from collections.abc import Iterator
 from halo_forge.models.messages import Message, Reply, ToolCall
 from halo_forge.models.wire.served import base
 from halo_forge.models.wire.served.base import MODEL, ContextFull, Format, Incoming, ToolChoice
-from halo_forge.models.wire.served.reading import Fault, Part, RequestReader, Shape, text_of
+from halo_forge.models.wire.served.reading import ContentPart, Fault, RequestObject, RequestReader, text_of
 from halo_forge.types import FinishReason, JSONObject
 
 
-class _Function(Shape):
-    """In a tool or in a call."""
+class _Function(RequestObject):
+    """The field ``function`` of a tool's definition or of a tool call."""
 
     name: str
     description: str | None = None
@@ -22,9 +22,7 @@ class _Function(Shape):
     arguments: str | JSONObject | None = None
 
 
-class _Entry(Shape):
-    """A tool or a call."""
-
+class _ToolOrCall(RequestObject):
     KIND = "tool"
     TYPES = ("function",)
 
@@ -33,19 +31,19 @@ class _Entry(Shape):
     id: str = ""
 
 
-class _Message(Shape):
+class _Message(RequestObject):
     role: str
-    content: str | list[Part] | None = None
+    content: str | list[ContentPart] | None = None
     refusal: str | None = None
-    tool_calls: tuple[_Entry, ...] = ()
+    tool_calls: tuple[_ToolOrCall, ...] = ()
     tool_call_id: str = ""
     reasoning_content: str | None = None
     reasoning: str | None = None
 
 
-class _Request(Shape):
+class _Request(RequestObject):
     messages: list[_Message]
-    tools: tuple[_Entry, ...] = ()
+    tools: tuple[_ToolOrCall, ...] = ()
     tool_choice: str | ToolChoice | None = None
     response_format: Format | None = None
     stop: str | tuple[str, ...] = ()
@@ -67,8 +65,8 @@ class ChatApi:
         functions = (entry.function for entry in request.tools)
         return base.incoming(
             reader,
-            (_message(given, reader) for given in request.messages),
-            (base.tool_of(one.name, one.description, one.parameters) for one in functions),
+            (_message(message, reader) for message in request.messages),
+            (base.tool_of(function.name, function.description, function.parameters) for function in functions),
             request.tool_choice,
             request.response_format,
             [request.stop] if isinstance(request.stop, str) else request.stop,
@@ -104,17 +102,17 @@ class ChatApi:
         return {**self._head, "object": "chat.completion.chunk", "choices": [choice]}
 
 
-def _message(given: _Message, reader: RequestReader) -> Message:
-    text = text_of(given.content or given.refusal)
-    if given.role == "tool":
-        return Message("tool", text, tool_call_id=given.tool_call_id)
-    if given.role != "assistant":
-        return Message(base.role_of(given.role, reader), text)
+def _message(message: _Message, reader: RequestReader) -> Message:
+    text = text_of(message.content or message.refusal)
+    if message.role == "tool":
+        return Message("tool", text, tool_call_id=message.tool_call_id)
+    if message.role != "assistant":
+        return Message(base.role_of(message.role, reader), text)
     calls = tuple(
         ToolCall(entry.id, entry.function.name, reader.arguments(entry.function.arguments))
-        for entry in given.tool_calls
+        for entry in message.tool_calls
     )
-    return Message("assistant", text, calls, echo=base.thinking_echo(given.reasoning_content or given.reasoning))
+    return Message("assistant", text, calls, echo=base.thinking_echo(message.reasoning_content or message.reasoning))
 
 
 def _reply_message(reply: Reply) -> JSONObject:

@@ -1,7 +1,7 @@
-"""Reads the JSON of one untrusted request, within limits, and keeps a list of what it does not understand.
+"""Parses the JSON of one untrusted request within size limits, and lists the fields and types that it does not know.
 
-Each API describes what it reads as `Shape` classes. Any other field or type is either on one of the lists here, which
-the manual repeats, or it is reported. So a new version of an API can lose nothing in silence.
+Each API declares what it reads as `RequestObject` classes. Any other field or type is either on one of the lists here,
+which the manual repeats, or it is reported. So nothing that a new version of an API adds is dropped silently.
 """
 
 from __future__ import annotations
@@ -45,16 +45,16 @@ IGNORED_FIELDS: Mapping[str, str] = {
         "provider_specific_fields parsed parsed_arguments parsed_output"
     ),
 }
-"""The fields that change nothing, wherever a `Shape` does not read them, by the reason."""
+"""Reason -> the fields that are ignored without a report, unless a `RequestObject` declares them."""
 HOSTED_TOOLS = ("web_search", "web_fetch", "file_search", "code_interpreter", "code_execution", "image_generation")
-"""The starts of the types of tools that a service runs itself. They are left out."""
+"""The prefixes of the types of tools that a service runs itself. They are left out."""
 MEDIA = ("image", "image_url", "input_image", "input_audio", "file", "input_file", "document")
-"""The types of parts that a note replaces."""
+"""The types of content that the model cannot get. Each is replaced by the note `_LEFT_OUT`."""
 
 _IGNORED = frozenset(" ".join(IGNORED_FIELDS.values()).split())
 _LEFT_OUT = {"type": "text", "text": "[A part that is not text was left out.]"}
-_SURROGATE = re.compile(rb"\\u[dD][89a-fA-F]")
-_Shape = TypeVar("_Shape", bound="Shape")
+_SURROGATE = re.compile(rb"\\u[dD][89a-fA-F]")  # a JSON escape such as \ud83d
+_RequestObjectT = TypeVar("_RequestObjectT", bound="RequestObject")
 
 
 class Fault(Exception):
@@ -75,11 +75,11 @@ class Unknown(NamedTuple):
         return f"the {self.kind} {quote(self.name)}"
 
 
-class Shape(msgspec.Struct):
-    """An object of a request.
+class RequestObject(msgspec.Struct):
+    """The base class of the JSON objects in a request. A subclass declares the fields that are read.
 
     Attributes:
-        KIND: what to call it in a message.
+        KIND: its name in a report of an unknown type, such as ``tool``.
         TYPES: the values of its field ``type`` that are understood; empty if it has no such field.
     """
 
@@ -87,8 +87,8 @@ class Shape(msgspec.Struct):
     TYPES: ClassVar[tuple[str, ...]] = ()
 
 
-class Part(Shape):
-    """A part of a message's content. A search for tools has parts with a `tool_name` as its result."""
+class ContentPart(RequestObject):
+    """A part of a message's content. The results of a tool search are parts with a `tool_name`."""
 
     KIND = "part"
     TYPES: ClassVar[tuple[str, ...]] = ("text", "refusal", "tool_reference", "encrypted_content")
@@ -100,17 +100,17 @@ class Part(Shape):
     encrypted_content: str | None = None  # only a service could encrypt it, so a program has put plain text there
 
     @property
-    def shown(self) -> str:
+    def as_text(self) -> str:
         if self.tool_name is not None:
             return f"The tool {self.tool_name} is now available.\n"
         return self.text or self.refusal or self.encrypted_content or ""
 
 
-def text_of(content: str | Sequence[Part] | None, separator: str = "\n") -> str:
+def text_of(content: str | Sequence[ContentPart] | None, separator: str = "\n") -> str:
     """The text of a message's content."""
     if content is None or isinstance(content, str):
         return content or ""
-    return separator.join(part.shown for part in content)
+    return separator.join(part.as_text for part in content)
 
 
 class RequestReader:
@@ -134,22 +134,22 @@ class RequestReader:
         if len(self._unknown) < MAX_UNKNOWN:
             self._unknown[Unknown(kind, name[:100])] = None
 
-    def request(self, body: bytes, shape: type[_Shape]) -> _Shape:
+    def request(self, body: bytes, shape: type[_RequestObjectT]) -> _RequestObjectT:
         """The request's JSON as `shape`."""
         try:
-            return msgspec.convert(self._understood(self._json(body), shape), shape)
+            return msgspec.convert(self._known_parts(self._json(body), shape), shape)
         except ValueError as error:
             raise Fault(400, f"the request is not valid: {error}") from None
 
-    def arguments(self, given: str | JSONObject | None) -> JSONObject:
+    def arguments(self, raw: str | JSONObject | None) -> JSONObject:
         """The arguments of an earlier call, which may be JSON text. Any other text becomes the only argument."""
-        if not isinstance(given, str):
-            return given or {}
+        if not isinstance(raw, str):
+            return raw or {}
         try:
-            found = self._json(given.encode() or b"{}")
+            parsed = self._json(raw.encode() or b"{}")
         except ValueError:
-            found = None
-        return found if isinstance(found, dict) else {"input": given}
+            parsed = None
+        return parsed if isinstance(parsed, dict) else {"input": raw}
 
     def _json(self, text: bytes) -> Any:
         self.values += count_values(text, MAX_VALUES)
@@ -164,27 +164,27 @@ class RequestReader:
             raise too_deep
         return value
 
-    def _understood(self, value: Any, shape: type[Shape]) -> Any:
+    def _known_parts(self, value: Any, shape: type[RequestObject]) -> Any:
         """An object, or a list of them, without those of unknown types. Whatever is lost is reported."""
         if isinstance(value, list):
-            return [kept for one in value if (kept := self._understood(one, shape)) is not None]
+            return [kept for item in value if (kept := self._known_parts(item, shape)) is not None]
         if not isinstance(value, dict):
             return value
         kind = value.get("type")
         if shape.TYPES and isinstance(kind, str) and kind not in shape.TYPES:
-            return self._of_other_type(value, kind, shape)
-        inner = _inner_shapes(shape)
+            return self._replace_unknown_type(value, kind, shape)
+        fields = _field_models(shape)
         for name, field in value.items():
-            if name not in inner and name not in _IGNORED and field not in (None, False, "", [], {}):
+            if name not in fields and name not in _IGNORED and field not in (None, False, "", [], {}):
                 self.report("field", name)
         return {
-            name: field if (own := inner[name]) is None else self._understood(field, own)
+            name: field if (field_model := fields[name]) is None else self._known_parts(field, field_model)
             for name, field in value.items()
-            if name in inner and field is not None
+            if name in fields and field is not None
         }
 
-    def _of_other_type(self, value: JSONObject, kind: str, shape: type[Shape]) -> JSONObject | None:
-        is_part = issubclass(shape, Part)
+    def _replace_unknown_type(self, value: JSONObject, kind: str, shape: type[RequestObject]) -> JSONObject | None:
+        is_part = issubclass(shape, ContentPart)
         if is_part and isinstance(value.get("text"), str):  # such as input_text
             return {"type": "text", "text": value["text"]}
         is_listed = kind in MEDIA if is_part else shape.KIND == "tool" and kind.startswith(HOSTED_TOOLS)
@@ -208,12 +208,12 @@ def _finite(text: str) -> float | str:
 
 
 @functools.cache
-def _inner_shapes(shape: type[Shape]) -> dict[str, type[Shape] | None]:
-    """The fields of a shape, each with the shape that it holds, if it holds one."""
-    return {field.name: _shape_in(field.type) for field in msgspec.structs.fields(shape)}
+def _field_models(shape: type[RequestObject]) -> dict[str, type[RequestObject] | None]:
+    """The fields of a `RequestObject`, each with the `RequestObject` class that it holds, or ``None``."""
+    return {field.name: _model_in(field.type) for field in msgspec.structs.fields(shape)}
 
 
-def _shape_in(annotation: Any) -> type[Shape] | None:
-    if typing.get_origin(annotation) is None and isinstance(annotation, type) and issubclass(annotation, Shape):
+def _model_in(annotation: Any) -> type[RequestObject] | None:
+    if typing.get_origin(annotation) is None and isinstance(annotation, type) and issubclass(annotation, RequestObject):
         return annotation
-    return next(filter(None, map(_shape_in, typing.get_args(annotation))), None)
+    return next(filter(None, map(_model_in, typing.get_args(annotation))), None)

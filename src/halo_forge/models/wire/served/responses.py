@@ -1,4 +1,4 @@
-"""Serves OpenAI's Responses API, without stored responses.
+"""The server side of OpenAI's Responses API, without stored responses.
 
 Models know only functions. So a tool in a namespace becomes a function with both names, and a custom tool, which takes
 free text, becomes a function with one argument. Calls are translated back.
@@ -16,22 +16,22 @@ from halo_forge.models.wire.responses import call_item
 from halo_forge.models.wire.served import base
 from halo_forge.models.wire.served.base import MODEL, Format, Incoming, ToolChoice, full_name
 from halo_forge.models.wire.served.chat import error_fields
-from halo_forge.models.wire.served.reading import Fault, Part, RequestReader, Shape, text_of
+from halo_forge.models.wire.served.reading import ContentPart, Fault, RequestObject, RequestReader, text_of
 from halo_forge.types import FinishReason, JSONObject
 
 _INPUT = "input"
-_TAKES_TEXT = {"type": "object", "properties": {_INPUT: {"type": "string"}}, "required": [_INPUT]}
+_TEXT_INPUT_SCHEMA = {"type": "object", "properties": {_INPUT: {"type": "string"}}, "required": [_INPUT]}
 _CALLS = ("function_call", "custom_tool_call")
 _RESULTS = ("function_call_output", "custom_tool_call_output")
 
 
-class _Grammar(Shape):
+class _Grammar(RequestObject):
     type: str = ""
     syntax: str = ""
     definition: str = ""
 
 
-class _Tool(Shape):
+class _Tool(RequestObject):
     """A tool, or a namespace of tools."""
 
     KIND = "tool"
@@ -45,28 +45,28 @@ class _Tool(Shape):
     tools: tuple[_Tool, ...] = ()
 
 
-class _Item(Shape):
+class _Item(RequestObject):
     KIND = "item"
     TYPES = ("message", "agent_message", "additional_tools", "reasoning", *_CALLS, *_RESULTS)
 
     type: str = "message"
     role: str = ""
-    content: str | list[Part] | None = None
-    summary: list[Part] | None = None
+    content: str | list[ContentPart] | None = None
+    summary: list[ContentPart] | None = None
     call_id: str = ""
     namespace: str | None = None
     name: str = ""
     arguments: str | JSONObject | None = None
     input: str = ""
-    output: str | list[Part] | None = None
+    output: str | list[ContentPart] | None = None
     tools: tuple[_Tool, ...] = ()
 
 
-class _Text(Shape):
+class _Text(RequestObject):
     format: Format | None = None
 
 
-class _Request(Shape):
+class _Request(RequestObject):
     input: str | list[_Item]
     instructions: str = ""
     tools: tuple[_Tool, ...] = ()
@@ -170,12 +170,12 @@ def _function(name: str, tool: _Tool) -> Tool:
     description = tool.description or ""
     if tool.format is not None and tool.format.definition:
         description += f"\n\nThe argument `{_INPUT}` has to follow this grammar:\n{tool.format.definition}"
-    return Tool(name, description, _TAKES_TEXT)
+    return Tool(name, description, _TEXT_INPUT_SCHEMA)
 
 
 def _messages(items: Iterable[_Item], reader: RequestReader) -> Iterator[Message]:
-    """The items of one reply become one message."""
-    for is_reply, group in itertools.groupby(items, _is_of_reply):
+    """Convert items to messages. Consecutive items from the model (thinking, text, calls) become one message."""
+    for is_reply, group in itertools.groupby(items, _is_from_model):
         if is_reply:
             yield _reply_message(list(group), reader)
             continue
@@ -188,7 +188,7 @@ def _messages(items: Iterable[_Item], reader: RequestReader) -> Iterator[Message
                 yield Message(base.role_of(item.role, reader), text_of(item.content))
 
 
-def _is_of_reply(item: _Item) -> bool:
+def _is_from_model(item: _Item) -> bool:
     return item.type in ("reasoning", *_CALLS) or (item.type, item.role) == ("message", "assistant")
 
 
