@@ -14,7 +14,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from halo_forge.errors import ModelError
+from halo_forge.errors import ModelError, option_of
 from halo_forge.models.base import OFF, SamplingSettings
 from halo_forge.models.directories import Checkpoint, resolve
 from halo_forge.models.gguf import read_header
@@ -63,13 +63,13 @@ def _values(source: ModelSource) -> Mapping[str, Any] | None:
         return default_sampling(source.address, api_key(os.environ))
     path = source.path if source.hub_id is None else fetch(source.hub_id)
     if path is not None and path.is_dir():
-        return _of_checkpoint(resolve(path, fetch))
+        return _checkpoint_values(resolve(path, fetch))
     if path is not None and path.suffix == ".gguf":
         return {_GGUF_NAMES.get(name, name): value for name, value in read_header(path).sampling.items()}
     return {}
 
 
-def _of_checkpoint(weights: Checkpoint) -> dict[str, Any]:
+def _checkpoint_values(weights: Checkpoint) -> dict[str, Any]:
     """The sampling settings in ``generation_config.json``, from the last adapter that has one or from the base."""
     files = (directory / _FILE for directory in (*reversed(weights.adapters), weights.base))
     file = next(filter(Path.is_file, files), None)
@@ -87,5 +87,5 @@ def _checked(name: str, value: object, model: str) -> float:
         return _NEUTRAL[name]
     lowest = _LOWEST.get(name, 0)
     if isinstance(value, bool) or not isinstance(value, int | float) or not lowest <= value <= _HIGHEST.get(name, 1e9):
-        raise ModelError(f"--sampling model: {model} has a {name} of {value!r}; give --{name.replace('_', '-')}")
+        raise ModelError(f"--sampling model: {model} has a {name} of {value!r}; give {option_of(name)}")
     return int(value) if name == "top_k" else float(f"{value:.6g}")  # llama.cpp stores 0.95 as 0.949999988

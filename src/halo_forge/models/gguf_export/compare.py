@@ -1,4 +1,4 @@
-"""Compares how a GGUF file and the model that it was made from are prompted, and where their answers end.
+"""Checks after an export that the GGUF file gets the same prompts as the original model, and stops at the same tokens.
 
 A file with another chat template, tokenizer or end token loads without an error and writes worse, or never stops. So
 llama.cpp itself is asked, as an engine would ask it. Equal templates are not enough: its Jinja and its tokenizer are
@@ -10,11 +10,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import closing
 from dataclasses import dataclass
-from itertools import takewhile
-from operator import eq
 from pathlib import Path
 
 from halo_forge.errors import ModelError
+from halo_forge.models.base import common_length
 from halo_forge.models.gguf import read_header
 from halo_forge.models.llamacpp.build import RunningModel
 from halo_forge.models.llamacpp.library import PROBE, LoadedModel
@@ -26,15 +25,15 @@ from halo_forge.types import JSONObject, PromptStyle
 
 _CONTEXT = 256  # tokens; hardly anything is generated
 _SHOWN = 40  # characters of each side of a difference
-_CERTAIN = 1000.0  # a logit bias that leaves no other choice
+_FORCING_BIAS = 1000.0  # a logit bias that leaves no other choice
 
 _SYSTEM, _QUESTION = Message("system", "Answer briefly."), Message("user", "Write `add(a, b)` in Python.")
-_LATER = (Message("assistant", "```python\ndef add(a, b):\n    return a - b\n```"), Message("user", "It fails."))
+_FOLLOW_UP = (Message("assistant", "```python\ndef add(a, b):\n    return a - b\n```"), Message("user", "It fails."))
 CONVERSATIONS = {
     "a question": (_QUESTION,),
     "a question with a system message": (_SYSTEM, _QUESTION),
-    "a second turn": (_QUESTION, *_LATER),
-    "a third turn with a system message": (_SYSTEM, _QUESTION, *_LATER, *_LATER),
+    "a second turn": (_QUESTION, *_FOLLOW_UP),
+    "a third turn with a system message": (_SYSTEM, _QUESTION, *_FOLLOW_UP, *_FOLLOW_UP),
 }
 
 
@@ -82,7 +81,7 @@ def compare_prompts(gguf: Path, model: PromptTokenizer) -> PromptComparison:
             if not _ends_at(file, token):
                 what = f"end token: the model stops at {model.token_text(token)!r}, and the file does not"
                 (differences if token == model.eos_token_id else remarks).append(what)
-        added = _tokens(file, "x")[: -len(file.tokenize("x"))]
+        added = file.prompt_tokens("x")[: -len(file.tokenize("x"))]
     return PromptComparison(tuple(differences), tuple(remarks), "".join(map(model.token_text, added)))
 
 
@@ -92,7 +91,7 @@ def _prompt_difference(
     if model.style is not PromptStyle.CHAT:
         if has_template and not model.can_chat:
             return "the file has one, and the model has none"
-        return _difference(model, model.encode_text("def f():"), _tokens(file, "def f():"), file, "a text")
+        return _difference(model, model.encode_text("def f():"), file.prompt_tokens("def f():"), file, "a text")
     if not has_template:
         return "the model has one, and the file has none"
     for name, prompt in accepted_conversations(model):
@@ -100,31 +99,25 @@ def _prompt_difference(
             text = file.render(prompt.message_dicts(), variables, name)
         except ModelError as error:
             return f"in the file, {error}"
-        if (found := _difference(model, model.encode(prompt), _tokens(file, text), file, name)) is not None:
+        if (found := _difference(model, model.encode(prompt), file.prompt_tokens(text), file, name)) is not None:
             return found
     return None
 
 
 def _difference(
-    model: PromptTokenizer, trained: list[int], given: list[int], file: RunningModel, about: str
+    model: PromptTokenizer, model_tokens: list[int], file_tokens: list[int], file: RunningModel, about: str
 ) -> str | None:
     """Where the tokens of two prompts start to differ; ``None`` if they are equal."""
-    if trained == given:
+    if model_tokens == file_tokens:
         return None
-    same = sum(takewhile(bool, map(eq, trained, given)))
-    ours = "".join(map(model.token_text, trained[same:]))
-    theirs = file.post("/detokenize", {"tokens": given[same:]}).json()["content"]
+    same = common_length(model_tokens, file_tokens)
+    ours = "".join(map(model.token_text, model_tokens[same:]))
+    theirs = file.post("/detokenize", {"tokens": file_tokens[same:]}).json()["content"]
     return f"for {about}, after {same} equal tokens the model gets {ours[:_SHOWN]!r} and the file {theirs[:_SHOWN]!r}"
-
-
-def _tokens(file: RunningModel, prompt: str) -> list[int]:
-    """The tokens that the model gets for a prompt, including any that llama.cpp adds."""
-    answer = file.post("/tokenize", {"content": prompt, "parse_special": True, "add_special": True})
-    return list(answer.raise_for_status().json()["tokens"])
 
 
 def _ends_at(file: RunningModel, token: int) -> bool:
     """Whether llama.cpp ends an answer at this token. The model is forced to write it."""
-    request = {"prompt": "x", "n_predict": 2, "temperature": 0, "logit_bias": [[token, _CERTAIN]]}
+    request = {"prompt": "x", "n_predict": 2, "temperature": 0, "logit_bias": [[token, _FORCING_BIAS]]}
     answer = file.post("/completion", request).json()
     return (answer.get("stop_type"), answer.get("tokens_predicted")) == ("eos", 1)
