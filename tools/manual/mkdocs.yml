@@ -2,7 +2,8 @@
 site_name: halo-forge
 site_dir: ../../site
 strict: true
-use_directory_urls: false  # so that the site also works without a server
+use_directory_urls: false
+extra_css: [site.css]
 
 theme:
   name: material

@@ -42,6 +42,7 @@ def _listed_in(index: str, folder: str) -> list[str]:
 
 def stage(directory: Path) -> None:
     """Copy the pages, and the files that they link to, to `directory`."""
+    (directory / "site.css").write_text(".md-typeset td code { word-break: normal }")  # or names break in mid-word
     for page in links.pages(ROOT):
         for file in (page, *links.targets(page)):
             copy = directory / file.relative_to(ROOT)
