@@ -45,7 +45,7 @@ class RequestWriter:
 
     def add(self, request: SentRequest) -> StoredRequest:
         """The next step's request, as it is stored."""
-        step = self._messages.count
+        step = len(self._messages.requests)
         pieces = self._messages.add(list(map(message_fields, request.messages)))
         replaced = _Texts(self._replaced_texts(request.messages))
         self._recent.append((step, request.messages))
@@ -67,12 +67,8 @@ class _Lists:
 
     def __init__(self) -> None:
         self._numbers: dict[bytes, int] = {}
-        self._lists: list[list[int]] = []
+        self.requests: list[list[int]] = []
         self._places: dict[int, tuple[int, int]] = {}  # the latest step that has an entry, and its first position there
-
-    @property
-    def count(self) -> int:
-        return len(self._lists)
 
     def add(self, entries: Sequence[JSONObject]) -> list[Piece]:
         digests = (hashlib.sha256(json.dumps(entry).encode()).digest() for entry in entries)
@@ -86,8 +82,10 @@ class _Lists:
                 pieces.append(Piece(copy=(step, position, position + 1)))
             else:
                 pieces.append(Piece(new=entry))
-        self._places |= {number: (self.count, at) for at, number in reversed(list(enumerate(numbers)))}
-        self._lists.append(numbers)
+        self._places |= {
+            number: (len(self.requests), position) for position, number in reversed(list(enumerate(numbers)))
+        }
+        self.requests.append(numbers)
         return pieces
 
     def _extended(self, piece: Piece, number: int) -> Piece | None:
@@ -95,7 +93,7 @@ class _Lists:
         if piece.copy is None:
             return None
         step, start, end = piece.copy
-        return Piece(copy=(step, start, end + 1)) if self._lists[step][end : end + 1] == [number] else None
+        return Piece(copy=(step, start, end + 1)) if self.requests[step][end : end + 1] == [number] else None
 
 
 class _Texts:

@@ -133,7 +133,7 @@ class _Collector:
         if self._rules.known_files.issuperset(paths):
             return set(paths), set()
         rule_files = [path for path in self._sizes if basename(path) == _IGNORE_FILE and _is_valid_in_git(path)]
-        small = set(filter(_Budget(self._sizes).admits, rule_files))
+        small = _fitting(rule_files, self._sizes)
         changed_rules = self._workspace.changes(lambda path, size: path in small) if small else {}
         files = change_files({path: file for path, file in changed_rules.items() if file is None or file.link is None})
         files["written"] = _path_list(f"./{path}" for path in paths)  # git would read a leading colon as a pattern
@@ -154,7 +154,7 @@ class _Collector:
         too_large = f"they are larger than {_MAX_FILE_BYTES // MEBIBYTE} MB"
         paths = self._keep(paths, lambda path: (self._sizes[path] or 0) <= _MAX_FILE_BYTES, too_large)
         too_many = f"a patch has at most {_MAX_FILES:,} files and {_MAX_TOTAL_BYTES // MEBIBYTE} MB"
-        return self._keep(paths, _Budget(self._sizes).admits, too_many)
+        return self._keep(paths, _fitting(paths, self._sizes).__contains__, too_many)
 
     def _read(self, paths: list[str]) -> Changes:
         wanted = set(paths)
@@ -188,22 +188,16 @@ class _Collector:
         return done
 
 
-class _Budget:
-    """Counts files until the limits of one patch are reached."""
-
-    def __init__(self, sizes: Mapping[str, int | None]) -> None:
-        self._sizes = sizes
-        self._files = 0
-        self._bytes = 0
-
-    def admits(self, path: str) -> bool:
-        """Whether this file still fits. If so, it is counted."""
-        size = self._sizes[path] or 0
-        if self._files >= _MAX_FILES or self._bytes + size > _MAX_TOTAL_BYTES:
-            return False
-        self._files += 1
-        self._bytes += size
-        return True
+def _fitting(paths: Iterable[str], sizes: Mapping[str, int | None]) -> set[str]:
+    """Those of `paths` that fit into one patch, if they are added in this order."""
+    fitting: set[str] = set()
+    total = 0
+    for path in paths:
+        size = sizes[path] or 0
+        if len(fitting) < _MAX_FILES and total + size <= _MAX_TOTAL_BYTES:
+            fitting.add(path)
+            total += size
+    return fitting
 
 
 def _is_valid_in_git(path: str) -> bool:

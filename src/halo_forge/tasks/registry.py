@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from functools import cached_property
 
 from halo_forge.errors import UserError, quote
 from halo_forge.tasks import single_file
@@ -48,6 +47,7 @@ class Tasks:
         self.programs = programs
         self.context = TaskContext(context, programs, versions)
         self._tasks = {kind: kind.open(self.context) for kind in KINDS.values()}
+        self._with_set_up = [task for task in self._tasks.values() if isinstance(task, NeedsSetUp)]
 
     @property
     def languages(self) -> frozenset[Language]:
@@ -92,24 +92,19 @@ class Tasks:
 
     def activities(self) -> tuple[str, ...]:
         """See `NeedsSetUp.activities`."""
-        return tuple(one for task in self._with_set_up for one in task.activities())
+        return tuple(activity for task in self._with_set_up for activity in task.activities())
 
     def ignore_stored_checks(self) -> None:
         """See `NeedsSetUp.ignore_stored_checks`."""
         for task in self._with_set_up:
             task.ignore_stored_checks()
 
-    @cached_property
-    def _with_set_up(self) -> list[NeedsSetUp]:
-        return [task for task in self._tasks.values() if isinstance(task, NeedsSetUp)]
-
     def _needing_set_up(self, problems: Sequence[Problem]) -> Iterator[tuple[NeedsSetUp, list[Problem]]]:
         """Each task that needs a set-up, with those of its problems that can be judged, if there are any."""
+        judgeable = [problem for problem in problems if problem.fault is None]
         for task in self._tasks.values():
-            if isinstance(task, NeedsSetUp):
-                own = [problem for problem in problems if problem.fault is None and self.of(problem) is task]
-                if own:
-                    yield task, own
+            if isinstance(task, NeedsSetUp) and (own := [problem for problem in judgeable if self.of(problem) is task]):
+                yield task, own
 
 
 def open_tasks(name: str, context: JudgeContext) -> tuple[Tasks, Verifier]:

@@ -13,7 +13,7 @@ from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, Protocol
+from typing import Any
 
 from halo_forge.errors import ChildHung, ModelError, PhaseFailed, RunKilled, TrainingError
 from halo_forge.models.directories import Checkpoint, resolve
@@ -36,6 +36,7 @@ from halo_forge.store.lines import encode_document
 from halo_forge.training import child
 from halo_forge.training.job import ADAPTER, FIGURES, FINAL_MODEL, Job, TrainingStep, TrainSettings, memory_advice
 from halo_forge.training.plan import CyclePaths, Plan, Sampling
+from halo_forge.training.progress import TrainingProgress
 from halo_forge.training.teacher import Teacher
 from halo_forge.types import JSONObject, PromptStyle
 from halo_forge.types.events import Listener
@@ -51,28 +52,6 @@ def missing_packages() -> list[str]:
 def check_installed() -> None:
     """Raise `ModelError` if a package that training needs is missing."""
     require_training_packages(PACKAGES, "training needs")
-
-
-class TrainingObserver(Protocol):
-    """Shows the progress of a run."""
-
-    def phase(self, title: str) -> None:
-        """A phase starts."""
-
-    def stage(self, title: str) -> None:
-        """A long stage of a training starts, and lasts until the next one or `ended`."""
-
-    def ended(self) -> None:
-        """The process of a training has ended."""
-
-    def note(self, text: str) -> None:
-        """A training has something to tell."""
-
-    def step(self, step: TrainingStep, steps: int) -> None:
-        """One of `steps` optimiser steps is done."""
-
-    def kept(self, selection: JSONObject) -> None:
-        """A cycle has selected its training samples; `selection` is the recorded JSON."""
 
 
 def measure_training(path: Path, *, enabled: bool) -> AbstractContextManager[None]:
@@ -98,7 +77,7 @@ class Trainer:
 
     processes: int
     cancel: threading.Event
-    progress: TrainingObserver
+    progress: TrainingProgress
     measuring: Callable[[Path], AbstractContextManager[None]]
     load_tokenizer: Callable[[], PromptTokenizer] | None = None
     unpacked_from: Path | None = None
@@ -210,7 +189,7 @@ class Runner:
 
     plan: Plan
     cancel: threading.Event
-    progress: TrainingObserver
+    progress: TrainingProgress
     trainer: Trainer
     listener: Listener
     rejudges_earlier: bool = False

@@ -203,20 +203,22 @@ class RunPaths:
 
     def has_run_without_agent(self) -> bool:
         """Whether the directory has a run whose samples are single answers."""
-        with files.store_errors(self.root):
-            return self.plan.exists() and not self._stored_plan().get("settings", {}).get("agent")
+        settings = self._stored_settings()
+        return settings is not None and not settings.get("agent")
 
     def has_run_with_other_limit(self, max_tokens: int) -> bool:
         """Whether the directory has a run with another token limit."""
-        with files.store_errors(self.root):
-            settings = self._stored_plan().get("settings", {}) if self.plan.exists() else None
+        settings = self._stored_settings()
         return settings is not None and bool(settings.get("max_tokens") != max_tokens)
 
     def prompt_revision(self) -> int | None:
         """The revision of the prompts with which the directory's run was started; ``None`` if it has no run."""
-        with files.store_errors(self.root):
-            settings = self._stored_plan().get("settings", {}) if self.plan.exists() else None
+        settings = self._stored_settings()
         return None if settings is None else int(settings.get("prompt_revision", FIRST_PROMPT_REVISION))
+
+    def _stored_settings(self) -> JSONObject | None:
+        with files.store_errors(self.root):
+            return self._stored_plan().get("settings", {}) if self.plan.exists() else None
 
     def _refuse_other_files(self) -> None:
         """Refuse a directory that has run files but no plan, because those files would be mistaken for this run's."""

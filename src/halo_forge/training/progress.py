@@ -14,7 +14,7 @@ _SHOWN_LINES = 6  # the most lines that are shown of a kept sample
 
 
 class TrainingProgress:
-    """A `halo_forge.training.phases.TrainingObserver` that sends events to a listener."""
+    """Is told about the phases and steps of a RAFT or SFT run, and sends events to a listener."""
 
     def __init__(self, listener: Listener) -> None:
         self._listener = listener
@@ -26,6 +26,7 @@ class TrainingProgress:
         self._first_step = None
 
     def stage(self, title: str) -> None:
+        """A long stage of a training starts, such as merging. It lasts until the next one, or until `ended`."""
         self._listener(Waiting(title))
 
     def ended(self) -> None:
@@ -35,6 +36,7 @@ class TrainingProgress:
         self._listener(Note(text))
 
     def step(self, step: TrainingStep, steps: int) -> None:
+        """One of `steps` optimiser steps is done."""
         now = time.monotonic()
         if self._first_step is None:
             self._first_step = step.number, now
@@ -49,6 +51,7 @@ class TrainingProgress:
         self._listener(Note(line))
 
     def kept(self, selection: JSONObject) -> None:
+        """A cycle has selected its training samples. `selection` is the content of its ``selection.json``."""
         dropped = ", ".join(f"{count} {why}" for why, count in selection["dropped"].items() if count)
         later = f", {selection['repaired']} of them later tries" if "repaired" in selection else ""
         kept = f"kept {selection['kept']} samples of {selection['problems']} problems{later}"

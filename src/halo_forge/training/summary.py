@@ -35,6 +35,7 @@ from halo_forge.training.job import TrainFigures, loss_start_and_end
 from halo_forge.training.plan import CyclePaths, Plan, RunPaths
 from halo_forge.training.teacher import teacher_cost
 from halo_forge.types import Estimate, Feedback, JSONObject, Outcome
+from halo_forge.types.plan import total
 from halo_forge.version import __version__
 
 
@@ -93,12 +94,12 @@ def drawn_figures(result: Path) -> JSONObject:
     for judged in read_samples_file(RunFiles.of(result).samples):
         finish[judged.sample.finish_reason.value] += 1
         texts.add((judged.sample.problem_id, judged.sample.text))
-    total = finish.total()
+    generated = finish.total()
     counts = problem_counts(result)
     figures = {
         "problems": len(counts),
-        "generated": total,
-        "unique": len(texts) / total if total else None,
+        "generated": generated,
+        "unique": len(texts) / generated if generated else None,
         "tokens": data["tokens"]["completion"],
         "finish_reasons": dict(sorted(finish.items())),
         "outcomes": data["outcomes"],
@@ -128,10 +129,9 @@ def _figures_of_tries(path: Path, result: Result) -> JSONObject:
     tries = result.most_tries
     rounds = groupby(all_tries(path, tries), itemgetter(0))
     seconds = [phase_spans(judged.times for _, judged in one).generation_s for _, one in rounds]
-    tokens = [one.completion_tokens for one in result.all_tries.values()]
     return {
         "pass_after_tries": {str(tries): estimate_as_json(result.rates[f"pass_after_{tries}"])},
-        "tokens": None if None in tokens else sum(filter(None, tokens)),
+        "tokens": total(attempt.completion_tokens for attempt in result.all_tries.values()),
         "seconds": None if None in seconds else sum(filter(None, seconds)),
         "hardware": None,
     }
@@ -189,8 +189,7 @@ def measured_training(path: Path) -> JSONObject | None:
 
 def energy_wh(*parts: JSONObject | None) -> float | None:
     """Total energy of several parts; ``None`` if any of them is unknown."""
-    known = [None if part is None else part.get("energy_wh") for part in parts]
-    return None if None in known else sum(float(wh) for wh in known if wh is not None)
+    return total(None if part is None else part.get("energy_wh") for part in parts)
 
 
 def estimate_as_json(estimate: Estimate) -> JSONObject:

@@ -6,7 +6,7 @@ import functools
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Any
 
 from halo_forge.errors import UserError, first_line
 from halo_forge.types import CommandResult
@@ -46,30 +46,36 @@ _STEP_WORD = r"(?:steps?|turns?|commands?|actions?|replies|responses|calls|itera
 _BLOCK = r"(?m)^ {0,3}(`{3,})(?:bash|sh|shell)[ \t]*\r?\n(.*?)\n {0,3}\1[ \t]*\r?$"
 
 
-class Submitting(Protocol):
-    """How the model ends its work, and what is judged then."""
+@dataclass(frozen=True, slots=True)
+class SubmitRule:
+    """How the model ends an episode. By default it replies without a command, and the files are judged.
+
+    Attributes:
+        lines: in mini-swe-agent, the model ends the episode with a command that prints one of these first.
+        may_fail: whether that command may have an exit status other than 0.
+        prints_patch: whether the prompts ask for the patch after that line. Otherwise the work is in the files.
+    """
+
+    lines: tuple[str, ...] = ()
+    may_fail: bool = False
+    prints_patch: bool = False
 
     @property
     def needs_command(self) -> bool:
         """Whether only a command can end the episode, so that a reply without one is a format error."""
+        return bool(self.lines)
 
     def submission(self, result: CommandResult) -> str | None:
         """What a command with this result has submitted; ``None`` if the episode continues."""
+        if not self.lines or result.exit_code is None or (result.exit_code != 0 and not self.may_fail):
+            return None
+        first, _, rest = result.output.lstrip().partition(b"\n")
+        is_submission = first.strip().decode(errors="replace") in self.lines
+        return rest.decode(errors="surrogateescape") if is_submission else None
 
     def patch(self, submission: str | None) -> str | None:
-        """The patch of an episode that has ended with or without a submission; ``None`` for the workspace's changes."""
-
-
-class _ByReply:
-    """A reply without a command ends the episode, and the files are judged."""
-
-    needs_command = False
-
-    def submission(self, result: CommandResult) -> None:
-        return None
-
-    def patch(self, submission: str | None) -> None:
-        return None
+        """The patch to judge after the episode has ended; ``None`` if the workspace's changes are judged."""
+        return (submission or "") if self.prints_patch else None
 
 
 @dataclass(frozen=True, slots=True)
@@ -98,7 +104,7 @@ class AgentConfig:
     command_pattern: str
     knows_here_documents: bool = False
     timeout_template: str | None = None
-    submitting: Submitting = field(default_factory=_ByReply)
+    submitting: SubmitRule = field(default_factory=SubmitRule)
     max_steps: int | None = DEFAULT_MAX_STEPS
     max_cost: float | None = None
     max_format_errors: int | None = 3

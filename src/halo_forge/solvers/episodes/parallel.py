@@ -12,6 +12,7 @@ import queue
 import threading
 from collections.abc import Callable, Generator, Iterable, Iterator
 from contextlib import closing
+from dataclasses import dataclass
 from functools import partial
 
 from halo_forge.models.base import Engine, GenerationRequest, ModelInfo
@@ -24,57 +25,53 @@ Ask = Callable[[Request], Reply]
 Play = Callable[[Ask, Problem, int, int], Sample]
 """Plays one episode, given a way to ask the model, the problem, the sample's index and the lane."""
 
-_ENGINE_END_S = 2.0
+_Unplayed = tuple[Problem, int]  # the problem and the sample's index
+_ENGINE_END_S = 2.0  # how long to wait for the engine's thread after the last episode
 
 
+@dataclass(frozen=True, slots=True)
 class Lanes:
-    """A `halo_forge.models.base.Sampler` whose samples are episodes. It does not own its engine."""
+    """A `halo_forge.models.base.Sampler` that plays `count` episodes at once. It does not own its engine.
 
-    def __init__(
-        self,
-        engine: Engine,
-        play: Play,
-        count: int,
-        on_reply: Callable[[Reply], None],
-        *,
-        is_new_run: bool,
-        stop: threading.Event | None = None,
-    ) -> None:
-        """Play `count` episodes side by side.
+    Attributes:
+        on_reply: is called with every reply, from another thread.
+        is_new_run: whether the run has no finished episode yet.
+        stop: is set when `generate` ends, for episodes that would otherwise notice only at their next request.
+    """
 
-        Args:
-            on_reply: is told of every reply, from another thread.
-            is_new_run: whether the run has no finished episode yet.
-            stop: is set when `generate` ends, for episodes that would otherwise notice only at their next request.
-        """
-        self._stop = stop
-        self._is_new_run = is_new_run
-        self._engine = engine
-        self._play = play
-        self._count = count
-        self._on_reply = on_reply
+    engine: Engine
+    play: Play
+    count: int
+    on_reply: Callable[[Reply], None]
+    is_new_run: bool
+    stop: threading.Event | None = None
 
     @property
     def info(self) -> ModelInfo:
-        return self._engine.info
+        return self.engine.info
 
     def generate(self, requests: Iterable[GenerationRequest], cancel: threading.Event) -> Iterator[Sample]:
-        episodes = ((one.problem, one.first_index + at) for one in requests for at in range(one.count))
-        first = list(itertools.islice(episodes, FIRST_EPISODES if self._is_new_run else 0))
-        with closing(self._played(_Episodes(itertools.chain(first, episodes)), cancel)) as samples:
+        episodes = _episodes_of(requests)
+        first = list(itertools.islice(episodes, FIRST_EPISODES if self.is_new_run else 0))
+        with closing(self._play_all(itertools.chain(first, episodes), cancel)) as samples:
             yield from unless_all_refused(samples, [(problem.id, index) for problem, index in first])
 
-    def _played(self, episodes: _Episodes, cancel: threading.Event) -> Generator[Sample, None, None]:
-        stop = self._stop or threading.Event()
-        exchange = Exchange(self._engine, stop, self._on_reply)
+    def _play_all(self, episodes: Iterator[_Unplayed], cancel: threading.Event) -> Generator[Sample, None, None]:
+        stop = self.stop or threading.Event()
+        exchange = Exchange(self.engine, stop, self.on_reply)
+        episodes_lock = threading.Lock()
         done: queue.SimpleQueue[Sample | BaseException | None] = queue.SimpleQueue()  # `None`: a thread has ended
 
         def play(lane: int) -> None:
-            while not stop.is_set() and (episode := episodes.take()) is not None:
-                done.put(self._play(exchange.ask, *episode, lane))
+            while not stop.is_set():
+                with episodes_lock:
+                    episode = next(episodes, None)
+                if episode is None:
+                    return
+                done.put(self.play(exchange.ask, *episode, lane))
 
         driver = _started(exchange.drive, done.put)
-        lanes = [_started(partial(play, lane), done.put) for lane in range(self._count)]
+        lanes = [_started(partial(play, lane), done.put) for lane in range(self.count)]
         try:
             playing = len(lanes)
             while playing and not cancel.is_set():
@@ -98,6 +95,12 @@ class Lanes:
         """Do nothing: the caller closes the engine."""
 
 
+def _episodes_of(requests: Iterable[GenerationRequest]) -> Iterator[_Unplayed]:
+    for request in requests:
+        for offset in range(request.count):
+            yield request.problem, request.first_index + offset
+
+
 def _started(work: Callable[[], None], report: Callable[[BaseException | None], None]) -> threading.Thread:
     """Start a thread that does `work`, and then reports its exception or ``None``."""
 
@@ -112,15 +115,3 @@ def _started(work: Callable[[], None], report: Callable[[BaseException | None], 
     thread = threading.Thread(target=run, name="halo-forge-agent", daemon=True)
     thread.start()
     return thread
-
-
-class _Episodes:
-    """The problem and the index of each episode that is still to be played, for several threads to take."""
-
-    def __init__(self, remaining: Iterator[tuple[Problem, int]]) -> None:
-        self._lock = threading.Lock()
-        self._remaining = remaining
-
-    def take(self) -> tuple[Problem, int] | None:
-        with self._lock:
-            return next(self._remaining, None)

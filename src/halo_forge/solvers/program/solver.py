@@ -6,7 +6,7 @@ import contextlib
 import logging
 import threading
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 
 from halo_forge.errors import JudgeError, ToolchainError
 from halo_forge.models.base import Engine, Sampler, SamplingSettings, capabilities, sample_seed
@@ -107,55 +107,42 @@ class ProgramSolver:
             raise ToolchainError(f"{self.program.option} could not be tried: {error}") from error
 
 
+@dataclass(frozen=True, slots=True)
 class _Player:
-    """Plays the episodes of a run.
+    """Plays the episodes of a run."""
 
-    Attributes:
-        stop: once it is set, the programs are stopped.
-    """
-
-    def __init__(
-        self,
-        launcher: Launcher,
-        rules: Rules,
-        settings: SamplingSettings,
-        workspaces: LocalWorkspaces,
-        log: StepLog,
-        side_offset: int,
-        on_progress: Callable[[EpisodeProgress], None],
-    ) -> None:
-        self.stop = threading.Event()
-        self._launcher = launcher
-        self._rules = rules
-        self._settings = settings
-        self._workspaces = workspaces
-        self._log = log
-        self._side_offset = side_offset
-        self._on_progress = on_progress
-        self._warned: set[str] = set()
-        self._lock = threading.Lock()
+    launcher: Launcher
+    rules: Rules
+    settings: SamplingSettings
+    workspaces: LocalWorkspaces
+    log: StepLog
+    side_offset: int  # is added to the lane of a request that is not of the main conversation
+    on_progress: Callable[[EpisodeProgress], None]
+    stop: threading.Event = field(default_factory=threading.Event)  # once it is set, the programs are stopped
+    _warned: set[str] = field(default_factory=set)
+    _lock: threading.Lock = field(default_factory=threading.Lock)
 
     def play(self, ask: Ask, problem: Problem, index: int, lane: int) -> Sample:
         """Play an episode. If the server or the sandbox fails, the sample has only an error."""
-        seed = sample_seed(self._settings.seed, problem, index)
+        seed = sample_seed(self.settings.seed, problem, index)
 
         def ask_model(prompt: Prompt, number: int, is_main: bool) -> Reply:
-            own_lane = lane if is_main else lane + self._side_offset
+            own_lane = lane if is_main else lane + self.side_offset
             own = replace(prompt, id=problem.id, seed=step_seed(seed, number), sampling=problem.sampling, lane=own_lane)
             return ask(Request(own, index))
 
         def record(transcript: Transcript) -> None:
             for number in transcript.take_changes():
-                self._log.add(problem, index, number, transcript.steps[number])
-            self._on_progress(EpisodeProgress.of(problem.id, index, transcript.steps))
+                self.log.add(problem, index, number, transcript.steps[number])
+            self.on_progress(EpisodeProgress.of(problem.id, index, transcript.steps))
 
-        task = self._workspaces.describe(problem)
-        controller = EpisodeController(self._rules, ask_model, task, record, self.stop)
+        task = self.workspaces.describe(problem)
+        controller = EpisodeController(self.rules, ask_model, task, record, self.stop)
         record(controller.transcript)
         try:
-            with self._workspaces.open(problem, WORKSPACE, {}, _OWN_COMMAND_S) as shell:
-                max_tokens = self._settings.of(problem).max_total_tokens
-                done = self._launcher.run(shell.workspace, task, max_tokens, controller)
+            with self.workspaces.open(problem, WORKSPACE, {}, _OWN_COMMAND_S) as shell:
+                max_tokens = self.settings.of(problem).max_total_tokens
+                done = self.launcher.run(shell.workspace, task, max_tokens, controller)
                 ending = controller.ending(done)
                 answer = shell.answer()
         except JudgeError as error:
@@ -172,7 +159,7 @@ class _Player:
             for warning in warnings:
                 if warning not in self._warned and len(self._warned) < _MAX_WARNINGS:
                     self._warned.add(warning)
-                    _log.warning("%s: %s", self._launcher.program.name, warning)
+                    _log.warning("%s: %s", self.launcher.program.name, warning)
         return replace(controller.transcript.episode(), warnings=warnings)
 
 

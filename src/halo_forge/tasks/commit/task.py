@@ -5,15 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from halo_forge.sandbox.workspace import Workspace
-from halo_forge.tasks.base import Kind, NeedsSetUp, TaskContext
+from halo_forge.tasks.base import Kind, TaskContext
 from halo_forge.tasks.commit.installed_packages import commit_of
 from halo_forge.tasks.commit.verifier import CommitVerifier
 from halo_forge.tasks.dependencies.store import Dependency
-from halo_forge.tasks.patches import collect_patch
-from halo_forge.tasks.project.task import patch_rules, visible_files
+from halo_forge.tasks.project.task import ProjectTask, visible_files
 from halo_forge.tasks.project.verifier import project_limits, project_of
 from halo_forge.tasks.workspaces import open_tree
-from halo_forge.types import Answer, Problem, Sample, Verdict
+from halo_forge.types import Problem
 from halo_forge.types.project import Tree
 
 _NOT_KEPT = "Your changes to the tests, to their configuration and to the declared dependencies are not kept."
@@ -24,15 +23,13 @@ def describe(problem: Problem) -> str:
     return f"{problem.prompt.strip()}\n\n{_NOT_KEPT}"
 
 
-class CommitTask(NeedsSetUp):
-    """Implements `halo_forge.tasks.base.Task`."""
+class CommitTask(ProjectTask):
+    """A project whose workspace has the tests from before the commit, and the user's installed packages."""
+
+    _verifier: CommitVerifier
 
     def __init__(self, context: TaskContext) -> None:
-        self._verifier = CommitVerifier(context.judge, context.versions)
-        self._context = context.judge
-
-    def check(self, problem: Problem) -> None:
-        self._verifier.check_reference(problem)
+        super().__init__(context, CommitVerifier)
 
     def open(self, problem: Problem, path: str) -> Workspace:
         project = project_of(problem)
@@ -40,12 +37,6 @@ class CommitTask(NeedsSetUp):
         tree = Tree({**visible.files, **earlier_tests.files}, visible.executable | earlier_tests.executable)
         surroundings = self._verifier.surroundings.for_workspace(project, self._verifier.dependencies(problem), path)
         return open_tree(self._context, problem, tree, path, surroundings)
-
-    def answer(self, problem: Problem, workspace: Workspace) -> Answer:
-        return collect_patch(self._context, workspace, patch_rules(project_of(problem)))
-
-    def verify(self, problem: Problem, sample: Sample) -> Verdict:
-        return self._verifier.verify(problem, sample)
 
     def dependencies(self, problems: Sequence[Problem]) -> Iterator[Dependency]:
         for problem in problems:

@@ -72,7 +72,7 @@ class CommitVerifier(ProjectVerifier):
             with_tests = {path: text for path, text in with_tests.items() if path not in patched.deleted}
         linking = self.surroundings.of(original, dependencies).linking
         linked = replace(project, build=f"{linking}\n{project.build or ''}")
-        return project_command(linked, {**changed, **with_tests}, self._limits(problem), (), {})
+        return project_command(linked, {**changed, **with_tests}, self._limits(problem))
 
     def _limits(self, problem: Problem) -> ResourceLimits:
         return replace(super()._limits(problem), output_bytes=_OUTPUT_BYTES)

@@ -71,6 +71,11 @@ class Dependency:
         """The stored outcome of installing the dependency; ``None`` if that was never attempted."""
         return _read_state(self.directory)
 
+    def installed_version(self) -> str | None:
+        """``None`` if the dependency is not installed."""
+        state = self.state()
+        return None if state is None else state.version
+
     def prepare(self, *, fresh: bool = False, on_wait: Callable[[], None] = lambda: None) -> State:
         """Install the dependency, unless it is installed already. A failure is stored, and the next call retries.
 
@@ -84,7 +89,7 @@ class Dependency:
             return state
         lock = cache_path(_LOCKS, self.key)  # several judges on one machine may get here at once
         with exclusively(lock, on_wait, _unwritable):
-            if fresh or (state := self.state()) is None or state.version is None:
+            if fresh or self.installed_version() is None:
                 remove_directory(self.directory)
                 cached_directory(_KIND, self.key, self._fill, _unwritable)
         return self.state() or State(self.name, None, f"{self.directory} is damaged; delete it")

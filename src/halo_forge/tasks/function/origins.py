@@ -8,15 +8,18 @@ from __future__ import annotations
 
 import json
 import os
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
+from typing import TypeVar
 
 from halo_forge._util.cache import cache_path
 from halo_forge.errors import ToolchainError, quote, quote_path
 from halo_forge.store.files import atomic_write, store_errors
 from halo_forge.types import Problem
 from halo_forge.types.project import Tree
+
+_Stored = TypeVar("_Stored")
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,26 +87,17 @@ def remember_variables(key: str, variables: Mapping[str, str]) -> None:
 
 def commit_variables(key: str) -> dict[str, str]:
     """What `remember_variables` has stored. A set can name only these, and no other variable of the user."""
-    try:
-        return dict(json.loads(_file(("variables", key)).read_bytes()))
-    except (OSError, ValueError, TypeError):
-        return {}
+    return _load(("variables", key), dict) or {}
 
 
 def origin_of(tree: Tree) -> Origin | None:
     """The origin that `remember` stored for a project's tree; ``None`` if there is none."""
-    try:
-        return Origin(**json.loads(_file(tree.digest).read_bytes()))
-    except (OSError, ValueError, TypeError):
-        return None
+    return _load(tree.digest, Origin)
 
 
 def commit_origin(key: str) -> CommitOrigin | None:
     """The origin that `remember_commits` stored; ``None`` if there is none."""
-    try:
-        return CommitOrigin(**json.loads(_file(("commits", key)).read_bytes()))
-    except (OSError, ValueError, TypeError):
-        return None
+    return _load(("commits", key), CommitOrigin)
 
 
 def environment_of(problems: Iterable[Problem]) -> str | None:
@@ -145,6 +139,13 @@ def _origins_with_python(problems: Iterable[Problem]) -> Iterator[tuple[str, Ori
 def _store(key: object, origin: Origin | CommitOrigin) -> None:
     _file(key).parent.mkdir(parents=True, exist_ok=True)
     atomic_write(_file(key), [json.dumps(asdict(origin)).encode()])
+
+
+def _load(key: object, kind: Callable[..., _Stored]) -> _Stored | None:
+    try:
+        return kind(**json.loads(_file(key).read_bytes()))
+    except (OSError, ValueError, TypeError):
+        return None
 
 
 def _file(key: object) -> Path:

@@ -11,7 +11,6 @@ import re
 import tarfile
 from collections.abc import Mapping
 from dataclasses import dataclass
-from pathlib import Path
 
 from halo_forge._util.scripts import shell_script
 from halo_forge.errors import JudgeError, last_line
@@ -74,13 +73,7 @@ class TestRun:
         return cls(execution, bool(built), report, tests, (not_built.output + output).strip(), not_built)
 
 
-def project_command(
-    project: Project,
-    changed: Mapping[str, str],
-    limits: ResourceLimits,
-    read_only: tuple[Path, ...],
-    env: Mapping[str, str],
-) -> Command:
+def project_command(project: Project, changed: Mapping[str, str], limits: ResourceLimits) -> Command:
     """The command for a project with these files changed."""
     script = shell_script(__package__, "command.sh")
     build = project.build or ":"
@@ -95,8 +88,6 @@ def project_command(
         files=files,
         stdin=archive(project, changed),
         wants_result=True,
-        read_only=read_only,
-        env=env,
     )
 
 

@@ -16,7 +16,7 @@ from halo_forge._util.download import unpack
 from halo_forge.errors import last_line
 from halo_forge.sandbox.base import RESULT_PATH, Command, ResourceLimits
 from halo_forge.tasks.dependencies.store import Dependency, DependencyError, short_digest
-from halo_forge.tasks.project.command import archive
+from halo_forge.tasks.project.command import tree_archive
 from halo_forge.types import Execution, Language
 from halo_forge.types.project import Project, Tree
 from halo_forge.verifiers.base import failure
@@ -49,7 +49,7 @@ def setup_of(
     assert declared.setup is not None
     files = {path: str(project.text(path)).encode(errors="surrogateescape") for path in declared.setup_files}
     tree = Tree(files, project.tree.executable & files.keys())
-    installed = tuple((package.name, (state := package.state()) and state.version) for package in packages)
+    installed = tuple((package.name, package.installed_version()) for package in packages)
     key = ("setup", declared.setup, tree.digest, tuple(sorted(versions.items())), installed)
     build = partial(_build, declared.setup, tree, run)
     return Dependency(f"{language} setup {short_digest(key)}", key, build, "PREBUILT", _PREBUILT)
@@ -57,7 +57,7 @@ def setup_of(
 
 def _build(setup: str, tree: Tree, run: Callable[[Command], Execution], directory: Path) -> tuple[str, None]:
     command = Command(("/bin/sh", "-c", _SCRIPT, "setup", RESULT_PATH, setup), _LIMITS, wants_result=True)
-    execution = run(replace(command, stdin=archive(Project(tree, (), ""), {})))
+    execution = run(replace(command, stdin=tree_archive(tree)))
     if (ended := failure(execution, _LIMITS)) is not None:
         said = last_line(execution.stderr or execution.stdout)
         raise DependencyError(f"the command 'setup' failed: {ended[1].splitlines()[0]} {said}".strip())

@@ -56,8 +56,8 @@ def patch_rules(project: Project) -> PatchRules:
 class ProjectTask(NeedsSetUp):
     """Implements `halo_forge.tasks.base.Task`."""
 
-    def __init__(self, context: TaskContext) -> None:
-        self._verifier = ProjectVerifier(context.judge, context.versions)
+    def __init__(self, context: TaskContext, verifier_class: type[ProjectVerifier] = ProjectVerifier) -> None:
+        self._verifier = verifier_class(context.judge, context.versions)
         self._context = context.judge
         self._originals: dict[str, Originals] = {}
         self._lock = threading.Lock()
@@ -80,7 +80,7 @@ class ProjectTask(NeedsSetUp):
             packages = packages_of(project_of(problem))
             yield from packages
             # Which setup a project needs depends on the versions of its packages, so it has none if one has failed.
-            if all((state := package.state()) and state.version for package in packages):
+            if all(package.installed_version() for package in packages):
                 yield from self._verifier.dependencies(problem)
 
     def _surroundings(self, problem: Problem) -> Surroundings:

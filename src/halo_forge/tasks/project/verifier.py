@@ -273,7 +273,7 @@ class ProjectVerifier:
         project, dependencies = project_of(problem), self.dependencies(problem)
         if patched is not None:
             project, changed = patched.archived(project, changed)
-        command = project_command(_with_node_modules(project), changed, self._limits(problem), (), {})
+        command = project_command(_with_node_modules(project), changed, self._limits(problem))
         return TestRun.of(self._execute(command, dependencies))
 
     def _execute(self, command: Command, dependencies: Sequence[Dependency]) -> Execution:

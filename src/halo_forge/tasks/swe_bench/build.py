@@ -24,9 +24,10 @@ from rattler.exceptions import SolverError
 
 from halo_forge._util.cache import lock_directory
 from halo_forge.errors import last_line
+from halo_forge.tasks.dependencies.installed.python import normalised
 from halo_forge.tasks.swe_bench import cache, system_packages
 from halo_forge.tasks.swe_bench.environments import LAYER_VARIABLE, LEFT_OUT_FILE, InstanceEnvironment
-from halo_forge.tasks.swe_bench.recipes import Pin, Pins, package_name
+from halo_forge.tasks.swe_bench.recipes import Pin, Pins
 
 _T = TypeVar("_T")
 
@@ -149,7 +150,7 @@ def _build_environment(given: Mapping[str, Any], directory: Path) -> list[str]:
     listed = {key: tuple(map(tuple, value)) for key, value in given.items() if isinstance(value, list)}
     environment = InstanceEnvironment(Pins(**{**given, **listed}))
     lacking = _with_conda(_install_from_conda(environment, directory))
-    by_name = {package_name(name): (name, version) for name, version in (*lacking, *environment.pins.pip)}
+    by_name = {normalised(name): (name, version) for name, version in (*lacking, *environment.pins.pip)}
     left_out = _install_with_pip(environment, list(by_name.values()))
     hook = _LAYER_HOOK.format(variable=LAYER_VARIABLE, minor=environment.minor_version)
     (environment.site_packages / "halo-forge-layer.pth").write_text(hook)

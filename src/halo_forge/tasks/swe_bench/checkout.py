@@ -202,14 +202,6 @@ def _cause(execution: Execution) -> str:
     return shortened(causes[0] if causes else last_line(execution.stderr or execution.stdout))
 
 
-def stored_archives(directory: Path, *, with_bytecode: bool) -> dict[str, bytes]:
-    """The files that `UNPACK` needs."""
-    archives = {name: (directory / name).read_bytes() for name in (GIT, FILES, LAYER)}
-    if with_bytecode and speedups_enabled() and (directory / BYTECODE).exists():
-        archives[FILES] += (directory / BYTECODE).read_bytes()
-    return archives
-
-
 def stored_submodules(directory: Path) -> list[str]:
     """The paths of the submodules that the stored tree has."""
     file = directory / _SUBMODULES

@@ -17,10 +17,11 @@ from pathlib import Path
 
 from halo_forge._util.child import python_module, run_child
 from halo_forge.errors import ToolchainError, last_line, pip_install
+from halo_forge.tasks.dependencies.installed.python import normalised
 from halo_forge.tasks.dependencies.store import DependencyError, short_digest
 from halo_forge.tasks.swe_bench import cache
 from halo_forge.tasks.swe_bench.clones import Tick
-from halo_forge.tasks.swe_bench.recipes import Pins, own_package, package_name
+from halo_forge.tasks.swe_bench.recipes import Pins, own_package
 
 LAYER_VARIABLE = "SWE_LAYER"  # enter.sh sets it
 NAME_PREFIX = "environment "
@@ -106,7 +107,7 @@ class InstanceEnvironment:
         Raises:
             DependencyError: there are no such wheels.
         """
-        pins = {package_name(name): version for name, version in (*self.pins.conda, *self.pins.pip)}
+        pins = {normalised(name): version for name, version in (*self.pins.conda, *self.pins.pip)}
         dated = [] if self.cut_off is None else [f"--uploaded-prior-to={self.cut_off.isoformat()}"]
         with tempfile.TemporaryDirectory(dir=self.directory) as directory:
             constraints = Path(directory, "constraints.txt")

@@ -7,10 +7,12 @@ each reader has to spell names as its namesake does.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterator, Mapping, Set
+from collections.abc import Callable, Iterator, Mapping, Sequence, Set
 from functools import partial
 from itertools import pairwise
 
+from halo_forge._util.text import NO_NETWORK
+from halo_forge.tasks.project.messages import missing_names
 from halo_forge.tasks.project.reports import Status, TestResult
 from halo_forge.types.project import Instance
 
@@ -28,6 +30,8 @@ _SKIP_COUNT = re.compile(r"SKIPPED \[\d+\]( |$)")
 _UNITTEST = {"ok": Status.PASSED, "OK": Status.PASSED, "FAIL": Status.FAILED, "ERROR": Status.FAILED}
 _SYMPY = {"ok": Status.PASSED, "F": Status.FAILED, "E": Status.FAILED}
 _DOTS = " ... "
+_MAX_NAMED = 5  # packages in one message
+_SKIPPED_IMPORT = re.compile(r"could not import '([\w.]+)'")  # by pytest.importorskip
 _UNITTEST_FAILURE = re.compile(r"(?:FAIL|ERROR): (\w+ \([\w.]+\))")
 
 
@@ -159,6 +163,26 @@ def not_passed(instance: Instance, statuses: Mapping[str, Status]) -> list[TestR
     allowed: list[tuple[str, tuple[Status, ...]]] = [(name, (Status.PASSED,)) for name in instance.fail_to_pass]
     allowed += [(name, (Status.PASSED, Status.SKIPPED)) for name in instance.pass_to_pass]
     return [TestResult(name, status) for name, good in allowed if (status := _status(name, statuses)) not in good]
+
+
+def missing_requirements(log: str, left_out: Sequence[str]) -> list[str]:
+    """What the tests lacked on this machine, so that a failed check does not blame the record for it.
+
+    `left_out` has the pinned Python packages that could not be installed.
+    """
+    causes = []
+    if (error := NO_NETWORK.search(log)) is not None:
+        causes.append(f"the tests have no network here, and their log says {error[0]!r}")
+    if left_out:
+        causes.append(f"these packages could not be installed: {_first_few(left_out)}")
+    if names := missing_names(log) | set(_SKIPPED_IMPORT.findall(log)):
+        causes.append(f"the log says that these were not found: {_first_few(sorted(names))}")
+    return causes
+
+
+def _first_few(names: Sequence[str]) -> str:
+    more = f" and {len(names) - _MAX_NAMED} more" if len(names) > _MAX_NAMED else ""
+    return ", ".join(names[:_MAX_NAMED]) + more
 
 
 def _status(name: str, statuses: Mapping[str, Status]) -> Status:

@@ -16,6 +16,7 @@ import yaml
 
 from halo_forge._util.files import Source, read_records
 from halo_forge.errors import first_line, quote
+from halo_forge.tasks.dependencies.installed.python import normalised
 from halo_forge.tasks.dependencies.store import DependencyError
 from halo_forge.tasks.swe_bench.clones import Clone, open_clone
 from halo_forge.types.project import SWE_BENCH_REPOSITORIES, Instance
@@ -124,23 +125,18 @@ def read_pins(text: str, repository: str) -> Pins:
     conda: list[Pin] = []
     libraries: list[Pin] = []
     for pin in of_conda:
-        if pin["name"] != "python" and package_name(pin["name"]) != own:
+        if pin["name"] != "python" and normalised(pin["name"]) != own:
             is_python_package = pin["build"] is None or "py" in pin["build"]
             (conda if is_python_package else libraries).append((pin["name"], pin["version"]))
     pip = [(pin["name"], pin["version"]) for pin in (_parsed(_PIP_PIN, line) for line in of_pip)]
-    pip = [pin for pin in pip if package_name(pin[0]) != own]
+    pip = [pin for pin in pip if normalised(pin[0]) != own]
     blas = next((found["blas"] for pin in of_conda if (found := _BLAS_PIN.fullmatch(pin[0]))), USUAL_BLAS)
     return Pins(python, tuple(conda), tuple(libraries), tuple(pip), blas=blas)
 
 
-def package_name(name: str) -> str:
-    """The name of a Python package, spelt as PyPI compares it."""
-    return re.sub(r"[-_.]+", "-", name).lower()
-
-
 def own_package(repository: str) -> str:
     """The name under which a repository is most likely released."""
-    return package_name(repository.partition("/")[2])
+    return normalised(repository.partition("/")[2])
 
 
 def _parsed(pattern: re.Pattern[str], entry: object) -> re.Match[str]:
@@ -172,7 +168,7 @@ def _official_pins(instance: Instance, spec: Mapping[str, Any]) -> Pins:
     # A lock is complete only for its own Python, so that is taken too.
     pins = next(with_same_python, None) or _lock(instance.repository, nearest[0])
     stated = filter(None, map(_PIP_PIN.fullmatch, spec.get("pip_packages", ())))
-    pip = dict(pins.pip) | {package_name(pin["name"]): pin["version"] for pin in stated}
+    pip = dict(pins.pip) | {normalised(pin["name"]): pin["version"] for pin in stated}
     return replace(pins, pip=tuple(sorted(pip.items())))
 
 

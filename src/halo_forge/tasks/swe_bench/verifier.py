@@ -26,9 +26,9 @@ from halo_forge.tasks.dependencies.store import DependencyError
 from halo_forge.tasks.patches import change_files
 from halo_forge.tasks.project import messages
 from halo_forge.tasks.project.reports import Status, TestResult
-from halo_forge.tasks.swe_bench import cache, causes, checkout, logs, predictions, script
+from halo_forge.tasks.swe_bench import cache, checkout, logs, predictions, script
 from halo_forge.tasks.swe_bench.archives import Archives, KnownArchive, cached_archives, known_archives
-from halo_forge.tasks.swe_bench.checkout import GIT, Tools
+from halo_forge.tasks.swe_bench.checkout import BYTECODE, FILES, GIT, LAYER, Tools
 from halo_forge.tasks.swe_bench.clones import Clone, needs_cloning, open_clone
 from halo_forge.tasks.swe_bench.environments import InstanceEnvironment
 from halo_forge.tasks.swe_bench.predictions import Applied
@@ -76,7 +76,10 @@ class Prepared:
 
     def archives(self, *, with_bytecode: bool = True) -> dict[str, bytes]:
         """The files that `checkout.UNPACK` needs."""
-        return checkout.stored_archives(self.directory, with_bytecode=with_bytecode)
+        archives = {name: (self.directory / name).read_bytes() for name in (GIT, FILES, LAYER)}
+        if with_bytecode and speedups_enabled() and (self.directory / BYTECODE).exists():
+            archives[FILES] += (self.directory / BYTECODE).read_bytes()
+        return archives
 
     def reinstalls(self, applied: Applied) -> bool:
         """Whether the script's install command runs for these changes."""
@@ -483,4 +486,4 @@ def _never_run(prepared: Prepared, run: _Run, of_the_record: str) -> str:
 
 def _lacked(prepared: Prepared, run: _Run) -> list[str]:
     environment = prepared.tools.environment
-    return causes.of_the_machine(run.log, [] if environment is None else environment.left_out())
+    return logs.missing_requirements(run.log, [] if environment is None else environment.left_out())

@@ -18,7 +18,7 @@ from halo_forge.runs.inputs import read_ids
 from halo_forge.training.exporting import rows
 from halo_forge.training.exporting.rows import Row
 from halo_forge.training.exporting.samples import SampleIndex
-from halo_forge.training.exporting.sources import Source, count_test_problems, load_sources
+from halo_forge.training.exporting.sources import count_test_problems, load_sources
 from halo_forge.training.exporting.spec import DataExport, ExportSpec
 from halo_forge.training.exporting.writing import check_output, staging_folder, write_rows
 from halo_forge.training.forgeable import without_forgeable
@@ -74,32 +74,26 @@ def _rows_of_results(
     with SampleIndex(folder / "samples.sqlite", spec.seed) as index:
         for source in sources:
             index.add(source, cancel)
-        _note_unknown_ends(index.unknown_ends, listener)
-        _warn_of_inferred(index.inferred if spec.format == "sft" else 0, listener)
-        has_context = index.has_context or _has_repairs(sources)
-        to_rows = rows.of_samples(spec.format, has_context=has_context, has_tools=index.has_tools)
+        if index.unknown_ends:
+            what = "the results do not say whether the answer was cut off; they count as complete"
+            listener(Note(f"note: for {pluralise(index.unknown_ends, 'sample')}, {what}"))
+        if index.inferred and spec.format == "sft":
+            what = f"an earlier version stored {pluralise(index.inferred, 'episode')} of an agent program"
+            why = "the conversation may be incomplete, and differ from what the model saw; run it again with --fresh"
+            listener(Note(f"warning: {what} without the requests, so {why}"))
+        has_passed_later = any(later.passed for source in sources for later in source.result.later_tries.values())
+        has_context = index.has_context or has_passed_later
         for problem in problems:
             if problem.hash not in allowed:
                 dropped[_FORGEABLE] += index.count(problem)
                 continue
-            yield from to_rows(index.select(problem, spec.format, spec.per_problem, dropped), dropped)
-
-
-def _has_repairs(sources: Sequence[Source]) -> bool:
-    return any(later.passed for source in sources for later in source.result.later_tries.values())
-
-
-def _note_unknown_ends(count: int, listener: Listener) -> None:
-    if count:
-        what = "the results do not say whether the answer was cut off; they count as complete"
-        listener(Note(f"note: for {pluralise(count, 'sample')}, {what}"))
-
-
-def _warn_of_inferred(count: int, listener: Listener) -> None:
-    if count:
-        what = f"an earlier version stored {pluralise(count, 'episode')} of an agent program without the requests"
-        why = "the conversation may be incomplete, and differ from what the model saw; run it again with --fresh"
-        listener(Note(f"warning: {what}, so {why}"))
+            answers = index.select(problem, spec.format, spec.per_problem, dropped)
+            if spec.format == "sft":
+                yield from rows.sft(answers, has_context=has_context, has_tools=index.has_tools)
+            elif spec.format == "pairs":
+                yield from rows.pairs(answers, dropped)
+            else:
+                yield from rows.kto(answers)
 
 
 def _rows_of_a_set(spec: ExportSpec, dropped: Counter[str], listener: Listener) -> Iterator[Row]:

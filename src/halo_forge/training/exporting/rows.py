@@ -8,9 +8,8 @@ from __future__ import annotations
 
 import json
 from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
-from functools import partial
 
 from halo_forge.answers.code_blocks import code_block
 from halo_forge.answers.extract.completions import as_written, up_to_its_end
@@ -42,24 +41,12 @@ class Row:
             return None
 
 
-ToRows = Callable[[Sequence[SelectedSample], Counter[str]], Iterator[Row]]
-"""Makes the rows of one problem's selected answers, and counts the answers that it leaves out."""
+def sft(answers: Sequence[SelectedSample], *, has_context: bool, has_tools: bool) -> Iterator[Row]:
+    """The conversations of one problem's answers.
 
-
-def of_samples(form: str, *, has_context: bool, has_tools: bool) -> ToRows:
-    """The function for a format of samples.
-
-    All rows of a file have the same columns, so it has to be known whether any of them has tools, or
-    replies that are only context.
+    All rows of a file need the same columns. So `has_context` says whether any row has replies that must not be
+    learned, and `has_tools` whether any row has tools.
     """
-    sft = partial(_sft, has_context=has_context, has_tools=has_tools)
-    formats: dict[str, ToRows] = {"sft": sft, "pairs": _pairs, "kto": _kto}
-    return formats[form]
-
-
-def _sft(
-    answers: Sequence[SelectedSample], _dropped: Counter[str], *, has_context: bool, has_tools: bool
-) -> Iterator[Row]:
     for answer in answers:
         for number, (prompt, completion, tools) in enumerate(_conversations(answer)):
             columns: JSONObject = {"messages": [*prompt, *completion]}
@@ -83,15 +70,18 @@ def _conversations(answer: SelectedSample) -> Iterator[tuple[list[JSONObject], l
         yield one.messages[: one.answers[0]], one.messages[one.answers[0] :], list(one.tools)
 
 
-def _pairs(answers: Sequence[SelectedSample], dropped: Counter[str]) -> Iterator[Row]:
-    accepted, failed = ([answer for answer in answers if answer.passed is wanted] for wanted in (True, False))
+def pairs(answers: Sequence[SelectedSample], dropped: Counter[str]) -> Iterator[Row]:
+    """Pairs of an accepted and a failed answer, for DPO. Answers without a partner are counted in `dropped`."""
+    accepted = [answer for answer in answers if answer.passed]
+    failed = [answer for answer in answers if not answer.passed]
     dropped["no partner with the opposite verdict"] += abs(len(accepted) - len(failed))
     for chosen, rejected in zip(accepted, failed, strict=False):
         columns = {"prompt": _prompt(chosen), "chosen": _completion(chosen), "rejected": _completion(rejected)}
         yield _row(columns, chosen, rejected)
 
 
-def _kto(answers: Sequence[SelectedSample], _dropped: Counter[str]) -> Iterator[Row]:
+def kto(answers: Sequence[SelectedSample]) -> Iterator[Row]:
+    """Each answer with its verdict as the label."""
     for answer in answers:
         yield _row({"prompt": _prompt(answer), "completion": _completion(answer), "label": answer.passed}, answer)
 

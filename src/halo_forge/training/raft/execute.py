@@ -87,8 +87,7 @@ def execute(spec: RaftSpec | FullSpec, listener: Listener, cancel: threading.Eve
     source = fetched(find_model(str(spec.model)), listener, cancel)  # first, because it may get another name
     paths = RunPaths(_output(spec, source.name))
     page = checked_page(None if spec.html is None else str(spec.html), files_of_run(paths))
-    spec = _with_room_for_demo(_with_checked_agent(spec, problems.parts, paths), paths)
-    spec = _with_prompt_revision(spec, paths, listener)
+    spec = _with_defaults(spec, problems.parts, paths, listener)
     base = trainable(source, listener, cancel)
     plan = _plan(spec, base, problems)
     check_engines(plan)
@@ -116,8 +115,7 @@ def dry_run(spec: RaftSpec | FullSpec, listener: Listener, cancel: threading.Eve
     source = find_model(str(spec.model))
     paths = RunPaths(_output(spec, source.name))
     checked_page(None if spec.html is None else str(spec.html), files_of_run(paths))
-    spec = _with_room_for_demo(_with_checked_agent(spec, problems.parts, paths), paths)
-    spec = _with_prompt_revision(spec, paths, listener)
+    spec = _with_defaults(spec, problems.parts, paths, listener)
     plan, keep = _plan(spec, Path(), problems), KeepMerged(spec.keep_merged)
     return checked_preview(
         plan, source, paths, problems.parts, keep, Exporter.of(spec, source, cancel), fresh=spec.fresh
@@ -139,28 +137,20 @@ def _checked_problems(
     return problems
 
 
-def _with_checked_agent(spec: RaftSpec | FullSpec, parts: Split, paths: RunPaths) -> RaftSpec | FullSpec:
-    """The spec with an agent if its problems need one, after checking that an agent can be trained on them."""
+def _with_defaults(spec: RaftSpec | FullSpec, parts: Split, paths: RunPaths, listener: Listener) -> RaftSpec | FullSpec:
+    """Fill in the agent, the token limit and the prompt revision, unless the user or a stored run has chosen them."""
     spec = with_default_agent(spec, parts, paths)
     if spec.is_agent:
         refuse_shown_answers(parts)
-    return spec
+    elif str(spec.prompts) == "demo" and "max_tokens" not in spec.model_fields_set:
+        keeps_stored_limit = not spec.fresh and paths.has_run_with_other_limit(_DEMO_MAX_TOKENS)
+        if not keeps_stored_limit:
+            spec = spec.model_copy(update={"max_tokens": _DEMO_MAX_TOKENS})
 
-
-def _with_room_for_demo(spec: RaftSpec | FullSpec, paths: RunPaths) -> RaftSpec | FullSpec:
-    """The spec with a token limit that suits the set ``demo``. The user's limit stays, and so does a stored run's."""
-    if str(spec.prompts) != "demo" or spec.is_agent or "max_tokens" in spec.model_fields_set:
-        return spec
-    if not spec.fresh and paths.has_run_with_other_limit(_DEMO_MAX_TOKENS):
-        return spec
-    return spec.model_copy(update={"max_tokens": _DEMO_MAX_TOKENS})
-
-
-def _with_prompt_revision(spec: RaftSpec | FullSpec, paths: RunPaths, listener: Listener) -> RaftSpec | FullSpec:
-    """The spec with the revision of the prompts for all phases: the user's, a stored run's, or the newest."""
     if spec.prompt_revision is not None:
         return spec
-    revision = (None if spec.fresh else paths.prompt_revision()) or PROMPT_REVISION
+    stored_revision = None if spec.fresh else paths.prompt_revision()
+    revision = stored_revision or PROMPT_REVISION
     if revision != PROMPT_REVISION:
         listener(kept_revision_note(revision))
     return spec.model_copy(update={"prompt_revision": revision})
