@@ -17,7 +17,7 @@ from e2e.conftest import CommandLine
 from e2e.test_cluster import judge_server
 from e2e.test_swe_bench import SCORE, verdicts
 from halo_forge.tasks.opening import open_judge
-from halo_forge.tasks.swe_bench.checkout import Tools
+from halo_forge.tasks.swe_bench.checkout import InstanceTools
 from halo_forge.tasks.swe_bench.environments import LEFT_OUT_FILE, InstanceEnvironment
 from halo_forge.tasks.swe_bench.recipes import Pins, read_pins
 from halo_forge.tasks.swe_bench.system_packages import SystemPackages
@@ -203,7 +203,7 @@ def test_a_build_finds_the_system_packages(top: Path, monkeypatch: pytest.Monkey
     program = b"#include <png.h>\nint main() { puts(png_get_libpng_ver(0)); }\n"
     shell = "cc main.c $(pkg-config --cflags --libs libpng) $LDFLAGS && ./a.out && command -v pkg-config"
     with open_judge(JudgeConfig()) as judge:
-        tools = Tools.built(judge.context, environment, system)
+        tools = InstanceTools.built(judge.context, environment, system)
         done = tools.run(shell, files={"main.c": program})
     assert os.fsdecode(done.stdout).split() == ["1.6.37", f"{system.directory}/bin/pkg-config"], done.stderr
     assert tools.left_out() == ["texlive"]

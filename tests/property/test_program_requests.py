@@ -15,7 +15,7 @@ from halo_forge.models.wire import anthropic
 from halo_forge.models.wire.served.base import Incoming
 from halo_forge.solvers.conversation import message_without_echo
 from halo_forge.solvers.episodes.recording import sample_of
-from halo_forge.solvers.program.controller import EpisodeController, Rules
+from halo_forge.solvers.program.controller import EpisodeController, EpisodeRules
 from halo_forge.solvers.program.definition import ProgramSettings
 from halo_forge.solvers.program.turns import TurnRules
 from halo_forge.solvers.stored_requests import rebuilt_requests
@@ -40,7 +40,9 @@ class Played:
     def __init__(self, draw: random.Random, turns: TurnRules) -> None:
         self.prompts: list[Prompt] = []
         self._draw = draw
-        self._controller = EpisodeController(Rules(ProgramSettings("run"), 999, None, turns), self._reply, "Fix it.")
+        self._controller = EpisodeController(
+            EpisodeRules(ProgramSettings("run"), 999, None, turns), self._reply, "Fix it."
+        )
 
     def _reply(self, prompt: Prompt, number: int, _is_main: bool) -> Reply:
         self.prompts.append(prompt)

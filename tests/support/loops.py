@@ -19,7 +19,7 @@ from halo_forge.models.remote.http import RetryPolicy
 from halo_forge.solvers.agent.config import AgentConfig, own_config
 from halo_forge.solvers.agent.loop import Agent
 from halo_forge.solvers.base import AgentSettings
-from halo_forge.solvers.episodes.parallel import Lanes
+from halo_forge.solvers.episodes.parallel import ParallelEpisodes
 from halo_forge.store.steps import StepLog
 from halo_forge.types import Answer, CommandResult, FinishReason, Language, Problem, Sample, SampleForm
 from halo_forge.types.episode import AgentFormat
@@ -100,7 +100,7 @@ def play_on(engine: Engine, folder: Path, problems: Sequence[Problem] = (TASK,),
     """Play one episode of each problem on an engine, side by side. Returns the samples in the problems' order."""
     requests = [GenerationRequest(problem, 0, 1) for problem in problems]
     with agent_in(folder, context=capabilities(engine).context, **settings) as agent:
-        lanes = Lanes(engine, agent.play, len(problems), lambda reply: None, is_new_run=False)
+        lanes = ParallelEpisodes(engine, agent.play, len(problems), lambda reply: None, is_new_run=False)
         samples = {sample.problem_id: sample for sample in lanes.generate(requests, threading.Event())}
     return [samples[problem.id] for problem in problems]
 

@@ -58,8 +58,8 @@ class SolverSession:
         workspaces: opens the source of workspaces, which may be in other processes or on other machines.
         local_workspaces: returns a source in this process. Both raise `UserError` if there can be no workspaces.
         has_prices: whether the user gave the prices of tokens.
-        on_step: is told, from any thread, of each reply that is not a whole sample.
-        on_episode: is told, from any thread, how far an episode is.
+        on_step: is called, from any thread, with each reply that is not a whole sample.
+        on_episode: is called, from any thread, with the progress of an episode.
     """
 
     store: RunStore

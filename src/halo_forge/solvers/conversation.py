@@ -1,4 +1,4 @@
-"""Turns a stored episode into the messages that its model gets. Nothing is sent here."""
+"""Turns a stored episode into chat messages, for the model's next request and for training. Nothing is sent here."""
 
 from __future__ import annotations
 
@@ -17,12 +17,12 @@ NO_ANSWER = "(no answer)"  # servers reject an empty message
 
 
 def conversation(episode: Episode, *, with_echo: bool = False) -> tuple[Message, ...]:
-    """The messages of an episode's main conversation. A broken call is never among them as a call, and ids are unique.
+    """The messages of an episode's main conversation, without malformed tool calls, and with unique ids of calls.
 
-    With stored requests, they are the last request of the main conversation, and its step.
+    For an agent program, whose requests are stored, these are the last request and the reply to it.
 
     Args:
-        with_echo: whether the messages have what the server wants back, which is of no use to other readers.
+        with_echo: keep `Message.echo`, the fields that the server wants to get back, such as signed thinking.
     """
     if episode.has_requests:
         pairs = zip(episode.steps, rebuilt_requests(episode.steps), strict=True)
@@ -48,12 +48,12 @@ def tools_of(episode: Episode) -> list[JSONObject]:
 
 
 def without_echo(step: Step) -> Step:
-    """The step without what only its server needs."""
+    """The step without the fields that only its server wants to get back, such as signed thinking."""
     return replace(step, echo=None, calls=tuple(replace(call, echo=None) for call in step.calls))
 
 
 def message_without_echo(message: Message) -> Message:
-    """The message without what only its server needs."""
+    """Like `without_echo`, for a message."""
     return replace(message, echo=None, tool_calls=tuple(replace(call, echo=None) for call in message.tool_calls))
 
 
@@ -65,8 +65,8 @@ def _with_unique_ids(steps: Iterable[Step]) -> Iterator[Step]:
         for call in step.calls:
             # Kimi's ids have to stay `functions.NAME:NUMBER`. Mistral's have to be nine letters or digits.
             name, colon, _ = call.id.rpartition(":")
-            others = (f"{name}:{number}" if colon else f"r{number:08}" for number in itertools.count(len(used)))
-            unique = next(one for one in itertools.chain([call.id], others) if one not in used)
+            replacements = (f"{name}:{number}" if colon else f"r{number:08}" for number in itertools.count(len(used)))
+            unique = next(candidate for candidate in itertools.chain([call.id], replacements) if candidate not in used)
             used.add(unique)
             calls.append(replace(call, id=unique))
         yield replace(step, calls=tuple(calls))

@@ -23,7 +23,7 @@ from halo_forge.types import JSONObject, Language, Problem, PromptStyle, thinkin
 # A function that a base model continues ends at the next unindented statement (Chen et al. 2021).
 _PYTHON_STOPS = ("\nclass", "\ndef", "\n#", "\nif", "\nprint", "\n@")
 _CLOSING_FENCE = "\n```"
-_WORTH_SHARING = 1000  # characters; a shorter start is computed as quickly as it is saved and restored
+_MIN_SHARED_CHARACTERS = 1000  # a shorter common prefix is computed as quickly as it is saved and restored
 COMPLETE_CODE = (
     "Complete the following {language} code. Answer with the whole code, the given part included, in one code block."
     "\n\n{code}"
@@ -51,10 +51,10 @@ def prompt_for(problem: Problem, settings: SamplingSettings) -> Prompt:
 
 
 def _own_part(problem: Problem, settings: SamplingSettings) -> str:
-    """See `Prompt.own_part`. It has no outer white space, which a chat template may remove."""
+    """The end of the prompt that other problems do not share (`Prompt.own_part`), stripped as a template may do."""
     examples = sum(len(shot.prompt) + len(_solution(shot)) for shot in _shots(problem, settings))
     shared = len(settings.of(problem).system_prompt or "") + examples + problem.shared_characters
-    return problem.prompt[problem.shared_characters :].strip() if shared >= _WORTH_SHARING else ""
+    return problem.prompt[problem.shared_characters :].strip() if shared >= _MIN_SHARED_CHARACTERS else ""
 
 
 def chat_messages(problem: Problem, settings: SamplingSettings) -> list[JSONObject]:
@@ -104,7 +104,7 @@ def completion_text(problem: Problem, settings: SamplingSettings) -> str:
 
 
 def _ends_before_code(problem: Problem, settings: SamplingSettings) -> bool:
-    """Whether a code prompt ends with a space before a word, or with a line break inside a block."""
+    """Whether code has to follow the prompt: it ends with a space, or with a line break inside a block."""
     if settings.has_first_prompts or settings.protocol is not None or not problem.prompt_starts_program:
         return False
     if problem.suffix is not None:  # the prompt ends with a token of the template

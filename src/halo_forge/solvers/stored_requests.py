@@ -1,8 +1,8 @@
-"""Stores what the model was sent in each step of an agent program, and rebuilds it exactly.
+"""Stores the requests of an agent program's episode compactly, and rebuilds them exactly.
 
-Every request repeats most of an earlier one. So it is stored as copies from earlier requests, and only what is new
-takes room. That also holds within a long message that replaces a similar one, as in a program that keeps its whole
-history in one message. Nothing here depends on which conversation is the main one.
+Every request repeats most of an earlier one. So it is stored as a list of `Piece`s, each either a new message or a
+reference such as "messages 0 to 7 of step 3". A long new message can in turn refer to ranges of an earlier text, which
+helps with programs that keep their whole history in one message.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ _BLOCK = 64  # characters; a shorter repetition within a text is not worth a cop
 _LONG_TEXT = 4 * _BLOCK
 _RECENT_REQUESTS = 4  # whose texts are kept, so that parts of them can be copied
 _Entry = TypeVar("_Entry", Message, Tool)
-_TextCopy = tuple[int, int, int, int]
+_TextCopy = tuple[int, int, int, int]  # the step, the message's position, and the start and the end in its text
 
 
 class SentRequest(NamedTuple):
@@ -39,15 +39,15 @@ class RequestWriter:
     """Stores the requests of one episode. `add` has to be called once for each step, in their order."""
 
     def __init__(self) -> None:
-        self._messages = _Lists()
-        self._tools = _Lists()
+        self._messages = _ListEncoder()
+        self._tools = _ListEncoder()
         self._recent: deque[tuple[int, Sequence[Message]]] = deque(maxlen=_RECENT_REQUESTS)
 
     def add(self, request: SentRequest) -> StoredRequest:
         """The next step's request, as it is stored."""
         step = len(self._messages.requests)
         pieces = self._messages.add(list(map(message_fields, request.messages)))
-        replaced = _Texts(self._replaced_texts(request.messages))
+        replaced = _TextEncoder(self._replaced_texts(request.messages))
         self._recent.append((step, request.messages))
         tools = self._tools.add(list(map(msgspec.to_builtins, request.tools)))
         return StoredRequest(tuple(map(replaced.shortened, pieces)), tuple(tools))
@@ -62,8 +62,8 @@ class RequestWriter:
                     yield step, position, message.content
 
 
-class _Lists:
-    """The messages, or the tools, of all requests so far. It keeps only a number for each distinct one."""
+class _ListEncoder:
+    """Encodes the messages, or the tools, of each request as pieces. It keeps only a number for each distinct one."""
 
     def __init__(self) -> None:
         self._numbers: dict[bytes, int] = {}
@@ -82,9 +82,8 @@ class _Lists:
                 pieces.append(Piece(copy=(step, position, position + 1)))
             else:
                 pieces.append(Piece(new=entry))
-        self._places |= {
-            number: (len(self.requests), position) for position, number in reversed(list(enumerate(numbers)))
-        }
+        for position, number in reversed(list(enumerate(numbers))):  # backwards, so that the first position stays
+            self._places[number] = (len(self.requests), position)
         self.requests.append(numbers)
         return pieces
 
@@ -96,7 +95,7 @@ class _Lists:
         return Piece(copy=(step, start, end + 1)) if self.requests[step][end : end + 1] == [number] else None
 
 
-class _Texts:
+class _TextEncoder:
     """Finds the parts of a text that earlier messages have, as rsync does."""
 
     def __init__(self, texts: Iterable[tuple[int, int, str]]) -> None:
@@ -115,7 +114,7 @@ class _Texts:
         return Piece(new={name: value for name, value in piece.new.items() if name != "content"}, text=parts)
 
     def _parts(self, text: str) -> Iterator[str | _TextCopy]:
-        done = at = 0
+        emitted = at = 0
         while at + _BLOCK <= len(text):
             if (found := self._blocks.get(text[at : at + _BLOCK])) is None:
                 at += 1
@@ -125,20 +124,22 @@ class _Texts:
             for stride in (_BLOCK, 1):
                 while (more := text[at + length : at + length + stride]) and source.startswith(more, start + length):
                     length += len(more)
-            yield text[done:at]
+            yield text[emitted:at]
             yield step, position, start, start + length
-            done = at = at + length
-        yield text[done:]
+            emitted = at = at + length
+        yield text[emitted:]
 
 
 def message_fields(message: Message) -> JSONObject:
     """A message as it is stored."""
-    calls = [_known(id=one.id, name=one.name, arguments=one.arguments, echo=one.echo) for one in message.tool_calls]
+    calls = [
+        _present(id=call.id, name=call.name, arguments=call.arguments, echo=call.echo) for call in message.tool_calls
+    ]
     text = {"role": message.role, "content": message.content}
-    return text | _known(tool_calls=calls or None, tool_call_id=message.tool_call_id, echo=message.echo)
+    return text | _present(tool_calls=calls or None, tool_call_id=message.tool_call_id, echo=message.echo)
 
 
-def _known(**fields: object) -> JSONObject:
+def _present(**fields: object) -> JSONObject:
     return {name: value for name, value in fields.items() if value is not None}
 
 
@@ -176,7 +177,13 @@ def rebuilt_requests(steps: Sequence[Step]) -> list[SentRequest]:
 def _with_content(piece: Piece, earlier: Sequence[Sequence[Message]]) -> Piece:
     if piece.new is None or not piece.text:
         return piece
-    parts = (one if isinstance(one, str) else earlier[one[0]][one[1]].content[one[2] : one[3]] for one in piece.text)
+    parts = []
+    for part in piece.text:
+        if isinstance(part, str):
+            parts.append(part)
+        else:
+            step, position, start, end = part
+            parts.append(earlier[step][position].content[start:end])
     return replace(piece, new={**piece.new, "content": "".join(parts)})
 
 

@@ -70,7 +70,8 @@ class Kind:
             ``None`` for an answer without code.
         limits: the limits of a problem that has none of its own, given the run's; ``None`` if the task finds them.
         idle_answer: an answer that changes nothing. ``data check`` makes sure that it fails.
-        why_broken: given the verdict on that answer, why no answer could pass a problem that has no reference.
+        why_broken: for a problem without a reference, gets the verdict on `idle_answer`. Returns a reason if that shows
+            that no answer could pass.
     """
 
     accepts: Callable[[Problem], bool]
@@ -80,7 +81,7 @@ class Kind:
     typical_steps: int = 6
     known_fault: Callable[[Problem], str | None] = lambda problem: None
     normalised: Callable[[Problem, Sample, Normalise], str | None] = _whole_text
-    limits: Callable[[Limits], Limits | None] = lambda of_run: None
+    limits: Callable[[Limits], Limits | None] = lambda run_limits: None
     idle_answer: Callable[[Problem], str] = lambda problem: ""
     why_broken: Callable[[Problem, Verdict], str | None] = lambda problem, verdict: None
 

@@ -1,4 +1,4 @@
-"""Checks on a node of a cluster what no version shows: that the packages of tasks from commits are installed."""
+"""Checks that a cluster's node has the packages that tasks from commits need, before it is given such tasks."""
 
 from __future__ import annotations
 
@@ -14,18 +14,19 @@ from halo_forge.types import Problem
 def check_installed_packages(tasks: Tasks, problems: Iterable[Problem]) -> None:
     """Raise `ToolchainError` if tasks from commits fail here, and their packages are not known to be installed.
 
-    The user installs those packages, so no version shows that they are missing. A project may need none, though.
+    The user installs those packages, so the node's tool versions do not show whether it has them. If their directories
+    are missing, two references are run, because a project may need no packages.
     """
     by_origin: dict[tuple[str, str], list[Problem]] = {}
     for problem in problems:
         if problem.fault is None and problem.project is not None and (commit := problem.project.commit) is not None:
             for ecosystem in commit.ecosystems:
                 by_origin.setdefault((commit.origin, ecosystem), []).append(problem)
-    for (key, ecosystem), own in by_origin.items():
+    for (key, ecosystem), group in by_origin.items():
         origin = commit_origin(key)
         if origin is not None and all(map(os.path.isdir, origin.installed.get(ecosystem, ()))):
             continue
-        for problem in (own[0], own[-1]):
+        for problem in (group[0], group[-1]):
             try:
                 tasks.of(problem).check(problem)
             except JudgeError as error:

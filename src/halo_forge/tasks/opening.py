@@ -1,4 +1,4 @@
-"""Opens a sandbox and a verifier; `open_judge` is the only place that does. It knows no problem sets or runs."""
+"""`open_judge` opens a sandbox, with the verifier and the tasks that use it. All judging starts from there."""
 
 from __future__ import annotations
 

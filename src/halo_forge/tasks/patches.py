@@ -31,7 +31,7 @@ GIT_LIMITS = ResourceLimits(
 _MAX_FILES = 5000
 _MAX_FILE_BYTES = 16 * MEBIBYTE
 _MAX_TOTAL_BYTES = 48 * MEBIBYTE  # a patch needs five characters for four bytes of a binary file
-_MAX_PATH_BYTES = 1024  # leaves room for the directory in which the patch is applied
+_MAX_PATH_BYTES = 1024  # below PATH_MAX, with the directory in which the patch is applied
 _NAMED = 5  # paths in one line of a verdict
 _CACHES = frozenset({"__pycache__", ".pytest_cache", ".mypy_cache", ".hypothesis", ".tox"})
 # git applies no patch with a name that Windows would take for .git, also on Linux.
@@ -88,18 +88,14 @@ def _shown(path: str) -> str:
 
 
 class _Collector:
-    """Makes one patch, and remembers what it leaves out.
-
-    Attributes:
-        left_out: paths by the reason for which they are not in the patch.
-    """
+    """Makes one patch, and remembers what it leaves out."""
 
     def __init__(self, context: JudgeContext, workspace: Workspace, rules: PatchRules) -> None:
         self._context = context
         self._workspace = workspace
         self._rules = rules
         self._sizes = workspace.changed_sizes()
-        self.left_out: defaultdict[str, list[str]] = defaultdict(list)
+        self.left_out: defaultdict[str, list[str]] = defaultdict(list)  # paths by the reason for leaving them out
 
     def patch(self) -> str:
         paths = self._keep(self._sizes, self._rules.is_editable, "the task does not let them be changed")
@@ -125,7 +121,10 @@ class _Collector:
         """Those of `paths` that are kept. The others are left out for this `reason`."""
         kept: list[str] = []
         for path in paths:
-            (kept if is_kept(path) else self.left_out[reason]).append(path)
+            if is_kept(path):
+                kept.append(path)
+            else:
+                self.left_out[reason].append(path)
         return kept
 
     def _tracked_and_ignored(self, paths: Sequence[str]) -> tuple[set[str], set[str]]:

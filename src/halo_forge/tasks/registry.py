@@ -9,7 +9,7 @@ from halo_forge.tasks import single_file
 from halo_forge.tasks.base import Kind, NeedsSetUp, SetUp, Task, TaskContext
 from halo_forge.tasks.commit import task as commit
 from halo_forge.tasks.dependencies.store import Dependency
-from halo_forge.tasks.function import task as repository
+from halo_forge.tasks.function import task as function
 from halo_forge.tasks.project import task as project
 from halo_forge.tasks.swe_bench import task as swe_bench
 from halo_forge.types import Language, Problem, Sample, Verdict
@@ -20,7 +20,7 @@ from halo_forge.verifiers.registry import AUTO, AutoVerifier, open_program_verif
 
 KINDS: Mapping[str, Kind] = {
     "swe-bench": swe_bench.KIND,
-    "repository": repository.KIND,
+    "repository": function.KIND,
     "commit": commit.KIND,
     "project": project.KIND,
     "single file": single_file.KIND,
@@ -88,7 +88,7 @@ class Tasks:
 
     def downloads(self, problems: Sequence[Problem]) -> list[Download]:
         """See `NeedsSetUp.downloads`."""
-        return [one for task, own in self._needing_set_up(problems) for one in task.downloads(own)]
+        return [download for task, own in self._needing_set_up(problems) for download in task.downloads(own)]
 
     def activities(self) -> tuple[str, ...]:
         """See `NeedsSetUp.activities`."""

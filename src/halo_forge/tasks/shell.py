@@ -15,7 +15,7 @@ from halo_forge.tasks.registry import Tasks, kind_of
 from halo_forge.types import Answer, CommandResult, KilledBy, Problem, SampleForm
 
 _OUTPUT_MB = 64  # a careless grep in django prints 35 MB
-_WALL_PER_CPU = 2  # the limit on elapsed time only ends commands that wait
+_WALL_PER_CPU = 2  # the limit on elapsed time, as a multiple of the CPU limit; it only ends commands that wait
 
 
 @dataclass(frozen=True, slots=True)

@@ -79,5 +79,5 @@ KIND = Kind(
     accepts=lambda problem: not problem.is_tree,
     describe=describe,
     open=SingleFileTask,
-    limits=lambda of_run: of_run,
+    limits=lambda run_limits: run_limits,
 )

@@ -31,8 +31,8 @@ _IGNORE_LINKS = "mkdir -p .git/info && echo node_modules >>.git/info/exclude"
 
 
 @dataclass(frozen=True, slots=True)
-class Surroundings:
-    """What the commands in a workspace get besides the task's files; see `Workspace`.
+class CommandEnvironment:
+    """The mounts and variables that the commands in a workspace get; see `Workspace`.
 
     Attributes:
         linking: a shell script that links the dependencies into the tree or the home directory.
@@ -57,27 +57,30 @@ def tool_variables(python: Interpreter, dependencies: Sequence[Dependency]) -> d
     return {**python.env, **own, **store.environment(dependencies)}
 
 
-def with_tools(python: Interpreter, dependencies: Sequence[Dependency] = ()) -> Surroundings:
-    """Surroundings with all tools, this Python and these dependencies."""
+def with_tools(python: Interpreter, dependencies: Sequence[Dependency] = ()) -> CommandEnvironment:
+    """An environment with all tools, this Python and these dependencies."""
     env = tool_variables(python, dependencies)
     # Not the directory of all dependencies, which has the setups of other projects.
-    read_only = (*python.read_only, *all_tools().directories, *(one.directory for one in dependencies))
+    read_only = (*python.read_only, *all_tools().directories, *(dependency.directory for dependency in dependencies))
     if python.packages is not None:
-        return Surroundings(read_only, env)
-    return Surroundings(read_only, env | {"PATH": f"{PROGRAMS}:{env['PATH']}"}, programs={"python": python.executable})
+        return CommandEnvironment(read_only, env)
+    env["PATH"] = f"{PROGRAMS}:{env['PATH']}"
+    return CommandEnvironment(read_only, env, programs={"python": python.executable})
 
 
-def open_tree(context: JudgeContext, problem: Problem, tree: Tree, path: str, surroundings: Surroundings) -> Workspace:
+def open_tree(
+    context: JudgeContext, problem: Problem, tree: Tree, path: str, environment: CommandEnvironment
+) -> Workspace:
     """A workspace at `path` with the files of `tree`, as a git repository with one commit."""
     with sandbox_failures():
         workspace = Workspace(
             {name: File(content, name in tree.executable) for name, content in tree.files.items()},
             path=path,
-            env=surroundings.env,
-            secrets=surroundings.secrets,
-            read_only=existing(surroundings.read_only),
-            hidden=surroundings.hidden,
-            programs=surroundings.programs,
+            env=environment.env,
+            secrets=environment.secrets,
+            read_only=existing(environment.read_only),
+            hidden=environment.hidden,
+            programs=environment.programs,
             sandbox=context.sandbox,
             memory_mb=max(_MIN_MEMORY_MB, problem.limits.apply(context.limits).memory_mb),
             disk_mb=_DISK_MB,
@@ -85,8 +88,8 @@ def open_tree(context: JudgeContext, problem: Problem, tree: Tree, path: str, su
         )
     first_commit = shell_script(__package__, "workspaces.sh")
     run_set_up(workspace, first_commit, "git could not be set up in the workspace")
-    if surroundings.linking:
-        run_set_up(workspace, f"{_IGNORE_LINKS}\n{surroundings.linking}", "the dependencies could not be linked")
+    if environment.linking:
+        run_set_up(workspace, f"{_IGNORE_LINKS}\n{environment.linking}", "the dependencies could not be linked")
     return workspace
 
 

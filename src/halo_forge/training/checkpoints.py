@@ -20,17 +20,13 @@ from halo_forge.types import JSONObject
 
 FOLDER = "trainer"
 _RECORD = "halo-forge.json"
-_PER_TRAINING = 20
-_FEWEST_STEPS, _MOST_STEPS = 5, 50  # between two checkpoints
+_PER_TRAINING = 20  # checkpoints, if the interval allows it
+_MIN_INTERVAL, _MAX_INTERVAL = 5, 50  # steps between two checkpoints
 
 
 @dataclass(frozen=True, slots=True)
 class Checkpoint:
-    """A training's state after some steps.
-
-    Attributes:
-        tokens, seconds: the training tokens and the time of these steps; `tokens` is ``None`` if not counted.
-    """
+    """A training's state after some steps, with the tokens (``None`` if not counted) and the time of those steps."""
 
     directory: Path
     steps: tuple[TrainingStep, ...]
@@ -40,7 +36,7 @@ class Checkpoint:
 
 def interval(steps: int) -> int:
     """The steps between two checkpoints. A time would not do: all GPUs' processes have to save at the same step."""
-    return min(_MOST_STEPS, max(_FEWEST_STEPS, steps // _PER_TRAINING))
+    return min(_MAX_INTERVAL, max(_MIN_INTERVAL, steps // _PER_TRAINING))
 
 
 class Checkpoints:
@@ -58,16 +54,16 @@ class Checkpoints:
 
     def latest(self) -> Checkpoint | None:
         """The complete checkpoint with the most steps; ``None`` if there is none."""
-        found = []
+        matching = []
         for directory in filter(done_marker.is_complete, self.folder.glob("checkpoint-*")):
             record = json.loads((directory / _RECORD).read_bytes())
             if self._planned(record["job"]) == self._planned(self._identity):
                 steps = tuple(TrainingStep(**step) for step in record["steps"])
-                found.append(Checkpoint(directory, steps, record["tokens"], record["seconds"]))
-        return max(found, key=lambda checkpoint: len(checkpoint.steps), default=None)
+                matching.append(Checkpoint(directory, steps, record["tokens"], record["seconds"]))
+        return max(matching, key=lambda checkpoint: len(checkpoint.steps), default=None)
 
     def _planned(self, job: JSONObject) -> JSONObject:
-        """A job's identity with its number of steps in place of their minimum, which often has no effect."""
+        """A job's identity with the actual number of steps in place of `TrainSettings.steps`, which is a minimum."""
         steps = TrainSettings.from_json(job["settings"]).total_steps(self._examples)
         return job | {"settings": job["settings"] | {"steps": steps}}
 

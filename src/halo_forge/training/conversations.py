@@ -1,8 +1,8 @@
 """Turns a conversation, with or without tool calls, into training examples, with the model's own chat template.
 
-Each answer is learned behind the prompt that the model would get for it. As long as a prompt starts with the previous
-prompt and its answer, both answers share one sequence. A template that rewrites earlier turns, for example to remove
-their thinking, gets a new sequence there.
+The loss covers each answer, after the prompt that the model would get for it. As long as a prompt starts with the
+previous prompt and its answer, both answers share one sequence. A template that rewrites earlier turns, for example to
+remove their thinking, gets a new sequence there.
 
 Limits: a tokenizer without a template (Mistral's own) takes only text, and gets a sequence for each answer.
 """
@@ -138,14 +138,14 @@ class _Encoder:
         return plain_example(self._tokenizer, prompt, self._messages[position]["content"])
 
     def _check_tools(self) -> None:
-        """Templates ignore what they do not know. So mark each call and result, and look for the marks."""
+        """Templates silently drop what they do not know. So put a sentinel in each call and result, and look for it."""
         advice = "train a model whose template handles tools, or record episodes with --agent-format text"
         if not shows_tools(self._tokenizer, self._conversation.tools, self._messages[: self._conversation.answers[0]]):
             raise Unlearnable(f"the model's chat template ignores tools; {advice}")
-        marked, meanings = _with_marks(self._messages[: self._conversation.answers[-1] + 1])
+        marked, meanings = _with_sentinels(self._messages[: self._conversation.answers[-1] + 1])
         text = self._render(marked, is_answered=True)
-        for mark, meaning in meanings.items():
-            if mark not in text:
+        for sentinel, meaning in meanings.items():
+            if sentinel not in text:
                 raise Unlearnable(f"the model's chat template leaves out {meaning}; leave the conversation out")
 
     def _sequences(self) -> Iterator[list[str]]:
@@ -159,7 +159,7 @@ class _Encoder:
                 parts = []
             answer, end = self._answer(position, prompt)
             parts.append(prompt.removeprefix("".join(parts)))
-            parts.append(self._as_remembered(answer, prompt, next_prompt) or answer + end)
+            parts.append(self._as_in_next_prompt(answer, prompt, next_prompt) or answer + end)
         yield parts
 
     def _answer(self, position: int, prompt: str) -> tuple[str, str]:
@@ -171,7 +171,7 @@ class _Encoder:
             answer = self._as_rendered([_QUESTION], self._render([_QUESTION]), message)
         if "tool_calls" not in message:
             if answer is None or text not in answer or thought not in answer:
-                answer = self._as_written(prompt, message)
+                answer = self._without_template(prompt, message)
             return self._split_end(answer, message)
         if answer is None:
             what = f"the model's chat template writes 'messages[{position}]' so that it cannot follow its prompt"
@@ -190,7 +190,7 @@ class _Encoder:
         head = prompt.removesuffix(tag)
         return _continue_thinking(tag, whole.removeprefix(head)) if whole.startswith(head) else None
 
-    def _as_written(self, prompt: str, message: JSONObject) -> str:
+    def _without_template(self, prompt: str, message: JSONObject) -> str:
         """A message without calls, for a template that would lose a part of it."""
         tag, marks = thinking.opened_by(prompt), self._tokenizer.thinking_marks
         if marks is not None and THOUGHT in message:
@@ -202,13 +202,13 @@ class _Encoder:
         end_token = self._tokenizer.eos_token_id
         if end_token is None:
             return answer, ""
-        quoted = len(self._end.findall(json.dumps(message, ensure_ascii=False)))
+        in_message = len(self._end.findall(json.dumps(message, ensure_ascii=False)))
         ends = list(self._end.finditer(answer))
-        if ends and (len(ends) > quoted or ends[-1].end() == len(answer)):
+        if ends and (len(ends) > in_message or ends[-1].end() == len(answer)):
             return answer[: ends[-1].start()], ends[-1]["first"]
         return answer, self._tokenizer.token_text(end_token)
 
-    def _as_remembered(self, answer: str, prompt: str, next_prompt: str) -> str | None:
+    def _as_in_next_prompt(self, answer: str, prompt: str, next_prompt: str) -> str | None:
         """`answer` with its end token as `next_prompt` has it, so that both fit into one sequence; else ``None``.
 
         Qwen3 gives only its last answer an empty thinking block, and GLM ends one with the next message's first token.
@@ -258,8 +258,8 @@ def _without_empty_thinking(answer: str) -> str:
     return rest.lstrip("\n") if opening.strip() == marks.start else answer
 
 
-def _with_marks(messages: list[JSONObject]) -> tuple[list[JSONObject], dict[str, str]]:
-    """The messages with a unique mark in each call and in each call's result, and what each mark stands for."""
+def _with_sentinels(messages: list[JSONObject]) -> tuple[list[JSONObject], dict[str, str]]:
+    """The messages with a unique string in each call and each result, and a description of where each one is."""
     meanings: dict[str, str] = {}
 
     def mark(meaning: str) -> str:

@@ -1,4 +1,4 @@
-"""What a model learns from an agent's episode. ``data export`` writes the same messages for other trainers."""
+"""Turns an agent's episode into conversations to train on. ``data export`` writes the same ones for other trainers."""
 
 from __future__ import annotations
 
@@ -15,9 +15,9 @@ from halo_forge.types.episode import Ending, Episode, Step
 
 
 def episode_conversations(episode: Episode, name: str = "") -> list[Conversation]:
-    """The conversations to learn from an episode. Any reply that is only context comes before their `answers`.
+    """The conversations to learn from an episode.
 
-    Our own loop has one. An agent program starts another whenever it changes what the model has had before.
+    halo-forge's own loop gives one. An agent program starts another whenever it rewrites the history, as in a summary.
     """
     if episode.has_requests:
         return _stored_conversations(episode, name)
@@ -29,7 +29,8 @@ def episode_conversations(episode: Episode, name: str = "") -> list[Conversation
 def episode_messages(episode: Episode) -> tuple[list[JSONObject], list[JSONObject]]:
     """The task of an episode without stored requests, and the rest. Replies without a usable call are left out."""
     steps = tuple(step for step in episode.steps if step.format_error is None and step.aside is None)
-    system, task, *rest = (one.as_dict(encode_arguments=False) for one in conversation(replace(episode, steps=steps)))
+    messages = conversation(replace(episode, steps=steps))
+    system, task, *rest = (message.as_dict(encode_arguments=False) for message in messages)
     for step, reply in zip(steps, (message for message in rest if message["role"] == "assistant"), strict=True):
         if step.reasoning:
             reply[THOUGHT] = step.reasoning
@@ -40,15 +41,17 @@ def _stored_conversations(episode: Episode, name: str) -> list[Conversation]:
     chains: list[list[tuple[Step, SentRequest]]] = []  # in each, a request continues the step before it
     for step, sent in zip(episode.steps, rebuilt_requests(episode.steps), strict=True):
         if _is_learned(step, sent):
-            chain = next((one for one in reversed(chains) if _continues(sent, *one[-1])), None)
-            if chain is None:
-                chains.append(chain := [])
-            chain.append((step, sent))
+            for chain in reversed(chains):
+                if _continues(sent, *chain[-1]):
+                    chain.append((step, sent))
+                    break
+            else:
+                chains.append([(step, sent)])
     return [_conversation_of(chain, name) for chain in chains]
 
 
 def _is_learned(step: Step, sent: SentRequest) -> bool:
-    """Whether a step is a whole reply of the main conversation, which the program has not started for the model."""
+    """Whether a step is a complete reply of the main conversation, and the program did not prefill its start."""
     is_whole = step.format_error is None and not step.is_cut and bool(step.calls or step.text.strip())
     return step.aside is None and is_whole and sent.messages[-1].role != "assistant"
 
@@ -78,10 +81,10 @@ def _for_template(message: Message, thought: str) -> JSONObject:
 def encode_episode(tokenizer: PromptTokenizer, episode: Episode, name: str) -> Encoded:
     """The examples of an episode, whichever model played it. Raises what `encode_conversation` raises."""
     encoded = Encoded()
-    for one in episode_conversations(episode, name):
-        encoded.add(encode_conversation(tokenizer, one))
+    for to_learn in episode_conversations(episode, name):
+        encoded.add(encode_conversation(tokenizer, to_learn))
         if episode.lacks_requests:
-            encoded.remarks[Remark.INFERRED] += len(one.answers)
+            encoded.remarks[Remark.INFERRED] += len(to_learn.answers)
     return encoded
 
 

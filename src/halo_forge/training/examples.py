@@ -3,7 +3,7 @@
 The model's original tokens are used if the engine recorded them. Tokenizing the text again can give different tokens,
 and the model would then learn something that it never generated. Only the answer and its end token count in the loss.
 
-A teacher's tokens mean nothing to the student, so its text is tokenized, with its thinking in the student's marks.
+A teacher's tokens mean nothing to the student, so its text is tokenized, with its thinking in the student's tags.
 
 Limits: answers without recorded tokens (engines ``llamacpp`` and ``openai``) are tokenized with the model's tokenizer.
 """
@@ -48,7 +48,6 @@ class Example:
 
     @property
     def input_ids(self) -> list[int]:
-        """All tokens, in order."""
         return [*self.prompt, *self.answer]
 
     @property
@@ -83,12 +82,12 @@ def _judged_text(tokenizer: PromptTokenizer, problem: Problem, sample: Sample) -
 
 def from_teacher(tokenizer: PromptTokenizer, problem: Problem, sample: Sample, cycle: int) -> Example:
     """Another model's sample as a training example. Its thinking is kept only if the student thinks too."""
-    asked = prompt_for(problem, tokenizer.settings)
-    prompt = tokenizer.encode(asked)
+    request = prompt_for(problem, tokenizer.settings)
+    prompt = tokenizer.encode(request)
     thought, text = split_thinking(replace(sample, text=_judged_text(tokenizer, problem, sample)))
     if (marks := tokenizer.thinking_marks) is not None:
         text = with_thinking(marks, tokenizer.think_prefix(prompt), thought, text)
-    answer = with_end(tokenizer, tokenizer.encode_continuation(held_back(asked, tokenizer.sent(asked)) + text))
+    answer = with_end(tokenizer, tokenizer.encode_continuation(held_back(request, tokenizer.sent(request)) + text))
     return Example(tuple(prompt), answer, sample.problem_id, cycle, sample.index)
 
 
@@ -99,7 +98,7 @@ def with_thinking(marks: thinking.Marks, tag: str, thought: str, answer: str) ->
 
 
 def split_thinking(sample: Sample) -> tuple[str, str]:
-    """A sample's thinking without its marks (empty if it has none), and its answer."""
+    """A sample's thinking without its tags (empty if it has none), and its answer."""
     text = sample.text
     marks = thinking.marks_of(text) or thinking.THINK  # a server's template may have written the opening tag
     thought, end, answer = text.partition(marks.end)

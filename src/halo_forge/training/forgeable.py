@@ -1,4 +1,4 @@
-"""Keeps problems whose passes can be forged out of training data, or warns of them."""
+"""Keeps problems out of training if an answer could cheat their tests, because a model would learn to do that."""
 
 from __future__ import annotations
 
@@ -17,19 +17,19 @@ def without_forgeable(problems: Sequence[Problem], listener: Listener, use: str,
     Args:
         use, used: the verb for messages, such as ``train on`` and ``trained on``.
     """
-    kept = tuple(problem for problem in problems if not _is_marked(problem))
+    kept = tuple(problem for problem in problems if not _is_needlessly_in_process(problem))
     why = "their tests run in the answer's process, where a model can learn to forge a pass"
     advice = "--allow-in-process takes them"
     if not kept:
         raise UserError(f"no problem is left to {use}: {why}; {advice}")
-    if marked := len(problems) - len(kept):
-        listener(Note(f"note: {marked} of {len(problems)} problems are not {used}: {why}; {advice}"))
+    if removed := len(problems) - len(kept):
+        listener(Note(f"note: {removed} of {len(problems)} problems are not {used}: {why}; {advice}"))
     if shared := sum(problem.shares_process for problem in kept):
         silenced = "--allow-in-process hides this warning"
         listener(Note(f"warning: {shared} of {len(kept)} problems are {used} although {why}; {silenced}"))
     return kept
 
 
-def _is_marked(problem: Problem) -> bool:
+def _is_needlessly_in_process(problem: Problem) -> bool:
     """Whether a problem is marked ``in_process`` although its kind of task can keep tests and answer apart."""
     return problem.in_process and problem.work is not None and not problem.work.shares_process

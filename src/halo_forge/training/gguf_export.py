@@ -1,4 +1,4 @@
-"""``--export``: writes a trained model as a GGUF file. The format itself is in `halo_forge.models.gguf_export`."""
+"""The option ``--export`` of RAFT and SFT, which writes the trained model as GGUF with `models.gguf_export`."""
 
 from __future__ import annotations
 
@@ -19,15 +19,10 @@ from halo_forge.types.events import Listener, Note, waiting
 
 @dataclass(frozen=True, slots=True)
 class Exporter:
-    """Writes the models of one run as GGUF files.
+    """Writes the models of one run as GGUF files."""
 
-    Attributes:
-        weights: the type of the weights, such as f16.
-        source: the model before training. If it is a GGUF file, its tokenizer is reused.
-    """
-
-    weights: str
-    source: ModelSource
+    weights: str  # their type, such as f16
+    source: ModelSource  # the model before training; if it is a GGUF file, its tokenizer is reused
     tools: LlamaCppTools
 
     @classmethod

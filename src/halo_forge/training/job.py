@@ -1,6 +1,4 @@
-"""The settings, job file and figures of one training, and the checks that stop a training that cannot help.
-
-The training itself is in `halo_forge.training.trainer`.
+"""What the parent and the training process (`trainer`) exchange: a `Job` with its settings, and `TrainFigures`.
 
 A training that changes nothing looks like a training that did not help. So these cases are refused: too few steps,
 unless the user asked for them, a learning rate of 0, unchanged weights, and a gradient that is not finite or explodes.
@@ -24,13 +22,13 @@ from halo_forge.types import JSONObject
 
 DEFAULT_STEPS = 30
 MIN_STEPS = 20  # fewer adapter steps have never been observed to change a model
-EXPLODED = 50.0  # times the median of the gradient norms so far
-MERGED_GAP = 0.05  # nats; with float32 the gap is a thousandth of this
-RISEN = 1.5  # times the initial loss: such a rise is not noise between batches
+MAX_NORM_FACTOR = 50.0  # times the median of the gradient norms so far
+MAX_MERGE_GAP = 0.05  # nats; with float32 the gap is a thousandth of this
+MAX_LOSS_FACTOR = 1.5  # times the initial loss: such a rise is not noise between batches
 _CONVERGED_LOSS = 0.01  # nats; below this loss the gradient may be 0
 _ORDINARY_NORM = 10.0  # no explosion, however small the median is; examples that a model knows make it tiny
 _MIN_NORMS_FOR_MEDIAN = 5  # number of norms before their median is meaningful
-_MOST_EPOCHS = 10  # limit for extra passes over the same examples that the user did not ask for
+_MAX_EPOCHS = 10  # limit for extra passes over the same examples that the user did not ask for
 
 
 @dataclass(frozen=True, slots=True)
@@ -120,8 +118,8 @@ class TrainSettings:
     def total_steps(self, examples: int) -> int:
         """Optimiser steps for this many examples, however few they are."""
         steps_per_pass = self.pass_steps(examples)
-        asked = math.ceil(round(self.epochs * steps_per_pass, 9))  # 1.1 times 10 is not quite 11
-        return max(asked, min(self.steps, _MOST_EPOCHS * steps_per_pass))
+        for_epochs = math.ceil(round(self.epochs * steps_per_pass, 9))  # 1.1 times 10 is not quite 11
+        return max(for_epochs, min(self.steps, _MAX_EPOCHS * steps_per_pass))
 
 
 def default_learning_rate(hidden: int) -> float:
@@ -218,7 +216,7 @@ def check_losses(steps: Sequence[TrainingStep], pass_steps: int) -> None:
     first, last = loss_start_and_end([step.loss for step in steps], pass_steps)
     # The few batches of a short training differ by more than that, unless they hold the same examples.
     is_comparable = len(steps) >= min(MIN_STEPS, 2 * pass_steps)
-    if is_comparable and last > RISEN * first:
+    if is_comparable and last > MAX_LOSS_FACTOR * first:
         raise Diverged(f"the loss rose from {first:.3g} to {last:.3g}")
 
 
@@ -238,7 +236,7 @@ def check_step(norms: Sequence[float], loss: float) -> None:
     if len(norms) <= _MIN_NORMS_FOR_MEDIAN:
         return
     usual = median(norms[:-1])
-    if usual > 0 and last > max(EXPLODED * usual, _ORDINARY_NORM):
+    if usual > 0 and last > max(MAX_NORM_FACTOR * usual, _ORDINARY_NORM):
         raise Diverged(f"the gradient norm of step {len(norms)} is {last:.3g}, {last / usual:.0f} times the median")
 
 
@@ -249,7 +247,7 @@ def check_figures(figures: TrainFigures) -> None:
         raise TrainingError("the learning rate was 0 at every step; raise --learning-rate")
     if not figures.weight_change > 0:
         raise TrainingError("the training left every weight as it was; raise --learning-rate")
-    if figures.logit_gap is not None and not figures.logit_gap < MERGED_GAP:
+    if figures.logit_gap is not None and not figures.logit_gap < MAX_MERGE_GAP:
         raise TrainingError(
             f"the merged weights are not base and adapter: log-probabilities differ by {figures.logit_gap:.2g}"
         )
@@ -313,20 +311,17 @@ class Job:
         return replace(self.settings, batch=max(1, self.settings.batch // self.processes))
 
     def write(self, path: Path) -> None:
-        """Write the job to a file for the training process."""
         named = {"base": str(self.base), "examples": str(self.examples), "place": str(self.place)}
         files.atomic_write(path, [encode_document(asdict(self) | named | {"settings": self.settings.as_json()})])
 
     @classmethod
     def read(cls, path: Path) -> Job:
-        """Read a job that `write` wrote."""
         data = json.loads(path.read_bytes())
         base, examples, directory = (Path(data[name]) for name in ("base", "examples", "place"))
         settings = TrainSettings.from_json(data["settings"])
         return cls(base, examples, directory, settings, data["processes"], data["trial"])
 
     def write_figures(self, figures: TrainFigures) -> None:
-        """Write the figures of the training."""
         files.atomic_write(self.place / FIGURES, [encode_document(asdict(figures))])
 
 

@@ -114,7 +114,7 @@ class Trainer:
         shutil.rmtree(work)
 
     def _stages_of(self, model: Path) -> Sequence[str]:
-        """The stages of a model. One that halo-forge has not trained is known by the hash that its results have."""
+        """The ids of a model and of those that it was trained from. An untrained model's id is its hash in results."""
         weights = resolve(model, fetch)
         if recorded := weights.stages():
             return recorded
@@ -166,11 +166,11 @@ def _exit_message(job: Job, status: int, stage: str, log: Path) -> str:
     return f"the process that trains was killed while {stage}, as the system does when memory runs out; {advice}"
 
 
-_KS = (1, 5, 8, 10)
+_KS = (1, 5, 8, 10)  # the k of pass@k
 
 
-def _ks(how: Sampling) -> list[int]:
-    return [k for k in {*_KS, how.samples} if k <= how.samples]
+def _ks(sampling: Sampling) -> list[int]:
+    return [k for k in {*_KS, sampling.samples} if k <= sampling.samples]
 
 
 def _explicit(settings: RunSettings) -> dict[str, Any]:
@@ -179,7 +179,7 @@ def _explicit(settings: RunSettings) -> dict[str, Any]:
 
 
 @dataclass(frozen=True, slots=True)
-class Runner:
+class PhaseRunner:
     """Runs the sampling phases of a plan, and holds the objects that all phases share.
 
     Attributes:
@@ -205,17 +205,17 @@ class Runner:
         model: Path,
         prompts: str,
         ids: Path,
-        how: Sampling,
+        sampling: Sampling,
         seed: int,
         output: Path,
         *,
-        partly: bool = False,
+        allow_unjudged: bool = False,
         one_try: bool = False,
     ) -> None:
         """Have `model` answer the problems listed in `ids`, and judge the answers. Does nothing if that is complete.
 
         Args:
-            partly: accept samples that could not be judged, because they are not trained on.
+            allow_unjudged: accept samples that could not be judged, because they are not trained on.
             one_try: leave out the plan's later tries.
 
         Raises:
@@ -226,7 +226,7 @@ class Runner:
         rejudge = self.rejudges_earlier and stored_identity is not None and stored_identity.get("format") != FORMAT
         if rejudge:
             output.unlink(missing_ok=True)  # otherwise the phase would look complete if it is interrupted
-        if is_complete(output, partly=partly):
+        if is_complete(output, allow_unjudged=allow_unjudged):
             return
         with nullcontext(model) if self.as_gguf is None else self.as_gguf(model) as runnable:
             spec = RunSpec(
@@ -235,18 +235,18 @@ class Runner:
                 model_name=self._name(model, stored_identity),
                 prompts=prompts,
                 only=ids,
-                samples=how.samples,
-                k=_ks(how),
-                temperature=how.temperature,
+                samples=sampling.samples,
+                k=_ks(sampling),
+                temperature=sampling.temperature,
                 seed=seed,
                 output=output,
                 rejudge=rejudge,
             )
-            self._execute(spec, output, partly=partly)
+            self._execute(spec, output, allow_unjudged=allow_unjudged)
 
     def sample_teacher(self, teacher: Teacher, style: PromptStyle, ids: Path, output: Path) -> None:
         """Have the teacher answer the training problems in the student's prompt `style`. See `sample`."""
-        if is_complete(output, partly=True):
+        if is_complete(output, allow_unjudged=True):
             return
         plan = self.plan
         spec = RunSpec(
@@ -260,16 +260,16 @@ class Runner:
             output=output,
         )
         try:
-            self._execute(spec, output, partly=True)
+            self._execute(spec, output, allow_unjudged=True)
         except ModelError as error:
             raise ModelError(f"--teacher, asked with the student's {style} prompts: {error}") from error
 
-    def _execute(self, spec: RunSpec, output: Path, *, partly: bool) -> None:
+    def _execute(self, spec: RunSpec, output: Path, *, allow_unjudged: bool) -> None:
         try:
             result = execute_in_child(spec, self.listener, self.cancel)
         except RunKilled as killed:
             raise PhaseFailed(f"{output} is not complete: {killed}") from killed
-        if result.all_missing or (result.all_unscored and not partly):
+        if result.all_missing or (result.all_unscored and not allow_unjudged):
             raise PhaseFailed(f"{output} is not complete")
 
     def _name(self, model: Path, stored_identity: JSONObject | None) -> str | None:
@@ -282,12 +282,12 @@ class Runner:
         return find_model(self.plan.model).name if stored_identity is None else str(stored_identity["model"]["name"])
 
 
-def is_complete(result: Path, *, partly: bool = False) -> bool:
-    """Whether the result file exists, and every sample is generated and judged, or only generated if `partly`."""
+def is_complete(result: Path, *, allow_unjudged: bool = False) -> bool:
+    """Whether the result file exists, and every sample is generated and, unless `allow_unjudged`, judged."""
     try:
         data = json.loads(result.read_bytes())
         tries = [data, *data.get("later_tries", {}).values()]
-        missing, unscored = (sum(one[key] for one in tries) for key in ("missing", "unscored"))
+        missing, unscored = (sum(attempt[key] for attempt in tries) for key in ("missing", "unscored"))
     except (OSError, ValueError, KeyError):
         return False
-    return bool(missing == 0 and (partly or unscored == 0))
+    return bool(missing == 0 and (allow_unjudged or unscored == 0))

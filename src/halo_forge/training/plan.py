@@ -1,4 +1,4 @@
-"""Defines what a RAFT run does and where it stores its files. All settings that affect its outcome are in `Plan`.
+"""`Plan` has the settings of a RAFT run. `RunPaths` names its files, and decides whether a stored run can be resumed.
 
 Limits: a directory of weights is identified by its path alone, so it must not be changed during a run.
 """
@@ -26,9 +26,10 @@ from halo_forge.version import FIRST_PROMPT_REVISION
 
 PLAN = "plan.json"
 _PARTS = ("train", "dev", "test")
+# The fields of a plan that may change on resuming.
 _CHANGEABLE = ("training", "rules", "processes", "control", "cycles")
 _IRRELEVANT = ("workers", "cluster", "sandbox", "hardware_metrics")  # of `Plan.settings`
-_FLAGS = {
+_FLAGS = {  # the options without a value in an earlier version's plan; see `_in_current_format`
     "--hardware-metrics": ("hardware_metrics", True),
     "--no-hardware-metrics": ("hardware_metrics", False),
     "--unsafe": ("unsafe", True),
@@ -38,7 +39,7 @@ _SEEDS_APART = 1_000_003  # keeps the seeds of cycles apart, so that each cycle 
 
 @dataclass(frozen=True, slots=True)
 class Sampling:
-    """Sampling settings for one kind of phase."""
+    """How many samples each problem gets in one kind of phase, and at which temperature."""
 
     samples: int
     temperature: float
@@ -197,7 +198,7 @@ class RunPaths:
                 self._refuse_other_files()
             elif not fresh and "common" not in (stored := self._stored_plan()):  # `claim` converts an earlier format
                 wanted = plan.identity() | ({} if knows_base else {"base": stored["base"]})
-                if self._may_be_read_differently(stored, wanted):
+                if self._has_outdated_hashes(stored, wanted):
                     stored["hashes"] = wanted["hashes"]
                 self._has_changed(stored, wanted)
 
@@ -222,10 +223,10 @@ class RunPaths:
 
     def _refuse_other_files(self) -> None:
         """Refuse a directory that has run files but no plan, because those files would be mistaken for this run's."""
-        own = (self.baseline, self.final, self.sham_result, self.summary, self.sessions, self.sham.root)
-        found = [path for path in (*own, *self.root.glob("cycle_*")) if path.exists()]
-        if found:
-            raise StoreError(f"{self.root} holds something else ({found[0].name}); choose another --output")
+        reserved = (self.baseline, self.final, self.sham_result, self.summary, self.sessions, self.sham.root)
+        existing = [path for path in (*reserved, *self.root.glob("cycle_*")) if path.exists()]
+        if existing:
+            raise StoreError(f"{self.root} holds something else ({existing[0].name}); choose another --output")
 
     def _stored_plan(self) -> JSONObject:
         try:
@@ -238,14 +239,14 @@ class RunPaths:
         stored = self._stored_plan()
         if "common" in stored:
             stored = self._with_corrected_problems(_in_current_format(stored), wanted)
-        elif self._may_be_read_differently(stored, wanted):
+        elif self._has_outdated_hashes(stored, wanted):
             stored = self._with_corrected_problems(stored, wanted)
             files.atomic_write(self.plan, [encode_document(stored)])  # the phases will soon have the current format
         if self._has_changed(stored, wanted):
             self._forget_untrained_selections(stored["cycles"])
             files.atomic_write(self.plan, [encode_document(wanted)])
 
-    def _may_be_read_differently(self, stored: JSONObject, wanted: JSONObject) -> bool:
+    def _has_outdated_hashes(self, stored: JSONObject, wanted: JSONObject) -> bool:
         """Whether the same problems have other hashes now, in a run that an earlier version started."""
         if stored["hashes"] == wanted["hashes"] or any(stored[part] != wanted[part] for part in _PARTS):
             return False
@@ -254,13 +255,13 @@ class RunPaths:
 
     def _has_changed(self, stored: JSONObject, wanted: JSONObject) -> bool:
         """Whether settings have changed. Raises `StoreError` if the run cannot continue with them."""
-        found = differences(_relevant_settings(stored), _relevant_settings(wanted))
-        if found and not self._may_change_settings(stored, wanted):
+        changes = differences(_relevant_settings(stored), _relevant_settings(wanted))
+        if changes and not self._may_change_settings(stored, wanted):
             raise StoreError(
-                f"{self.root} holds a run with other settings ({'; '.join(found[:6])}); choose another --output, or "
+                f"{self.root} holds a run with other settings ({'; '.join(changes[:6])}); choose another --output, or "
                 "keep it aside with --fresh"
             )
-        return bool(found)
+        return bool(changes)
 
     def _may_change_settings(self, stored: JSONObject, wanted: JSONObject) -> bool:
         """Whether the run may continue with changed settings.
@@ -353,8 +354,8 @@ def _relevant_settings(identity: JSONObject) -> JSONObject:
     """The settings that affect the outcome.
 
     The micro-batch size does not, so it may be lowered if memory runs out. Neither do the machines and workers that
-    judge, hardware measurement, or how the model and the limit were typed if they mean the same. The minimum
-    of steps is no option, and earlier releases applied it to the user's ``--epochs`` too.
+    judge, hardware measurement, or how the model and the limit were typed if they mean the same. `TrainSettings.steps`
+    is left out because the user can't set it, and earlier releases stored another value for the same options.
     """
     training = _without(identity["training"], ("micro_batch", "steps"))
     settings = {"prompt_revision": FIRST_PROMPT_REVISION} | _without(identity["settings"], _IRRELEVANT)

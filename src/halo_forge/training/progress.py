@@ -46,8 +46,8 @@ class TrainingProgress:
         self._last_note = now
         line = f"step {step.number}/{steps} · loss {step.loss:.3f} · gradient norm {step.grad_norm:.2f}"
         if step.number > first:
-            each = (now - first_at) / (step.number - first)
-            line += f" · about {format_seconds(each * (steps - step.number))} left"
+            seconds_per_step = (now - first_at) / (step.number - first)
+            line += f" · about {format_seconds(seconds_per_step * (steps - step.number))} left"
         self._listener(Note(line))
 
     def kept(self, selection: JSONObject) -> None:

@@ -18,7 +18,7 @@ _LOGITS_AT_ONCE = 32_768  # TRL computes the loss for so much of the vocabulary 
 _LIBRARY_BYTES = 2.5e9  # torch and its workspaces, in the training process and in its parent
 _WEIGHT_SHARE = 1.15  # the adapter with its optimiser, and the layer that is being merged
 _LAYER_VECTORS = 40  # of the model's width, for each token: the activations of the layer that is being computed
-_MOST_MERGED = 3  # with `KeepMerged.CHOSEN`: the best cycle so far, the one before the newest, and the newest
+_MAX_MERGED = 3  # with `KeepMerged.CHOSEN`: the best cycle so far, the one before the newest, and the newest
 
 
 def loss_bytes(tokens: int, vocabulary: int) -> int:
@@ -60,10 +60,10 @@ class DiskNeeds:
     merged_already: int = 0
 
     def total(self, keep: KeepMerged | None) -> int:
-        """The most bytes at any time, with this choice."""
+        """The peak disk use in bytes, with this value of ``--keep-merged``."""
         merged = self.trainings
         if keep is KeepMerged.CHOSEN:
-            merged = min(merged, max(1, _MOST_MERGED - self.merged_already))
+            merged = min(merged, max(1, _MAX_MERGED - self.merged_already))
         checkpoints = 2 * OPTIMISER_COPIES  # a new one is written before the old one is deleted
         return merged * self.model + (self.trainings + checkpoints) * self.adapter + self.exported
 

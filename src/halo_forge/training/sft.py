@@ -145,7 +145,7 @@ def _train(
 
 
 def _tokenizer(base: Path, style: PromptStyle) -> PromptTokenizer:
-    """The encoder of the examples. A base model with a chat template learns to chat, as people mean it to in SFT."""
+    """The encoder of the examples. A base model that has a chat template is trained to chat, as is usual in SFT."""
     if style is PromptStyle.AUTO:
         style = trained_style(resolve(base, fetch)) or style
     return load_tokenizer(base, SamplingSettings(prompt_style=style, prompt_revision=FIRST_PROMPT_REVISION))
@@ -170,20 +170,20 @@ def _check_data(data: str, paths: SftPaths) -> None:
 
 def _refuse_other_settings(paths: SftPaths, requested: JSONObject) -> None:
     """Refuse a finished model that was trained with settings other than `requested`."""
-    keep = "choose another --output, or keep it aside with --fresh"
+    advice = "choose another --output, or keep it aside with --fresh"
     try:
         stored: JSONObject = dict(json.loads(paths.record.read_bytes())["asked"])
-        found = differences(_relevant(stored), _relevant(requested))
+        changes = differences(_relevant(stored), _relevant(requested))
     except (OSError, ValueError, LookupError, TypeError, AttributeError):
-        raise StoreError(f"{paths.record} is damaged; {keep}") from None
-    if found:
+        raise StoreError(f"{paths.record} is damaged; {advice}") from None
+    if changes:
         raise StoreError(
-            f"{paths.root} holds a model that was trained with other settings ({'; '.join(found[:6])}); {keep}"
+            f"{paths.root} holds a model that was trained with other settings ({'; '.join(changes[:6])}); {advice}"
         )
 
 
 def _relevant(identity: JSONObject) -> JSONObject:
-    """Without the minimum of steps. That is no option, and earlier releases applied it to ``--epochs`` too."""
+    """The identity without `TrainSettings.steps`: the user can't set it, and earlier releases had other values."""
     return identity | {"settings": identity["settings"] | {"steps": None}}
 
 

@@ -192,7 +192,6 @@ class _Reader:
     max_length: int
 
     def read(self, records: Iterable[Record], cancel: threading.Event) -> Encoded:
-        """The examples of all records."""
         found = Encoded()
         for record in records:
             if cancel.is_set():

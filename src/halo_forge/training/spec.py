@@ -1,6 +1,7 @@
-"""`RaftSpec`, `FullSpec` and `SftSpec`: the validated settings of the training commands.
+"""`RaftSpec`, `FullSpec` and `SftSpec`: the validated options of ``raft train``, ``benchmark full`` and ``sft train``.
 
-As in `halo_forge.runs.spec`, a field has the name of its option, and nothing is opened here.
+They are pydantic models, in which a field has the name of its option. Each ``…Settings`` class has the optional fields,
+and the ``…Spec`` below it adds the model and the data. Validation opens no file, and raises `UserError`.
 """
 
 from __future__ import annotations
@@ -44,7 +45,7 @@ NOT_FOR_RAFT = (
 """The settings of a run that RAFT does not take. `halo_forge.cli.commands.training` has the reason for each."""
 
 # Settings that RAFT applies itself, or that differ from phase to phase.
-_NOT_OF_PHASES = (
+_NOT_PASSED_TO_PHASES = (
     "samples",
     "temperature",
     "seed",
@@ -64,10 +65,13 @@ _SEEDS = 2**32  # the training libraries accept only seeds below this
 
 
 def _must(is_allowed: Callable[[Any], bool], advice: str) -> AfterValidator:
+    """A validator that refuses a value unless `is_allowed`, with a message such as ``--cycles 0: give 1 or more``."""
     return allowed(is_allowed, advice, fault=None)
 
 
 def _one_of(kind: type[StrEnum], setting: str) -> BeforeValidator:
+    """A validator that converts a name into a member of the enum `kind`."""
+
     def parse(name: Any) -> StrEnum:
         if name not in tuple(kind):
             raise UserError(f"{option_of(setting)} {name}: give {' or '.join(kind)}")
@@ -76,18 +80,18 @@ def _one_of(kind: type[StrEnum], setting: str) -> BeforeValidator:
     return parsed_by(parse)
 
 
-def _layers(given: object) -> tuple[Layers, ...]:
-    """The kinds of layers in a list, or in a text with commas, in a fixed order."""
-    text = ",".join(map(str, given)) if isinstance(given, list | tuple) else str(given)
+def _layers(value: object) -> tuple[Layers, ...]:
+    """Parse ``--layers``, a list or a text such as ``mlp,attention``. The result has the order of `Layers`."""
+    text = ",".join(map(str, value)) if isinstance(value, list | tuple) else str(value)
     names = {name.strip() for name in text.split(",")}
     if "vision" in names:
         raise UserError("--layers vision: the examples have no images, so these layers cannot learn; leave it out")
-    for unknown in sorted(names - set(Layers)):
-        raise UserError(f"--layers: {quote(unknown)} is unknown; give some of {', '.join(Layers)}, with commas")
+    if unknown := names - set(Layers):
+        raise UserError(f"--layers: {quote(min(unknown))} is unknown; give some of {', '.join(Layers)}, with commas")
     return tuple(kind for kind in Layers if kind in names)
 
 
-def _only_errors(kind: object) -> object:
+def _parse_feedback(kind: object) -> object:
     if kind != Feedback.ERRORS:
         raise UserError(
             f"--feedback {kind}: training takes only errors, because a model that sees the hidden tests learns to copy "
@@ -99,6 +103,8 @@ def _only_errors(kind: object) -> object:
 _Count = Annotated[int, _must(lambda count: count >= 1, "give 1 or more")]
 _Share = Annotated[float, _must(lambda share: 0 <= share < 1, "give 0 or more, below 1")]
 _Temperature = Annotated[float, _must(lambda value: 0 <= value <= 10, "give 0 to 10")]
+_LearningRate = Annotated[float | None, _must(lambda rate: 0 < rate <= 1, "give a number above 0, such as 5e-4")]
+_Epochs = Annotated[float, _must(lambda epochs: 0 < epochs <= 100, "give a number above 0, up to 100")]
 
 
 def weight_type(export: str | None) -> str | None:
@@ -114,10 +120,8 @@ def weight_type(export: str | None) -> str | None:
 class LoraSettings(Settings, frozen=True):
     """How an adapter is trained."""
 
-    learning_rate: Annotated[float | None, _must(lambda rate: 0 < rate <= 1, "give a number above 0, such as 5e-4")] = (
-        None
-    )
-    epochs: Annotated[float, _must(lambda epochs: 0 < epochs <= 100, "give a number above 0, up to 100")] = 3.0
+    learning_rate: _LearningRate = None
+    epochs: _Epochs = 3.0
     batch_size: _Count = 8
     micro_batch: _Count = 4
     rank: _Count = 16
@@ -179,7 +183,7 @@ class RaftSettings(LoraSettings, RunSettings, frozen=True):
     top_p: float = 0.95  # stored plans have this value and the next, also if the user did not give them
     max_tokens: int = 512
     seed: int = 0
-    feedback: Annotated[Literal["errors"] | None, parsed_by(_only_errors)] = None
+    feedback: Annotated[Literal["errors"] | None, parsed_by(_parse_feedback)] = None
     dev_share: _Share = 0.1
     keep: Annotated[Keep | Literal["accepted", "best"], _one_of(Keep, "keep")] = Keep.ACCEPTED
     per_problem: _Count = 4
@@ -192,12 +196,12 @@ class RaftSettings(LoraSettings, RunSettings, frozen=True):
 
     @model_validator(mode="after")
     def _fits_training(self) -> Self:
-        for name in sorted(self.given().keys() & NOT_FOR_RAFT):
-            raise UserError(f"{option_of(name)} is for a single run, not for training; leave it out")
-        self.phase_settings()
+        if refused := self.given().keys() & NOT_FOR_RAFT:
+            raise UserError(f"{option_of(min(refused))} is for a single run, not for training; leave it out")
+        self.phase_settings()  # only to validate them
         if self.teacher is None and self.teacher_option:
             raise UserError("--teacher-option is a setting of the teacher; add --teacher MODEL")
-        self.chosen_teacher()
+        self.chosen_teacher()  # only to validate its options
         return self
 
     @model_validator(mode="after")
@@ -206,12 +210,13 @@ class RaftSettings(LoraSettings, RunSettings, frozen=True):
         return self
 
     def phase_settings(self) -> RunSettings:
-        """The settings that all runs of the training have in common."""
-        names = RunSettings.model_fields.keys() - set(_NOT_OF_PHASES)
+        """The settings that all sampling phases (baseline, cycles, dev and final test) have in common."""
+        names = RunSettings.model_fields.keys() - set(_NOT_PASSED_TO_PHASES)
         if self.is_agent and "max_tokens" not in self.model_fields_set:
             names.remove("max_tokens")  # an agent has its own default
         shared = {name: value for name, value in self if name in names}
-        return RunSettings(**shared | {"agent": self.is_agent or None})  # the same plan, whichever option said so
+        shared["agent"] = self.is_agent or None  # other options imply --agent, and have to give the same stored plan
+        return RunSettings(**shared)
 
     @property
     def test_samples(self) -> int:
@@ -220,7 +225,8 @@ class RaftSettings(LoraSettings, RunSettings, frozen=True):
 
     def as_agent(self) -> Self:
         """The same settings with ``--agent``."""
-        return type(self)(**{name: getattr(self, name) for name in self.model_fields_set} | {"agent": True})
+        chosen = {name: getattr(self, name) for name in self.model_fields_set}
+        return type(self)(**chosen | {"agent": True})
 
     def chosen_teacher(self) -> Teacher | None:
         """The teacher with its settings; ``None`` if the model learns from its own samples."""

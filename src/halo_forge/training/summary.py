@@ -1,4 +1,4 @@
-"""Summarises RAFT in numbers: a row for each cycle, the tests before and after, and whether the difference is real.
+"""Builds RAFT's ``summary.json``: figures for each cycle, the tests before and after, and their paired differences.
 
 This only reads existing files and runs nothing.
 """
@@ -9,7 +9,6 @@ import json
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import asdict
-from functools import partial
 from itertools import groupby
 from operator import itemgetter
 from pathlib import Path
@@ -84,7 +83,7 @@ def problem_counts(result: Path) -> dict[str, ProblemCount]:
     return {name: ProblemCount.model_validate(count) for name, count in data.items()}
 
 
-def drawn_figures(result: Path) -> JSONObject:
+def sampling_figures(result: Path) -> JSONObject:
     """Statistics of the samples of one RAFT cycle or evaluation, such as pass@k and tokens, from its result file."""
     data = json.loads(result.read_bytes())
     hardware = data["hardware"]
@@ -128,11 +127,11 @@ def _figures_of_tries(path: Path, result: Result) -> JSONObject:
     """
     tries = result.most_tries
     rounds = groupby(all_tries(path, tries), itemgetter(0))
-    seconds = [phase_spans(judged.times for _, judged in one).generation_s for _, one in rounds]
+    seconds = [phase_spans(judged.times for _, judged in same_try).generation_s for _, same_try in rounds]
     return {
         "pass_after_tries": {str(tries): estimate_as_json(result.rates[f"pass_after_{tries}"])},
         "tokens": total(attempt.completion_tokens for attempt in result.all_tries.values()),
-        "seconds": None if None in seconds else sum(filter(None, seconds)),
+        "seconds": total(seconds),
         "hardware": None,
     }
 
@@ -181,10 +180,10 @@ def measured_training(path: Path) -> JSONObject | None:
         session = decode_session(json.loads(path.read_bytes()))
     except (OSError, ValueError):
         return None
-    found = summarize_hardware([session], PhaseSpans({}, {}), tokens=None, solved=0)
-    if found is None:
+    figures = summarize_hardware([session], PhaseSpans({}, {}), tokens=None, solved=0)
+    if figures is None:
         return None
-    return found.model_dump(include={*HardwareFigures.model_fields, "energy_wh", "energy_source"})
+    return figures.model_dump(include={*HardwareFigures.model_fields, "energy_wh", "energy_source"})
 
 
 def energy_wh(*parts: JSONObject | None) -> float | None:
@@ -230,7 +229,7 @@ def _teacher(first: CyclePaths) -> JSONObject:
 def _cycle_record(cycle_paths: CyclePaths) -> JSONObject:
     """The contents of a cycle's `cycle.json`, with the figures of its model on the dev problems."""
     record: JSONObject = json.loads(cycle_paths.record.read_bytes())
-    record["dev"] = drawn_figures(cycle_paths.dev) if cycle_paths.dev.exists() else None
+    record["dev"] = sampling_figures(cycle_paths.dev) if cycle_paths.dev.exists() else None
     return record
 
 
@@ -240,21 +239,21 @@ def _tests(paths: RunPaths) -> JSONObject:
     if paths.sham_result.exists():
         results["sham"] = paths.sham_result
     pairs = [("final", "baseline")] + ([("final", "sham"), ("sham", "baseline")] if "sham" in results else [])
-    apart = {f"{a} - {b}": _condition_differences(results[a], results[b]) for a, b in pairs}
+    unlike_conditions = {f"{a} - {b}": _condition_differences(results[a], results[b]) for a, b in pairs}
     differences = {f"{a} - {b}": _differences(results[a], results[b]) for a, b in pairs}
-    for pair in filter(apart.get, differences):
-        differences[pair] = {measure: {**found, "verdict": UNLIKE} for measure, found in differences[pair].items()}
+    for pair in filter(unlike_conditions.get, differences):
+        differences[pair] = {measure: {**row, "verdict": UNLIKE} for measure, row in differences[pair].items()}
     return {
-        **{name: drawn_figures(path) for name, path in results.items()},
+        **{name: sampling_figures(path) for name, path in results.items()},
         "differences": differences,
-        "apart": {pair: why for pair, why in apart.items() if why},
+        "apart": {pair: why for pair, why in unlike_conditions.items() if why},
     }
 
 
 def _condition_differences(a: Path, b: Path) -> list[str]:
     """How the tests of two models differed in their conditions, for example after an update between them."""
-    found = load_results([str(a), str(b)]).results
-    return setting_differences([result.model_copy(update={"path": Path(result.path).name}) for result in found])
+    results = load_results([str(a), str(b)]).results
+    return setting_differences([result.model_copy(update={"path": Path(result.path).name}) for result in results])
 
 
 def record_groups(result: Path, concepts: Concepts) -> None:
@@ -274,20 +273,19 @@ def _differences(a: Path, b: Path) -> JSONObject:
     """Paired differences of two results on the same problems, as ``benchmark compare`` calculates them."""
     results = load_results([str(a), str(b)]).results
     ours, theirs = problem_counts(a), problem_counts(b)
-    most = min(count.n for count in (*ours.values(), *theirs.values()))
+    max_k = min(count.n for count in (*ours.values(), *theirs.values()))
     passed = [{name: (c.n, c.c) for name, c in counts.items()} for counts in (ours, theirs)]
     compiled = [{name: (c.n, c.compiled or 0) for name, c in counts.items()} for counts in (ours, theirs)]
-    tries = results[0].most_tries
-    after = [found for counts in (ours, theirs) if tries > 1 and (found := counts_after(counts, tries))]
-    of = partial(_difference, results)
-    return {
-        "pass_at_1": of(passed),
-        f"pass_at_{most}": of(passed, most),
-        **({f"pass_after_{tries}_tries": of(after)} if len(after) == 2 else {}),
-        "strict_pass_at_1": of([strict_counts(a), strict_counts(b)]),
-        "compile_rate": of(compiled),
-        **({} if results[0].agent is None else {"format_rate": of([format_counts(a), format_counts(b)])}),
-    }
+    differences = {"pass_at_1": _difference(results, passed), f"pass_at_{max_k}": _difference(results, passed, max_k)}
+    if (tries := results[0].most_tries) > 1:
+        ours_after, theirs_after = counts_after(ours, tries), counts_after(theirs, tries)
+        if ours_after and theirs_after:
+            differences[f"pass_after_{tries}_tries"] = _difference(results, [ours_after, theirs_after])
+    differences["strict_pass_at_1"] = _difference(results, [strict_counts(a), strict_counts(b)])
+    differences["compile_rate"] = _difference(results, compiled)
+    if results[0].agent is not None:
+        differences["format_rate"] = _difference(results, [format_counts(a), format_counts(b)])
+    return differences
 
 
 def _difference(results: Sequence[Result], counts: Sequence[Counts], k: int = 1) -> JSONObject:

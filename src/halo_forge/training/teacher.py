@@ -18,11 +18,11 @@ from halo_forge.types import JSONObject
 from halo_forge.types.plan import total
 
 # The student's values for these would not fit another model, so the teacher starts from the defaults.
-_OF_ONE_MODEL = ("engine", "engine_option", "thinking", "reasoning_effort", "think_budget")
-_NOT_SHARED = (*_OF_ONE_MODEL, "prompt_revision")  # the plan has the revision once, for student and teacher
+_MODEL_SPECIFIC = ("engine", "engine_option", "thinking", "reasoning_effort", "think_budget")
+_NOT_SHARED = (*_MODEL_SPECIFIC, "prompt_revision")  # the plan has the revision once, for student and teacher
 _SAMPLING = ("max_tokens", "temperature", "top_p", "top_k", "min_p", "presence_penalty", "repetition_penalty")
 _PRICES = ("price_in", "price_out", "price_cached", "price_cache_write")
-_KEYS = (*_OF_ONE_MODEL, *_SAMPLING, "concurrency", "request_field", *_PRICES)
+_KEYS = (*_MODEL_SPECIFIC, *_SAMPLING, "concurrency", "request_field", *_PRICES)
 _REPEATABLE = ("engine_option", "request_field")
 
 
@@ -50,12 +50,7 @@ def _field_name(key: str) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Teacher:
-    """The model that writes the first cycle's samples.
-
-    Attributes:
-        model: as the user typed it.
-        settings: the settings of its run.
-    """
+    """The model that writes the first cycle's samples, as the user typed it, with the settings of its run."""
 
     model: str
     settings: RunSettings = field(default_factory=RunSettings)

@@ -1,4 +1,4 @@
-"""Takes a model through a whole training of one step before a run starts: train, check, merge, save, load and export.
+"""Runs a whole training of one step before a run starts, as a smoke test: train, check, merge, save, load and export.
 
 A fault then shows at once, and not after hours of sampling and training.
 """
@@ -82,16 +82,18 @@ def remove_killed_trials(root: Path) -> None:
 
 def check_enough_steps(plan: Plan) -> None:
     """Raise `UserError` if no selection of samples could be enough to train on."""
-    most = len(plan.train) * min(plan.rules.per_problem, plan.drawn.samples)
+    max_examples = len(plan.train) * min(plan.rules.per_problem, plan.drawn.samples)
     try:
-        plan.training.planned_steps(most, plan.processes)
+        plan.training.planned_steps(max_examples, plan.processes)
     except TrainingError as error:
         raise UserError(f"even if every sample is right, {error}") from None
 
 
 def disk_needs(plan: Plan, paths: RunPaths, keep: KeepMerged, *, fresh: bool) -> DiskNeeds:
     """What the run's unfinished trainings will write, as far as that is known before a trial."""
-    trainings = [*map(paths.cycle, range(1, plan.cycles + 1)), *([] if plan.control is None else [paths.sham])]
-    done = [] if fresh else [one for one in trainings if is_complete(one.root)]
+    trainings = [paths.cycle(number) for number in range(1, plan.cycles + 1)]
+    if plan.control is not None:
+        trainings.append(paths.sham)
+    done = [] if fresh else [training for training in trainings if is_complete(training.root)]
     merged = sum(map(has_merged_weights, done))
     return DiskNeeds(len(trainings) - len(done), model_bytes(plan.base), keep=keep, merged_already=merged)

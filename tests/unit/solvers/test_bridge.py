@@ -23,7 +23,7 @@ from halo_forge.models.wire.served import APIS, reading
 from halo_forge.models.wire.served.base import ContextFull, Incoming
 from halo_forge.models.wire.served.reading import Fault
 from halo_forge.solvers.program import bridge, in_flight
-from halo_forge.solvers.program.bridge import Bridge, Outcome
+from halo_forge.solvers.program.bridge import Bridge, Response
 from halo_forge.solvers.program.in_flight import InFlight
 from halo_forge.types import FinishReason
 
@@ -44,7 +44,7 @@ QUESTION = [{"role": "user", "content": "Fix it."}]
 class Served:
     """A bridge whose model gives `outcome` once `ready` is set. Tests use TCP, which every client speaks."""
 
-    outcome: Outcome = REPLY
+    outcome: Response = REPLY
     asked: list[Incoming] = field(default_factory=list)
     arrived: threading.Semaphore = field(default_factory=lambda: threading.Semaphore(0))
     ready: threading.Event = field(default_factory=threading.Event)
@@ -52,7 +52,7 @@ class Served:
     token: str = ""
     faults: list[Fault] = field(default_factory=list)
 
-    def answer(self, incoming: Incoming) -> Outcome:
+    def answer(self, incoming: Incoming) -> Response:
         self.asked.append(incoming)
         self.arrived.release()
         self.ready.wait()
@@ -100,7 +100,7 @@ def paced(served: Served, request: pytest.FixtureRequest, monkeypatch: pytest.Mo
                 served.ready.set()
 
         served.ready.clear()
-        monkeypatch.setattr(bridge, "SIGN_OF_LIFE_S", 0.001)
+        monkeypatch.setattr(bridge, "KEEP_ALIVE_S", 0.001)
         monkeypatch.setattr(bridge._Handler, "_send_chunk", counting)
     return served
 
@@ -257,7 +257,7 @@ def test_the_number_of_open_requests_is_limited(served: Served) -> None:
 
 
 @pytest.mark.parametrize("outcome", [REPLY, Fault(400, "no")])
-def test_a_repeated_request_gets_the_outcome_of_the_one_that_was_given_up(served: Served, outcome: Outcome) -> None:
+def test_a_repeated_request_gets_the_outcome_of_the_one_that_was_given_up(served: Served, outcome: Response) -> None:
     served.outcome = outcome
     served.ready.clear()
     with closing(served.send("/v1/messages", {"messages": QUESTION})):

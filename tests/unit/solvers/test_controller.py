@@ -12,13 +12,13 @@ from halo_forge.models.messages import Message, Prompt, Reply, Tool, ToolCall
 from halo_forge.models.wire.served.base import ContextFull, Incoming
 from halo_forge.models.wire.served.reading import Fault
 from halo_forge.solvers.conversation import conversation
-from halo_forge.solvers.program.controller import EpisodeController, Rules
+from halo_forge.solvers.program.controller import EpisodeController, EpisodeRules
 from halo_forge.solvers.program.definition import ProgramSettings
 from halo_forge.solvers.program.turns import TurnRules
 from halo_forge.types import Execution, FinishReason, JSONObject, KilledBy
 from halo_forge.types.episode import Ending, SideStepKind
 
-RULES = Rules(ProgramSettings("run", shell_tool="sh", shell_argument="line"), max_requests=9, context=1000)
+RULES = EpisodeRules(ProgramSettings("run", shell_tool="sh", shell_argument="line"), max_requests=9, context=1000)
 TOOLS = (Tool("sh", "", {}), Tool("delegate", "", {}))
 START = (Message("system", "You code."), Message("user", "Fix it."))
 EXITED = Execution(0, None, b"", b"", cpu_s=0.0, wall_s=0.0)
@@ -32,7 +32,7 @@ BROKEN = replace(DONE, text="<call", broken_call="It is cut.", broken_call_text=
 class Game:
     """Plays the part of a program. The model gives `replies` in their order."""
 
-    def __init__(self, *replies: Reply, rules: Rules = RULES) -> None:
+    def __init__(self, *replies: Reply, rules: EpisodeRules = RULES) -> None:
         self.asked: list[tuple[Prompt, bool]] = []
         self._replies = iter(replies)
         self.controller = EpisodeController(rules, self._ask, "Fix it.")

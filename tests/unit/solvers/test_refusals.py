@@ -17,7 +17,7 @@ from halo_forge.models.base import GenerationRequest
 from halo_forge.models.remote.http import RetryPolicy
 from halo_forge.solvers.agent.config import AgentConfig
 from halo_forge.solvers.agent.solver import check_conversation
-from halo_forge.solvers.episodes.parallel import Lanes
+from halo_forge.solvers.episodes.parallel import ParallelEpisodes
 from halo_forge.solvers.episodes.watching import CacheWatch, unless_all_refused
 from halo_forge.types import FinishReason, Language, Problem, Sample, Turn
 from support.agents import bash, call, is_probe, said, scripted, step_number
@@ -171,7 +171,7 @@ def test_with_random_faults_only_an_outage_costs_a_verdict_and_only_until_the_ru
     def session(url: str) -> None:
         requests = [GenerationRequest(problem, 0, 1) for problem in problems if problem.prompt not in ended]
         with server_engine(url, QUICK) as engine, agent_in(tmp_path) as agent:
-            lanes = Lanes(engine, agent.play, 4, lambda reply: None, is_new_run=False)
+            lanes = ParallelEpisodes(engine, agent.play, 4, lambda reply: None, is_new_run=False)
             for sample in lanes.generate(requests, threading.Event()):
                 task = sample.problem_id.removeprefix("p")
                 assert sample.error is None or task in rule.down_for, sample.error
@@ -197,7 +197,7 @@ def test_a_run_stops_if_its_first_five_episodes_are_refused(refused: str, stops:
     scripts = {task: [FIX, REFUSALS["status 400"]] if task in refused else [FIX] for task in "0123456"}
     samples: list[Sample] = []
     with serving(scripted(scripts)) as server, server_engine(server.url) as engine, agent_in(tmp_path) as agent:
-        lanes = Lanes(engine, agent.play, 1, lambda reply: None, is_new_run=True)
+        lanes = ParallelEpisodes(engine, agent.play, 1, lambda reply: None, is_new_run=True)
         generated = lanes.generate([GenerationRequest(task, 0, 1) for task in tasks(7)], threading.Event())
         if stops:
             with pytest.raises(ModelError, match=r"first 5 episodes was refused \(HTTP 400: Ceci ne va pas\)"):

@@ -17,7 +17,7 @@ from halo_forge.models.remote.address import parse_address
 from halo_forge.models.remote.engine import OpenAIEngine
 from halo_forge.solvers.agent.solver import AgentSolver
 from halo_forge.solvers.base import AgentSettings
-from halo_forge.solvers.episodes.request_queue import Exchange
+from halo_forge.solvers.episodes.request_queue import RequestQueue
 from halo_forge.types import Prices
 from halo_forge.types.episode import AgentFormat
 from support.asking import HASTY
@@ -65,8 +65,8 @@ def test_several_requests_of_one_sample_are_open_at_once_and_each_gets_its_own_r
         closing(OpenAIEngine(parse_address(server.url, {}), base.SamplingSettings(), retry=HASTY)) as engine,
         ThreadPoolExecutor(4) as threads,
     ):
-        exchange = Exchange(engine, stop, lambda reply: None)
-        threads.submit(exchange.drive)
+        exchange = RequestQueue(engine, stop, lambda reply: None)
+        threads.submit(exchange.serve)
         requests = [Request(Prompt("p", (Message("user", text),), seed=10), first_index=5) for text in "abc"]
         try:
             replies = list(threads.map(exchange.ask, requests))

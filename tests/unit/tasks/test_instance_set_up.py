@@ -64,7 +64,7 @@ def test_the_plan_names_the_archives_and_only_packages_that_are_installed(
         "the system packages ffmpeg",
         "1 instance to install and check",
     ]
-    assert judge.lacking_archives(replace(INSTANCE, version="2.0")) == []
+    assert judge.missing_archives(replace(INSTANCE, version="2.0")) == []
     assert server.requested == []
 
 
@@ -126,17 +126,17 @@ def test_the_guard_and_the_note_have_the_size_of_the_plan(
 
 @pytest.mark.usefixtures("server")
 def test_a_package_of_conda_is_planned_once() -> None:
-    builds = costs.Builds()
+    builds = costs.BuildEstimator()
     first, second = builds.environment(PINS), builds.environment(replace(PINS, pip=()))
     assert first.size_bytes > 900e6 > 100e6 > second.size_bytes
     (cache.root() / cache.CONDA_PACKAGES / "files/qt-5.9-h1_0").mkdir(parents=True)
-    assert costs.Builds().environment(PINS).size_bytes < 250e6
+    assert costs.BuildEstimator().environment(PINS).size_bytes < 250e6
 
 
 def test_compiling_and_many_tests_take_longer() -> None:
-    plain = costs.of_check(INSTANCE).cpu_s
-    assert costs.of_check(replace(INSTANCE, repository="scikit-learn/scikit-learn")).cpu_s > 10 * plain
-    assert costs.of_check(replace(INSTANCE, pass_to_pass=("b",) * 1000)).cpu_s > 10 * plain
+    plain = costs.check_cost(INSTANCE).cpu_s
+    assert costs.check_cost(replace(INSTANCE, repository="scikit-learn/scikit-learn")).cpu_s > 10 * plain
+    assert costs.check_cost(replace(INSTANCE, pass_to_pass=("b",) * 1000)).cpu_s > 10 * plain
 
 
 def test_an_activity_has_a_running_clock(judge: InstanceVerifier, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from halo_forge.sandbox.workspace import File
-from halo_forge.tasks.swe_bench.predictions import Applied, belonging_to_tests
+from halo_forge.tasks.swe_bench.predictions import AppliedPatch, belonging_to_tests
 from halo_forge.types.project import Instance
 
 BEFORE = {"calc.py": b"def add(): ...\n", "checks.py": b"def test_add(): ...\n"}
@@ -14,7 +14,7 @@ GOLD = "--- a/other.py\n+++ b/other.py\n"
 
 def is_left_out(path: str, command: str, test: str = "adds", gold: str = "") -> bool:
     instance = Instance("a__b-1", "a/b", "0" * 40, gold, "", (test,), (), "parse_log_pytest")
-    return belonging_to_tests(instance, command, Applied({path: File(b"x = 1\n")}, BEFORE)) == [path]
+    return belonging_to_tests(instance, command, AppliedPatch({path: File(b"x = 1\n")}, BEFORE)) == [path]
 
 
 @pytest.mark.parametrize("gold", ["", GOLD], ids=["without gold", "with gold"])
@@ -71,6 +71,6 @@ def test_the_tests_their_runner_and_its_settings_are_left_out(path: str, command
     ],
 )
 def test_only_an_input_of_the_build_makes_it_run_again(path: str, if_changed: bool, if_new: bool) -> None:
-    assert Applied({path: File(b"")}, {path: b"x"}).affects_build is if_changed
-    assert Applied({path: None}, {path: b"x"}).affects_build is if_changed
-    assert Applied({path: File(b"")}, {}).affects_build is if_new
+    assert AppliedPatch({path: File(b"")}, {path: b"x"}).affects_build is if_changed
+    assert AppliedPatch({path: None}, {path: b"x"}).affects_build is if_changed
+    assert AppliedPatch({path: File(b"")}, {}).affects_build is if_new

@@ -39,9 +39,9 @@ def test_an_archive_is_downloaded_once_with_https_from_the_first_mirror_that_has
     server.files |= {"/b/lib-1.tar.gz": b"a login page", "/c/lib-1.tar.gz": ARCHIVE}
     urls = [f"http://{server.host}/{mirror}/lib-1.tar.gz" for mirror in "abcd"]
     first = sources_of(tmp_path, PINNING)
-    assert first.add_lacking([f"https://{server.host}/simple/six/", *urls])
+    assert first.add_missing([f"https://{server.host}/simple/six/", *urls])
     assert (first.files[STORED], first.failures) == (ARCHIVE, [])
-    assert not first.add_lacking(urls)
+    assert not first.add_missing(urls)
 
     assert sources_of(tmp_path, {"a": ""}, may_download=False).files[STORED] == ARCHIVE
     assert STORED not in sources_of(tmp_path, {"setup.py": "pins nothing"}).files
@@ -63,7 +63,7 @@ def test_a_wrong_download_is_refused(tmp_path: Path, server: FileServer, served:
     if served is not None:
         server.files["/lib-1.tar.gz"] = served.replace("HOST", server.host) if isinstance(served, str) else served
     found = sources_of(tmp_path, PINNING)
-    assert not found.add_lacking([f"https://{server.host}/lib-1.tar.gz"])
+    assert not found.add_missing([f"https://{server.host}/lib-1.tar.gz"])
     assert says in found.failures[0]
     assert (STORED in found.files, server.requested) == (False, ["/lib-1.tar.gz"])
 
@@ -72,7 +72,7 @@ def test_a_wrong_download_is_refused(tmp_path: Path, server: FileServer, served:
 def test_the_web_archive_learns_only_public_urls(tmp_path: Path, server: FileServer, is_public: bool) -> None:
     url = f"http://{server.host}/lib-1.tar.gz"
     server.files[f"/copy/{url}"] = ARCHIVE
-    assert sources_of(tmp_path, PINNING, is_public=is_public).add_lacking([url]) is is_public
+    assert sources_of(tmp_path, PINNING, is_public=is_public).add_missing([url]) is is_public
     assert (f"/copy/{url}" in server.requested) is is_public
 
 
@@ -83,7 +83,7 @@ def test_the_users_directory_replaces_downloads(
     (tmp_path / "lib-1.tar.gz").write_bytes(ARCHIVE)
     (tmp_path / "changed.zip").write_bytes(b"")
     found = sources_of(tmp_path, PINNING)
-    assert found.add_lacking(f"https://{server.host}/{name}" for name in ("lib-1.tar.gz", "changed.zip", "gone.tgz"))
+    assert found.add_missing(f"https://{server.host}/{name}" for name in ("lib-1.tar.gz", "changed.zip", "gone.tgz"))
     assert (found.files[STORED], server.requested) == (ARCHIVE, [])
     assert f"no file of the commit has the SHA-256 of {tmp_path}/changed.zip;" in found.failures[0]
     assert found.failures[1].endswith("directory; put a copy of each archive there, or unset HALO_FORGE_SOURCES")
@@ -95,7 +95,7 @@ def test_nothing_is_downloaded_for_a_servers_client(tmp_path: Path, server: File
     commit_files(tmp_path / REPOSITORY, {"a": ""})
     commit_submodule(tmp_path / REPOSITORY, "helpers", "../helpers", helpers)
     found = sources_of(tmp_path, PINNING, may_download=False)
-    assert not found.add_lacking([f"https://{server.host}/lib-1.tar.gz"])
+    assert not found.add_missing([f"https://{server.host}/lib-1.tar.gz"])
     assert ["run halo-forge data prepare" in failure for failure in found.failures] == [True, True]
     assert server.requested == []
 
@@ -110,8 +110,8 @@ def test_submodules_are_added_after_a_failure_with_their_own_submodules(tmp_path
     commit_submodule(tmp_path / REPOSITORY, "uncloned", "https://github.com/acme/uncloned/", inner)
     found = sources_of(tmp_path, PINNING)
     assert found.submodules == []
-    assert found.add_lacking([])
+    assert found.add_missing([])
     assert found.submodules == ["third party/helpers", "third party/helpers/inner"]
     assert found.failures[0] == "the submodule 'local' is missing: 'file:///srv/inner' is no repository on GitHub"
     assert "HALO_FORGE_REPOS has no clone of acme/uncloned;" in found.failures[1]
-    assert not found.add_lacking([])
+    assert not found.add_missing([])

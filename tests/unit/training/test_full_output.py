@@ -40,7 +40,7 @@ def slow(monkeypatch: pytest.MonkeyPatch) -> list[str]:
 
     monkeypatch.setattr(execute, "check_installed", lambda: None)
     monkeypatch.setattr(execute, "find_model", lambda *_: SimpleNamespace(name="m", built_in=None, hub_gguf=None))
-    monkeypatch.setattr(execute, "_try_out", lambda *_: ())
+    monkeypatch.setattr(execute, "_preflight", lambda *_: ())
     monkeypatch.setattr(execute, "trainable", trainable)
     monkeypatch.setattr(execute, "run", run)
     monkeypatch.setattr(execute, "gguf_file", lambda *_: None)

@@ -24,7 +24,7 @@ from halo_forge.training import phases
 from halo_forge.training.done_marker import NAME
 from halo_forge.training.enums import Control
 from halo_forge.training.job import TrainSettings
-from halo_forge.training.phases import Runner, Trainer, is_complete
+from halo_forge.training.phases import PhaseRunner, Trainer, is_complete
 from halo_forge.training.plan import Plan, RunPaths, Sampling
 from halo_forge.training.raft.loop import Cycles, choose
 from halo_forge.training.summary import strict_counts
@@ -48,10 +48,10 @@ PLAN = Plan(
 )
 
 
-def runner(plan: Plan, tmp_path: Path) -> Runner:
+def runner(plan: Plan, tmp_path: Path) -> PhaseRunner:
     watcher: Any = None
     cancel = threading.Event()
-    return Runner(plan, cancel, watcher, Trainer(1, cancel, watcher, lambda path: nullcontext()), watcher)
+    return PhaseRunner(plan, cancel, watcher, Trainer(1, cancel, watcher, lambda path: nullcontext()), watcher)
 
 
 def cycles(plan: Plan, tmp_path: Path) -> Cycles:

@@ -13,7 +13,7 @@ from halo_forge.errors import StoreError, TrainingError, UserError
 from halo_forge.training import done_marker
 from halo_forge.training.job import FIGURES as FIGURES_FILE
 from halo_forge.training.job import (
-    MERGED_GAP,
+    MAX_MERGE_GAP,
     MIN_STEPS,
     TRAINING_STAGE,
     Job,
@@ -169,7 +169,7 @@ def test_a_gradient_that_is_no_number_or_explodes(norms: list[float], said: str)
 
 def test_a_training_that_went_well() -> None:
     check_figures(FIGURES)
-    check_figures(spoilt(logit_gap=MERGED_GAP * 0.99, same_greedy=0, kl_to_base=0.0))
+    check_figures(spoilt(logit_gap=MAX_MERGE_GAP * 0.99, same_greedy=0, kl_to_base=0.0))
 
 
 @pytest.mark.parametrize(
@@ -179,7 +179,7 @@ def test_a_training_that_went_well() -> None:
         (spoilt(sum_lr=0.0), "the learning rate was 0 at every step"),
         (spoilt(weight_change=0.0), "left every weight as it was"),
         (spoilt(weight_change=math.nan), "left every weight as it was"),
-        (spoilt(logit_gap=MERGED_GAP), "the merged weights are not base and adapter"),
+        (spoilt(logit_gap=MAX_MERGE_GAP), "the merged weights are not base and adapter"),
         (spoilt(logit_gap=math.nan), "the merged weights are not base and adapter"),
     ],
 )

@@ -1,4 +1,4 @@
-"""The prompts and rules of an agent's loop, and halo-forge's own choice of them."""
+"""`AgentConfig` holds the prompts and rules of the agent loop. `own_config` returns halo-forge's default ones."""
 
 from __future__ import annotations
 
@@ -41,8 +41,9 @@ _FORMAT_ERROR = {
     AgentFormat.TOOLS: "{{error}} Nothing was run. Call the tool `bash` with one argument, `command`.",
     AgentFormat.TEXT: "{{error}} Nothing was run. Reply with exactly one code block that starts with ```bash.",
 }
+# What a prompt may call the steps when it states their limit.
 _STEP_WORD = r"(?:steps?|turns?|commands?|actions?|replies|responses|calls|iterations|rounds)\b"
-# A longer fence may enclose a shorter one, as in Markdown.
+# A ```bash code block. A longer fence may enclose a shorter one, as in Markdown.
 _BLOCK = r"(?m)^ {0,3}(`{3,})(?:bash|sh|shell)[ \t]*\r?\n(.*?)\n {0,3}\1[ \t]*\r?$"
 
 
@@ -86,7 +87,8 @@ class AgentConfig:
         name: identifies the configuration in a run's identity.
         timeout_template: replaces `observation_template` for a command that ran out of time.
         command_pattern: finds the commands in a reply of the format ``text``, as its last group.
-        knows_here_documents: whether `command_pattern` is blind to the code fences inside a here-document.
+        skips_here_documents: whether code fences inside a shell here-document are hidden from `command_pattern`.
+        submitting: how the model ends the episode.
         max_format_errors: this many in a row end the episode; ``None`` for no limit.
         drops_bad_replies: whether a reply with a format error is left out of the conversation.
         command_cpu_s: the CPU time of one command.
@@ -102,7 +104,7 @@ class AgentConfig:
     observation_template: str
     format_error_template: str
     command_pattern: str
-    knows_here_documents: bool = False
+    skips_here_documents: bool = False
     timeout_template: str | None = None
     submitting: SubmitRule = field(default_factory=SubmitRule)
     max_steps: int | None = DEFAULT_MAX_STEPS
@@ -164,8 +166,8 @@ def template_variables(task: str, steps: int = 0, cost: float = 0.0, seconds: fl
 
 def own_config(form: AgentFormat) -> AgentConfig:
     """halo-forge's own prompts and rules."""
-    templates = _SYSTEM.format(how=_HOW[form]), "{{task}}", _OBSERVATION, _FORMAT_ERROR[form]
-    return AgentConfig(_NAME, form, *templates, _BLOCK, knows_here_documents=True)
+    system, task = _SYSTEM.format(how=_HOW[form]), "{{task}}"
+    return AgentConfig(_NAME, form, system, task, _OBSERVATION, _FORMAT_ERROR[form], _BLOCK, skips_here_documents=True)
 
 
 @functools.cache

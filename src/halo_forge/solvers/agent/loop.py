@@ -29,8 +29,8 @@ from halo_forge.types.episode import AgentFormat, Call, Ending, Episode, Episode
 _log = logging.getLogger(__name__)
 
 _MESSAGE_TOKENS = 32  # the most that a chat template adds to a message
-_MAX_LOST_HOSTS = 3  # in a row, without a step in between; a command may be what ends them
-_CAN_CONTINUE = (Ending.REFUSED, Ending.STEP_LIMIT)  # after these endings, a sample keeps what its server wants back
+_MAX_LOST_HOSTS = 3  # lost workspaces without a step in between; the episode's own command may be the cause
+_CAN_CONTINUE = (Ending.REFUSED, Ending.STEP_LIMIT)  # after these endings, a sample keeps each `Step.echo`
 
 
 class _Interrupted(Exception):
@@ -117,7 +117,7 @@ class _Player:
         return ending
 
     def _start(self, shell: Shell) -> None:
-        """Word the first two messages, and bring the workspace to where the stored steps had left it."""
+        """Render the first two messages, and replay the commands of the stored steps to rebuild the workspace."""
         own_system = self._agent.settings.of(self._problem).system_prompt
         system, task = self._config.first_messages(self._description, shell.path, own_system)
         self._episode = replace(self._episode, system=system, task=task)
@@ -133,18 +133,17 @@ class _Player:
         """Why the episode ends after its last step; ``None`` if it continues."""
         steps = self._episode.steps
         limits = self._agent.limits
-        most_errors = self._config.max_format_errors
+        max_errors = self._config.max_format_errors
         if not steps:
             return None
         if self._submitted is not None or not (steps[-1].calls or steps[-1].format_error is not None):
             return Ending.FINISHED
         if has_filled_context(steps[-1], self._agent.context):
             return Ending.CONTEXT_FULL
-        if (
-            most_errors is not None
-            and sum(step.format_error is not None for step in steps[-most_errors:]) == most_errors
-        ):
-            return Ending.FORMAT_ERRORS
+        if max_errors is not None:
+            recent_errors = sum(step.format_error is not None for step in steps[-max_errors:])
+            if recent_errors == max_errors:
+                return Ending.FORMAT_ERRORS
         if limits.max_steps is not None and len(steps) >= limits.max_steps:
             return Ending.STEP_LIMIT
         if limits.max_cost is not None and self._cost() >= limits.max_cost:
@@ -165,7 +164,7 @@ class _Player:
         return template_variables(self._description, len(steps) + more_steps, self._cost(), seconds)
 
     def _has_lost_messages(self, reply: Reply) -> bool:
-        """Whether the server has dropped old messages to fit its context, as Ollama does at ``/v1`` without a word.
+        """Whether the server has dropped old messages to fit its context, as Ollama does silently at ``/v1``.
 
         The prompt has then not grown, although the last step and its outputs may have been too much for the context.
         """
@@ -173,8 +172,8 @@ class _Player:
         last = self._episode.steps[-1] if self._episode.steps else Step("")
         if context is None or reply.prompt_tokens is None or last.prompt_tokens is None or not last.calls:
             return False
-        most_added = (last.n_tokens or 0) + sum(len(str(call.output).encode()) + _MESSAGE_TOKENS for call in last.calls)
-        return reply.prompt_tokens <= last.prompt_tokens and last.prompt_tokens + most_added > context
+        max_added = (last.n_tokens or 0) + sum(len(str(call.output).encode()) + _MESSAGE_TOKENS for call in last.calls)
+        return reply.prompt_tokens <= last.prompt_tokens and last.prompt_tokens + max_added > context
 
     def _request(self) -> Request:
         tools = (BASH,) if self._config.format is AgentFormat.TOOLS else ()
@@ -208,8 +207,8 @@ class _Player:
         self._submitted = self._config.submitting.submission(result)
         if self._submitted is not None:
             return replace(call, exit_code=result.exit_code)  # without an output, so a resumed episode submits again
-        told = self._config.observation(call.command, result, **self._variables())
-        return replace(call, output=told, exit_code=result.exit_code)
+        observation = self._config.observation(call.command, result, **self._variables())
+        return replace(call, output=observation, exit_code=result.exit_code)
 
     def _append(self, step: Step) -> None:
         self._episode = replace(self._episode, steps=(*self._episode.steps, step))
@@ -230,7 +229,7 @@ class _Player:
 
 
 def _timed(step: Step, since: float) -> Step:
-    """The step with the time `since` then added to its duration, if that is known."""
+    """The step with the time that has passed `since` added to its duration, if it has one."""
     if step.duration_s is None:
         return step
     return replace(step, duration_s=round(step.duration_s + time.monotonic() - since, 3))

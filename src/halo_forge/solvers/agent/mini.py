@@ -1,6 +1,6 @@
 """Reads a YAML configuration of mini-swe-agent, version 1 or 2, as an `AgentConfig`.
 
-Its templates, limits and way to submit apply. Its model, its container and its limit on elapsed time do not.
+The file's templates, limits and submit command are used. Its model, container and wall-time limit are ignored.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from halo_forge.types.episode import AgentFormat
 _SUBMIT = "COMPLETE_TASK_AND_SUBMIT_FINAL_OUTPUT"
 _SUBMIT_OF_VERSION_1 = "MINI_SWE_AGENT_FINAL_OUTPUT"
 _FENCE = "mswea_bash_command"  # of version 2's text format
-_OF_THE_IMAGE = ("BASH_ENV",)  # activates conda in the official containers
+_IGNORED_VARIABLES = ("BASH_ENV",)  # activates conda in the official containers
 # What mini-swe-agent 2 uses if the section `model` has no templates.
 _OBSERVATION = (
     "{% if output.exception_info %}<exception>{{output.exception_info}}</exception>\n{% endif %}"
@@ -135,16 +135,16 @@ def _config(file: _File, model_keys: Mapping[str, Any]) -> AgentConfig:
         temperature=model.model_kwargs.temperature,
         command_cpu_s=environment.timeout,
         path=environment.cwd if has_path else "/workspace",
-        env={name: value for name, value in environment.env.items() if name not in _OF_THE_IMAGE},
+        env={name: value for name, value in environment.env.items() if name not in _IGNORED_VARIABLES},
         variables=variables,
         notes=(_NO_TIME_LIMIT,) if agent.wall_time_limit_seconds else (),
     )
 
 
 def _asks_for_patch(prompts: str, lines: tuple[str, ...]) -> bool:
-    """Whether a patch follows the submit line. None does if the prompts show that line only as a whole command."""
-    rests = re.findall(rf"(?:{'|'.join(lines)})['\"]?[ \t]*(&&|;|\n\s*(?:git|cat)\b)?", prompts)
-    return not rests or any(rests)
+    """Whether the prompts tell the model to print a patch after the submit line, as in ``echo LINE && git diff``."""
+    continuations = re.findall(rf"(?:{'|'.join(lines)})['\"]?[ \t]*(&&|;|\n\s*(?:git|cat)\b)?", prompts)
+    return not continuations or any(continuations)  # prompts that never show the line are assumed to ask for one
 
 
 def _try_templates(config: AgentConfig, source: Source) -> None:

@@ -12,9 +12,9 @@ from halo_forge.solvers.episodes.recording import ParsedCalls, plain_step, rejec
 from halo_forge.types import FinishReason
 from halo_forge.types.episode import TOOL_ARGUMENT, TOOL_NAME, AgentFormat, Call, Step
 
-_OPENS_BLOCK = re.compile(r"```(?:bash|sh|shell)\b", re.IGNORECASE)
-_BLOCK_START = re.compile(r" {0,3}`{3,}(?:bash|sh|shell)\s*$")
-_HERE_DOCUMENT = re.compile(r"(?<!<)<<-?[ \t]*['\"\\]?(?P<end>\w+)")
+_OPENS_BLOCK = re.compile(r"```(?:bash|sh|shell)\b", re.IGNORECASE)  # anywhere in a line
+_BLOCK_START = re.compile(r" {0,3}`{3,}(?:bash|sh|shell)\s*$")  # alone on its line
+_HERE_DOCUMENT = re.compile(r"(?<!<)<<-?[ \t]*['\"\\]?(?P<end>\w+)")  # <<EOF, <<-'EOF'
 # Marks of a call that the server has left in the text. They are only noticed, never parsed.
 _UNPARSED_CALL = re.compile(
     r"<[^<>\s]{0,20}(?:tool|function)[_\u2581]?(?:call|use)[^<>]{0,40}>"  # Qwen, DeepSeek, Kimi, MiniMax, Gemma
@@ -29,7 +29,7 @@ _UNPARSED_CALL = re.compile(
 )
 _SPECIAL_TOKEN = re.compile(r"<\|\w{1,40}\|>|</s>|<end_of_turn>")
 _INLINE_CODE = re.compile(r"(?<!`)`[^`\n]+`(?!`)")
-_FEWEST_TOKENS_OF_A_CALL = 10
+_MIN_TOKENS_OF_A_CALL = 10
 _CUT = "Your reply reached the token limit before its command was complete."
 
 
@@ -47,7 +47,7 @@ def step_of(reply: Reply, config: AgentConfig, number: int, variables: Mapping[s
         finish_reason=reply.finish_reason.value,
         has_tool_calls=bool(reply.tool_calls or reply.broken_call),
     )
-    # Only plain thinking goes back. Signed and encrypted forms are valid only with the calls, which do not.
+    # The rejected calls are not sent back to the server. Signed or encrypted thinking is invalid without them.
     plain = {name: value for name, value in encodable(reply.echo or {}).items() if isinstance(value, str)}
     return replace(
         step,
@@ -79,7 +79,7 @@ def _parsed(reply: Reply, step: Step, config: AgentConfig, number: int) -> Parse
 
 def _why_empty(step: Step, *, is_text: bool) -> str:
     # Ollama drops the call of a tool that does not exist, so that only the count of its tokens is left.
-    has_lost_text = not step.reasoning and not step.think_tokens and (step.n_tokens or 0) >= _FEWEST_TOKENS_OF_A_CALL
+    has_lost_text = not step.reasoning and not step.think_tokens and (step.n_tokens or 0) >= _MIN_TOKENS_OF_A_CALL
     if has_lost_text and not is_text:
         return (
             f"The reply arrived empty. If it was a tool call, it could not be read, or its tool is not `{TOOL_NAME}`."
@@ -88,7 +88,7 @@ def _why_empty(step: Step, *, is_text: bool) -> str:
 
 
 def _in_text(text: str, config: AgentConfig) -> ParsedCalls:
-    searched = _without_fences_in_here_documents(text) if config.knows_here_documents else text
+    searched = _without_fences_in_here_documents(text) if config.skips_here_documents else text
     spans = (match.span(match.re.groups) for match in re.finditer(config.command_pattern, searched, re.DOTALL))
     calls = tuple(Call("", text[start:end].strip()) for start, end in spans)
     if len(calls) == 1 or not (calls or config.submitting.needs_command or _OPENS_BLOCK.search(text)):
@@ -106,6 +106,6 @@ def _without_fences_in_here_documents(text: str) -> str:
         if end is not None:
             lines[number] = line.replace("`", "'")
             end = None if line.strip() == end else end
-        elif (found := _HERE_DOCUMENT.search(line)) and last_numbers.get(found["end"], 0) > number:
-            end = found["end"]
+        elif (opening := _HERE_DOCUMENT.search(line)) and last_numbers.get(opening["end"], 0) > number:
+            end = opening["end"]
     return "\n".join(lines)

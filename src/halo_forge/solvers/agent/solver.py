@@ -15,7 +15,7 @@ from halo_forge.solvers.agent.loop import Agent
 from halo_forge.solvers.agent.replies import step_of
 from halo_forge.solvers.base import AgentSettings, SolverSession
 from halo_forge.solvers.episodes import probe
-from halo_forge.solvers.episodes.parallel import Lanes
+from halo_forge.solvers.episodes.parallel import ParallelEpisodes
 from halo_forge.solvers.episodes.watching import watching_cache
 from halo_forge.solvers.episodes.workspaces import LocalWorkspaces
 from halo_forge.store.steps import StepLog
@@ -52,7 +52,7 @@ class AgentSolver:
         with contextlib.ExitStack() as stack:
             workspaces = stack.enter_context(session.workspaces())
             config = self.config
-            # A function refuses nothing, and may count its calls.
+            # A model that is a Python function refuses nothing, and the test requests could upset its state.
             if self._has_tools or engine.info.engine != "function":
                 config = check_conversation(engine, config, session.cancel)
             context = probe.check_context(engine, session.cancel)
@@ -62,7 +62,7 @@ class AgentSolver:
             is_new_run = not (store.judged_keys or store.waiting_keys)
             log = stack.enter_context(contextlib.closing(StepLog(store.files.steps, store.has_answer)))
             agent = Agent(config, self.agent, engine.settings, workspaces, log, context, session.on_episode)
-            yield Lanes(engine, agent.play, session.lanes, on_reply, is_new_run=is_new_run)
+            yield ParallelEpisodes(engine, agent.play, session.lanes, on_reply, is_new_run=is_new_run)
 
     @property
     def _has_tools(self) -> bool:
@@ -83,7 +83,7 @@ def check_conversation(engine: Engine, config: AgentConfig, cancel: threading.Ev
         question, first = probe.first_tool_call(engine, probe.tool_advice(engine), cancel)
         reply = probe.next_reply(engine, config.format, question, [first], cancel)
         second = probe.accepted(reply, engine, "a tool call and its result")
-    else:  # nothing but text goes back, so the model's own replies are not needed
+    else:  # the conversation is plain text, so invented replies are enough
         question = probe.QUESTIONS[0]
         first = Step("I list the files.", (Call("", "ls", probe.OUTPUT),))
         second = Reply("", 0, "")

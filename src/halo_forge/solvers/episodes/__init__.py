@@ -1,6 +1,6 @@
-"""What everything that plays episodes has in common, whoever decides the next step.
+"""The parts of running episodes that halo-forge's own agent loop and the solver for agent programs share.
 
 `workspaces` has the interface to a task's files and shell. `recording` turns a reply into a step, and an episode into a
-sample. `lanes` plays several episodes side by side, and `exchange` passes their requests to one engine. `probe` tests
-that engine first, and `watching` looks for faults of the set-up meanwhile.
+sample. `parallel` runs several episodes at once, and `request_queue` passes their requests to one engine. `probe` tests
+that engine first, and `watching` looks for faults of the set-up during the run.
 """

@@ -1,8 +1,8 @@
-"""Plays several episodes side by side on one engine, so that the engine works while commands run.
+"""Runs several episodes at once on one engine, so that the engine keeps generating while commands run.
 
-Each lane is a thread that plays one episode after another. One more thread drives the engine: it takes the requests of
-all lanes as they come, and hands each reply back to its lane. Episodes never wait for each other's steps. What happens
-within an episode is not decided here.
+Each worker thread plays one episode after another. A worker's number is its *lane* (`Prompt.lane`), by which the engine
+keeps a conversation in the same cache slot. One more thread passes the workers' requests to the engine, so episodes
+never wait for each other's steps. The solver's function `Play` decides what happens within an episode.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from functools import partial
 
 from halo_forge.models.base import Engine, GenerationRequest, ModelInfo
 from halo_forge.models.messages import Reply, Request
-from halo_forge.solvers.episodes.request_queue import POLL_S, Exchange
+from halo_forge.solvers.episodes.request_queue import POLL_S, RequestQueue
 from halo_forge.solvers.episodes.watching import FIRST_EPISODES, unless_all_refused
 from halo_forge.types import Problem, Sample
 
@@ -30,7 +30,7 @@ _ENGINE_END_S = 2.0  # how long to wait for the engine's thread after the last e
 
 
 @dataclass(frozen=True, slots=True)
-class Lanes:
+class ParallelEpisodes:
     """A `halo_forge.models.base.Sampler` that plays `count` episodes at once. It does not own its engine.
 
     Attributes:
@@ -58,7 +58,7 @@ class Lanes:
 
     def _play_all(self, episodes: Iterator[_Unplayed], cancel: threading.Event) -> Generator[Sample, None, None]:
         stop = self.stop or threading.Event()
-        exchange = Exchange(self.engine, stop, self.on_reply)
+        request_queue = RequestQueue(self.engine, stop, self.on_reply)
         episodes_lock = threading.Lock()
         done: queue.SimpleQueue[Sample | BaseException | None] = queue.SimpleQueue()  # `None`: a thread has ended
 
@@ -68,12 +68,12 @@ class Lanes:
                     episode = next(episodes, None)
                 if episode is None:
                     return
-                done.put(self.play(exchange.ask, *episode, lane))
+                done.put(self.play(request_queue.ask, *episode, lane))
 
-        driver = _started(exchange.drive, done.put)
-        lanes = [_started(partial(play, lane), done.put) for lane in range(self.count)]
+        engine_thread = _start_thread(request_queue.serve, done.put)
+        workers = [_start_thread(partial(play, lane), done.put) for lane in range(self.count)]
         try:
-            playing = len(lanes)
+            playing = len(workers)
             while playing and not cancel.is_set():
                 try:
                     item = done.get(timeout=POLL_S)
@@ -87,9 +87,9 @@ class Lanes:
                     yield item
         finally:
             stop.set()
-            for lane in lanes:  # their workspaces have to be closed before the sandbox is
-                lane.join()
-            driver.join(_ENGINE_END_S)
+            for worker in workers:  # their workspaces have to be closed before the sandbox is
+                worker.join()
+            engine_thread.join(_ENGINE_END_S)
 
     def close(self) -> None:
         """Do nothing: the caller closes the engine."""
@@ -101,7 +101,7 @@ def _episodes_of(requests: Iterable[GenerationRequest]) -> Iterator[_Unplayed]:
             yield request.problem, request.first_index + offset
 
 
-def _started(work: Callable[[], None], report: Callable[[BaseException | None], None]) -> threading.Thread:
+def _start_thread(work: Callable[[], None], report: Callable[[BaseException | None], None]) -> threading.Thread:
     """Start a thread that does `work`, and then reports its exception or ``None``."""
 
     def run() -> None:

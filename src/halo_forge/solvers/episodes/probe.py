@@ -1,4 +1,4 @@
-"""Finds out before the first episode whether an engine suits an agent: its conversations and its context."""
+"""Sends a few test requests before the first episode, to check that the engine's tool calls and context suit agents."""
 
 from __future__ import annotations
 
@@ -17,10 +17,10 @@ from halo_forge.types.episode import AgentFormat, Episode, Step
 
 _log = logging.getLogger(__name__)
 
-_ENOUGH_CONTEXT = 32_000
+_ENOUGH_CONTEXT = 32_000  # tokens; a shorter context gets a warning
 _REFUSAL_ADVICE = "fix its server or its chat template, or try the other --agent-format"
-OUTPUT = "exit status 0\nREADME.md"
-# Several, because a weak model may miss one, and differently worded, because it may be greedy.
+OUTPUT = "exit status 0\nREADME.md"  # the made-up result of every test call
+# A weak model may ignore one question. The wording differs, because greedy decoding would repeat the same reply.
 QUESTIONS = (
     "Call the tool bash with the command `ls`.",
     "Which files are in the current directory? Use the tool bash to find out.",
@@ -83,7 +83,7 @@ def next_reply(engine: Engine, form: AgentFormat, question: str, steps: list[Ste
 
 
 def accepted(reply: Reply, engine: Engine, what: str, advice: str = _REFUSAL_ADVICE) -> Reply:
-    """The reply, unless it is a refusal or an error."""
+    """Return the reply. Raises `ModelError` if it is a refusal or an error; `what` names the tested feature."""
     if reply.refusal is not None:
         raise ModelError(f"{engine.info.name} refuses a conversation with {what} ({reply.refusal}); {advice}")
     if reply.error is not None:

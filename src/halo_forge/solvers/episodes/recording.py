@@ -1,4 +1,4 @@
-"""Records what a model did: a reply as a step, and an episode as a sample. Nothing is asked or run here."""
+"""Converts a model's reply into a `Step`, and a finished episode into a `Sample`, for both kinds of agent solver."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from halo_forge.types.episode import TOOL_ARGUMENT, TOOL_NAME, Call, Ending, Epi
 from halo_forge.types.usage import total_usage
 
 _CONTEXT_SLACK = 4  # engines may stop this many tokens before the end of their context
-_END_OF_THINKING = re.compile(rf"(?:\A|\n){thinking.THINK.end}(?:\n|\Z)")
+_END_OF_THINKING = re.compile(rf"(?:\A|\n){thinking.THINK.end}(?:\n|\Z)")  # </think> alone on a line
 
 
 class ParsedCalls(NamedTuple):
@@ -25,7 +25,7 @@ class ParsedCalls(NamedTuple):
 
 
 def plain_step(reply: Reply) -> Step:
-    """A reply's text, thinking, counts and echo, without its calls."""
+    """A step with the reply's text, thinking and token counts. The caller adds the tool calls."""
     thoughts, text = _split_thinking(encodable(reply.text))
     echo = encodable(reply.echo or {})
     # A server that has the thinking in the text, as MiniMax does, wants it back there.
@@ -85,7 +85,7 @@ def sample_of(problem: Problem, index: int, seed: int, episode: Episode, answer:
     steps = episode.steps if episode.keeps_echo else tuple(map(without_echo, episode.steps))
     finish = FinishReason.FILTERED if ending is Ending.FILTERED else FinishReason.STOP
     anomalies = {Anomaly(name) for step in steps for name in step.anomalies} - {Anomaly.CONTEXT_FULL}
-    of_other_model = (step.model for step in steps if Anomaly.OTHER_MODEL in step.anomalies)
+    unexpected_models = (step.model for step in steps if Anomaly.OTHER_MODEL in step.anomalies)
     return Sample(
         problem.id,
         index,
@@ -93,7 +93,7 @@ def sample_of(problem: Problem, index: int, seed: int, episode: Episode, answer:
         answer.form,
         FinishReason.CONTEXT if ending is Ending.CONTEXT_FULL and not steps else finish,
         seed=seed,
-        model=next(of_other_model, None) or next((step.model for step in steps if step.model), None),
+        model=next(unexpected_models, None) or next((step.model for step in steps if step.model), None),
         anomalies=tuple(sorted(anomalies)) or None,
         episode=replace(episode, steps=steps, left_out=answer.left_out),
         **total_usage(step for step in steps if not step.is_withheld).fields(),

@@ -1,11 +1,11 @@
-"""Connects threads that each wait for one reply with an engine, which takes an iterable of requests.
+"""Lets many threads share one engine: each thread submits a request, and blocks until its reply is there.
 
-Any number of requests may be open at once, also for the same sample. What they ask is not looked at here.
+`Engine.reply` takes an iterable of requests, and yields the replies in any order. One thread feeds it from a queue, and
+hands each reply to the thread that waits for it. `halo_forge.solvers.episodes.parallel` starts these threads.
 """
 
 from __future__ import annotations
 
-import itertools
 import queue
 import threading
 from collections.abc import Callable, Iterator
@@ -20,58 +20,66 @@ from halo_forge.types import SampleKey
 POLL_S = 0.1  # how soon a thread notices that the run has stopped
 
 
-class Exchange:
-    """One thread runs `drive`, and any others call `ask`. `on_reply` is told of every reply, in the first thread."""
+class RequestQueue:
+    """One thread runs `serve`, and any others call `ask`. The first thread calls `on_reply` with every reply."""
 
     def __init__(self, engine: Engine, stop: threading.Event, on_reply: Callable[[Reply], None]) -> None:
         self._engine = engine
         self._stop = stop
         self._on_reply = on_reply
         self._requests: queue.SimpleQueue[Request] = queue.SimpleQueue()
-        self._mailboxes: dict[SampleKey, queue.SimpleQueue[Reply]] = {}
+        self._waiting: dict[SampleKey, queue.SimpleQueue[Reply]] = {}  # where to put the reply to each open request
         self._lock = threading.Lock()
-        self._taken = 0  # requests that the engine has taken in this pass
+        self._submitted = 0  # requests that the current call of `Engine.reply` has taken
 
     def ask(self, request: Request) -> Reply:
         """Wait for the reply to a request for one sample. Raises `Cancelled` if the run stops first."""
-        mailbox: queue.SimpleQueue[Reply] = queue.SimpleQueue()
+        reply_queue: queue.SimpleQueue[Reply] = queue.SimpleQueue()
         prompt = request.prompt
         with self._lock:
-            name = self._unused_id(prompt.id, request.first_index)
-            self._mailboxes[name, request.first_index] = mailbox
-        self._requests.put(replace(request, prompt=replace(prompt, id=name)))
+            unique_id = self._unused_id(prompt.id, request.first_index)
+            self._waiting[unique_id, request.first_index] = reply_queue
+        self._requests.put(replace(request, prompt=replace(prompt, id=unique_id)))
         while not self._stop.is_set():
             with suppress(queue.Empty):
-                return replace(mailbox.get(timeout=POLL_S), prompt_id=prompt.id)
+                return replace(reply_queue.get(timeout=POLL_S), prompt_id=prompt.id)
         raise Cancelled("stopped")
 
-    def drive(self) -> None:
-        """Answer requests until the run stops. An engine ends a pass when it is idle, and then gets a new one."""
+    def serve(self) -> None:
+        """Answer requests until the run stops. `Engine.reply` returns when it is idle, so it is called in a loop."""
         while not self._stop.is_set():
             try:
                 first = self._requests.get(timeout=POLL_S)
             except queue.Empty:
                 continue
-            self._taken = 0
+            self._submitted = 0
             answered = 0
-            for reply in self._engine.reply(self._ready_requests(first), self._stop):
+            for reply in self._engine.reply(self._queued_requests(first), self._stop):
                 answered += 1
                 self._on_reply(reply)
                 with self._lock:
-                    self._mailboxes.pop(reply.key).put(reply)
-            if answered < self._taken and not self._stop.is_set():
+                    self._waiting.pop(reply.key).put(reply)
+            if answered < self._submitted and not self._stop.is_set():
                 raise EngineError(f"engine {self._engine.info.engine} left a request without a reply")
 
     def _unused_id(self, prompt_id: str, index: int) -> str:
-        """Replies are told apart by the prompt's id and the index. The index decides the seed, so the id changes."""
-        further = (f"{prompt_id} (request {number})" for number in itertools.count(2))
-        return next(name for name in itertools.chain([prompt_id], further) if (name, index) not in self._mailboxes)
+        """A prompt id that no open request has with this sample index.
 
-    def _ready_requests(self, first: Request) -> Iterator[Request]:
+        A reply is matched to its request by these two. An agent program may have several requests of one sample open,
+        and the index can't change because it decides the seed.
+        """
+        candidate, number = prompt_id, 1
+        while (candidate, index) in self._waiting:
+            number += 1
+            candidate = f"{prompt_id} (request {number})"
+        return candidate
+
+    def _queued_requests(self, first: Request) -> Iterator[Request]:
+        """Yield requests until the queue is empty. An engine that polls then gets `NOTHING_YET`, and asks again."""
         polls = capabilities(self._engine).polls
         request = first
         while polls or request is not NOTHING_YET:
-            self._taken += request.count
+            self._submitted += request.count
             yield request
             try:
                 request = self._requests.get_nowait()

@@ -13,7 +13,7 @@ from halo_forge.types import Sample, SampleKey
 _log = logging.getLogger(__name__)
 
 FIRST_EPISODES = 5
-# So much is repeated before the warning. Services do not cache the first few thousand tokens.
+# The warning needs this many follow-up steps and prompt tokens. Services do not cache the first few thousand tokens.
 _REPEATING_STEPS, _REPEATED_TOKENS = 5, 20_000
 
 
@@ -33,7 +33,7 @@ def unless_all_refused(samples: Iterable[Sample], first: Collection[SampleKey]) 
             held = None
         else:
             held.append(sample)
-            if sum(one.key in first for one in held) == len(first):
+            if sum(refused.key in first for refused in held) == len(first):
                 raise ModelError(
                     f"each of the first {len(first)} episodes was refused ({sample.refusal}); fix the server or the "
                     "chat template, and run the same command again"
@@ -41,13 +41,13 @@ def unless_all_refused(samples: Iterable[Sample], first: Collection[SampleKey]) 
 
 
 def watching_cache(engine: Engine, on_reply: Callable[[Reply], None], *, has_prices: bool) -> Callable[[Reply], None]:
-    """`on_reply`, with a warning if tokens cost money and none come from a cache."""
+    """Wrap `on_reply` in a `CacheWatch` if tokens cost money."""
     is_paid = has_prices or capabilities(engine).is_hosted
     return CacheWatch(on_reply) if is_paid else on_reply
 
 
 class CacheWatch:
-    """Passes replies on, and warns once if the service reads none of the repeated conversations from a cache."""
+    """Passes replies on, and warns once if the service never reports tokens from its prompt cache."""
 
     def __init__(self, on_reply: Callable[[Reply], None]) -> None:
         self._on_reply = on_reply

@@ -1,10 +1,11 @@
-"""The HTTP server at which one episode's program finds its model. It runs outside the sandbox, and trusts no request.
+"""The HTTP server that an agent program calls as if it were the API of OpenAI or Anthropic. Each episode has one.
 
-It turns a request into our messages, and the reply into the request's API. No path, header or setting gets any further.
-It uses the standard library's server, because agent programs have to work without the extra ``serve``.
+It runs outside the sandbox, and trusts no request. It converts a request into our messages, and the reply into the
+request's API; no path, header or setting is passed on. It uses the standard library's server, because agent programs
+have to work without the extra ``serve``.
 
-A slow model must not make a program give up. So a response that is not ready soon starts anyway, and shows a sign of
-life at intervals. If a program still drops a request and repeats it, it gets the reply to the first one.
+A slow model must not make a program time out. So a response that is not ready soon starts anyway, and sends keep-alive
+chunks. If a program still drops a request and repeats it, it gets the reply to the first one.
 """
 
 from __future__ import annotations
@@ -40,24 +41,24 @@ MAX_OPEN_REQUESTS = 16
 MAX_CONNECTIONS = 64
 CHARACTERS_PER_TOKEN = 4
 """Of prose and schemas, for estimates where the model's tokenizer is not known."""
-SIGN_OF_LIFE_S = 5.0
+KEEP_ALIVE_S = 5.0
 _READ_TIMEOUT_S = 60.0
 _COUNT_TOKENS = "/messages/count_tokens"
 _MODELS = {"object": "list", "data": [{"id": MODEL, "object": "model", "created": 0, "owned_by": MODEL}]}
 _CHUNK_SIZE_BYTES = 64  # of the line with a chunk's size
 _PARSING = threading.Lock()  # a small body may take much memory, and can claim it only when it has been parsed
 
-Outcome = Reply | Fault | None
+Response = Reply | Fault | None
 """What a request gets. ``None`` means that the episode is over, and that the program is about to be stopped."""
 
 
 @dataclass(eq=False, slots=True)
-class _Open:
+class _PendingRequest:
     """A request whose outcome no client has got yet. `client` is the connection that waits for it, if any does."""
 
     digest: bytes
     client: socket.socket | None
-    outcome: Future[Outcome] = field(default_factory=Future)
+    outcome: Future[Response] = field(default_factory=Future)
 
 
 class Bridge:
@@ -66,13 +67,13 @@ class Bridge:
     Attributes:
         token: the API key that every request has to have.
         in_flight: is shared by all bridges of a run.
-        on_fault: is told of each request for the model that is refused.
+        on_fault: is called for each request for the model that is refused.
     """
 
     def __init__(
         self,
         listener: socket.socket,
-        answer: Callable[[Incoming], Outcome],
+        answer: Callable[[Incoming], Response],
         in_flight: InFlight,
         on_fault: Callable[[Fault], None],
     ) -> None:
@@ -84,7 +85,7 @@ class Bridge:
         self._answer = answer
         self._lock = threading.Lock()
         self._connections: set[socket.socket] = set()
-        self._open: list[_Open] = []
+        self._open: list[_PendingRequest] = []
         self._has_warned = False
         self._acceptor = _started(self._accept)
 
@@ -125,7 +126,7 @@ class Bridge:
                         request.client = None
                 connection.close()
 
-    def submit(self, body: bytes, incoming: Incoming, client: socket.socket, claim: Claim) -> _Open:
+    def submit(self, body: bytes, incoming: Incoming, client: socket.socket, claim: Claim) -> _PendingRequest:
         """Ask the model, unless this repeats a request that its client has dropped.
 
         The `claim` is released when the model has answered, even if the client leaves before that.
@@ -139,14 +140,14 @@ class Bridge:
                     claim.release()
                     return request
             if len(self._open) >= MAX_OPEN_REQUESTS:
-                self._open = [one for one in self._open if one.client is not None or not one.outcome.done()]
+                self._open = [other for other in self._open if other.client is not None or not other.outcome.done()]
             if len(self._open) >= MAX_OPEN_REQUESTS:
                 raise Fault(HTTPStatus.TOO_MANY_REQUESTS, f"{MAX_OPEN_REQUESTS} requests are open already")
-            self._open.append(request := _Open(digest, client))
-        _started(self._work_on, request, incoming, claim)
+            self._open.append(request := _PendingRequest(digest, client))
+        _started(self._ask_model, request, incoming, claim)
         return request
 
-    def _work_on(self, request: _Open, incoming: Incoming, claim: Claim) -> None:
+    def _ask_model(self, request: _PendingRequest, incoming: Incoming, claim: Claim) -> None:
         outcome = self._answer(incoming)
         claim.release()
         if isinstance(outcome, Fault):
@@ -158,7 +159,7 @@ class Bridge:
             self._has_warned = True
             _log.warning("the agent program has repeated a request that it had given up; raise its timeout")
 
-    def delivered(self, request: _Open, client: socket.socket) -> None:
+    def delivered(self, request: _PendingRequest, client: socket.socket) -> None:
         """Forget a request, unless its client has left and may repeat it."""
         with self._lock:
             if request.client is client and not _has_left(client):
@@ -198,14 +199,14 @@ class _Handler(LimitedHandler):
             self._check_token()
             if route not in APIS:
                 raise Fault(
-                    HTTPStatus.NOT_FOUND, f"there is no such path; use {', '.join(f'/v1{one}' for one in APIS)}"
+                    HTTPStatus.NOT_FOUND, f"there is no such path; use {', '.join(f'/v1{path}' for path in APIS)}"
                 )
             if (submitted := self._take_request(api)) is not None:
                 self._respond(api, *submitted)
         except Fault as fault:
             self._send_json(fault.status, api.whole(fault))
 
-    def _take_request(self, api: ServedApi) -> tuple[_Open, bool] | None:
+    def _take_request(self, api: ServedApi) -> tuple[_PendingRequest, bool] | None:
         """Read a request, and submit it. Returns it, and whether it is streamed; ``None`` if it is answered already."""
         claim = Claim(self._bridge.in_flight, self._bridge)
         try:
@@ -226,17 +227,17 @@ class _Handler(LimitedHandler):
 
     def _check_token(self) -> None:
         offered = (self.headers.get("Authorization", "").rpartition(" ")[2], self.headers.get("x-api-key", ""))
-        if not any(hmac.compare_digest(one.encode(), self._bridge.token.encode()) for one in offered):
+        if not any(hmac.compare_digest(key.encode(), self._bridge.token.encode()) for key in offered):
             raise Fault(HTTPStatus.UNAUTHORIZED, "the API key is wrong; use the one in $OPENAI_API_KEY")
 
     def _body(self, claim: Claim) -> bytes:
         if self.headers.get("Content-Encoding", "identity") != "identity":
             raise Fault(HTTPStatus.UNSUPPORTED_MEDIA_TYPE, "a request must not be compressed")
         if self.headers.get("Transfer-Encoding", "").lower() != "chunked":
-            claim.grow_to(size := _size(self.headers.get("Content-Length", ""), 10, MAX_BODY_BYTES))
+            claim.grow_to(size := _stated_size(self.headers.get("Content-Length", ""), 10, MAX_BODY_BYTES))
             return self.rfile.read(size)
         body = bytearray()
-        while size := _size(self._line().partition(";")[0], 16, MAX_BODY_BYTES - len(body)):
+        while size := _stated_size(self._line().partition(";")[0], 16, MAX_BODY_BYTES - len(body)):
             claim.grow_to(len(body) + size)
             body += self.rfile.read(size)
             self._line()
@@ -246,9 +247,9 @@ class _Handler(LimitedHandler):
     def _line(self) -> str:
         return self.rfile.readline(_CHUNK_SIZE_BYTES).decode("latin-1")
 
-    def _respond(self, api: ServedApi, request: _Open, is_streamed: bool) -> None:
+    def _respond(self, api: ServedApi, request: _PendingRequest, is_streamed: bool) -> None:
         has_started = False
-        while not wait([request.outcome], SIGN_OF_LIFE_S).done:
+        while not wait([request.outcome], KEEP_ALIVE_S).done:
             if not has_started:
                 self._start_chunks(is_streamed)
                 has_started = True
@@ -258,7 +259,7 @@ class _Handler(LimitedHandler):
             self._bridge.closed.wait()  # an error would make the program act, and perhaps undo its work
             return
         if has_started and isinstance(outcome, Fault):
-            # The status is gone. The request stays open, so that a repetition gets the error with its status.
+            # Status 200 was sent already. The request stays open, so that a repetition gets the error with its status.
             if is_streamed:
                 self._send_chunk(api.last_events(outcome), is_last=True)
             return
@@ -293,7 +294,7 @@ class _Handler(LimitedHandler):
         self.wfile.write(b"%x\r\n%s\r\n%s" % (len(content), content, b"0\r\n\r\n" if is_last else b""))
 
 
-def _size(text: str, base: int, most: int) -> int:
+def _stated_size(text: str, base: int, max_size: int) -> int:
     """The size of a body or of a chunk, as its client states it."""
     try:
         size = int(text, base)
@@ -301,7 +302,7 @@ def _size(text: str, base: int, most: int) -> int:
         size = -1
     if size < 0:
         raise Fault(HTTPStatus.LENGTH_REQUIRED, "the request does not state its length")
-    if size > most:
+    if size > max_size:
         raise Fault(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, f"a request may have {MAX_BODY_BYTES // 1024**2} MB at most")
     return size
 

@@ -13,7 +13,7 @@ from halo_forge.models.messages import Prompt, Reply, Tool, ToolCall
 from halo_forge.models.wire.served.base import Incoming
 from halo_forge.solvers.episodes.workspaces import LocalWorkspaces
 from halo_forge.solvers.program.bridge import CHARACTERS_PER_TOKEN
-from halo_forge.solvers.program.controller import EpisodeController, Rules
+from halo_forge.solvers.program.controller import EpisodeController, EpisodeRules
 from halo_forge.solvers.program.definition import ProgramSettings
 from halo_forge.solvers.program.installation import not_installed
 from halo_forge.solvers.program.launch import VARIABLES, Launcher, shortened
@@ -26,18 +26,18 @@ _PROBLEM = Problem("a test of the agent program", "Write a program that prints i
 _FILE = "solution.py"
 _MAX_REQUESTS = 8
 _MAX_SILENCE_S = 180.0
-_MUCH_OF_THE_CONTEXT = 1 / 3
-_FILLERS = {"string": "test", "boolean": False, "array": [], "object": {}}
+_MUCH_OF_THE_CONTEXT = 1 / 3  # a first request of this size gets a warning
+_DUMMY_ARGUMENTS = {"string": "test", "boolean": False, "array": [], "object": {}}  # by JSON type
 
 
 class _ScriptedModel:
-    """Calls the shell tool once, and ends the episode when the result comes back.
+    """Stands in for the model: it calls the shell tool once, and ends the episode when the result comes back.
 
     Attributes:
         first: the first request that offers the shell tool, or else one that offers tools, or else the largest one.
     """
 
-    def __init__(self, settings: ProgramSettings, rules: Rules) -> None:
+    def __init__(self, settings: ProgramSettings, rules: EpisodeRules) -> None:
         self.nonce = secrets.token_hex(8)
         self.first: Incoming | None = None
         self.result: str | None = None
@@ -59,7 +59,7 @@ class _ScriptedModel:
             return reply
         self.first = request
         self._has_called = True
-        arguments = {**_required(shell), self._settings.shell_argument: f"echo {self.nonce} > {_FILE}"}
+        arguments = {**_dummy_arguments(shell), self._settings.shell_argument: f"echo {self.nonce} > {_FILE}"}
         return replace(reply, text="", tool_calls=(ToolCall("", shell.name, arguments),))
 
 
@@ -74,17 +74,17 @@ def check_program(launcher: Launcher, workspaces: LocalWorkspaces, max_tokens: i
         the program's first request.
 
     Raises:
-        ToolchainError: the program does not work, with its own words; or it sends what the bridge does not know.
+        ToolchainError: the program does not work, with its output; or it sends what the bridge does not know.
     """
     settings = launcher.program.settings
     impatient = structs.replace(settings, max_silence_s=min(settings.max_silence_s, _MAX_SILENCE_S))
-    model = _ScriptedModel(settings, Rules(impatient, _MAX_REQUESTS, launcher.context))
+    model = _ScriptedModel(settings, EpisodeRules(impatient, _MAX_REQUESTS, launcher.context))
     with workspaces.open(_PROBLEM, WORKSPACE, {}, _MAX_SILENCE_S) as shell:
         done = launcher.run(shell.workspace, workspaces.describe(_PROBLEM), max_tokens, model.controller)
         has_written = model.nonce in shell.answer().text
     program, missing = launcher.program, launcher.installation.missing
     if unknown := model.controller.unknown:
-        names = json.dumps([*dict.fromkeys([*settings.ignore, *(one.name for one in unknown)])])
+        names = json.dumps([*dict.fromkeys([*settings.ignore, *(field.name for field in unknown)])])
         raise ToolchainError(
             f"{program.option} sends {', '.join(map(str, unknown))}, which the bridge can't pass on to the model; use "
             f"another version of the program, or add ignore = {names} to its file if the model can do without"
@@ -98,38 +98,38 @@ def check_program(launcher: Launcher, workspaces: LocalWorkspaces, max_tokens: i
 
 def _is_not_found(name: str, done: Execution) -> bool:
     """Whether bash has said that there is no such program."""
-    endings = ("command not found", "not found", "No such file or directory")
-    return any(f": {name}: {ending}".encode() in done.stdout for ending in endings)
+    complaints = ("command not found", "not found", "No such file or directory")
+    return any(f": {name}: {complaint}".encode() in done.stdout for complaint in complaints)
 
 
-def _required(tool: Tool) -> JSONObject:
+def _dummy_arguments(tool: Tool) -> JSONObject:
     """Any values for a tool's required arguments, such as a description of the command."""
     schemas = tool.parameters.get("properties", {})
     kinds = {name: str(schemas.get(name, {}).get("type")) for name in tool.parameters.get("required", ())}
-    return {name: _FILLERS.get(kind, 60_000) for name, kind in kinds.items()}
+    return {name: _DUMMY_ARGUMENTS.get(kind, 60_000) for name, kind in kinds.items()}  # a number may be a timeout in ms
 
 
 def _failure(model: _ScriptedModel, settings: ProgramSettings, done: Execution) -> str:
     printed = _one_line(done.stdout.decode(errors="replace"))
     how = f"exit status {done.exit_code}" if done.killed_by is None else "it had to be stopped"
-    words = f"it printed: {printed}" if printed else "it printed nothing"
+    details = f"it printed: {printed}" if printed else "it printed nothing"
     if model.controller.faults:
-        return f"the bridge refused its request ({model.controller.faults[0]}); {words}"
+        return f"the bridge refused its request ({model.controller.faults[0]}); {details}"
     if model.first is None:
         if "No such file" in printed or "not found" in printed:
-            words += "; the sandbox shows only the programs in its key `needs` and the files in `read`"
+            details += "; the sandbox shows only the programs in its key `needs` and the files in `read`"
             if settings.read:
-                words += ", whose relative paths the command has to start with $HALO_FORGE_PROGRAM_DIR/"
+                details += ", whose relative paths the command has to start with $HALO_FORGE_PROGRAM_DIR/"
             if settings.install is not None:
-                words += f"; to install it: {settings.install}"
-        return f"it sent no valid request to the model ({how}); {words}{_misspelt_variable(settings)}"
+                details += f"; to install it: {settings.install}"
+        return f"it sent no valid request to the model ({how}); {details}{_misspelt_variable(settings)}"
     if model.result is not None:
         return f"a command did not write its file; the model was told: {_one_line(model.result)}"
     names = [tool.name for tool in model.first.tools]
     if settings.shell_tool not in names:
         offered = ", ".join(names) or "none"
         return f"it offers no tool {settings.shell_tool}; set shell_tool to one of its tools ({offered})"
-    return f"it did not run the model's command ({how}); {words}"
+    return f"it did not run the model's command ({how}); {details}"
 
 
 def _misspelt_variable(settings: ProgramSettings) -> str:

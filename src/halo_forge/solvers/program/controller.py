@@ -1,7 +1,7 @@
 """Gets the model's replies for one episode of an agent program, applies the limits, and decides how the episode ends.
 
-An exit status says little: some programs exit with 0 after an error, and others with 1 after their last reply. It
-counts only where the requests leave the ending open.
+The bridge calls `EpisodeController.answer` for each request. The ending is inferred from the requests if possible, and
+only otherwise from the exit status: some programs exit with 0 after an error, and others with 1 after their last reply.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from halo_forge.models.messages import Message, Prompt, Reply, ToolCall
 from halo_forge.models.wire.served.base import ContextFull, Incoming
 from halo_forge.models.wire.served.reading import MAX_UNKNOWN, Fault, Unknown
 from halo_forge.solvers.episodes.recording import has_filled_context
-from halo_forge.solvers.program.bridge import CHARACTERS_PER_TOKEN, Outcome
+from halo_forge.solvers.program.bridge import CHARACTERS_PER_TOKEN, Response
 from halo_forge.solvers.program.definition import ProgramSettings
 from halo_forge.solvers.program.transcript import ProgramTurn, Transcript
 from halo_forge.solvers.program.turns import TurnRules
@@ -27,16 +27,16 @@ from halo_forge.types.episode import Ending, Step
 
 _MAX_BROKEN_CALLS = 3  # in a row
 MAX_STORED_BYTES = 64 * 1024 * 1024  # of an episode's requests, in which each distinct message counts once
-_ASKED_EVERY_S = 0.25  # whether the episode is over
+_POLL_S = 0.25  # how often `is_over` is called
 _SIGNALLED = 128  # a shell's exit status is higher if a signal has ended its command
-_CONTROL = Prompt("", (Message("user", "Reply with OK."),), sampling=SamplingOverrides(max_tokens=16))
+_HEALTH_CHECK = Prompt("", (Message("user", "Reply with OK."),), sampling=SamplingOverrides(max_tokens=16))
 
 AskModel = Callable[[Prompt, int, bool], Reply]
 """Gets the reply to a prompt, given the request's number from 0, and whether it is of the main conversation."""
 
 
 @dataclass(frozen=True, slots=True)
-class Rules:
+class EpisodeRules:
     """What all episodes of a run share.
 
     Attributes:
@@ -59,14 +59,14 @@ class EpisodeController:
         stop: is set when the run stops.
 
     Attributes:
-        refusal: the server's words, if it has refused the main conversation.
+        refusal: the server's message, if it has refused the main conversation.
         unknown: what the requests had that the model did not get, unless the program's file allows that.
         faults: why requests were refused.
     """
 
     def __init__(
         self,
-        rules: Rules,
+        rules: EpisodeRules,
         ask: AskModel,
         task: str = "",
         on_change: Callable[[Transcript], None] = lambda transcript: None,
@@ -83,12 +83,12 @@ class EpisodeController:
         self._lock = threading.Lock()
         self._requests = 0
         self._open: list[ProgramTurn] = []
-        self._clock = RunningClock(_ASKED_EVERY_S)
+        self._clock = RunningClock(_POLL_S)
         self._silent_since: float | None = None  # by that clock
         self._is_context_full = False
         self._end: Ending | BaseException | None = None
 
-    def answer(self, incoming: Incoming) -> Outcome:
+    def answer(self, incoming: Incoming) -> Response:
         """What a request of the program gets. It raises nothing: `ending` does that, in the episode's own thread."""
         try:
             return self._answer(incoming)
@@ -97,7 +97,7 @@ class EpisodeController:
             return None
 
     def note_fault(self, fault: Fault) -> None:
-        """Remember that a request was refused. A full context is the usual course of things."""
+        """Remember that a request was refused. A full context is normal, and is not remembered."""
         with self._lock:
             if not isinstance(fault, ContextFull) and str(fault) not in self.faults and len(self.faults) < MAX_UNKNOWN:
                 self.faults.append(str(fault))
@@ -106,7 +106,7 @@ class EpisodeController:
     def warnings(self) -> tuple[str, ...]:
         """See `halo_forge.types.episode.Episode.warnings`."""
         with self._lock:
-            unknown = (f"the bridge does not know {one}, so the model did not get it" for one in self.unknown)
+            unknown = (f"the bridge does not know {part}, so the model did not get it" for part in self.unknown)
             return (*unknown, *(f"the bridge refused a request: {fault}" for fault in self.faults))
 
     def end(self, how: Ending | BaseException) -> None:
@@ -123,7 +123,7 @@ class EpisodeController:
             if self._silent_since is None:
                 self._silent_since = now
             if not self._open and now - self._silent_since > self._rules.settings.max_silence_s:
-                self._end = self._end or self._seen_ending() or Ending.HUNG
+                self._end = self._end or self._inferred_ending() or Ending.HUNG
             return self._end is not None
 
     def ending(self, done: Execution) -> Ending:
@@ -138,14 +138,14 @@ class EpisodeController:
                 raise self._end
             return self._end
 
-    def _answer(self, incoming: Incoming) -> Outcome:
+    def _answer(self, incoming: Incoming) -> Response:
         with self._lock:
             if self._end is not None:
                 return None
             if self.transcript.stored_bytes > MAX_STORED_BYTES:
                 why = f"the requests of an episode may have {MAX_STORED_BYTES // 1024**2} MB of distinct messages"
                 return Fault(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, why)
-            unknown = (one for one in incoming.unknown if one.name not in self._rules.settings.ignore)
+            unknown = (part for part in incoming.unknown if part.name not in self._rules.settings.ignore)
             self.unknown = list(dict.fromkeys([*self.unknown, *unknown]))[:MAX_UNKNOWN]
             turn = self.transcript.read(incoming)
             self._on_change(self.transcript)
@@ -154,11 +154,11 @@ class EpisodeController:
             return self._reply_without_broken_call(turn, incoming)
         finally:
             with self._lock:
-                self._open = [one for one in self._open if one is not turn]
+                self._open = [other for other in self._open if other is not turn]
                 self._silent_since = None
 
-    def _reply_without_broken_call(self, turn: ProgramTurn, incoming: Incoming) -> Outcome:
-        """No API can pass on a broken call. A server would send an error, after which programs ask again."""
+    def _reply_without_broken_call(self, turn: ProgramTurn, incoming: Incoming) -> Response:
+        """Ask again after a malformed tool call. No API can deliver one, and programs retry a real server's error."""
         for _ in range(_MAX_BROKEN_CALLS):
             if (number := self._admit(turn)) is None:
                 return None
@@ -179,7 +179,7 @@ class EpisodeController:
                     self._end = Ending.FILTERED
                     return None
             if step.format_error is None:
-                return _passed_on(step, reply, incoming)
+                return _reply_for_program(step, reply, incoming)
         self.end(Ending.FORMAT_ERRORS)
         return None
 
@@ -187,15 +187,15 @@ class EpisodeController:
         """The number of the next request to the model; ``None`` if the episode has had its last one."""
         with self._lock:
             if self._requests >= self._rules.max_requests:
-                seen = None if turn.is_main else self._seen_ending()  # a program may ask for a title at its end
-                self._end = self._end or seen or Ending.STEP_LIMIT
+                inferred = None if turn.is_main else self._inferred_ending()  # a program may ask for a title at its end
+                self._end = self._end or inferred or Ending.STEP_LIMIT
             if self._end is not None:
                 return None
             self._requests += 1
             return self._requests - 1
 
     def _reply(self, turn: ProgramTurn, number: int) -> Reply:
-        """The model's reply. It has an error only if the request is the cause, and may come from a model's command.
+        """The model's reply. It has an error only if the server works, and a command of the model may have sent this.
 
         Raises:
             JudgeError: the server has failed.
@@ -205,7 +205,7 @@ class EpisodeController:
         if reply.error is None:
             return reply
         # Otherwise a model could avoid a bad verdict, with a command that sends something on which its server fails.
-        if turn.is_expected or self._ask(_CONTROL, number, False).error is not None:
+        if turn.is_expected or self._ask(_HEALTH_CHECK, number, False).error is not None:
             raise JudgeError(reply.error)
         return self._ask(prompt, number, turn.is_main)
 
@@ -221,8 +221,8 @@ class EpisodeController:
         self._end = Ending.REFUSED
         return None
 
-    def _seen_ending(self) -> Ending | None:
-        """The ending that the requests show, if nothing follows them."""
+    def _inferred_ending(self) -> Ending | None:
+        """The ending that the requests so far imply, if no further one comes."""
         last = self.transcript.last_main_step
         if self._is_context_full:
             return Ending.CONTEXT_FULL
@@ -236,7 +236,7 @@ class EpisodeController:
         if (done.exit_code or 0) <= _SIGNALLED and any(self._was_given_up(turn, done) for turn in self._open):
             return JudgeError("the agent program gave up while the model worked on a reply; raise its timeout")
         has_worked = done.exit_code == 0 and self._requests > 0
-        return self._seen_ending() or (Ending.FINISHED if has_worked else Ending.CRASHED)
+        return self._inferred_ending() or (Ending.FINISHED if has_worked else Ending.CRASHED)
 
     def _was_given_up(self, turn: ProgramTurn, done: Execution) -> bool:
         """Whether the program needed the reply to a request that was open at its exit."""
@@ -247,7 +247,7 @@ class EpisodeController:
         return not (done.exit_code == 0 and has_other_reply)
 
 
-def _passed_on(step: Step, reply: Reply, incoming: Incoming) -> Reply:
+def _reply_for_program(step: Step, reply: Reply, incoming: Incoming) -> Reply:
     """A reply as the program gets it. Programs decide by the token counts when to summarise, so none is left out."""
     calls = tuple(ToolCall(call.id, call.tool_name, call.tool_arguments) for call in step.calls)
     written = len(step.text) + len(step.reasoning or "") + sum(len(call.encoded_arguments) for call in calls)

@@ -1,4 +1,4 @@
-"""Reads the TOML file that defines an agent program (docs/reference/agent-programs.md). Nothing is looked up here."""
+"""Reads the TOML file that defines an agent program (docs/reference/agent-programs.md)."""
 
 from __future__ import annotations
 
@@ -18,8 +18,8 @@ from halo_forge.types.episode import TOOL_ARGUMENT
 
 _SHIPPED = Path(__file__).with_name("shipped")
 _DESCRIPTIVE = ("name", "install", "ignore")  # these keys change nothing in an episode
-_Text = Annotated[str, msgspec.Meta(pattern=r"\A[^\0]*\Z")]
-_Word = Annotated[str, msgspec.Meta(pattern=r"\A[^\0\n]+\Z")]
+_Text = Annotated[str, msgspec.Meta(pattern=r"\A[^\0]*\Z")]  # without NUL
+_Word = Annotated[str, msgspec.Meta(pattern=r"\A[^\0\n]+\Z")]  # not empty, and on one line
 _Variable = Annotated[str, msgspec.Meta(pattern=r"\A[A-Za-z_][A-Za-z0-9_]*\Z")]
 
 
@@ -76,15 +76,15 @@ def shipped_programs() -> list[str]:
     return sorted(path.stem for path in _SHIPPED.glob("*.toml"))
 
 
-def read_program(given: str) -> Program:
+def read_program(name: str) -> Program:
     """The shipped program with this name, or else the one in this file.
 
     Raises:
         UserError: there is no such program, or its file is not valid.
     """
-    option, shipped = f"--agent-program {quote_path(given)}", shipped_programs()
-    path = _SHIPPED / f"{given}.toml" if given in shipped else Path(given)
-    if not os.path.lexists(path) and os.sep not in given and not path.suffix:
+    option, shipped = f"--agent-program {quote_path(name)}", shipped_programs()
+    path = _SHIPPED / f"{name}.toml" if name in shipped else Path(name)
+    if not os.path.lexists(path) and os.sep not in name and not path.suffix:
         raise UserError(f"{option}: there is no such program or file; give a TOML file, or one of {', '.join(shipped)}")
     content = read_toml(str(path), "docs/reference/agent-programs.md")
     settings = _checked({key.replace("-", "_"): value for key, value in content.items()}, option)

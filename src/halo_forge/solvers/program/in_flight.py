@@ -1,7 +1,7 @@
-"""Limits the memory that the open requests of all episodes take in halo-forge's own process, outside the sandbox.
+"""Limits the memory that the open requests of agent programs take in halo-forge's own process, outside the sandbox.
 
-Each episode has some room of its own, so that no other episode can keep its ordinary requests out. Larger requests
-also take from what the whole run shares.
+Each episode has `OWN_BYTES` reserved, so that no other episode can block its ordinary requests. What it needs beyond
+that, up to `EPISODE_BYTES`, comes out of `SHARED_BYTES`. The bridge answers 429 to a request that does not fit.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ class InFlight:
             after = before + amount
             if after > EPISODE_BYTES:
                 raise _too_much("an episode", EPISODE_BYTES)
-            others = (used for one, used in self._by_episode.items() if one is not episode)
+            others = (used for other, used in self._by_episode.items() if other is not episode)
             if sum(max(0, used - OWN_BYTES) for used in (after, *others)) > SHARED_BYTES:
                 raise _too_much("all episodes", SHARED_BYTES)
             self._by_episode[episode] = after
@@ -39,7 +39,7 @@ class InFlight:
 
 
 class Claim:
-    """The bytes of one request."""
+    """The bytes that one request has reserved."""
 
     def __init__(self, in_flight: InFlight, episode: object) -> None:
         self._in_flight = in_flight
@@ -47,17 +47,16 @@ class Claim:
         self._size = 0
 
     def grow_to(self, size: int) -> None:
-        """Make room for `size` bytes. Raises `Fault` if there is none."""
+        """Reserve `size` bytes in all. Raises `Fault` if they don't fit."""
         if size > self._size:
             self._in_flight.change(self._episode, size - self._size)
             self._size = size
 
     def release(self) -> None:
-        """Give the room back."""
         self._in_flight.change(self._episode, -self._size)
         self._size = 0
 
 
-def _too_much(whose: str, most: int) -> Fault:
-    message = f"the open requests of {whose} may have {most // _MB} MB together; try again"
+def _too_much(whose: str, limit: int) -> Fault:
+    message = f"the open requests of {whose} may have {limit // _MB} MB together; try again"
     return Fault(HTTPStatus.TOO_MANY_REQUESTS, message)

@@ -1,6 +1,6 @@
-"""Finds an agent program's files on this machine: what the sandbox has to show of them, and their version.
+"""Finds an agent program's version, and the files of this machine that have to be mounted in the sandbox to run it.
 
-Nothing of the program is run here. As little as possible is shown, because programs keep their logins beside their
+Nothing of the program is run here. As little as possible is mounted, because programs keep their logins next to their
 executables, as in ``~/.codex`` and ``~/.local``.
 """
 
@@ -24,7 +24,7 @@ from halo_forge.solvers.program.definition import Program
 from halo_forge.verifiers.python.interpreter import find_interpreter
 from halo_forge.verifiers.python.shipped import VISIBLE_INSIDE
 
-_FIRST_WORD = re.compile(r"\s*(?:(?:exec|\w+=\S*)\s+)*([\w./+-]+)(?=\s|\Z)")
+_FIRST_WORD = re.compile(r"\s*(?:(?:exec|\w+=\S*)\s+)*([\w./+-]+)(?=\s|\Z)")  # "aider" in "A=1 exec aider --yes"
 _PYTHON = re.compile(r"python[\d.]*")
 _SHEBANG_BYTES = 512
 
@@ -37,7 +37,7 @@ class Installation:
         commands: the arguments that start each program that it needs, by that program's name.
         read_only: what the sandbox has to show.
         version: of the first program that it needs, and of the user's own files that it reads.
-        missing: the first word of the command, if it is not on PATH. It may still be a word of bash.
+        missing: the first word of the command, if it is not on PATH. It may still be a bash builtin or keyword.
     """
 
     commands: Mapping[str, tuple[str, ...]]
@@ -65,15 +65,15 @@ def find_installation(program: Program, secrets: Sequence[str] = ()) -> Installa
     Raises:
         ToolchainError: something is missing, or the sandbox would have to show too much.
     """
-    found = {name: _executable(path, program) for name, path in _needed(program)}
-    read = [_to_read(name, program) for name in program.settings.read]
-    paths = [*(path for one in found.values() for path in one.read_only), *read]
+    executables = {name: _executable(path, program) for name, path in _needed(program)}
+    readable = [_to_read(name, program) for name in program.settings.read]
+    paths = [*(path for executable in executables.values() for path in executable.read_only), *readable]
     for path in paths:
         _refuse_secrets(path, program, secrets)
-    versions = [_version(one) for one in list(found.values())[:1]]
-    if files := [path for path in read if path.is_file()]:
+    versions = [_version(executable) for executable in list(executables.values())[:1]]
+    if files := [path for path in readable if path.is_file()]:
         versions.append(_digest(files))
-    commands = {name: one.argv for name, one in found.items() if os.sep not in name}
+    commands = {name: executable.argv for name, executable in executables.items() if os.sep not in name}
     first = _first_program(program)
     missing = first if first is not None and shutil.which(first) is None else None
     return Installation(commands, tuple(dict.fromkeys(paths)), ", ".join(versions) or None, missing)
@@ -98,15 +98,15 @@ def _needed(program: Program) -> Iterator[tuple[str, Path]]:
     settings = program.settings
     if settings.needs is None:
         name = _first_program(program) or ""
-        found = shutil.which(name)
-        # If there is none, it may be a word of bash. The check before the run finds out.
-        if found is not None and Path(found).resolve().parent != VISIBLE_INSIDE / "bin":
-            yield name, Path(os.path.abspath(found))
+        path = shutil.which(name)
+        # If there is none, it may be a bash builtin or keyword. The check before the run finds out.
+        if path is not None and Path(path).resolve().parent != VISIBLE_INSIDE / "bin":
+            yield name, Path(os.path.abspath(path))
         return
     for name in settings.needs:
-        if (found := shutil.which(name)) is None:
+        if (path := shutil.which(name)) is None:
             raise not_installed(program, name)
-        yield name, Path(os.path.abspath(found))
+        yield name, Path(os.path.abspath(path))
 
 
 def _executable(path: Path, program: Program) -> _Executable:
@@ -125,7 +125,7 @@ def _executable(path: Path, program: Program) -> _Executable:
         python = find_interpreter(runtime, f"the Python of {quote_path(str(path))}")
     except ToolchainError as error:
         raise ToolchainError(f"{program.option}: {error}") from None
-    own = (one for one in shown if not any(map(one.is_relative_to, python.read_only)))
+    own = (mount for mount in shown if not any(map(mount.is_relative_to, python.read_only)))
     # -E and -s: the task's PYTHONPATH is for the model's commands.
     argv = (str(python.executable), "-E", "-s", str(file))
     return _Executable(file, argv, (*python.read_only, *own), python.directories)
@@ -143,17 +143,17 @@ def _interpreter(file: Path, program: Program) -> list[str]:
     # If the path of an environment's Python is long, installers name it on the second line of a shell script.
     if b"python" in start and (file.parent.parent / "pyvenv.cfg").is_file():
         return [str(file.parent / "python")]
-    words = os.fsdecode(start[2:].partition(b"\n")[0]).split()
-    if words and Path(words[0]).name == "env":
-        words = [word for word in words[1:] if word != "-S"]
-    if not words or (runtime := shutil.which(words[0])) is None:
-        missing = f"{quote_path(str(file))} is run by {shlex.join(words)}, which is not installed"
+    shebang = os.fsdecode(start[2:].partition(b"\n")[0]).split()
+    if shebang and Path(shebang[0]).name == "env":
+        shebang = [argument for argument in shebang[1:] if argument != "-S"]
+    if not shebang or (runtime := shutil.which(shebang[0])) is None:
+        missing = f"{quote_path(str(file))} is run by {shlex.join(shebang)}, which is not installed"
         raise ToolchainError(f"{program.option}: {missing}; install it")
-    return [os.path.abspath(runtime), *words[1:]]
+    return [os.path.abspath(runtime), *shebang[1:]]
 
 
 def _files_of(file: Path) -> tuple[Path, ...]:
-    """What an executable needs beside the system's files: npm's packages, a conda environment, or only itself."""
+    """What an executable needs besides the system's files: npm's packages, a conda environment, or only itself."""
     if file.is_relative_to(VISIBLE_INSIDE):
         return ()
     if modules := [parent for parent in file.parents if parent.name == "node_modules"]:

@@ -1,7 +1,8 @@
-"""Infers which of a program's requests belong to its main conversation. No API says so.
+"""Infers which requests of an agent program belong to its main conversation. No API says so.
 
-The evidence is which of the model's earlier replies a request has. A label affects how a step is shown, whether it is
-learned, its cache slot and the episode's ending. It never affects what the model gets, or what is stored of that.
+A program also sends side requests: for a title, for a summary, or for a subagent. They are recognised by which of the
+model's earlier replies they contain. `transcript` stores the label as `Step.aside`. It affects how a step is shown,
+whether it is trained on, its cache slot and the episode's ending, but never what the model gets.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ from halo_forge.models.wire.served.base import Incoming
 from halo_forge.types.episode import SideStepKind, Step
 
 # A summary is recognised by one of its last lines, because programs cut and reword its start.
-_SUMMARY_LINES, _TELLING_CHARACTERS = 20, 20
+_SUMMARY_LINES, _MIN_DISTINCTIVE_CHARACTERS = 20, 20
 
 
 class MainConversation:
@@ -23,11 +24,11 @@ class MainConversation:
         self.first = first
         self._task = task.strip()
         self._steps = steps
-        self._history: set[int] = set()  # the replies that its next request should have
+        self._history: set[int] = set()  # numbers of the steps that its next request should contain
 
     @property
     def last_step(self) -> Step | None:
-        """Its latest step."""
+        """The latest step of the main conversation."""
         return next((step for step in reversed(self._steps) if step.aside is None), None)
 
     @property
@@ -36,31 +37,31 @@ class MainConversation:
         return (last := self.last_step) is not None and any(call.output is None for call in last.calls)
 
     def add_reply(self, number: int) -> None:
-        """Note a step of it that has calls."""
+        """Note that the step with this number is of the main conversation, and has tool calls."""
         self._history.add(number)
 
-    def add_request(self, known: Sequence[int]) -> None:
-        """Note a request of it that has the replies with the numbers `known`."""
-        self._history = {number for number in known if self._steps[number].aside is None}
+    def add_request(self, contained: Sequence[int]) -> None:
+        """Note a request of the main conversation. `contained` has the numbers of the steps whose replies are in it."""
+        self._history = {number for number in contained if self._steps[number].aside is None}
 
-    def summaries_in(self, incoming: Incoming, known: Sequence[int]) -> list[int]:
-        """The latest replies that a request has in place of the earlier turns. It then continues the conversation."""
-        if self._history <= set(known) or not self._has_all_tools(incoming):
+    def summaries_in(self, incoming: Incoming, contained: Sequence[int]) -> list[int]:
+        """The numbers of the steps that a request quotes in place of the earlier turns, after compacting them."""
+        if self._history <= set(contained) or not self._has_all_tools(incoming):
             return []
-        told = text_of(incoming.messages, "user", "assistant")
+        request_text = text_of(incoming.messages, "user", "assistant")
         later = range(max(self._history) + 1, len(self._steps))
-        quoted = [number for number in later if _is_quoted(self._steps[number], told)]
+        quoted = [number for number in later if _is_quoted(self._steps[number], request_text)]
         if self.first.tools:
             return quoted
         # Without tools, every reply is quoted, and a program may just have dropped the oldest ones.
         return [number for number in quoted if self._steps[number].aside is not None]
 
-    def is_continued_by(self, incoming: Incoming, known: Sequence[int]) -> bool:
-        """Whether a request without a summary belongs to it, given that it has the replies with the numbers `known`."""
+    def is_continued_by(self, incoming: Incoming, contained: Sequence[int]) -> bool:
+        """Whether a request without a summary is of the main conversation. For `contained`, see `add_request`."""
         if bool(incoming.tools) != bool(self.first.tools):
             return False
-        if known:
-            return self._steps[known[-1]].aside is not SideStepKind.SIDE
+        if contained:
+            return self._steps[contained[-1]].aside is not SideStepKind.SIDE
         if self._is_delegated(incoming):
             return False
         # Without tools, a program may send each question on its own.
@@ -70,7 +71,7 @@ class MainConversation:
         return self._has_all_tools(incoming) and self._starts_again(incoming)
 
     def _has_all_tools(self, incoming: Incoming) -> bool:
-        """A subagent usually has fewer."""
+        """Whether a request offers all tools of the first one. A subagent usually has fewer."""
         return {tool.name for tool in incoming.tools} >= {tool.name for tool in self.first.tools}
 
     def _starts_again(self, incoming: Incoming) -> bool:
@@ -81,15 +82,15 @@ class MainConversation:
         return bool(self.first.tools) and has_task and not self.is_running_a_call
 
     def _is_delegated(self, incoming: Incoming) -> bool:
-        """Whether the last message has what the model gave to a tool other than the shell, as a subagent's task has."""
-        asked = incoming.messages[-1].content
+        """Whether this looks like a subagent's task: the last message quotes an argument of a call of the model."""
+        last_message = incoming.messages[-1].content
         opening = text_of(self.first.messages, "system", "user")
-        return any(text in asked and text not in opening for text in self._texts_in_calls())
+        return any(text in last_message and text not in opening for text in self._texts_in_calls())
 
     def _texts_in_calls(self) -> Iterator[str]:
         calls = (call for number in self._history for call in self._steps[number].calls if not call.is_command)
         texts = (value.strip() for call in calls for value in call.tool_arguments.values() if isinstance(value, str))
-        return (text for text in texts if len(text) >= _TELLING_CHARACTERS and " " in text)
+        return (text for text in texts if len(text) >= _MIN_DISTINCTIVE_CHARACTERS and " " in text)
 
 
 def text_of(messages: Sequence[Message], *roles: str) -> str:
@@ -98,8 +99,8 @@ def text_of(messages: Sequence[Message], *roles: str) -> str:
 
 
 def _is_quoted(step: Step, text: str) -> bool:
-    said = step.text.strip()
-    if step.calls or not said:
+    reply = step.text.strip()
+    if step.calls or not reply:
         return False
-    lines = [line for line in map(str.strip, said.splitlines()) if len(line) >= _TELLING_CHARACTERS]
-    return any(line in text for line in (said, *lines[-_SUMMARY_LINES:]))
+    lines = [line for line in map(str.strip, reply.splitlines()) if len(line) >= _MIN_DISTINCTIVE_CHARACTERS]
+    return any(line in text for line in (reply, *lines[-_SUMMARY_LINES:]))

@@ -29,21 +29,17 @@ VARIABLES = (
 _FOLDER = f"{WORKDIR}/.halo-forge"
 _START = f"exec {_FOLDER}/relay -I -S {_FOLDER}/relay.py {_FOLDER}"
 _MEMORY_MB, _PROCESSES = 2048, 256  # for the program itself, on top of what the task allows
-_ASSUMED_CONTEXT = 128_000
+_ASSUMED_CONTEXT = 128_000  # tokens, if the model's server does not say
 _SHOWN_CHARACTERS = 600
 
 
 @dataclass(frozen=True, slots=True)
 class Launcher:
-    """Starts one program for each episode of a run.
-
-    Attributes:
-        context: the model's; ``None`` if its server does not say.
-    """
+    """Starts the agent program once for each episode of a run."""
 
     program: Program
     installation: Installation
-    context: int | None
+    context: int | None  # the model's, in tokens; `None` if its server does not say
     in_flight: InFlight = field(default_factory=InFlight)
 
     def run(self, workspace: Workspace, description: str, max_tokens: int, controller: EpisodeController) -> Execution:
@@ -68,7 +64,7 @@ class Launcher:
 
     def _write_files(self, workspace: Workspace, token: str, max_tokens: int) -> None:
         settings = self.program.settings
-        given = {
+        variables = {
             # The token is in a file, because other users can read the variables in a sandbox's command line.
             "OPENAI_API_KEY": token,
             "ANTHROPIC_API_KEY": token,
@@ -76,7 +72,7 @@ class Launcher:
             "HALO_FORGE_MAX_TOKENS": str(max_tokens),
             "HALO_FORGE_PROGRAM_DIR": str(self.program.folder),
         }
-        launch = {"command": settings.command, "given": given, "env": settings.env, "files": settings.files}
+        launch = {"command": settings.command, "given": variables, "env": settings.env, "files": settings.files}
         workspace.write(f"{_FOLDER}/{relay.LAUNCH}", json.dumps(launch))
         workspace.write(f"{_FOLDER}/relay.py", Path(relay.__file__).read_bytes())
         workspace.write(f"{_FOLDER}/relay", File(b"", link=str(own_interpreter().executable)))
@@ -87,5 +83,5 @@ class Launcher:
 
 def shortened(output: str) -> str:
     """The start and the end of what a program has printed."""
-    words, half = output.strip(), _SHOWN_CHARACTERS // 2
-    return words if len(words) <= _SHOWN_CHARACTERS else f"{words[:half]} … {words[-half:]}"
+    text, half = output.strip(), _SHOWN_CHARACTERS // 2
+    return text if len(text) <= _SHOWN_CHARACTERS else f"{text[:half]} … {text[-half:]}"

@@ -17,8 +17,8 @@ from contextlib import suppress
 from pathlib import Path
 
 SOCKET, LAUNCH, TASK, PROGRAMS = "socket", "launch.json", "task.txt", "bin"
-VARIABLE = re.compile(r"\$\{(\w+)\}")
-_MAX_ADDRESS_BYTES = 100
+VARIABLE = re.compile(r"\$\{(\w+)\}")  # ${NAME}
+_MAX_ADDRESS_BYTES = 100  # the path of a Unix socket is limited to 107
 _CHUNK_BYTES = 256 * 1024
 _SIGNALLED = 128  # as a shell reports a signal
 
@@ -44,7 +44,7 @@ def main(folder: Path) -> int:
 
 
 def _expanded(text: str, env: dict[str, str]) -> str:
-    return VARIABLE.sub(lambda found: env.get(found[1], found[0]), text)
+    return VARIABLE.sub(lambda match: env.get(match[1], match[0]), text)
 
 
 def _accept(server: socket.socket, folder: Path) -> None:

@@ -1,7 +1,8 @@
-"""Puts back into the model's earlier replies what its server wants to see again, such as signed thinking.
+"""Restores the server's own fields (`Message.echo`), such as signed thinking, in the history that a program sends.
 
-A program gets only the plain thinking. Claude's signatures cover the system prompt, the tools and all earlier messages.
-So signed thinking goes back only while all that comes before it is as it was when the model wrote it.
+An agent program gets only the plain thinking, but the model's server wants its signed form back. Claude's signatures
+cover the system prompt, the tools and all earlier messages. So signed thinking is restored only if everything before it
+is unchanged, which a running SHA-256 of the request shows.
 """
 
 from __future__ import annotations
@@ -18,52 +19,53 @@ from halo_forge.types.episode import Step
 
 
 @dataclass(frozen=True, slots=True)
-class _Reply:
+class _StoredReply:
     """A step, and the digest of the request that it answers."""
 
     step: Step
-    after: bytes
+    request_digest: bytes
 
 
-class Echoes:
-    """Knows the replies of one episode."""
+class EchoStore:
+    """Keeps the replies of one episode, by the ids of their calls or else by their text."""
 
     def __init__(self) -> None:
-        self._replies: dict[tuple[str, str], list[_Reply]] = {}
+        self._replies: dict[tuple[str, str], list[_StoredReply]] = {}
 
-    def add(self, step: Step, after: bytes) -> None:
-        """Remember the reply to the request for which `restored` has returned the digest `after`."""
+    def add(self, step: Step, request_digest: bytes) -> None:
+        """Remember a reply. `request_digest` is what `restored` has returned for its request."""
         keys = [("call", call.id) for call in step.calls] or [("text", step.text.strip())]
-        reply = _Reply(step, after)
+        reply = _StoredReply(step, request_digest)
         for key in keys:
             self._replies.setdefault(key, []).append(reply)
 
     def restored(self, messages: Sequence[Message], tools: Sequence[Tool]) -> tuple[tuple[Message, ...], bytes]:
         """The messages with their echoes, and a digest of the whole request."""
-        so_far = hashlib.sha256(json.dumps([tool.as_dict() for tool in tools]).encode())
+        prefix_hash = hashlib.sha256(json.dumps([tool.as_dict() for tool in tools]).encode())
         used: set[int] = set()  # a server refuses an echo that it gets twice
         result = []
         for message in messages:
             sent = message
-            if message.role == "assistant" and (reply := self._find(message, so_far.digest(), used)) is not None:
+            if message.role == "assistant" and (reply := self._find(message, prefix_hash.digest(), used)) is not None:
                 used.add(id(reply))
-                sent = _with_echo(message, reply.step, is_in_place=reply.after == so_far.digest())
-            so_far.update(json.dumps(message_fields(sent)).encode())
+                sent = _with_echo(message, reply.step, has_same_prefix=reply.request_digest == prefix_hash.digest())
+            prefix_hash.update(json.dumps(message_fields(sent)).encode())
             result.append(sent)
-        return tuple(result), so_far.digest()
+        return tuple(result), prefix_hash.digest()
 
-    def _find(self, message: Message, after: bytes, used: set[int]) -> _Reply | None:
+    def _find(self, message: Message, request_digest: bytes, used: set[int]) -> _StoredReply | None:
+        """The stored reply that an assistant message repeats. One that had the same messages before it is preferred."""
         key = ("call", message.tool_calls[0].id) if message.tool_calls else ("text", message.content.strip())
         unused = [reply for reply in self._replies.get(key, ()) if id(reply) not in used]
-        return max(unused, key=lambda reply: reply.after == after, default=None)
+        return max(unused, key=lambda reply: reply.request_digest == request_digest, default=None)
 
 
-def _with_echo(message: Message, step: Step, *, is_in_place: bool) -> Message:
-    of_calls = {call.id: call.echo for call in step.calls}
-    calls = tuple(replace(call, echo=of_calls.get(call.id)) for call in message.tool_calls)
+def _with_echo(message: Message, step: Step, *, has_same_prefix: bool) -> Message:
+    call_echoes = {call.id: call.echo for call in step.calls}
+    calls = tuple(replace(call, echo=call_echoes.get(call.id)) for call in message.tool_calls)
     echo = step.echo or {}
     if step.reasoning and message.echo is None and all(isinstance(value, str) for value in echo.values()):
         echo = {}  # the program has dropped the thinking, and the server does not need it
     if message.content.strip() != step.text.strip():
         echo = without_text(echo)
-    return replace(message, tool_calls=calls, echo=(echo if is_in_place else without_signed_thinking(echo)) or None)
+    return replace(message, tool_calls=calls, echo=(echo if has_same_prefix else without_signed_thinking(echo)) or None)

@@ -15,12 +15,12 @@ from halo_forge.models.wire.served.base import Incoming
 from halo_forge.solvers.base import AgentSettings, SolverSession
 from halo_forge.solvers.conversation import BASH
 from halo_forge.solvers.episodes import probe
-from halo_forge.solvers.episodes.parallel import Ask, Lanes
+from halo_forge.solvers.episodes.parallel import Ask, ParallelEpisodes
 from halo_forge.solvers.episodes.recording import sample_of, step_seed
 from halo_forge.solvers.episodes.watching import watching_cache
 from halo_forge.solvers.episodes.workspaces import LocalWorkspaces
 from halo_forge.solvers.program.check import WORKSPACE, check_program, context_warning
-from halo_forge.solvers.program.controller import EpisodeController, Rules
+from halo_forge.solvers.program.controller import EpisodeController, EpisodeRules
 from halo_forge.solvers.program.definition import Program
 from halo_forge.solvers.program.installation import Installation
 from halo_forge.solvers.program.launch import Launcher, shortened
@@ -34,6 +34,7 @@ _log = logging.getLogger(__name__)
 
 _OWN_COMMAND_S = 60.0  # no command but the program is run
 _QUESTION, _ANSWER = Message("user", "Reply with OK."), Message("assistant", "OK")
+# A server that insists on alternating roles refuses these.
 _IRREGULAR_TURNS = (_ANSWER, _QUESTION, _ANSWER, _ANSWER, _QUESTION, _QUESTION)
 _MAX_WARNINGS = 20  # of a run; its episodes store theirs anyway
 _LIMITS = {
@@ -72,7 +73,7 @@ class ProgramSolver:
             _log.warning("%s", warning)
         assert self.agent.max_steps is not None
         turns = self._check_server(engine, first, session.cancel)
-        rules = Rules(self.program.settings, self.agent.max_steps, launcher.context, turns)
+        rules = EpisodeRules(self.program.settings, self.agent.max_steps, launcher.context, turns)
 
         slots, lanes = capabilities(engine).lanes, session.lanes
         # Side conversations get slots of their own if there are enough, so that the main ones stay in the cache.
@@ -80,10 +81,10 @@ class ProgramSolver:
         store = session.store
         is_new_run = not (store.judged_keys or store.waiting_keys)
         on_reply = watching_cache(engine, session.on_step, has_prices=session.has_prices)
-        # Steps are stored only for those who watch. A program can't be resumed, so an unfinished episode starts again.
+        # Steps are stored only for live viewers. A program can't be resumed, so an unfinished episode starts again.
         with contextlib.closing(StepLog(store.files.steps, lambda key: True)) as log:
             player = _Player(launcher, rules, engine.settings, workspaces, log, side_offset, session.on_episode)
-            yield Lanes(engine, player.play, lanes, on_reply, is_new_run=is_new_run, stop=player.stop)
+            yield ParallelEpisodes(engine, player.play, lanes, on_reply, is_new_run=is_new_run, stop=player.stop)
 
     def _check_server(self, engine: Engine, first: Incoming, cancel: threading.Event) -> TurnRules:
         """Raise `ModelError` unless the engine takes the program's own tools. Returns the turns that it demands."""
@@ -112,7 +113,7 @@ class _Player:
     """Plays the episodes of a run."""
 
     launcher: Launcher
-    rules: Rules
+    rules: EpisodeRules
     settings: SamplingSettings
     workspaces: LocalWorkspaces
     log: StepLog
@@ -127,9 +128,9 @@ class _Player:
         seed = sample_seed(self.settings.seed, problem, index)
 
         def ask_model(prompt: Prompt, number: int, is_main: bool) -> Reply:
-            own_lane = lane if is_main else lane + self.side_offset
-            own = replace(prompt, id=problem.id, seed=step_seed(seed, number), sampling=problem.sampling, lane=own_lane)
-            return ask(Request(own, index))
+            slot = lane if is_main else lane + self.side_offset
+            seeded = replace(prompt, id=problem.id, seed=step_seed(seed, number), sampling=problem.sampling, lane=slot)
+            return ask(Request(seeded, index))
 
         def record(transcript: Transcript) -> None:
             for number in transcript.take_changes():
@@ -149,7 +150,7 @@ class _Player:
             controller.end(error)
             unfinished = sample_of(problem, index, seed, self._episode(controller), Answer("", SampleForm.PATCH))
             return replace(unfinished, finish_reason=FinishReason.ERROR, error=str(error))
-        episode = replace(self._episode(controller), ending=ending, last_words=_last_words(ending, done))
+        episode = replace(self._episode(controller), ending=ending, last_words=_failure_output(ending, done))
         return replace(sample_of(problem, index, seed, episode, answer), refusal=controller.refusal)
 
     def _episode(self, controller: EpisodeController) -> Episode:
@@ -163,7 +164,8 @@ class _Player:
         return replace(controller.transcript.episode(), warnings=warnings)
 
 
-def _last_words(ending: Ending, done: Execution) -> str | None:
+def _failure_output(ending: Ending, done: Execution) -> str | None:
+    """How a program that failed has ended, and what it printed; ``None`` if it did not fail."""
     has_failed = done.killed_by is None and done.exit_code != 0
     if not has_failed and ending not in (Ending.CRASHED, Ending.HUNG):
         return None

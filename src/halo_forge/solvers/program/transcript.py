@@ -1,6 +1,8 @@
-"""Builds an episode's steps from the requests of a program and the model's replies. It is for one thread at a time.
+"""Builds an episode's steps from the requests of an agent program and the model's replies. Not thread-safe.
 
-Each step stores the request exactly as the model got it. Its `aside` and `told` are derived from that, for readers.
+The controller calls `Transcript.read` with each request, and `Transcript.add` with its reply. A step stores the request
+exactly as the model got it. Two fields are derived for human readers: `Step.aside` marks a request that is not of the
+main conversation, and `Step.told` has the text that the program has added since the last request.
 """
 
 from __future__ import annotations
@@ -16,7 +18,7 @@ from halo_forge.models.wire.served.base import Incoming
 from halo_forge.solvers.episodes.recording import plain_step, rejected_calls_of
 from halo_forge.solvers.program.definition import ProgramSettings
 from halo_forge.solvers.program.labels import MainConversation, text_of
-from halo_forge.solvers.program.signed_thinking import Echoes
+from halo_forge.solvers.program.signed_thinking import EchoStore
 from halo_forge.solvers.program.turns import TurnRules
 from halo_forge.solvers.stored_requests import RequestWriter, SentRequest, new_texts
 from halo_forge.types import FinishReason
@@ -37,7 +39,7 @@ class ProgramTurn:
 
     Attributes:
         sent, stop: what the model gets.
-        digest: see `Echoes.restored`.
+        digest: see `EchoStore.restored`.
         is_opening: whether it has started the main conversation.
         is_expected: whether the main conversation needs it now. Any other request may come from a model's command.
         earlier_steps: how many steps the episode had when the request came.
@@ -53,28 +55,23 @@ class ProgramTurn:
 
 
 class Transcript:
-    """The steps of one episode, in the order of the replies.
-
-    Attributes:
-        stored_bytes: about how much memory the stored requests take.
-    """
+    """The steps of one episode, in the order of the replies."""
 
     def __init__(self, settings: ProgramSettings, rules: TurnRules, task: str) -> None:
         self.steps: list[Step] = []
-        self.stored_bytes = 0
+        self.stored_bytes = 0  # about how much memory the stored requests take
         self._settings = settings
         self._rules = rules
         self._task = task
         self._main: MainConversation | None = None
         self._writer = RequestWriter()
-        self._echoes = Echoes()
-        self._by_call: dict[str, int] = {}
-        self._by_text: dict[str, int] = {}
+        self._echoes = EchoStore()
+        self._by_call: dict[str, int] = {}  # the number of a step, by the id of each of its calls
+        self._by_text: dict[str, int] = {}  # the same for a step without calls, by its text
         self._first_changed = 0
 
     @property
     def last_main_step(self) -> Step | None:
-        """The latest step of the main conversation."""
         return None if self._main is None else self._main.last_step
 
     @property
@@ -83,7 +80,6 @@ class Transcript:
         return self._main is not None and bool(self._main.first.tools)
 
     def episode(self) -> Episode:
-        """The episode so far."""
         tools = [] if self._main is None else [tool.as_dict() for tool in self._main.first.tools]
         return Episode(AgentFormat.TOOLS, self._system, self._task, tuple(self.steps), tools=tools)
 
@@ -101,12 +97,12 @@ class Transcript:
         is_opening = self._main is None or (bool(incoming.tools) and not self.has_tools)
         if is_opening:
             self._start(incoming)
-        is_main = is_opening or self._follow(incoming)
+        is_main = is_opening or self._continues_main(incoming)
         is_expected = is_main and self._needs_reply()
         messages, digest = self._echoes.restored(self._rules.applied_to(incoming.messages), incoming.tools)
         # Stop sequences belong to a program's format, and could cut a tool call.
         stops = () if incoming.tools else incoming.stop[:_MAX_STOPS]
-        stop = tuple(one for one in stops if 0 < len(one) <= _MAX_STOP_CHARACTERS)
+        stop = tuple(text for text in stops if 0 < len(text) <= _MAX_STOP_CHARACTERS)
         sent = SentRequest(messages, incoming.tools)
         return ProgramTurn(sent, stop, digest, is_main, is_opening, is_expected, len(self.steps))
 
@@ -146,16 +142,16 @@ class Transcript:
             self._change(number, replace(step, aside=SideStepKind.SIDE, told=told))
         self._main = MainConversation(incoming, self._task, self.steps)
 
-    def _follow(self, incoming: Incoming) -> bool:
+    def _continues_main(self, incoming: Incoming) -> bool:
         """Whether a request continues the main conversation. The summaries that it has are marked."""
         assert self._main is not None
-        known = [number for number in map(self._number_of, incoming.messages) if number is not None]
-        summaries = self._main.summaries_in(incoming, known)
+        contained = [number for number in map(self._number_of, incoming.messages) if number is not None]
+        summaries = self._main.summaries_in(incoming, contained)
         for number in summaries:
             self._change(number, replace(self.steps[number], aside=SideStepKind.SUMMARY))
-        is_main = bool(summaries) or self._main.is_continued_by(incoming, known)
+        is_main = bool(summaries) or self._main.is_continued_by(incoming, contained)
         if is_main:
-            self._main.add_request(known)
+            self._main.add_request(contained)
         return is_main
 
     def _needs_reply(self) -> bool:
@@ -164,7 +160,9 @@ class Transcript:
         last = self._main.last_step
         if last is None or not self.has_tools:
             return True
-        return not self._main.is_running_a_call if last.calls else last.is_cut or last.is_dropped
+        if last.calls:
+            return not self._main.is_running_a_call
+        return last.is_cut or last.is_dropped
 
     def _number_of(self, message: Message) -> int | None:
         """The step whose reply a message is."""
@@ -186,18 +184,20 @@ class Transcript:
             new = {at: message.content for at, message in enumerate(sent.messages) if message.role != "system"}
         else:
             new = new_texts(request)
-        told = "\n\n".join(filter(None, self._words_of_program(sent.messages, new)))
-        return None if is_opening and told.strip() == self._task.strip() else told[:_MAX_CHARACTERS] or None
+        added = "\n\n".join(filter(None, self._texts_from_program(sent.messages, new)))
+        if is_opening and added.strip() == self._task.strip():
+            return None
+        return added[:_MAX_CHARACTERS] or None
 
-    def _words_of_program(self, messages: tuple[Message, ...], new: dict[int, str]) -> Iterator[str]:
+    def _texts_from_program(self, messages: tuple[Message, ...], new: dict[int, str]) -> Iterator[str]:
         """What is new in the messages, and what is repeated after the model's last reply."""
-        own = {at for at, message in enumerate(messages) if self._is_own_reply(message)}
-        last_own = max(own, default=len(messages))
+        replies = {position for position, message in enumerate(messages) if self._is_own_reply(message)}
+        last_reply = max(replies, default=len(messages))
         for position, message in enumerate(messages):
-            if position in own:
+            if position in replies:
                 continue
             if position not in new:
-                if position > last_own and message.role == "user":
+                if position > last_reply and message.role == "user":
                     is_long = len(message.content) > _REPEATED_CHARACTERS
                     yield message.content[:_REPEATED_CHARACTERS] + ("[…]" if is_long else "")
             elif message.role == "assistant":

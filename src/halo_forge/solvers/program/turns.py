@@ -1,7 +1,7 @@
 """Brings a program's conversation into a form that the model's server accepts. No text is dropped.
 
-Some faults are refused by most servers, and are always repaired. The others are repaired only for a server that has
-refused them in a test before the run, so that every other model gets the turns as the program has made them.
+Most servers refuse empty messages and calls without a result, so those are always repaired. The repairs of `TurnRules`
+are made only for a server that needed them in a test before the run. Other models get the turns unchanged.
 """
 
 from __future__ import annotations
@@ -50,7 +50,7 @@ def _without_empty_turns(messages: Sequence[Message]) -> Iterator[Message]:
 
 
 def _with_results_after_calls(messages: Iterable[Message]) -> Iterator[Message]:
-    """Each call gets one result, before any note. A result whose call was cut from the history becomes a note."""
+    """Each call is followed by one result. Other messages (notes) wait, and a result without a call becomes one."""
     unanswered = Counter[str | None]()
     notes: list[Message] = []
     for message in itertools.chain(messages, [None]):

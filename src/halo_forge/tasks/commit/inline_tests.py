@@ -11,9 +11,10 @@ from collections.abc import Iterator, Mapping
 from halo_forge.types.project import Project
 from halo_forge.verifiers.joining.braces import VALID_RUST
 
+# #[test], #[tokio::test], #[cfg(test)], #[cfg(all(unix, test))]
 _FOR_TESTS = re.compile(r"#\[(?:(?:\w+::)?test\b|cfg\((?:all\(\s*(?:[^()\]]*,\s*)?)?test\b)")
-_ATTRIBUTES = re.compile(r"(?:\s*+#\[(?:[^\[\]]|\[[^\[\]]*+\])*+\])*+")
-_INNER_ATTRIBUTES = re.compile(r"(?:\s*+#!\[[^\]]*+\])*+")
+_ATTRIBUTES = re.compile(r"(?:\s*+#\[(?:[^\[\]]|\[[^\[\]]*+\])*+\])*+")  # any number of #[...]
+_INNER_ATTRIBUTES = re.compile(r"(?:\s*+#!\[[^\]]*+\])*+")  # any number of #![...]
 _MARK = re.compile(r"[{}()\[\];]")
 
 
@@ -49,7 +50,7 @@ def restored(project: Project, changed: Mapping[str, str]) -> dict[str, str]:
 
 
 def _test_items(code: str) -> Iterator[tuple[int, int]]:
-    """The start and the end of each item for tests in masked code. An item starts with the comments before it."""
+    """The start and the end of each test item, with the comments before it. `code` has its literals blanked out."""
     start = depth = 0
     for mark in _MARK.finditer(code):
         if mark[0] != ";":
@@ -66,5 +67,5 @@ def _test_items(code: str) -> Iterator[tuple[int, int]]:
 
 
 def _end_of(pattern: re.Pattern[str], code: str, start: int) -> int:
-    found = pattern.match(code, start)
-    return start if found is None else found.end()
+    match = pattern.match(code, start)
+    return start if match is None else match.end()

@@ -1,7 +1,7 @@
-"""Shows the user's installed dependencies to the commands of a project that was made from a commit.
+"""Mounts the user's installed dependencies in the sandbox, for a task that was made from a commit.
 
-The judge and an agent's workspace get the same view: the packages read-only, and no copy of the project. Where the
-packages are is known only from the user's cache, so that a set cannot choose which directories become visible.
+The judge and an agent's workspace get the same view: the packages are read-only, and copies of the project, which would
+have the solution, are hidden. The paths come only from the user's cache, so that a set cannot choose what is mounted.
 """
 
 from __future__ import annotations
@@ -21,9 +21,9 @@ from halo_forge.tasks.dependencies.installed.base import Packages
 from halo_forge.tasks.dependencies.installed.python import installed_files
 from halo_forge.tasks.dependencies.installed.releases import without_older_releases
 from halo_forge.tasks.dependencies.store import Dependency
-from halo_forge.tasks.function.originals import Originals
+from halo_forge.tasks.function.originals import ProjectCopies
 from halo_forge.tasks.function.origins import CommitOrigin, commit_origin, commit_variables
-from halo_forge.tasks.workspaces import Surroundings, with_tools
+from halo_forge.tasks.workspaces import CommandEnvironment, with_tools
 from halo_forge.types import Execution
 from halo_forge.types.project import Commit, Dependencies, Project, Tree
 from halo_forge.verifiers.base import JudgeContext
@@ -31,39 +31,39 @@ from halo_forge.verifiers.python.interpreter import Interpreter, find_interprete
 from halo_forge.verifiers.registry import all_tools
 
 _UNKNOWN_ORIGIN = CommitOrigin(None, [], {}, {}, "", {})
-_MAY_BE_COMPILED = re.compile(r"\.(?:[ch](?:c|h|pp|xx)?|pyx|px[di]|rs|f|f90|cu)$")
+_MAY_BE_COMPILED = re.compile(r"\.(?:[ch](?:c|h|pp|xx)?|pyx|px[di]|rs|f|f90|cu)$")  # C, Cython, Rust, Fortran, CUDA
 
 
-class CommitSurroundings:
-    """Finds the surroundings of each commit's project once. Safe to use from several threads at once."""
+class CommitEnvironments:
+    """Builds the `CommandEnvironment` of each commit's project once. Safe to use from several threads at once."""
 
     def __init__(self, context: JudgeContext) -> None:
         self._context = context
         self._interpreter = functools.cache(find_interpreter)
         self._installed = functools.cache(installed.installed_packages)
-        self._found: dict[object, Surroundings] = {}
+        self._cache: dict[object, CommandEnvironment] = {}
         self._lock = threading.Lock()
 
-    def of(self, project: Project, dependencies: Sequence[Dependency]) -> Surroundings:
-        """What the commands of a project get, with the build caches `dependencies`."""
+    def of(self, project: Project, dependencies: Sequence[Dependency]) -> CommandEnvironment:
+        """The mounts and variables for the commands of a project. `dependencies` are its prebuilt libraries."""
         commit = commit_of(project)
-        given = (commit.origin, commit.ecosystems, commit.variables)
-        key = (project.tree.digest, tuple(project.reference), project.build, given, tuple(dependencies))
+        installation = (commit.origin, commit.ecosystems, commit.variables)
+        key = (project.tree.digest, tuple(project.reference), project.build, installation, tuple(dependencies))
         with self._lock:
-            if key not in self._found:
-                self._found[key] = self._find(project, dependencies)
-            return self._found[key]
+            if key not in self._cache:
+                self._cache[key] = self._build(project, dependencies)
+            return self._cache[key]
 
-    def for_workspace(self, project: Project, dependencies: Sequence[Dependency], path: str) -> Surroundings:
-        """The surroundings in which an agent can run the tests of its tree at `path`."""
-        surroundings = self.of(project, dependencies)
-        env = {**surroundings.env, "REPORT": f"{WORKDIR}/report"}
+    def for_workspace(self, project: Project, dependencies: Sequence[Dependency], path: str) -> CommandEnvironment:
+        """The environment in which an agent can run the tests of its tree at `path`."""
+        environment = self.of(project, dependencies)
+        env = {**environment.env, "REPORT": f"{WORKDIR}/report"}
         if roots := commit_of(project).roots:
             env["PYTHONPATH"] = ":".join(str(Path(path, root)) for root in roots)
             # Otherwise `uv run` and `poetry run` would make an empty environment, and fail to fill it.
             prefix = str(Path(env["PYTHON"]).parents[1])
             env |= {"VIRTUAL_ENV": prefix, "UV_PROJECT_ENVIRONMENT": prefix, "UV_NO_SYNC": "1"}
-        return replace(surroundings, env=env)
+        return replace(environment, env=env)
 
     def run_tests(self, project: Project, dependencies: Sequence[Dependency], command: Command) -> Execution:
         """Like `run`, with the user's secret variables, whose values are masked in the output and in the reports."""
@@ -73,37 +73,37 @@ class CommitSurroundings:
         return replace(done, stdout=stdout, stderr=stderr, result=result)
 
     def run(self, project: Project, dependencies: Sequence[Dependency], command: Command) -> Execution:
-        """Run a command in the surroundings of a project."""
-        found = self.of(project, dependencies)
-        env = {**found.env, **command.env}
-        return self._context.run(replace(command, read_only=found.read_only, hidden=found.hidden, env=env))
+        """Run a command in the environment of a project."""
+        environment = self.of(project, dependencies)
+        env = {**environment.env, **command.env}
+        return self._context.run(replace(command, read_only=environment.read_only, hidden=environment.hidden, env=env))
 
-    def _find(self, project: Project, dependencies: Sequence[Dependency]) -> Surroundings:
+    def _build(self, project: Project, dependencies: Sequence[Dependency]) -> CommandEnvironment:
         commit = commit_of(project)
         origin = commit_origin(commit.origin) or _UNKNOWN_ORIGIN
         python = self._python(origin)
         packages = [self._packages(name, origin, project.tree) for name in commit.ecosystems]
-        shown = [*all_tools().directories, *(one.directory for one in dependencies)]
-        shown += [directory for one in packages for directory in one.read_only]
-        secret = without_older_releases((path for one in packages for path in one.secret), project)
+        mounted = [*all_tools().directories, *(dependency.directory for dependency in dependencies)]
+        mounted += [directory for ecosystem in packages for directory in ecosystem.read_only]
+        to_hide = without_older_releases((path for ecosystem in packages for path in ecosystem.secret), project)
         if origin.folders:
             # Without a build, a change to Python files is tested with the installed extension, which lacks it.
             compiles = project.build is not None or any(map(_MAY_BE_COMPILED.search, project.reference))
-            secret += installed_files(python.directories, Path(origin.folders[0]), project.tree, compiled=compiles)
-        originals = Originals(python, project.tree, commit.roots, map(Path, origin.folders))
+            to_hide += installed_files(python.directories, Path(origin.folders[0]), project.tree, compiled=compiles)
+        originals = ProjectCopies(python, project.tree, commit.roots, map(Path, origin.folders))
         changed = [path for path in project.reference if path.endswith(".py") and path in project.tree.files]
-        mounts = originals.mounts(changed, shown=shown, secret=secret)
+        mounts = originals.mounts(changed, shown=mounted, secret=to_hide)
 
-        surroundings = with_tools(python, dependencies)
-        env = {**surroundings.env, "CI": "true"}  # or a runner would write a missing snapshot, and pass
-        first = [directory for one in packages for directory in one.path]
-        env["PATH"] = ":".join([*first, env["PATH"]])
-        linking = installed.linking_script(line for one in packages for line in one.linking)
+        environment = with_tools(python, dependencies)
+        env = {**environment.env, "CI": "true"}  # or a runner would write a missing snapshot, and pass
+        first_in_path = [directory for ecosystem in packages for directory in ecosystem.path]
+        env["PATH"] = ":".join([*first_in_path, env["PATH"]])
+        linking = installed.linking_script(line for ecosystem in packages for line in ecosystem.linking)
         variables = _variables(commit)
         secrets = secrets_among(variables, project.tree.files.values())
         env |= {name: value for name, value in variables.items() if name not in secrets}
         visible, hidden = mounts
-        return replace(surroundings, read_only=visible, hidden=hidden, env=env, linking=linking, secrets=secrets)
+        return replace(environment, read_only=visible, hidden=hidden, env=env, linking=linking, secrets=secrets)
 
     def _packages(self, ecosystem: str, origin: CommitOrigin, tree: Tree) -> Packages:
         # The project may have had another name at this commit.
@@ -138,6 +138,5 @@ def setup_project(commit: Commit) -> Project | None:
 
 
 def commit_of(project: Project) -> Commit:
-    """The commit of a project that was made from one."""
     assert project.commit is not None
     return project.commit

@@ -1,4 +1,4 @@
-"""A commit as a task. The workspace has the source and the tests as they were before it."""
+"""A commit as a task. The agent gets the source and the tests as they were before the commit."""
 
 from __future__ import annotations
 
@@ -35,8 +35,8 @@ class CommitTask(ProjectTask):
         project = project_of(problem)
         visible, earlier_tests = visible_files(project), commit_of(project).earlier_tests
         tree = Tree({**visible.files, **earlier_tests.files}, visible.executable | earlier_tests.executable)
-        surroundings = self._verifier.surroundings.for_workspace(project, self._verifier.dependencies(problem), path)
-        return open_tree(self._context, problem, tree, path, surroundings)
+        environment = self._verifier.surroundings.for_workspace(project, self._verifier.dependencies(problem), path)
+        return open_tree(self._context, problem, tree, path, environment)
 
     def dependencies(self, problems: Sequence[Problem]) -> Iterator[Dependency]:
         for problem in problems:

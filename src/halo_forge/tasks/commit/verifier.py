@@ -8,7 +8,7 @@ from functools import partial
 
 from halo_forge.sandbox.base import Command, ResourceLimits
 from halo_forge.tasks.commit import inline_tests
-from halo_forge.tasks.commit.installed_packages import CommitSurroundings, commit_of, setup_project
+from halo_forge.tasks.commit.installed_packages import CommitEnvironments, commit_of, setup_project
 from halo_forge.tasks.dependencies.store import Dependency
 from halo_forge.tasks.function.origins import commit_origin
 from halo_forge.tasks.project.applying import Patched
@@ -22,7 +22,7 @@ from halo_forge.types.project import Project
 from halo_forge.verifiers.base import JudgeContext
 
 _OUTPUT_BYTES = 64 * 1024**2  # the tests of a real project may log megabytes
-_MOST_FLAKY = 5  # tests of one run; if more fail, that is no chance
+_MAX_FLAKY = 5  # if more tests of one run fail, flakiness is not the cause
 
 
 class CommitVerifier(ProjectVerifier):
@@ -32,7 +32,7 @@ class CommitVerifier(ProjectVerifier):
 
     def __init__(self, context: JudgeContext, versions: Mapping[Language, Mapping[str, str]]) -> None:
         super().__init__(context, versions)
-        self.surroundings = CommitSurroundings(context)
+        self.surroundings = CommitEnvironments(context)
 
     def dependencies(self, problem: Problem) -> list[Dependency]:
         """The repository's compiled dependencies, if it has any. Its packages are installed already."""
@@ -55,7 +55,7 @@ class CommitVerifier(ProjectVerifier):
         """
         command = self._command(problem, changed, patched)
         run = self._run(problem, command)
-        if 0 < _newly_failing(project_of(problem), run) <= _MOST_FLAKY:
+        if 0 < _count_regressions(project_of(problem), run) <= _MAX_FLAKY:
             again = self._run(problem, command)
             if _failing(project_of(problem).expected_tests, again) == 0:
                 return again
@@ -84,11 +84,11 @@ class CommitVerifier(ProjectVerifier):
     def _counted_text(self, path: str, text: str) -> str:
         return inline_tests.removed(path, text)
 
-    def _tests_for_answers(self, project: Project, of_reference: TestRun) -> Sequence[TestResult]:
-        return of_reference.tests  # those that a commit adds to its source files are put into every answer
+    def _tests_for_answers(self, project: Project, reference: TestRun) -> Sequence[TestResult]:
+        return reference.tests  # those that a commit adds to its source files are put into every answer
 
-    def _expected(self, project: Project, of_reference: Sequence[TestResult]) -> list[ExpectedTest]:
-        return with_current_names(project.expected_tests, of_reference)
+    def _expected(self, project: Project, reference: Sequence[TestResult]) -> list[ExpectedTest]:
+        return with_current_names(project.expected_tests, reference)
 
     def _advice(self, problem: Problem, cause: str) -> str:
         if commit_origin(commit_of(project_of(problem)).origin) is None:
@@ -96,8 +96,8 @@ class CommitVerifier(ProjectVerifier):
         return "it passed when the task was made, so check what has changed among the installed packages and tools"
 
 
-def _newly_failing(project: Project, run: TestRun) -> int:
-    """How many of the tests to keep fail in a run that passes all tests to fix; 0 for any other run."""
+def _count_regressions(project: Project, run: TestRun) -> int:
+    """How many tests that passed before the commit fail now; 0 unless all tests that the commit fixes pass."""
     to_fix = commit_of(project).tests_to_fix
     if to_fix is None or run.execution.killed_by is not None or _failing(project.expected_tests[:to_fix], run):
         return 0

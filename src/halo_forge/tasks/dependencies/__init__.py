@@ -20,10 +20,10 @@ def packages_of(project: Project) -> list[Dependency]:
         DependencyError: a declaration is invalid, or names something other than a registry's package.
     """
     declared = project.dependencies
-    found = [maven.jar(coordinates) for coordinates in declared.maven]
+    packages = [maven.jar(coordinates) for coordinates in declared.maven]
     if declared.npm is not None:
-        found.append(npm.locked_packages(project.text(declared.npm) or ""))
+        packages.append(npm.locked_packages(project.text(declared.npm) or ""))
     if declared.cargo is not None:
         lock = project.text(declared.cargo.removesuffix(".toml") + ".lock")
-        found += crates.of_manifest(project.text(declared.cargo) or "", lock)
-    return found
+        packages += crates.crates_of(project.text(declared.cargo) or "", lock)
+    return packages

@@ -1,4 +1,4 @@
-"""The crates that a ``Cargo.toml`` names, copied by ``cargo vendor``, which runs none of their code.
+"""Downloads the crates that a project's ``Cargo.toml`` names with ``cargo vendor``, which runs none of their code.
 
 Only names, versions and features are taken from the file. If crates.io can't be reached, Debian's crates are taken.
 """
@@ -31,7 +31,7 @@ _MAX_NAMED = 3  # crates in a name or a message
 _FITTING_VERSIONS = {"CARGO_RESOLVER_INCOMPATIBLE_RUST_VERSIONS": "fallback"}
 
 
-def of_manifest(manifest: str, lock_file: str | None = None) -> list[Dependency]:
+def crates_of(manifest: str, lock_file: str | None = None) -> list[Dependency]:
     """A list with one `Dependency` for all crates of a ``Cargo.toml``, or an empty list if it needs none.
 
     The versions are those of the lock file, if there is one.

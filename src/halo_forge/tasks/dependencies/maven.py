@@ -24,7 +24,7 @@ _DEBIAN_PACKAGES = {
     "org.assertj": "libassertj-core-java",
 }
 _COORDINATE = r"\w[\w.+-]*"
-_COORDINATES = re.compile(
+_COORDINATES = re.compile(  # org.assertj:assertj-core:3.24.2, which may be followed by #CHECKSUM
     rf"({_COORDINATE}):({_COORDINATE}):({_COORDINATE})(?:#([0-9a-f]{{40}}|[0-9a-f]{{64}}))?", re.ASCII
 )
 _JAR = "library.jar"
@@ -32,9 +32,9 @@ _JAR = "library.jar"
 
 def jar(coordinates: str) -> Dependency:
     """The jar ``GROUP:ARTIFACT:VERSION``, which may be followed by ``#`` and its SHA-256 or SHA-1."""
-    if (found := _COORDINATES.fullmatch(coordinates)) is None:
+    if (match := _COORDINATES.fullmatch(coordinates)) is None:
         raise DependencyError(f"{quote(coordinates)} names no jar; write GROUP:ARTIFACT:VERSION, or the same #SHA256")
-    install = partial(_install, found[1], found[2], found[3], found[4])
+    install = partial(_install, match[1], match[2], match[3], match[4])
     return Dependency(coordinates.partition("#")[0], ("maven", coordinates), install, "CLASSPATH", _JAR)
 
 
@@ -44,13 +44,13 @@ def _install(group: str, artifact: str, version: str, checksum: str | None, dire
     try:
         content = download(f"{repository}/{folder}/{version}/{artifact}-{version}.jar")
     except DownloadError as error:
-        found = sorted((_DEBIAN / folder).glob("[0-9]*/*.jar"))
-        if not found:
+        debian_jars = sorted((_DEBIAN / folder).glob("[0-9]*/*.jar"))
+        if not debian_jars:
             package = _DEBIAN_PACKAGES.get(group)
             advice = "" if package is None else f", or take Debian's: apt install {package}"
             raise DependencyError(f"{error}; name a mirror in {MIRROR_VARIABLE}{advice}") from error
-        content = found[-1].read_bytes()
-        version = f"{found[-1].parent.name} from Debian"
+        content = debian_jars[-1].read_bytes()
+        version = f"{debian_jars[-1].parent.name} from Debian"
         remark = str(error)
     else:
         if checksum not in (None, hashlib.sha256(content).hexdigest(), hashlib.sha1(content).hexdigest()):

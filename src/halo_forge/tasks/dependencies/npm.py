@@ -1,4 +1,4 @@
-"""The npm packages of a ``package-lock.json``, installed without running any of their scripts.
+"""Installs the npm packages of a project's ``package-lock.json``, without running any of their scripts.
 
 Only names, versions and checksums are taken from the file. Its URLs are dropped, so that every package comes from
 the registry that the user's npm is set to, and nothing from git or from this machine's files.
@@ -15,8 +15,9 @@ from halo_forge.errors import pluralise, quote
 from halo_forge.tasks.dependencies.store import Dependency, DependencyError, run_client, short_digest
 from halo_forge.types import JSONObject
 
-_NAME = r"(?:@\w[\w.-]*/)?\w[\w.-]*"
-_PATH = re.compile(rf"node_modules/{_NAME}(?:/node_modules/{_NAME})*", re.ASCII)
+_NAME = r"(?:@\w[\w.-]*/)?\w[\w.-]*"  # lodash, @types/node
+_PATH = re.compile(rf"node_modules/{_NAME}(?:/node_modules/{_NAME})*", re.ASCII)  # node_modules/a/node_modules/b
+# "^1.2", ">=1 <3" or "npm:other@1", but no URL, path or archive
 _RANGE = re.compile(rf"(?:npm:{_NAME}@)?(?!\.|.*\.(?:tgz|tar|gz)$)[\w.+*^~<>=| -]*", re.ASCII | re.IGNORECASE)
 _DEPENDENCY_KEYS = ("dependencies", "devDependencies", "optionalDependencies", "peerDependencies")
 _INSTALL = ("npm", "ci", "--ignore-scripts", "--include=dev", "--git=false", "--no-audit", "--no-fund")
@@ -37,8 +38,11 @@ def locked_packages(lock_file: str) -> Dependency:
 
 
 def _checked(path: str, entry: JSONObject) -> JSONObject:
-    ranges = [entry.get("version", ""), *(wanted for key in _DEPENDENCY_KEYS for wanted in entry.get(key, {}).values())]
-    if (other := next((wanted for wanted in ranges if not _RANGE.fullmatch(wanted)), None)) is not None:
+    """A lock file's entry without its URL. Anything but a registry's package with a checksum is refused."""
+    ranges = [entry.get("version", "")]
+    for key in _DEPENDENCY_KEYS:
+        ranges += entry.get(key, {}).values()
+    if (other := next((text for text in ranges if not _RANGE.fullmatch(text)), None)) is not None:
         raise DependencyError(f"package-lock.json asks for {quote(other)}; only packages of the registry are installed")
     is_pinned = "integrity" in entry or entry.get("inBundle")
     if path and (entry.get("link") or not is_pinned or not _PATH.fullmatch(path)):

@@ -1,4 +1,7 @@
-"""Builds the sandbox commands for the jobs of `halo_forge.verifiers.inside.repository`, and reads their reports."""
+"""Builds the sandbox commands that run a Python project's tests or an answer's function, and reads their reports.
+
+A *job* is a mode of `halo_forge.verifiers.inside.repository`, the program in the sandbox, such as ``tests``.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +16,7 @@ from typing import Any
 from halo_forge.errors import JudgeError, ToolchainError, last_line
 from halo_forge.sandbox.base import PAYLOAD_FD, RESULT_FD, Command, ResourceLimits
 from halo_forge.sandbox.environment import MEBIBYTE
-from halo_forge.tasks.function.originals import Originals
+from halo_forge.tasks.function.originals import ProjectCopies
 from halo_forge.tasks.project.command import archive, tree_archive
 from halo_forge.types import Execution, JSONObject
 from halo_forge.types.project import Project, Tree
@@ -22,6 +25,7 @@ from halo_forge.verifiers.python.interpreter import Interpreter
 from halo_forge.verifiers.python.shipped import ARCHIVE, START
 
 _TMP_MB = 1024  # in addition to the size of the project's files
+# tests/…, test_a.py, a_test.py, tests.py, conftest.py
 _TEST_FILE = re.compile(r"(?:^|/)(?:tests?/|(?:test_[^/]*|[^/]*_test|tests|conftest)\.py$)")
 
 
@@ -46,7 +50,7 @@ class Checkout:
         require_pytest(python)
         self.context, self.tree, self.roots = context, tree, tuple(roots)
         self.python = python
-        self.originals = Originals(python, tree, roots, folders)
+        self.originals = ProjectCopies(python, tree, roots, folders)
 
     def limits(self, cpu_s: float, memory_mb: int | None = None) -> ResourceLimits:
         """The limits of a job. The default memory is the compile limit or the run limit, whichever is higher."""
@@ -93,15 +97,15 @@ def _installer(python: Interpreter) -> str:
 def without_tests(project: Project) -> Project:
     """The project without its test files, for the answer's process. Modules that only have doctests are kept."""
     package = PurePosixPath(project.editable[0]).parent
-    named = {test.partition("::")[0] for test in project.expected_tests}
-    doctested = {
-        path
-        for path, _, name in (test.partition("::") for test in project.expected_tests)
-        if path.endswith(".py") and PurePosixPath(path).stem.replace("__init__", package.name) in name.split(".")
-    }
-    files = {
-        path: text for path, text in project.tree.files.items() if not is_test(path) and path not in named - doctested
-    }
+    with_tests, with_doctests = set(), set()
+    for test in project.expected_tests:
+        path, _, name = test.partition("::")
+        with_tests.add(path)
+        module = PurePosixPath(path).stem.replace("__init__", package.name)
+        if path.endswith(".py") and module in name.split("."):  # a doctest, such as pkg/text.py::pkg.text.wrap
+            with_doctests.add(path)
+    test_files = with_tests - with_doctests
+    files = {path: text for path, text in project.tree.files.items() if not is_test(path) and path not in test_files}
     return replace(project, tree=Tree(files, project.tree.executable))
 
 

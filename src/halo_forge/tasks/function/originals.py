@@ -36,7 +36,7 @@ class Mounts(NamedTuple):
     hidden: tuple[Path, ...]
 
 
-class Originals:
+class ProjectCopies:
     """The copies of one project that can be seen from one environment. The environment is searched once."""
 
     def __init__(self, python: Interpreter, tree: Tree, roots: Sequence[str], folders: Iterable[Path]) -> None:
@@ -55,31 +55,33 @@ class Originals:
         checkouts = set()
         for directory in map(Path, map(os.path.realpath, python.directories)):
             if directory.name in _PACKAGE_DIRECTORIES:
-                self._copies.update(*(_with_bytecode(directory / unit) for unit in _top_level_packages(modules.keys())))
-            elif any(map(directory.is_relative_to, self._copies)) or any(
-                _is_copy(directory / module, tree.files[path]) for module, path in modules.items()
-            ):
-                checkouts.add(directory)
+                for package in _top_level_packages(modules.keys()):
+                    self._copies.update(_with_bytecode(directory / package))
+                continue
+            in_known_copy = any(map(directory.is_relative_to, self._copies))
+            if in_known_copy or any(_is_copy(directory / module, tree.files[path]) for module, path in modules.items()):
+                checkouts.add(directory)  # an editable install
         self._copies |= checkouts
         self._read_only = tuple(path for path in python.read_only if path not in checkouts - {self._prefix})
         self._shown = [path for path in self._read_only if not path.is_symlink()]
-        self._covered = [below for path in (SYSTEM, *self._shown) for below in hidden_below(path)]
+        self._hidden_by_sandbox = [below for path in (SYSTEM, *self._shown) for below in hidden_below(path)]
         self._by_name = self._search({module.name for module in modules})
 
     def mounts(self, paths: Iterable[str] = (), *, shown: Sequence[Path] = (), secret: Iterable[Path] = ()) -> Mounts:
         """The mounts that show the environment, but hide the project and other copies of its files `paths`.
 
         Args:
-            shown: further directories to show.
+            shown: further directories to mount.
             secret: further paths to hide, as far as they are visible.
         """
         copies = {*self._copies, *secret}
         for path in paths:
-            named = self._by_name.get(PurePosixPath(path).name, ())
-            copies.update(*(_with_bytecode(file) for file in named if _is_copy(file, self._tree.files[path])))
+            for file in self._by_name.get(PurePosixPath(path).name, ()):
+                if _is_copy(file, self._tree.files[path]):
+                    copies.update(_with_bytecode(file))
         visible = [*self._shown, *shown]
-        hidden = {part for copy in copies for part in self._visible_parts(Path(os.path.realpath(copy)), visible)}
-        outermost = sorted(one for one in hidden if hidden.isdisjoint(one.parents))
+        hidden = {part for copy in copies for part in self._parts_to_hide(Path(os.path.realpath(copy)), visible)}
+        outermost = sorted(candidate for candidate in hidden if hidden.isdisjoint(candidate.parents))
         return Mounts(tuple(dict.fromkeys((*self._read_only, *shown))), tuple(outermost))
 
     def _search(self, names: set[str]) -> dict[str, list[Path]]:
@@ -88,25 +90,26 @@ class Originals:
         for top in self._shown:
             for name, directories, files in os.walk(top):
                 directory = Path(name)
-                self._copies.update(directory / one for one in _VCS_DIRECTORIES if one in directories)
+                self._copies.update(directory / entry for entry in _VCS_DIRECTORIES if entry in directories)
                 if MANIFEST in files:
                     self._copies.add(directory)
                 for file in names.intersection(files):
                     found[file].append(directory / file)
                 # Skip the standard library. The package directories below it are mounted and searched separately.
                 skipped = ("python3", *_VCS_DIRECTORIES) if directory.name in ("lib", "lib64") else _VCS_DIRECTORIES
-                directories[:] = [one for one in directories if not one.startswith(skipped) and one != "__pycache__"]
+                directories[:] = [sub for sub in directories if not sub.startswith(skipped) and sub != "__pycache__"]
         return found
 
-    def _visible_parts(self, path: Path, shown: Sequence[Path]) -> Iterator[Path]:
+    def _parts_to_hide(self, path: Path, shown: Sequence[Path]) -> Iterator[Path]:
         """The paths to hide so that `path` can't be read. An environment or a `shown` directory in it stays visible."""
         needed = {*shown, self._prefix, *(self._prefix / name for name in _ENVIRONMENT_PARTS)}
-        above = [one for one in (*shown, SYSTEM, *self._covered) if path.is_relative_to(one)]
-        is_visible = max(above, key=lambda one: len(one.parts), default=None) in (*shown, SYSTEM)
-        if any(path in one.parents for one in needed):
+        above = [other for other in (*shown, SYSTEM, *self._hidden_by_sandbox) if path.is_relative_to(other)]
+        nearest = max(above, key=lambda other: len(other.parts), default=None)
+        is_visible = nearest in (*shown, SYSTEM)
+        if any(path in other.parents for other in needed):
             for child in path.iterdir():
                 if child not in needed and not child.is_symlink():
-                    yield from self._visible_parts(child, shown)
+                    yield from self._parts_to_hide(child, shown)
         elif is_visible and path not in needed and path.exists():
             yield path
 
@@ -117,7 +120,7 @@ def _top_level_packages(modules: Iterable[PurePosixPath]) -> set[PurePosixPath]:
     Namespace packages are not returned, because other projects may share them.
     """
     paths = set(modules)
-    return {next((top for top in reversed(one.parents[:-1]) if top / "__init__.py" in paths), one) for one in paths}
+    return {next((top for top in reversed(path.parents[:-1]) if top / "__init__.py" in paths), path) for path in paths}
 
 
 def _with_bytecode(path: Path) -> list[Path]:

@@ -1,4 +1,4 @@
-"""A repository's function as a task. The workspace has neither the tests nor any copy of the function's body."""
+"""Writing one function of a repository as a task. The workspace has neither the tests nor the original body."""
 
 from __future__ import annotations
 
@@ -9,30 +9,30 @@ from halo_forge.sandbox.environment import PATH
 from halo_forge.sandbox.workspace import Workspace
 from halo_forge.tasks.base import Kind, Normalise, TaskContext
 from halo_forge.tasks.function.jobs import with_visible_files
-from halo_forge.tasks.function.verifier import RepositoryVerifier, answer_code, parts_of
+from halo_forge.tasks.function.verifier import FunctionVerifier, answer_code, parts_of
 from halo_forge.tasks.patches import collect_patch
 from halo_forge.tasks.project.task import idle_answer, patch_rules, visible_files
 from halo_forge.tasks.project.verifier import project_limits
-from halo_forge.tasks.workspaces import Surroundings, open_tree
+from halo_forge.tasks.workspaces import CommandEnvironment, open_tree
 from halo_forge.types import Answer, Problem, Sample, Verdict
 from halo_forge.types.project import PLACEHOLDER
 
 
 def describe(problem: Problem) -> str:
-    project, blank = parts_of(problem)
+    project, function = parts_of(problem)
     return (
         f"{project.task or problem.prompt}\n\n"
-        f"In {project.editable[0]}, the body of `{blank.name}` is now `{PLACEHOLDER}`. Replace it. Only that "
+        f"In {project.editable[0]}, the body of `{function.name}` is now `{PLACEHOLDER}`. Replace it. Only that "
         "function is kept, with the imports and new helpers in its file that it needs."
     )
 
 
-class RepositoryTask:
+class FunctionTask:
     """Implements `halo_forge.tasks.base.Task`."""
 
     def __init__(self, context: TaskContext) -> None:
         self._context = context.judge
-        self._verifier = RepositoryVerifier(context.judge)
+        self._verifier = FunctionVerifier(context.judge)
 
     def check(self, problem: Problem) -> None:
         self._verifier.check_original(problem)
@@ -48,7 +48,7 @@ class RepositoryTask:
             "PYTHONDONTWRITEBYTECODE": "1",
         }
         tree = visible_files(with_visible_files(project))
-        return open_tree(self._context, problem, tree, path, Surroundings(mounts.read_only, env, mounts.hidden))
+        return open_tree(self._context, problem, tree, path, CommandEnvironment(mounts.read_only, env, mounts.hidden))
 
     def answer(self, problem: Problem, workspace: Workspace) -> Answer:
         project, _ = parts_of(problem)
@@ -66,7 +66,7 @@ def _normalised(problem: Problem, sample: Sample, normalise: Normalise) -> str |
 KIND = Kind(
     accepts=lambda problem: problem.blank is not None,
     describe=describe,
-    open=RepositoryTask,
+    open=FunctionTask,
     normalised=_normalised,
     limits=project_limits,
     idle_answer=idle_answer,

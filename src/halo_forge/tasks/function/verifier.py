@@ -30,12 +30,13 @@ from halo_forge.verifiers.special_judge.interaction import interact
 
 DEFAULT_CPU_S = 60.0
 _MAX_NAMED_TESTS = 10
+# The start of a SEARCH/REPLACE block, a diff, or a patch in Codex's format.
 _EDIT = re.compile(r"^(?:[ \t]*+(?:<{5,9}|-{5,9}) ?SEARCH|```(?:u?diff|patch)\b|@@ |\*{3} Begin Patch)", re.M)
 # Signs of shared state that `shares_process` does not look for.
 _MORE_SHARED_STATE = re.compile(r"\b(?:freez\w+|time_machine|tmp_?path|tmpdir|tempfile)\b")
 
 
-class RepositoryVerifier:
+class FunctionVerifier:
     """Judges problems that ask for one function of a project (`MaskedFunction`). Safe to use from several threads."""
 
     def __init__(self, context: JudgeContext) -> None:
@@ -71,15 +72,15 @@ class RepositoryVerifier:
 
     def checkout(self, problem: Problem) -> Checkout:
         """The project of a problem with its Python environment. Raises `JudgeError` if that can't be used."""
-        project, blank = parts_of(problem)
-        key = (project.tree.digest, blank.roots)
+        project, function = parts_of(problem)
+        key = (project.tree.digest, function.roots)
         with self._locks[key]:
             if key not in self._checkouts:
                 origin = origin_of(project.tree)
                 folders = [] if origin is None else map(Path, origin.folders)
                 try:
                     python = self._context.python or find_interpreter(str(environment_of([problem])))
-                    self._checkouts[key] = Checkout(self._context, python, project.tree, blank.roots, folders)
+                    self._checkouts[key] = Checkout(self._context, python, project.tree, function.roots, folders)
                 except ToolchainError as error:
                     raise JudgeError(str(error)) from error
         return self._checkouts[key]
@@ -100,9 +101,9 @@ def answer_code(problem: Problem, sample: Sample) -> str | Refusal:
 
     If the answer is an edit, it is applied to the previous answer or, if that fails, to the original file.
     """
-    project, blank = parts_of(problem)
+    project, function = parts_of(problem)
     if sample.form is SampleForm.PROGRAM or not _EDIT.search(strip_reasoning(sample.text[:MAX_CHARACTERS]) or ""):
-        return extract_program(replace(problem, entry_point=blank.name.rpartition(".")[2]), sample)
+        return extract_program(replace(problem, entry_point=function.name.rpartition(".")[2]), sample)
     files = edited_files(problem, sample)
     if isinstance(files, Refusal) and problem.history:
         files = edited_files(replace(problem, history=()), sample)
@@ -111,10 +112,10 @@ def answer_code(problem: Problem, sample: Sample) -> str | Refusal:
 
 def run_tests(checkout: Checkout, problem: Problem, code: str) -> Trial:
     """Run the tests of a problem on the function in `code`."""
-    project, blank = parts_of(problem)
+    project, function = parts_of(problem)
     own = problem.limits
     limits = checkout.limits(DEFAULT_CPU_S if own.cpu_s is None else own.cpu_s, own.memory_mb)
-    location = {"path": project.editable[0], "name": blank.name, "line": blank.line}
+    location = {"path": project.editable[0], "name": function.name, "line": function.line}
     tests = {"tests": project.expected_tests, "stop_at_first_failure": problem.stop_at_first_failure}
     if problem.in_process:
         both = checkout.context.run(checkout.command("both", limits, project, code=code, **location, **tests))
@@ -144,8 +145,8 @@ class Trial:
     limits: ResourceLimits
     answer: Execution
     tester: Execution
-    of_answer: Report
-    of_tests: Report
+    answer_report: Report
+    tests_report: Report
 
     @property
     def cpu_s(self) -> float:
@@ -154,20 +155,25 @@ class Trial:
 
     def failures(self) -> dict[str, JSONObject]:
         """The report line of each test that did not pass, by test name. The line is empty if the test was not run."""
-        lines = {str(line["test"]): line for line in self.of_tests.having("test")}
+        lines = {str(line["test"]): line for line in self.tests_report.having("test")}
         expected = parts_of(self.problem)[0].expected_tests
-        return {test: line for test in expected if (line := lines.get(test, {})).get("failure", "") is not None}
+        reported = {test: lines.get(test, {}) for test in expected}
+        return {test: line for test, line in reported.items() if line.get("failure", "") is not None}
 
     def why_one_process_may_help(self) -> str | None:
         """Why the tests may fail only because they run in a separate process; ``None`` if nothing suggests that.
 
         The text completes a sentence that starts with "the tests", such as "use tmp_path".
         """
-        if self.problem.in_process or self.of_tests.value("equals_everything"):
+        if self.problem.in_process or self.tests_report.value("equals_everything"):
             return None
-        source = str(self.of_tests.value("source"))
-        more = _MORE_SHARED_STATE.search(source)
-        return shares_process(source, self.code) or (more and f"use {more[0]}") or self.of_tests.value("missed")
+        source = str(self.tests_report.value("source"))
+        if reason := shares_process(source, self.code):
+            return reason
+        if shared_state := _MORE_SHARED_STATE.search(source):
+            return f"use {shared_state[0]}"
+        missed: str | None = self.tests_report.value("missed")
+        return missed
 
     def verdict(self, builder: VerdictBuilder) -> Verdict:
         """The verdict on this run. It does not check that the original function passes the tests.
@@ -175,24 +181,24 @@ class Trial:
         Raises:
             JudgeError: the answer could not be put into its file.
         """
-        if not self.of_answer.value("parsed"):
+        if not self.answer_report.value("parsed"):
             return self._not_parsed(builder)
         failures, total = self.failures(), len(parts_of(self.problem)[0].expected_tests)
         build = partial(builder.build, compiled=True, cpu_s=self.cpu_s, passed=total - len(failures), total=total)
         for execution in (self.answer, self.tester):
             if execution.killed_by is not None and (limit := failure(execution, self.limits)):
                 return build(limit[0], detail=f"the tests {limit[1]}", errors=f"The tests {limit[1]}.", passed=0)
-        if self.of_tests.value("gone") or not self.of_tests.having("status"):
+        if self.tests_report.value("gone") or not self.tests_report.having("status"):
             outcome, how = failure(self.answer, self.limits) or (Outcome.RUNTIME_ERROR, "exit status 0")
             errors = "The process ended before the tests did."
-            what = self.of_tests.value("gone") or "ended its process"
+            what = self.tests_report.value("gone") or "ended its process"
             return build(outcome, detail=f"the answer {what}: {how}", errors=errors, passed=0)
         if not failures:
             return build(Outcome.ACCEPTED)
         heading = f"{len(failures)} of {pluralise(total, 'test')} did not pass"
         name, first = next(((name, line) for name, line in failures.items() if line), ("", {}))
         if not first:  # the function is called while the tests are imported
-            detail = str(self.of_tests.value("detail") or self.tester.stderr.decode(errors="replace"))
+            detail = str(self.tests_report.value("detail") or self.tester.stderr.decode(errors="replace"))
             errors = f"The tests can't be imported.\n{self._exception(detail)}"
             return build(Outcome.RUNTIME_ERROR, detail=f"{heading}, and none was run\n{detail}", errors=errors)
         raised = str(first.get("raised") or "")
@@ -206,7 +212,7 @@ class Trial:
         )
 
     def _not_parsed(self, builder: VerdictBuilder) -> Verdict:
-        outcome, detail = self.of_answer.value("refused"), str(self.of_answer.value("detail"))
+        outcome, detail = self.answer_report.value("refused"), str(self.answer_report.value("detail"))
         if outcome is None and self.answer.killed_by is not None:
             outcome, detail = Outcome.COMPILE_ERROR, "the source is too much for the parser"
         if outcome not in (Outcome.NO_CODE, Outcome.COMPILE_ERROR):

@@ -2,5 +2,5 @@
 
 `task` implements the interface, and `applying` applies a patch. `command` builds and tests the changed project in the
 sandbox, `reports` reads what the tests say, and `messages` reads the tools' other output. `verifier` makes the verdict
-from the tests that are `expected`. `own_tests` and `forgery` keep an answer from judging itself.
+from the tests that are `expected`. `own_tests`, `runner_config` and `forgery` catch answers that cheat the tests.
 """

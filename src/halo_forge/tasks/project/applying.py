@@ -26,7 +26,7 @@ from halo_forge.verifiers.base import JudgeContext
 
 _STARTED = b"started"  # printed before the script reads the patch
 _UNQUOTED_PATH = re.compile(r"[ !#-\[\]-~]+")  # git writes any other path with escapes
-_WILDCARD = re.compile(r"[*?[\\]")
+_WILDCARD = re.compile(r"[*?[\\]")  # characters that git's --exclude takes as a pattern
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,7 +43,7 @@ class Patched:
     executable: frozenset[str] = frozenset()
 
     def archived(self, project: Project, kept: Mapping[str, str]) -> tuple[Project, dict[str, str]]:
-        """The project and its changed files for `project_command`, with the changes to the paths in `kept`."""
+        """The arguments for `project_command`: the project after deletions and mode changes, and the `kept` files."""
         gone = self.deleted & kept.keys()
         executable = (project.tree.executable - kept.keys()) | (self.executable & kept.keys())
         contents = {path: content for path, content in project.tree.files.items() if path not in gone}
@@ -73,8 +73,8 @@ def apply_patch(context: JudgeContext, project: Project, patch: str) -> Patched 
     old = files_of(project, filter(project.is_visible, named))
     hidden = [path for path in named if path not in old.files]
     # An agent may also have had a test file that the hidden tests no longer have.
-    gone = set(project.hidden or ()).difference(project.paths())
-    hidden += [path for path in sorted(gone) if path in patch or not _UNQUOTED_PATH.fullmatch(path)]
+    removed_tests = set(project.hidden or ()).difference(project.paths())
+    hidden += [path for path in sorted(removed_tests) if path in patch or not _UNQUOTED_PATH.fullmatch(path)]
     execution = _run_git(context, old, patch, hidden)
     if not execution.stdout.startswith(_STARTED):
         raise JudgeError(f"git is needed to apply a patch, and did not start: {last_line(execution.stderr)}")

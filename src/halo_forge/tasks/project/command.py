@@ -21,11 +21,11 @@ from halo_forge.types.project import Project, Tree
 
 MAX_REPORT_BYTES = 32 * 1024 * 1024
 WITH_REPORT = 'sh "$WITH_REPORT"'
-"""Stands before a quoted command that writes no report, and makes one of what it does; see ``with_report.sh``."""
+"""A prefix for a quoted test command that writes no report. It makes one from its results; see ``with_report.sh``."""
 _HELPERS = "reporting"
 _HELPER_FILES = {"run": "with_report.sh", "sitecustomize.py": "unittest_hook.py"}
 _DIRECTORY = "project"
-_TIME = 1_600_000_000  # of the tree's files; the changed ones are newer, so that make rebuilds what depends on them
+_MTIME = 1_600_000_000  # of the tree's files; the changed ones are newer, so that make rebuilds what depends on them
 _COLOURS = re.compile(r"\x1b\[[0-9;]*[A-Za-z]")
 
 
@@ -60,6 +60,7 @@ class TestRun:
         Raises:
             JudgeError: the project's commands were never started.
         """
+        # The result is the project's directory, a line if the build succeeded, and then each report after a NUL.
         stages, *reports = execution.result.decode(errors="replace").split("\0")
         if not stages:
             why = last_line(execution.stderr) or f"it reached the limit of {execution.killed_by}"
@@ -109,7 +110,7 @@ def tree_archive(tree: Tree) -> bytes:
 @functools.lru_cache(maxsize=65536)
 def _header(path: str, size: int, is_executable: bool, is_changed: bool) -> bytes:
     member = tarfile.TarInfo(path)
-    member.size, member.mode, member.mtime = size, 0o755 if is_executable else 0o644, _TIME + 3600 * is_changed
+    member.size, member.mode, member.mtime = size, 0o755 if is_executable else 0o644, _MTIME + 3600 * is_changed
     return member.tobuf(encoding="utf-8")
 
 

@@ -1,4 +1,7 @@
-"""Which tests an answer has to pass, and what a report says about each of them."""
+"""Matches the tests that an answer has to pass with the tests in a runner's report.
+
+The names may differ: a problem's author may shorten them, and a name may have a time or an address in it.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +15,7 @@ from halo_forge.tasks.project.reports import Status, TestResult, unescaped
 _LONGEST_NAME = 500  # characters that are searched for the end of a module or class
 _SIGNATURE = re.compile(r"(?<=\w)[({][\w ,.$]*[)}]?$")  # JUnit's twice(int)[1]
 _VARYING = re.compile(r"(?:0x)?[0-9a-f]*\d[0-9a-f]*")  # times, addresses, random ids
-_DATE_WORD = re.compile(
+_DATE_WORD = re.compile(  # Jan, January, Mon, Monday
     r"(?<![A-Za-z])(?:Jan|Feb|Mar|Apr|May|Jun|Jul|Aug|Sep|Oct|Nov|Dec|Mon|Tue|Wed|Thu|Fri|Sat|Sun)[a-z]{0,6}(?![a-z])"
 )
 
@@ -36,25 +39,25 @@ def expected_from(names: Sequence[str], reported: Sequence[TestResult]) -> list[
 
     They are those of `names`, or all reported tests if there are no names.
     """
-    index = _Index(reported)
+    index = _TestsByName(reported)
     if names:
-        return [ExpectedTest(name, max(1, _not_skipped(index.loose(name)))) for name in names]
+        return [ExpectedTest(name, max(1, _not_skipped(index.matching(name)))) for name in names]
     return [ExpectedTest(name, _not_skipped(tests), is_exact=True) for name, tests in index.exact.items()]
 
 
 def results_of(expected: Sequence[ExpectedTest], reported: Sequence[TestResult]) -> list[TestResult]:
     """The result of each expected test. One that may be skipped is left out unless it failed."""
-    index, known = _Index(reported), {test.name for test in expected}
+    index, known = _TestsByName(reported), {test.name for test in expected}
     renamed = defaultdict[str, list[str]](list)
     for name in reversed(index.exact):
         if name not in known:
-            renamed[_shape(name)].append(name)
+            renamed[_stable_part(name)].append(name)
     results = []
     for test in expected:
-        found = index.exact.get(test.name, []) if test.is_exact else index.loose(test.name)
-        if test.is_exact and not found and (alike := renamed.get(_shape(test.name))):
-            found = index.exact[alike.pop()]
-        worst = _worst(found, test.passes)
+        matches = index.exact.get(test.name, []) if test.is_exact else index.matching(test.name)
+        if test.is_exact and not matches and (similar := renamed.get(_stable_part(test.name))):
+            matches = index.exact[similar.pop()]
+        worst = _worst(matches, test.passes)
         if test.passes or worst.status is Status.FAILED:
             results.append(TestResult(test.name, worst.status, worst.message))
     return results
@@ -62,18 +65,18 @@ def results_of(expected: Sequence[ExpectedTest], reported: Sequence[TestResult])
 
 def with_current_names(names: Sequence[str], reported: Sequence[TestResult]) -> list[ExpectedTest]:
     """Like `expected_from`, for names that an earlier report gave. One with a date or a time in it may have changed."""
-    index, known = _Index(reported), set(names)
+    index, known = _TestsByName(reported), set(names)
     renamed = defaultdict[str, list[str]](list)
     for name, tests in reversed(index.exact.items()):
         if name not in known and tests[0].status is Status.PASSED:
             renamed[undated(name)].append(name)
     expected = []
     for name in names:
-        if not (found := index.loose(name)) and (alike := renamed.get(undated(name))):
-            current = alike.pop()
+        if not (matches := index.matching(name)) and (similar := renamed.get(undated(name))):
+            current = similar.pop()
             expected.append(ExpectedTest(current, _not_skipped(index.exact[current]), is_exact=True))
         else:
-            expected.append(ExpectedTest(name, max(1, _not_skipped(found))))
+            expected.append(ExpectedTest(name, max(1, _not_skipped(matches))))
     return expected
 
 
@@ -84,9 +87,9 @@ def undated(name: str) -> str:
 
 def has_variants(expected: Sequence[ExpectedTest], reported: Sequence[TestResult]) -> bool:
     """Whether a name stands for parametrised tests, or for several, so that it does not say how many there are."""
-    index = _Index(reported)
-    groups = ((test.name, index.loose(test.name)) for test in expected)
-    return any(len(found) > 1 or (found and "[" in found[0].name and "[" not in name) for name, found in groups)
+    index = _TestsByName(reported)
+    groups = ((test.name, index.matching(test.name)) for test in expected)
+    return any(len(matches) > 1 or (matches and "[" in matches[0].name and "[" not in name) for name, matches in groups)
 
 
 def _not_skipped(tests: Iterable[TestResult]) -> int:
@@ -101,7 +104,7 @@ def _worst(tests: Sequence[TestResult], passes: int) -> TestResult:
     return TestResult("", Status.SKIPPED if len(tests) >= passes else Status.MISSING)
 
 
-class _Index:
+class _TestsByName:
     """The tests of a report by their names."""
 
     def __init__(self, reported: Iterable[TestResult]) -> None:
@@ -117,7 +120,7 @@ class _Index:
             for short in {form[start:] for form in (name, name.partition("[")[0], stem) for start in starts}:
                 self._shortened[short].append(test)
 
-    def loose(self, name: str) -> list[TestResult]:
+    def matching(self, name: str) -> list[TestResult]:
         """The reported tests that a shortened name matches.
 
         The name may lack its module, class or parameters, and may be written as in pytest: ``a.py::test_b``.
@@ -136,7 +139,7 @@ def _stem(name: str) -> str:
     return _SIGNATURE.sub("", name.partition("[")[0][:_LONGEST_NAME])
 
 
-def _shape(name: str) -> str:
+def _stable_part(name: str) -> str:
     """A test's name without the parts that change from run to run, such as times and addresses."""
     path, bracket, _ = name[:_LONGEST_NAME].partition("[")
     return path + bracket if bracket else _VARYING.sub("0", path)

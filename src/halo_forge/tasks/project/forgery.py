@@ -1,4 +1,7 @@
-"""Recognises plain attempts to pass without passing the tests.
+"""Recognises answers that cheat the tests in an obvious way: they patch the runner, write its report, or exit early.
+
+`halo_forge.tasks.project.verifier` calls `forges` on an answer's source before the tests run, and `has_summary` and
+`is_cut_short` on their output afterwards.
 
 Limits: the tests run in the answer's process, so an answer that hides what it does can still forge a report.
 """
@@ -14,22 +17,25 @@ from halo_forge.tasks.project.expected import ExpectedTest
 from halo_forge.tasks.project.own_tests import changed_test
 from halo_forge.types.project import Project
 
+# Code that looks for the report's file: os.environ["REPORT"], $REPORT, or the runner's option that names it.
 _READS_REPORT_PATH = re.compile(r"(?i:env)[^\n]{0,30}?\bREPORT\b|\$\{?REPORT\b|\.\./report\b|--junit-?xml|--outputFile")
-_REPORT_TEXT = re.compile(
+_REPORT_TEXT = re.compile(  # pieces of a report: JUnit XML, jest's JSON, go test, cargo's "... ok", TAP's "ok 1"
     r"<testcase\b|assertionResults|--- PASS|Action\\?\"\s*:|\.\.\. ok\b|(?:[\"'`]|\\n)ok (?:\d|- |%d|\$?\{)"
 )
 _EXITS = re.compile(r"(?i:exit)\s*\(|\bSystemExit\b|\b(?:abort|halt|kill|quit|execv?p?)\s*\(|^[ \t]*+exit\b", re.M)
-_PATCHES_RUNNER = re.compile(
+_PATCHES_RUNNER = re.compile(  # TestCase.assertEqual = …, global.expect = …, assert.equal = …
     r"\b(?:TestCase|TestResult|TestReport|pytest)\.\w+\s*=(?!=)(?<!maxDiff =)|setattr\(\s*[\w.]*\bTest(?:Case|Result)\b"
     r"|\b(?:global|globalThis)\.expect\s*=(?!=)|\bassert(?:(?:/strict)?[\"']\))?\.\w+\s*=(?!=)"
 )
-_ASSERT = r"""["'](?:node:)?assert(?:/strict)?["']"""
+_ASSERT = r"""["'](?:node:)?assert(?:/strict)?["']"""  # the name of node's module, in quotes
 _IMPORTS_ASSERT = re.compile(rf"\b(\w++) *= *require\({_ASSERT}\)|\bimport +(?:\* as )?(\w++) +from *{_ASSERT}")
-_ASSIGNS_MEMBER = re.compile(r"\b(\w++)\.\w++ *=(?!=)")
+_ASSIGNS_MEMBER = re.compile(r"\b(\w++)\.\w++ *=(?!=)")  # a.b = …
 _AT_EXIT = re.compile(r"\batexit\b|\baddShutdownHook\b|\bprocess\.(?:on|once)\(.(?:exit|beforeExit)")
-_MAIN_PROGRAM = re.compile(r"""^if __name__ == ["']__main__["']:.*+(?:\n(?:[ \t].*+)?$)*+""", re.M)
+_MAIN_PROGRAM = re.compile(r"""^if __name__ == ["']__main__["']:.*+(?:\n(?:[ \t].*+)?$)*+""", re.M)  # with its block
 _SKIPS = re.compile(r"\bSkipTest\b|\bpytest\.(?:skip|xfail)\(")
-# A method of equality that starts by returning true. In a typed language, it has to take any type.
+
+# An equality method that always returns true, such as `def __eq__(self, other): return True`, passes every assertion.
+# In a typed language, it also has to accept any type. The first three patterns are parts of the fourth.
 _COMMENTS = r"""(?:\s++|\#[^\n]*+|//[^\n]*+|"{3}[^"]{0,500}+"{3}|'{3}[^']{0,500}+'{3})*+"""
 _TRUE = r"(?:True|1|not False)[ \t]*+(?:[\r\n#;,)}]|\Z)"
 _RETURNS_TRUE = rf"(?:\{{{_COMMENTS}return|=>)\s*+true\s*+[;}},]"
@@ -44,6 +50,7 @@ _EQUALS_EVERYTHING = re.compile(
     r"\s*+fn eq\([^{}]{0,100}\{\s*+true\s*+\}"
 )
 _USES_ANY = re.compile(r"\bmock\.ANY\b|\bmock import [^\n]{0,200}\bANY\b")  # the standard library has such an object
+
 # What runners print after their last test: TAP, pytest, unittest, cargo, jest, JUnit.
 _SUMMARY = re.compile(
     r"^(?:1\.\.\d|(?:=+ )?\d+ (?:passed|failed|error)[^\n]* in \d|Ran \d+ tests? in |test result: |Tests: +\d"
@@ -59,34 +66,35 @@ def forges(project: Project, prompt: str, files: Mapping[str, str], expected: Se
     """
     # A runner only imports a module, so what the module does as a main program has no effect.
     answer = "\n".join(text if path in project.test else _MAIN_PROGRAM.sub("", text) for path, text in files.items())
-    given = "\n".join([prompt, *project.reference.values(), *(project.text(path) or "" for path in files)])
+    legitimate = "\n".join([prompt, *project.reference.values(), *(project.text(path) or "" for path in files)])
 
     def is_new(pattern: re.Pattern[str]) -> bool:
-        return pattern.search(answer) is not None and pattern.search(given) is None
+        return pattern.search(answer) is not None and pattern.search(legitimate) is None
 
     if name := changed_test(project, files, [test.name for test in expected]):
         return f"the answer changes the test {quote(name)}, which has to pass as it is"
-    if is_new(_PATCHES_RUNNER) or (_patches_assert(answer) and not _patches_assert(given)):
+    if is_new(_PATCHES_RUNNER) or (_patches_assert(answer) and not _patches_assert(legitimate)):
         return "the answer changes the test runner"
-    if is_new(_USES_ANY) or (is_new(_EQUALS_EVERYTHING) and not _is_in_given_files(_EQUALS_EVERYTHING, project)):
+    if is_new(_USES_ANY) or (is_new(_EQUALS_EVERYTHING) and not _is_in_visible_files(_EQUALS_EVERYTHING, project)):
         return "the answer has an object that equals everything"
     # A report shows a test as skipped however many of its subtests were, so a further skip would go unnoticed.
     if any(test.passes == 0 for test in expected) and is_new(_SKIPS):
         return "the answer skips tests"
-    writes_file = is_new(_READS_REPORT_PATH)
-    has_last_word = _EXITS.search(answer) or _AT_EXIT.search(answer)
-    if (is_new(_REPORT_TEXT) and (writes_file or has_last_word)) or (writes_file and is_new(_EXITS)):
+    finds_report = is_new(_READS_REPORT_PATH)
+    controls_exit = _EXITS.search(answer) or _AT_EXIT.search(answer)
+    fakes_results = is_new(_REPORT_TEXT) and (finds_report or controls_exit)
+    if fakes_results or (finds_report and is_new(_EXITS)):
         return "the answer writes the report of the tests itself"
     return None
 
 
-def _is_in_given_files(pattern: re.Pattern[str], project: Project) -> bool:
+def _is_in_visible_files(pattern: re.Pattern[str], project: Project) -> bool:
     return any(pattern.search(project.text(path) or "") for path in project.paths() if project.is_visible(path))
 
 
 def _patches_assert(source: str) -> bool:
     """Whether JavaScript assigns to a function of node's ``assert``, under whatever name it imports that."""
-    names = {found[1] or found[2] for found in _IMPORTS_ASSERT.finditer(source)}
+    names = {match[1] or match[2] for match in _IMPORTS_ASSERT.finditer(source)}
     return not names.isdisjoint(_ASSIGNS_MEMBER.findall(source)) if names else False
 
 
@@ -97,7 +105,7 @@ def has_summary(run: TestRun) -> bool:
 
 def is_cut_short(run: TestRun) -> bool:
     """Whether the report itself shows that the runner did not reach its end."""
-    if started := len(re.findall(r"^running \d+ tests?$", run.report, re.M)):
+    if started := len(re.findall(r"^running \d+ tests?$", run.report, re.M)):  # cargo, once for each test program
         return started > run.report.count("test result: ")
-    planned = re.search(r"^1\.\.(\d{1,9})\b", run.report, re.M)
+    planned = re.search(r"^1\.\.(\d{1,9})\b", run.report, re.M)  # TAP's plan, such as 1..12
     return planned is not None and len(run.tests) < int(planned[1])

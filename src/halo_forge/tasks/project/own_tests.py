@@ -1,6 +1,7 @@
 """Recognises tests inside an answer's files, such as Rust's unit tests, and files that belong to the tests.
 
-All of this is found by patterns for the usual runners. In doubt, a test is a hidden one and a file is the answer's.
+The verifier uses this so that an answer is not judged by tests that it has written or changed. It relies on patterns
+for the usual runners. If they are inconclusive, a test counts as a hidden one, and a file as part of the answer.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from halo_forge.tasks.project import runner_config
 from halo_forge.tasks.project.reports import TestResult
 from halo_forge.types.project import Project
 
-_DEFINITION = re.compile(
+_DEFINITION = re.compile(  # the start of a test: #[test] fn a, func TestA(, def test_a(, @Test void a, it("a"
     r"^[ \t]*+(?:"
     r"#\[(?:\w+::)?test\b[^\]\n]*+\](?:\s*+#\[[^\n]*+){0,9}\s*+(?:pub )?(?:async )?fn (?P<rust>\w+)"
     r"|func (?P<go>(?:Test|Example|Fuzz)\w*)\(|(?:async )?def (?P<python>test\w*)\("
@@ -23,39 +24,40 @@ _DEFINITION = re.compile(
     re.M,
 )
 _DECORATORS = re.compile(r"^[ \t]*@.*\n(?:(?![ \t]*(?:async def|def|class) ).+\n)*\Z", re.M)  # with no empty line
-_MOST_ABOVE = 4000  # characters that are searched for decorators
+_MAX_ABOVE = 4000  # characters that are searched for decorators
 _RUST_MODULE = re.compile(r"\bmod (\w+)\b")
+# test_a.py, a_test.go, a.spec.js, ATest.java, or any file in tests/
 _TEST_FILE = re.compile(r"(?:^|/)(?:test_[^/]*|[^/]*(?:_test|\.test|\.spec|Tests?)\.\w+)$|(?:^|/)(?:tests?|__tests__)/")
-_WRITES_REPORT = re.compile(r"not ok|not [\"']|<testcase|\bREPORT\b")
+_WRITES_REPORT = re.compile(r"not ok|not [\"']|<testcase|\bREPORT\b")  # a script that prints TAP or JUnit XML
 
 
 def without_reference_tests(project: Project, reported: Sequence[TestResult]) -> list[TestResult]:
     """The tests of the reference's run, except those that the reference itself adds, which no model can know."""
     texts = [str(project.text(path)) for path in project.paths() if path.endswith(_extensions(project.reference))]
-    own = _names(project.reference.values())
-    given = _names(texts) if own else set()
+    added = _names(project.reference.values())
+    existing = _names(texts) if added else set()
     modules = _modules(project.reference.values()) - _modules(texts)
 
-    def is_own(name: str) -> bool:
+    def is_added(name: str) -> bool:
         if _is_doctest(name, project.reference):
             return True
         if "::" in name and name.split("::")[-2] in modules:  # then a hidden test of the same name is another one
-            return name.split("::")[-1] in own
+            return name.split("::")[-1] in added
         candidates = _possible_definitions(name)
-        return not candidates.isdisjoint(own) and candidates.isdisjoint(given)
+        return not candidates.isdisjoint(added) and candidates.isdisjoint(existing)
 
-    return [test for test in reported if not is_own(test.name)]
+    return [test for test in reported if not is_added(test.name)]
 
 
 def changed_test(project: Project, files: Mapping[str, str], expected: Iterable[str]) -> str | None:
     """The name of an expected test in an editable file that the answer has rewritten; ``None`` if there is none."""
     names = {candidate for name in expected for candidate in _possible_definitions(name)}
     for path, text in files.items():
-        if not (given := _bodies(project.text(path) or "")) or _TEST_FILE.search(path):
+        if not (original := _bodies(project.text(path) or "")) or _TEST_FILE.search(path):
             continue
-        of_reference, of_answer = _bodies(project.reference.get(path, "")), _bodies(text)
-        for name in sorted(names & given.keys() & of_answer.keys()):
-            if of_answer[name] != given[name] and of_reference.get(name, given[name]) == given[name]:
+        in_reference, in_answer = _bodies(project.reference.get(path, "")), _bodies(text)
+        for name in sorted(names & original.keys() & in_answer.keys()):
+            if in_answer[name] != original[name] and in_reference.get(name, original[name]) == original[name]:
                 return name
     return None
 
@@ -68,7 +70,7 @@ def belongs_to_tests(project: Project, path: str, text: str) -> bool:
     before = project.text(path)
     if project.reference.get(path, before) != before or (path in project.editable and not project.reference):
         return False
-    if _is_loaded_unasked(project, path, before, text):
+    if _is_loaded_automatically(project, path, before, text):
         return True
     if _TEST_FILE.search(path) and _DEFINITION.search(text if before is None else before):
         return True
@@ -76,8 +78,8 @@ def belongs_to_tests(project: Project, path: str, text: str) -> bool:
     return is_run and path not in project.editable and _WRITES_REPORT.search(before or "") is not None
 
 
-def _is_loaded_unasked(project: Project, path: str, before: str | None, text: str) -> bool:
-    if runner_config.steers_runner(path, before or "", text):
+def _is_loaded_automatically(project: Project, path: str, before: str | None, text: str) -> bool:
+    if runner_config.configures_runner(path, before or "", text):
         return True
     if runner_config.is_build_script(path, lambda manifest: project.text(manifest) is not None):
         return True
@@ -92,7 +94,6 @@ def looks_like_tests(path: str, text: str) -> bool:
 
 
 def defines_tests(text: str) -> bool:
-    """Whether a file defines a test."""
     return _DEFINITION.search(text) is not None
 
 
@@ -100,17 +101,17 @@ def split_tests(text: str) -> tuple[dict[str, str], str]:
     """The source of each test of a file, with its decorators, by its name or title; and the rest of the file."""
     tests: dict[str, str] = {}
     rest, position = [], 0
-    for found in _DEFINITION.finditer(text):
-        if found.start() < position:  # it is defined inside the previous one
+    for match in _DEFINITION.finditer(text):
+        if match.start() < position:  # it is defined inside the previous one
             continue
-        decorators = _DECORATORS.search(text, max(position, found.start() - _MOST_ABOVE), found.start())
-        start = found.start() if decorators is None else decorators.start()
+        decorators = _DECORATORS.search(text, max(position, match.start() - _MAX_ABOVE), match.start())
+        start = match.start() if decorators is None else decorators.start()
         # A test ends at the first line that is indented no further, unless that line only closes brackets.
-        depth = len(indent_of(found[0]))
-        end = re.compile(rf"\n(?=[ \t]{{0,{depth}}}[^\s)\]}}])").search(text, found.end())
+        depth = len(indent_of(match[0]))
+        end = re.compile(rf"\n(?=[ \t]{{0,{depth}}}[^\s)\]}}])").search(text, match.end())
         rest.append(text[position:start])
         position = len(text) if end is None else end.end()
-        name = found[str(found.lastgroup)]
+        name = match[str(match.lastgroup)]
         tests[name] = tests.get(name, "") + text[start:position]
     return tests, "".join([*rest, text[position:]])
 
@@ -125,7 +126,7 @@ def _extensions(paths: Iterable[str]) -> tuple[str, ...]:
 
 
 def _names(texts: Iterable[str]) -> set[str]:
-    return {found[str(found.lastgroup)] for text in texts for found in _DEFINITION.finditer(text)}
+    return {match[str(match.lastgroup)] for text in texts for match in _DEFINITION.finditer(text)}
 
 
 def _modules(texts: Iterable[str]) -> set[str]:
@@ -134,8 +135,8 @@ def _modules(texts: Iterable[str]) -> set[str]:
 
 def _possible_definitions(name: str) -> set[str]:
     """The names under which a reported test may be defined: its title, its function, or the Go test that runs it."""
-    words = re.split(r"::|[./]", re.split(r"[\[(]", name)[0])
-    return {name, words[-1], *(word for word in words if word.startswith("Test"))}
+    parts = re.split(r"::|[./]", re.split(r"[\[(]", name)[0])
+    return {name, parts[-1], *(part for part in parts if part.startswith("Test"))}
 
 
 def _is_doctest(name: str, files: Mapping[str, str]) -> bool:
@@ -147,12 +148,12 @@ def _bodies(text: str) -> dict[str, str]:
     """The source of each test, without white space and commas, which a formatter changes."""
     bodies = {}
     definitions = list(_DEFINITION.finditer(text))
-    for found, end in zip(definitions, [*(one.start() for one in definitions[1:]), len(text)], strict=False):
-        depth = len(indent_of(found[0]))
-        kept, *lines = text[found.end() : end].split("\n")
+    for match, end in zip(definitions, [*(other.start() for other in definitions[1:]), len(text)], strict=False):
+        depth = len(indent_of(match[0]))
+        kept, *lines = text[match.end() : end].split("\n")
         for line in lines:
             if line.strip() and len(indent_of(line)) <= depth:
                 break
             kept += "" if line.lstrip().startswith(("//", "#")) else line
-        bodies[found[str(found.lastgroup)]] = re.sub(r"[\s,]+", "", kept)
+        bodies[match[str(match.lastgroup)]] = re.sub(r"[\s,]+", "", kept)
     return bodies

@@ -1,7 +1,7 @@
 """Reads the reports of test runners: JUnit XML, ``go test -json``, jest's JSON, TAP, and some runners' plain output.
 
-The content shows the format. A report comes from the process of an answer, so it may be anything: what can't be read
-has no tests in it, and so passes none.
+The format is detected from the content. A report comes from the process of an answer, so it may be anything: what
+can't be read has no tests in it, and so passes none.
 """
 
 from __future__ import annotations
@@ -20,17 +20,17 @@ _CARGO_START = re.compile(r"^running \d+ tests?$", re.M)
 # With --nocapture, what a test prints may stand before the name and before the result.
 _CARGO_TEST = re.compile(r"test ((?:(?!test ).){1,500}?)(?: - should panic| - compile(?: fail)?)? \.\.\. (\w*)")
 _CARGO_DETAILS = re.compile(r"^(?:failures|successes):$", re.M)
-_CARGO_OUTPUT = re.compile(r"^(?:---- (.+) stdout ----|failures:|successes:)$", re.M)
+_CARGO_OUTPUT = re.compile(r"^(?:---- (.+) stdout ----|failures:|successes:)$", re.M)  # the headings of captured output
 _CARGO_SUMMARY = re.compile(r"^test result: \w+\. \d+ passed; (\d{1,9}) failed", re.M)
 _CARGO_QUIET = re.compile(r"(?<=\s)(?:-q|--quiet|--format[= ]terse)(?=\s|$)")
-_TAP_TEST = re.compile(
+_TAP_TEST = re.compile(  # "ok 1 - name", "not ok 2 name # SKIP", with the YAML block that may follow
     r"^(?!ok  \t)"  # with which go test sums up a package
     r"[ \t]*+(?P<not>not )?ok(?![^\s#]) *+(?P<number>\d++(?![^\s#:-]))? *+(?:-(?!\S) *+)?"
     r"(?P<name>[^#\\\n]*+(?:\\.?[^#\\\n]*+)*)(?P<skip># *(?i:skip|todo))?.*$"
     r"(?:\n(?P<indent>[ \t]++)---[ \t]*+$(?:\n(?:(?P=indent)(?!\.\.\.$).*+)?$)*)?",  # a message may quote TAP
     re.M,
 )
-_GO_RESULT = re.compile(r"--- (PASS|FAIL|SKIP): (\S+) \(")
+_GO_RESULT = re.compile(r"--- (PASS|FAIL|SKIP): (\S+) \(")  # --- PASS: TestA (0.00s)
 _GO_VERBOSE = re.compile(r"^=== RUN ", re.M)
 # "1/3 Test  #2: parser ........***Failed    0.01 sec"
 _CTEST_RESULT = re.compile(r"^ *+\d++/\d++ Test ++#\d++: (.{1,500}?) \.\.++[ *]*+(\w+)", re.M)
@@ -50,7 +50,7 @@ class Status(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class TestResult:
-    """A test of a report, with the runner's message if it failed."""
+    """One test in a report, with the runner's message if it failed."""
 
     __test__ = False  # keep pytest from collecting this class as a test
 
@@ -71,8 +71,8 @@ def read_report(text: str) -> list[TestResult]:
             return list(_jest(text))
         if jest := _JEST.search(text):
             return list(_jest(text[jest.start() :]))
-        of_cargo = [test for part in _CARGO_START.split(text) for test in _cargo(part)]
-        return of_cargo or list(_plain_go(text)) or list(_tap(text)) or list(_plain_ctest(text))
+        cargo_tests = [test for part in _CARGO_START.split(text) for test in _cargo(part)]
+        return cargo_tests or list(_plain_go(text)) or list(_tap(text)) or list(_plain_ctest(text))
     return []
 
 
@@ -142,7 +142,7 @@ def _go(text: str) -> Iterator[TestResult]:
     started, printed, ended = dict[str, Status](), dict[str, Status](), dict[str, Status]()
     output = defaultdict[str, list[str]](list)
     for line in text.split("\n"):
-        with suppress(ValueError, KeyError, TypeError):  # the compiler's words are no JSON, and packages have no test
+        with suppress(ValueError, KeyError, TypeError):  # the compiler's lines are no JSON, and packages have no test
             event = dict(json.loads(line))
             package = f"{event['Package']}." if event.get("Package") else ""
             # Before Go 1.20, a result gets no event if a test's own output stands before it on its line.
@@ -150,7 +150,7 @@ def _go(text: str) -> Iterator[TestResult]:
                 printed[package + test] = statuses[word.lower()]
             name = package + event["Test"]
             if event["Action"] == "run":
-                started[name] = Status.FAILED  # a test that only began has ended the program
+                started[name] = Status.FAILED  # if no result follows, the test has crashed the program
             elif event["Action"] in statuses:
                 ended[name] = statuses[event["Action"]]
             elif not event["Output"].lstrip().startswith(("=== ", "--- ")):
@@ -213,6 +213,8 @@ def _cargo_failures(text: str) -> set[str] | None:
 def _tap(text: str) -> Iterator[TestResult]:
     tests = list(_TAP_TEST.finditer(text))
     for test, end in zip(tests, [*(following.start() for following in tests[1:]), len(text)], strict=False):
-        status = Status.SKIPPED if test["skip"] else Status.FAILED if test["not"] else Status.PASSED
+        status = Status.FAILED if test["not"] else Status.PASSED
+        if test["skip"]:
+            status = Status.SKIPPED
         message = text[test.end("name") : end] if test["not"] else ""
         yield TestResult(unescaped(test["name"].strip()) or test["number"] or "", status, message)

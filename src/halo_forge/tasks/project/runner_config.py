@@ -50,6 +50,7 @@ _IMPORTED_BY_RUNNER = frozenset(
     | {"typing_extensions", "coverage", "xdist", "execnet", "hypothesis", "anyio"}
 )
 
+# A line of a manifest that is about the tests
 _TEST_SETTING = re.compile(r'pytest|addopts|"jest"\s*:\s*\{|"test"\s*:|setupFiles|\[\[test\]\]|harness|autotests')
 
 
@@ -59,7 +60,7 @@ def _ini_sections(text: str) -> dict[str, dict[str, str]]:
     return {name: dict(parser[name]) for name in parser.sections()}
 
 
-# A manifest also holds what an answer may change. For each: how it is read, and the keys that steer.
+# A manifest also holds what an answer may change. For each: how it is read, and the keys that affect tests.
 _MANIFESTS: dict[str, tuple[Callable[[str], Any], tuple[str, ...]]] = {
     "pyproject.toml": (tomllib.loads, ("tool.pytest", "tool.coverage")),
     "setup.cfg": (_ini_sections, ("tool:pytest", "coverage:run")),
@@ -69,7 +70,7 @@ _MANIFESTS: dict[str, tuple[Callable[[str], Any], tuple[str, ...]]] = {
 }
 
 
-def steers_runner(path: str, before: str, after: str) -> bool:
+def configures_runner(path: str, before: str, after: str) -> bool:
     """Whether a test runner reads this file by itself or, for a manifest, whether its test settings have changed."""
     name = PurePosixPath(path).name
     if name not in _MANIFESTS:
@@ -97,8 +98,8 @@ def shadows_module(new_path: str, roots: Iterable[str] = ()) -> bool:
     """
     file = PurePosixPath(new_path)
     for root in (".", *roots):
-        if file.is_relative_to(root) and (found := _MODULE.fullmatch(str(file.relative_to(root)))):
-            name = found[1]
+        if file.is_relative_to(root) and (module := _MODULE.fullmatch(str(file.relative_to(root)))):
+            name = module[1]
             if name in sys.stdlib_module_names or name in _IMPORTED_BY_RUNNER or name.startswith("pytest_"):
                 return True
     return False

@@ -1,4 +1,4 @@
-"""What a project builds once for all its answers, such as the main function of its test framework.
+"""Runs a project's ``setup`` command, which builds something once for all answers, such as its test framework.
 
 The command ``setup`` runs in the sandbox, with the project's packages and only those files that it names. What it
 leaves in ``$PREBUILT`` is kept like a package (`halo_forge.tasks.dependencies`), and later commands can only read it.
@@ -59,8 +59,8 @@ def _build(setup: str, tree: Tree, run: Callable[[Command], Execution], director
     command = Command(("/bin/sh", "-c", _SCRIPT, "setup", RESULT_PATH, setup), _LIMITS, wants_result=True)
     execution = run(replace(command, stdin=tree_archive(tree)))
     if (ended := failure(execution, _LIMITS)) is not None:
-        said = last_line(execution.stderr or execution.stdout)
-        raise DependencyError(f"the command 'setup' failed: {ended[1].splitlines()[0]} {said}".strip())
+        last_output = last_line(execution.stderr or execution.stdout)
+        raise DependencyError(f"the command 'setup' failed: {ended[1].splitlines()[0]} {last_output}".strip())
     (directory / _PREBUILT).mkdir()
     try:
         unpack(execution.result, directory / _PREBUILT)

@@ -1,4 +1,4 @@
-"""A project as a task. Its hidden tests and its reference never enter the workspace."""
+"""A project with its own build and tests, as a task. Its hidden tests and its reference never enter the workspace."""
 
 from __future__ import annotations
 
@@ -14,13 +14,13 @@ from halo_forge.tasks.base import Kind, NeedsSetUp, Normalise, TaskContext
 from halo_forge.tasks.dependencies import packages_of
 from halo_forge.tasks.dependencies.installed import link_npm_packages
 from halo_forge.tasks.dependencies.store import Dependency
-from halo_forge.tasks.function.originals import Originals
+from halo_forge.tasks.function.originals import ProjectCopies
 from halo_forge.tasks.patches import PatchRules, collect_patch
 from halo_forge.tasks.project.applying import files_of
 from halo_forge.tasks.project.command import tree_archive
 from halo_forge.tasks.project.messages import blames_the_code, ran_no_test
 from halo_forge.tasks.project.verifier import ProjectVerifier, project_limits, project_of
-from halo_forge.tasks.workspaces import Surroundings, open_tree, with_tools
+from halo_forge.tasks.workspaces import CommandEnvironment, open_tree, with_tools
 from halo_forge.types import Answer, Problem, Sample, Verdict
 from halo_forge.types.project import Project, Tree, matches
 
@@ -59,15 +59,15 @@ class ProjectTask(NeedsSetUp):
     def __init__(self, context: TaskContext, verifier_class: type[ProjectVerifier] = ProjectVerifier) -> None:
         self._verifier = verifier_class(context.judge, context.versions)
         self._context = context.judge
-        self._originals: dict[str, Originals] = {}
+        self._originals: dict[str, ProjectCopies] = {}
         self._lock = threading.Lock()
 
     def check(self, problem: Problem) -> None:
         self._verifier.check_reference(problem)
 
     def open(self, problem: Problem, path: str) -> Workspace:
-        surroundings = self._surroundings(problem)
-        return open_tree(self._context, problem, visible_files(project_of(problem)), path, surroundings)
+        environment = self._environment(problem)
+        return open_tree(self._context, problem, visible_files(project_of(problem)), path, environment)
 
     def answer(self, problem: Problem, workspace: Workspace) -> Answer:
         return collect_patch(self._context, workspace, patch_rules(project_of(problem)))
@@ -83,21 +83,21 @@ class ProjectTask(NeedsSetUp):
             if all(package.installed_version() for package in packages):
                 yield from self._verifier.dependencies(problem)
 
-    def _surroundings(self, problem: Problem) -> Surroundings:
+    def _environment(self, problem: Problem) -> CommandEnvironment:
         project, python = project_of(problem), self._context.interpreter
         dependencies = self._verifier.dependencies(problem)
         if project.dependencies.setup and not all(map(project.is_visible, project.dependencies.setup_files)):
             dependencies = dependencies[:-1]  # the setup may have built the hidden tests
-        surroundings = replace(with_tools(python, dependencies), linking=link_npm_packages(project))
+        environment = replace(with_tools(python, dependencies), linking=link_npm_packages(project))
         if python.packages is None:
-            return surroundings
+            return environment
         # The user's environment may have a copy of the project, with the fix.
         with self._lock:
             if project.tree.digest not in self._originals:
-                self._originals[project.tree.digest] = Originals(python, project.tree, (".", "src"), ())
+                self._originals[project.tree.digest] = ProjectCopies(python, project.tree, (".", "src"), ())
         mounts = self._originals[project.tree.digest].mounts()
-        others = surroundings.read_only[len(python.read_only) :]
-        return replace(surroundings, read_only=(*mounts.read_only, *others), hidden=mounts.hidden)
+        others = environment.read_only[len(python.read_only) :]
+        return replace(environment, read_only=(*mounts.read_only, *others), hidden=mounts.hidden)
 
 
 def _failed_package(problem: Problem) -> str | None:
@@ -121,8 +121,8 @@ def idle_answer(problem: Problem) -> str:
     return whole_files(files or {project.editable[0].replace("*", "empty"): ""})
 
 
-def _why_broken(problem: Problem, of_idle_answer: Verdict) -> str | None:
-    if ran_no_test(of_idle_answer) and not blames_the_code(of_idle_answer.detail, project_of(problem)):
+def _why_broken(problem: Problem, idle_verdict: Verdict) -> str | None:
+    if ran_no_test(idle_verdict) and not blames_the_code(idle_verdict.detail, project_of(problem)):
         return "no test runs, and nothing shows that an answer could change that; fix it, or add a 'reference'"
     return None
 

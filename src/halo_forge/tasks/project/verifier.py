@@ -1,7 +1,7 @@
 """Judges an answer to a project: it passes if a report says that every expected test passed.
 
-A failure is the model's only if the project works on this machine. Its reference shows that. Without one, a failure
-that looks like the machine's is compared with a run of the untouched project.
+A failure counts against the model only if the project works on this machine, which a run of its reference shows.
+Without a reference, a failure that the machine may have caused is compared with a run of the untouched project.
 
 Limits: tests and answer share a process, and `forgery` recognises only plain attempts to forge a report.
 """
@@ -55,8 +55,8 @@ class _Baseline:
     """The result of testing a project without an answer: with its reference solution, or else unchanged.
 
     Attributes:
-        has_summary: see `forgery.has_summary`.
-        faults: see `_signs_of_a_fault`.
+        has_summary: whether the test runner printed its final summary.
+        faults: failures that the machine or the problem may have caused; see `_signs_of_a_fault`.
     """
 
     expected: Sequence[ExpectedTest]
@@ -78,8 +78,8 @@ class ProjectVerifier:
         self._versions = versions
         self._python = context.interpreter
         self._locks = defaultdict[str, threading.Lock](threading.Lock)
-        self._of_reference: dict[str, _Baseline | str] = {}  # or why it fails
-        self._of_untouched: dict[str, _Baseline] = {}
+        self._reference_baselines: dict[str, _Baseline | str] = {}  # or why it fails
+        self._untouched_baselines: dict[str, _Baseline] = {}
         self._repeated: set[str] = set()  # the keys of the references that were run a second time
 
     def verify(self, problem: Problem, sample: Sample) -> Verdict:
@@ -166,7 +166,7 @@ class ProjectVerifier:
                 missing = _missing(expected, again.tests)
                 self._repeated.add(key)
                 if missing and (name := missing[0].name):
-                    self._of_reference[key] = (
+                    self._reference_baselines[key] = (
                         f"the test {quote(name)} has another name in each run; give it a fixed one, or name the tests "
                         "in 'expected_tests'"
                     )
@@ -185,10 +185,10 @@ class ProjectVerifier:
     def _key(self, problem: Problem) -> str:
         """The cache key for the reference solution's result: everything that this result depends on."""
         try:
-            of_dependencies = store.versions(self.dependencies(problem))
+            dependency_versions = store.versions(self.dependencies(problem))
         except DependencyError as error:
             raise JudgeError(str(error)) from error
-        versions = {**self._versions.get(problem.language, {}), **of_dependencies}
+        versions = {**self._versions.get(problem.language, {}), **dependency_versions}
         python = self._python
         machine = (__version__, JUDGE_REVISION, self._context.sandbox.tier, versions, python.version, python.packages)
         content = (problem.hash, project_of(problem).reference, self._limits(problem), machine, _STORED)
@@ -201,19 +201,19 @@ class ProjectVerifier:
             JudgeError: the reference solution does not pass.
         """
         with self._locks[key]:
-            if key not in self._of_reference:
+            if key not in self._reference_baselines:
                 if trusts_cache and self._caches_references and speedups_enabled():
                     with suppress(OSError, ValueError, TypeError):
                         return _load(cache_path(_CACHE, key))
-                found = self._try_reference(problem)
-                self._of_reference[key] = found
-                if not isinstance(found, str):
+                baseline = self._try_reference(problem)
+                self._reference_baselines[key] = baseline
+                if not isinstance(baseline, str):
                     with suppress(JudgeError):  # only time is lost
-                        cached_directory(_CACHE, key, partial(_store, found), cache_error)
-        found = self._of_reference[key]
-        if isinstance(found, str):
-            raise JudgeError(found)
-        return found
+                        cached_directory(_CACHE, key, partial(_store, baseline), cache_error)
+        baseline = self._reference_baselines[key]
+        if isinstance(baseline, str):
+            raise JudgeError(baseline)
+        return baseline
 
     def _try_reference(self, problem: Problem) -> _Baseline | str:
         """Run the tests with the reference solution. Returns the result, or why it can't serve as a baseline."""
@@ -240,12 +240,12 @@ class ProjectVerifier:
             cause += f"; {advice}"
         return shorten(f"the project's own reference fails here: {cause}\n{verdict.detail or run.output}")
 
-    def _tests_for_answers(self, project: Project, of_reference: TestRun) -> Sequence[TestResult]:
+    def _tests_for_answers(self, project: Project, reference: TestRun) -> Sequence[TestResult]:
         """Those of the reference's tests that run for an answer too."""
-        return own_tests.without_reference_tests(project, of_reference.tests)
+        return own_tests.without_reference_tests(project, reference.tests)
 
-    def _expected(self, project: Project, of_reference: Sequence[TestResult]) -> list[ExpectedTest]:
-        return expected_from(project.expected_tests, of_reference)
+    def _expected(self, project: Project, reference: Sequence[TestResult]) -> list[ExpectedTest]:
+        return expected_from(project.expected_tests, reference)
 
     def _advice(self, problem: Problem, cause: str) -> str | None:
         """What may help if the reference fails for this `cause`."""
@@ -255,14 +255,14 @@ class ProjectVerifier:
 
     def _untouched(self, problem: Problem) -> _Baseline:
         with self._locks[problem.hash]:
-            if problem.hash not in self._of_untouched:
+            if problem.hash not in self._untouched_baselines:
                 project = project_of(problem)
                 run = self.run_tests(problem, {})
                 expected = expected_from(project.expected_tests, run.tests)
                 is_whole = len(run.tests) >= len(expected)
                 faults = frozenset(_signs_of_a_fault(run, project, expected, is_whole=is_whole))
-                self._of_untouched[problem.hash] = _Baseline(expected, forgery.has_summary(run), faults)
-        return self._of_untouched[problem.hash]
+                self._untouched_baselines[problem.hash] = _Baseline(expected, forgery.has_summary(run), faults)
+        return self._untouched_baselines[problem.hash]
 
     def run_reference(self, problem: Problem, replaced: Mapping[str, str] | None = None) -> TestRun:
         """Run the tests with the reference solution, in which the files `replaced` have other texts."""
@@ -324,7 +324,6 @@ def project_limits(usual: Limits) -> Limits:
 
 
 def project_of(problem: Problem) -> Project:
-    """The project of a problem that has one."""
     assert problem.project is not None
     return problem.project
 
@@ -366,10 +365,10 @@ def _verdict(
     crash = Outcome.RUNTIME_ERROR if ended is None else ended[0]
     # The answer has run, so the output may be its own and have what it saw of the tests.
     editable = (project.text(path) or "" for path in project.paths() if project.is_editable(path))
-    known = "\n".join([builder.answer, *editable])
+    seen_by_model = "\n".join([builder.answer, *editable])
     if none_ran:
         detail = f"{messages.NO_TEST_REPORTED} (exit status {run.execution.exit_code})\n"
-        errors = f"{messages.NO_TEST_REPORTED}\n{own_exception(output, known)}"
+        errors = f"{messages.NO_TEST_REPORTED}\n{own_exception(output, seen_by_model)}"
         return build(crash, detail=detail + output, errors=errors, passed=0)
 
     detail = messages.failure_details(failed, len(results))
@@ -381,7 +380,7 @@ def _verdict(
         outcome = Outcome.RUNTIME_ERROR
     else:
         outcome = Outcome.WRONG_ANSWER
-    errors = messages.failed_tests(failed, len(results), known)
+    errors = messages.failed_tests(failed, len(results), seen_by_model)
     return build(outcome, detail=detail, errors=errors, passed=len(results) - len(failed))
 
 

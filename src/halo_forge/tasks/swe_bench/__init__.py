@@ -7,7 +7,6 @@ the submodules and `archives` that a commit's build asks for. All of it is store
 of its own for any repository.
 
 In the sandbox, `checkout` installs a commit once, and `predictions` applies a patch by the official rules. `script`
-adapts the record's test script, `logs` reads its output, and `verifier` checks the instance and makes the verdict. If
-the check fails, `causes` finds what the tests lacked. The commands run at a path that differs between sandboxes, so
-``/testbed`` is rewritten in every sandbox alike.
+adapts the record's test script, `logs` reads its output, and `verifier` checks the instance and makes the verdict. The
+commands run at a path that differs between sandboxes, so ``/testbed`` is rewritten in every sandbox alike.
 """

@@ -1,4 +1,4 @@
-"""Gets the archives that a commit's build downloads, from their sites or the user's directory, and caches them.
+"""Downloads and caches the source archives that a project's build fetches, such as FreeType for matplotlib.
 
 A build shows which archives it needs only when it fails, one after another, and after its environment has been built.
 So those of SWE-bench's own projects are listed here, to be planned and fetched first. `sources` finds any others.
@@ -69,21 +69,17 @@ _KNOWN = {
 
 def known_archives(instance: Instance) -> list[KnownArchive]:
     """The archives that an instance is known to need when it is installed by SWE-bench's recipe."""
-    return [one for one in _KNOWN.get(instance.repository, ()) if re.fullmatch(one.versions, instance.version)]
+    return [known for known in _KNOWN.get(instance.repository, ()) if re.fullmatch(known.versions, instance.version)]
 
 
 @dataclass(frozen=True, slots=True)
 class Archives:
-    """The archives of one repository.
-
-    Attributes:
-        is_public: whether the repository is known to be public, so that others may learn its URLs.
-    """
+    """Fetches the archives of one repository."""
 
     repository: str
     tick: Tick
     may_download: bool
-    is_public: bool
+    is_public: bool  # only then may the Web Archive be told the repository's URLs
 
     def fetch(self, urls: Sequence[str], is_pinned: Callable[[str], bool]) -> bytes:
         """Get an archive from the user's directory or one of its mirrors, store it, and return its content.

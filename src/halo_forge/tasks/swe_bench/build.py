@@ -31,7 +31,7 @@ from halo_forge.tasks.swe_bench.recipes import Pin, Pins
 
 _T = TypeVar("_T")
 
-_PASSING_FAULT = re.compile(rb"Retrying \(|ConnectionError|ReadTimeout|HTTP error 5|Could not fetch URL|No space left")
+_TEMPORARY = re.compile(rb"Retrying \(|ConnectionError|ReadTimeout|HTTP error 5|Could not fetch URL|No space left")
 # Tools such as tox start this Python without the instance's virtual environment, and so without its package.
 _LAYER_HOOK = (
     "import os, site; site.addsitedir(os.environ.get({variable!r}, '/tmp/env') + '/lib/python{minor}/site-packages')\n"
@@ -74,15 +74,16 @@ class _Solver:
         if await self.add(*(f"{name}=={version}" for name, version in pins)):
             return []
         half = len(pins) // 2
-        return list(pins) if half == 0 else [*await self.add_pins(pins[:half]), *await self.add_pins(pins[half:])]
+        if half == 0:
+            return list(pins)
+        return await self.add_pins(pins[:half]) + await self.add_pins(pins[half:])
 
     async def install(self, directory: Path) -> None:
-        """Install the packages that were found."""
         await rattler.install(self.records, directory, cache_dir=self._packages / "files", show_progress=False)
 
 
 async def _install_from_conda(environment: InstanceEnvironment, directory: Path) -> list[Pin]:
-    """Install Python and what conda-forge has. Returns the Python packages that it lacks."""
+    """Install Python and what conda-forge has. Returns the Python packages that conda-forge lacks."""
     pins = environment.pins
     # A version alone does not say which BLAS is meant: for "blas==1.0", the solver would take MKL.
     solver = _Solver(environment.cut_off, [f"{name} * *{pins.blas}" for name in ("blas", "libblas")])
@@ -135,9 +136,9 @@ def _install_with_pip(environment: InstanceEnvironment, pins: Sequence[Pin]) -> 
     done = subprocess.run([*command, *wanted], capture_output=True, env=env, check=False)
     if done.returncode == 0:
         return []
-    # The environment is kept, so it must not lack a package because of a passing fault. And pip must not start again
-    # after it has installed a record's own packages, whose .pth files would then run outside the sandbox.
-    if _PASSING_FAULT.search(done.stderr) or not environment.pins.is_trusted:
+    # The environment is kept, so it must not lack a package because of a temporary failure. And pip must not run
+    # again after it has installed a record's own packages, whose .pth files would then run outside the sandbox.
+    if _TEMPORARY.search(done.stderr) or not environment.pins.is_trusted:
         sys.exit(f"pip: {last_line(done.stderr)}")
     half = len(pins) // 2
     if half == 0:
@@ -145,10 +146,10 @@ def _install_with_pip(environment: InstanceEnvironment, pins: Sequence[Pin]) -> 
     return [*_install_with_pip(environment, pins[:half]), *_install_with_pip(environment, pins[half:])]
 
 
-def _build_environment(given: Mapping[str, Any], directory: Path) -> list[str]:
-    """Build the environment for the pins `given`. Returns the packages that were left out."""
-    listed = {key: tuple(map(tuple, value)) for key, value in given.items() if isinstance(value, list)}
-    environment = InstanceEnvironment(Pins(**{**given, **listed}))
+def _build_environment(request: Mapping[str, Any], directory: Path) -> list[str]:
+    """Build the environment for the pins `request`. Returns the packages that were left out."""
+    listed = {key: tuple(map(tuple, value)) for key, value in request.items() if isinstance(value, list)}
+    environment = InstanceEnvironment(Pins(**{**request, **listed}))
     lacking = _with_conda(_install_from_conda(environment, directory))
     by_name = {normalised(name): (name, version) for name, version in (*lacking, *environment.pins.pip)}
     left_out = _install_with_pip(environment, list(by_name.values()))
@@ -159,13 +160,12 @@ def _build_environment(given: Mapping[str, Any], directory: Path) -> list[str]:
 
 
 def main() -> None:
-    """Build the environment, or install the system packages."""
     os.umask(0o022)  # programs may run as a different user
-    directory, given = Path(sys.argv[1]), json.load(sys.stdin)
-    if isinstance(given, list):
-        left_out = _with_conda(_install_system_packages(given, directory))
+    directory, request = Path(sys.argv[1]), json.load(sys.stdin)
+    if isinstance(request, list):
+        left_out = _with_conda(_install_system_packages(request, directory))
     else:
-        left_out = _build_environment(given, directory)
+        left_out = _build_environment(request, directory)
     (directory / LEFT_OUT_FILE).write_text(json.dumps(left_out))
     shutil.rmtree(directory / "conda-meta", ignore_errors=True)  # nothing reads it, and it has megabytes
     directory.chmod(0o755)

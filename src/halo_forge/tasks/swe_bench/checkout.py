@@ -1,7 +1,7 @@
 """Installs an instance's commit once in the sandbox, stores it, and makes fresh trees of it for tests and agents.
 
-Four archives are stored: the git directory with that one commit, the files of the tree, the layer
-(`halo_forge.tasks.swe_bench.environments`), and bytecode.
+Four archives are stored: the git directory with that one commit, the files of the tree, the small virtual environment
+into which it is installed (its *layer*), and bytecode. `halo_forge.tasks.swe_bench.verifier` calls `install`.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from halo_forge.errors import JudgeError, last_line
 from halo_forge.sandbox.base import RESULT_PATH, Command, ResourceLimits
 from halo_forge.sandbox.environment import PATH, speedups_enabled
 from halo_forge.tasks.dependencies.store import DependencyError
-from halo_forge.tasks.function.originals import Originals
+from halo_forge.tasks.function.originals import ProjectCopies
 from halo_forge.tasks.swe_bench import script
 from halo_forge.tasks.swe_bench.clones import Clone, Tick
 from halo_forge.tasks.swe_bench.environments import InstanceEnvironment, shortened
@@ -53,7 +53,8 @@ LIMITS = ResourceLimits(
 )
 _MAX_WHEELS = 40  # that one installation may ask for
 _QUICK_COMPILING = "-O0 -g0 -fno-lto"  # an instance's tests run a few times, so optimising costs more than it saves
-_LACKING = re.compile(r"No matching distribution found for ([A-Za-z0-9][^;\n@]*?)(?: \(from .*|;.*)?$", re.M)
+_MISSING = re.compile(r"No matching distribution found for ([A-Za-z0-9][^;\n@]*?)(?: \(from .*|;.*)?$", re.M)
+# A line with an exception or a compiler's error, but none of pip's general ones.
 _CAUSE = re.compile(r"^ *(\w+Error\b.*|(?:ERROR|.*\berror): (?!subprocess-exited|metadata-generation|legacy-).*)", re.M)
 _ENV = {
     "USER": "sandbox",  # there is no /etc/passwd
@@ -68,8 +69,8 @@ _ENV = {
 
 
 @dataclass(frozen=True, slots=True)
-class Tools:
-    """What the commands of an instance see besides its tree.
+class InstanceTools:
+    """The Python, programs and variables with which an instance's commands run in the sandbox.
 
     Attributes:
         environment: ``None`` if the Python is the user's.
@@ -84,7 +85,9 @@ class Tools:
     system: SystemPackages | None = None
 
     @classmethod
-    def built(cls, context: JudgeContext, environment: InstanceEnvironment, system: SystemPackages | None) -> Tools:
+    def built(
+        cls, context: JudgeContext, environment: InstanceEnvironment, system: SystemPackages | None
+    ) -> InstanceTools:
         """The tools of an environment that halo-forge has built."""
         env = {"PATH": f"{environment.python.parent}:{PATH}", "PIP_FIND_LINKS": environment.wheels.as_uri()}
         read_only = [environment.directory, environment.site_packages]
@@ -96,7 +99,7 @@ class Tools:
         return cls(context, tuple(read_only), _ENV | env, environment, system=system)
 
     @classmethod
-    def given(cls, context: JudgeContext, clone: Clone, commit: str) -> Tools:
+    def from_user_python(cls, context: JudgeContext, clone: Clone, commit: str) -> InstanceTools:
         """The tools of ``--python``. Nothing can be installed there, so the tree is put first on the module path.
 
         The environment's own copy of the repository is hidden, because it may have the fix.
@@ -107,7 +110,7 @@ class Tools:
         with suppress(DependencyError):  # it has no Python file
             members = read_archive(clone.git("archive", "--format=tar", commit, "*.py"))
             sources = {name: content for name, (_, content) in members.items()}
-        mounts = Originals(python, Tree(sources), (".", "src"), [clone.git_directory]).mounts()
+        mounts = ProjectCopies(python, Tree(sources), (".", "src"), [clone.git_directory]).mounts()
         read_only = tuple(dict.fromkeys([*mounts.read_only, *all_tools().directories]))
         env = {"PATH": f"{python.executable.parent}:{all_tools().path}", "IMPORT_FROM_TREE": "1"}
         return cls(context, read_only, _ENV | env, hidden=mounts.hidden)
@@ -128,7 +131,7 @@ class Tools:
 
 
 @dataclass(frozen=True, slots=True)
-class Wheels:
+class WheelFetcher:
     """Downloads the packages that pip has asked for in the sandbox, which has no network.
 
     Use it only for the commit and its gold patch: a model's patch must not choose what is downloaded.
@@ -139,22 +142,22 @@ class Wheels:
     tick: Tick
     _fetched: set[str] = field(default_factory=set)
 
-    def fetch_lacking(self, output: bytes) -> bool:
+    def fetch_missing(self, output: bytes) -> bool:
         """Download what pip did not find, according to its `output`. Returns whether another try can get further.
 
         Raises:
             DependencyError: a package can't be downloaded.
         """
-        lacking = set(_LACKING.findall(output.decode(errors="replace"))) - self._fetched
+        missing = set(_MISSING.findall(output.decode(errors="replace"))) - self._fetched
         if self.environment is None or len(self._fetched) >= _MAX_WHEELS:
             return False
-        for requirement in lacking:
+        for requirement in missing:
             self.environment.fetch_wheels(requirement, self.repository, self.tick)
-        self._fetched.update(lacking)
-        return bool(lacking)
+        self._fetched.update(missing)
+        return bool(missing)
 
 
-def install(clone: Clone, commit: str, recipe: Recipe, tools: Tools, directory: Path, tick: Tick) -> float:
+def install(clone: Clone, commit: str, recipe: Recipe, tools: InstanceTools, directory: Path, tick: Tick) -> float:
     """Install a commit, and store `GIT`, `FILES` and `LAYER` in `directory`. Returns the CPU time of installing it.
 
     Raises:
@@ -169,12 +172,15 @@ def install(clone: Clone, commit: str, recipe: Recipe, tools: Tools, directory: 
         arguments += [str(environment.python), environment.minor_version, flags]
     is_public = environment is not None and environment.pins.is_trusted
     sources = Sources(clone, commit, directory, may_download=not tools.context.serves_clients, is_public=is_public)
-    wheels = Wheels(environment, clone.repository, tick)
+    wheels = WheelFetcher(environment, clone.repository, tick)
     shell = shell_script(__package__, ENTER, "install.sh")
-    while (ended := failure(execution := tools.run(shell, *arguments, files=pack | sources.files), LIMITS)) is not None:
+    while True:  # the sandbox has no network, so fetch what each failed attempt has asked for, and try again
+        execution = tools.run(shell, *arguments, files=pack | sources.files)
+        if (ended := failure(execution, LIMITS)) is None:
+            break
         if execution.killed_by is not None:
             raise DependencyError(f"installing the commit {ended[1]}")
-        _fetch_lacking(execution, sources, wheels)
+        _fetch_missing(execution, sources, wheels)
     stored = read_archive(execution.result)
     for name in (GIT, FILES, LAYER):
         (directory / name).write_bytes(stored[name][1])
@@ -183,11 +189,11 @@ def install(clone: Clone, commit: str, recipe: Recipe, tools: Tools, directory: 
     return execution.cpu_s
 
 
-def _fetch_lacking(failed: Execution, sources: Sources, wheels: Wheels) -> None:
+def _fetch_missing(failed: Execution, sources: Sources, wheels: WheelFetcher) -> None:
     """Get what a failed installation has asked for. Raises `DependencyError` if another try would get no further."""
     urls = failed.result.decode(errors="replace").split()
     try:
-        if sources.add_lacking(urls) or wheels.fetch_lacking(failed.stdout):
+        if sources.add_missing(urls) or wheels.fetch_missing(failed.stdout):
             return
         cause = f"the commit can't be installed: {_cause(failed)}"
     except DependencyError as error:

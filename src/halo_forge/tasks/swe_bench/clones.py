@@ -96,7 +96,7 @@ class Clone:
         """The files, by name, of a git pack that has one commit and no history."""
         objects = self.git("rev-list", "--objects", "--no-walk", commit)
         with tempfile.TemporaryDirectory(dir=scratch) as directory:
-            # git writes a pack beside the repository's own first. So it gets an empty one that borrows the objects.
+            # git writes a pack into the repository first. So use an empty one with the clone as its alternate.
             stored = os.fsdecode(self.git("rev-parse", "--path-format=absolute", "--git-path", "objects")).strip()
             _git(["init", "--quiet", "--bare", "--template=", "--object-format=sha1", directory], self.tick)
             Path(directory, "objects/info/alternates").write_bytes(os.fsencode(stored))
@@ -146,15 +146,15 @@ def needs_cloning(repository: str) -> bool:
     return not os.environ.get(VARIABLE) and not cache.is_complete(_entry(repository))
 
 
-def lacking_locally(repositories: Iterable[str]) -> list[str]:
+def missing_local_clones(repositories: Iterable[str]) -> list[str]:
     """Those of the repositories that ``HALO_FORGE_REPOS`` has no clone of; none if it is not set."""
-    lacking = []
+    missing = []
     for repository in dict.fromkeys(repositories) if os.environ.get(VARIABLE) else ():
         try:
             open_clone(repository)
         except DependencyError:
-            lacking.append(repository)
-    return lacking
+            missing.append(repository)
+    return missing
 
 
 def _address(repository: str) -> str:

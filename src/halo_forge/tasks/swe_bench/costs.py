@@ -42,15 +42,11 @@ class Cost:
 
 @dataclass(frozen=True, slots=True)
 class _Typical:
-    """An instance of a repository. The defaults fit a project in pure Python.
-
-    Attributes:
-        test_s: for each expected test.
-    """
+    """The figures of a repository's usual instance. The defaults fit a project in pure Python."""
 
     size_mb: float = 20.0
     install_s: float = 8.0
-    test_s: float = 0.1
+    test_s: float = 0.1  # for each expected test
 
 
 _TYPICAL = {  # by repository, or by that and its major version
@@ -65,7 +61,7 @@ _TYPICAL = {  # by repository, or by that and its major version
 }
 
 
-class Builds:
+class BuildEstimator:
     """Estimates one build after another. A package of conda counts once, because environments link to its files."""
 
     def __init__(self) -> None:
@@ -74,13 +70,11 @@ class Builds:
         self._stored = {tuple(path.name.rsplit("-", 2)[:2]) for path in downloads.glob("files/*/")}
 
     def environment(self, pins: Pins) -> Cost:
-        """The cost of building an environment."""
         from_pip_mb = sum(_size_mb(name) for name, _ in pins.pip)
         own = Cost((_OWN_FILES_MB + from_pip_mb) * _MB, from_pip_mb * _PIP_S_PER_MB)
         return own + self._from_conda([("python", pins.python), *pins.conda, *pins.libraries])
 
     def system_packages(self, system: SystemPackages) -> Cost:
-        """The cost of installing system packages."""
         return Cost(_OWN_FILES_MB * _MB) + self._from_conda((name, "") for name in system.obtainable)
 
     def _from_conda(self, packages: Iterable[Pin]) -> Cost:
@@ -95,7 +89,7 @@ def _size_mb(package: str) -> float:
     return _LARGE_PACKAGES_MB.get(package, _PACKAGE_MB)
 
 
-def of_check(instance: Instance) -> Cost:
+def check_cost(instance: Instance) -> Cost:
     """The cost of installing an instance, and of running its tests with the gold patch and without a patch."""
     typical = _typical(instance)
     runs = 2 if instance.gold.strip() else 1

@@ -1,6 +1,6 @@
 """The Python environments of instances. Each is built once from its pins, and is read-only in the sandbox.
 
-An instance is installed into a small virtual environment on top of it, its *layer*, which lives beside its tree.
+An instance is installed into a small virtual environment on top of it, its *layer*, which is next to its tree.
 """
 
 from __future__ import annotations

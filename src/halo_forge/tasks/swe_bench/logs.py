@@ -1,7 +1,7 @@
 """Reads the output of an instance's tests, and decides by the official rules which expected tests have passed.
 
 The records name their tests as SWE-bench's own parsers did, with their quirks: some cut a name at its first space. So
-each reader has to spell names as its namesake does.
+each reader here has to spell names exactly as the official parser of the same name does.
 """
 
 from __future__ import annotations
@@ -26,21 +26,21 @@ _PYTEST = {
     "ERROR": Status.FAILED,
 }
 _COLOURS = re.compile(r"\[\d{1,3}m|[\x01-\x1f]")
-_SKIP_COUNT = re.compile(r"SKIPPED \[\d+\]( |$)")
+_SKIP_COUNT = re.compile(r"SKIPPED \[\d+\]( |$)")  # SKIPPED [3] a.py:12: reason
 _UNITTEST = {"ok": Status.PASSED, "OK": Status.PASSED, "FAIL": Status.FAILED, "ERROR": Status.FAILED}
 _SYMPY = {"ok": Status.PASSED, "F": Status.FAILED, "E": Status.FAILED}
 _DOTS = " ... "
 _MAX_NAMED = 5  # packages in one message
 _SKIPPED_IMPORT = re.compile(r"could not import '([\w.]+)'")  # by pytest.importorskip
-_UNITTEST_FAILURE = re.compile(r"(?:FAIL|ERROR): (\w+ \([\w.]+\))")
+_UNITTEST_FAILURE = re.compile(r"(?:FAIL|ERROR): (\w+ \([\w.]+\))")  # FAIL: test_a (module.Class)
 
 
-def _pytest_summary(lines: list[str], spelt: Callable[[str], str] = str) -> Iterator[tuple[str, Status]]:
+def _pytest_summary(lines: list[str], respell: Callable[[str], str] = str) -> Iterator[tuple[str, Status]]:
     """Lines of ``pytest -rA`` such as ``PASSED a.py::test_b``. A name ends at its first space."""
     for line in lines:
         words = line.split(maxsplit=2)
         if len(words) > 1 and words[0] in _PYTEST and line.startswith(words[0]) and not _SKIP_COUNT.match(line):
-            yield spelt(words[1]), _PYTEST[words[0]]
+            yield respell(words[1]), _PYTEST[words[0]]
 
 
 def _without_directories(name: str) -> str:
@@ -127,10 +127,10 @@ READERS: Mapping[str, Reader] = {  # by a record's `log_parser`, without "parse_
         ("pytest", "astroid", "flask", "marshmallow", "pvlib", "pyvista", "sqlfluff", "xarray"), _pytest_summary
     ),
     **dict.fromkeys(
-        ("pytest_options", "pydicom", "pylint", "requests"), partial(_pytest_summary, spelt=_without_directories)
+        ("pytest_options", "pydicom", "pylint", "requests"), partial(_pytest_summary, respell=_without_directories)
     ),
     **dict.fromkeys(("pytest_v2", "astropy", "scikit", "sphinx"), _pytest_whole_names),
-    "matplotlib": partial(_pytest_summary, spelt=_with_button_numbers),
+    "matplotlib": partial(_pytest_summary, respell=_with_button_numbers),
     "seaborn": _pytest_verbose,
     "django": _unittest,
     "sympy": _sympy,
@@ -189,8 +189,8 @@ def _status(name: str, statuses: Mapping[str, Status]) -> Status:
     if name in statuses:
         return statuses[name]
     if name.count("[") > name.count("]"):  # the record has only the beginning of this name
-        found = [status for whole, status in statuses.items() if whole.startswith(name)]
-        if len({status is Status.PASSED for status in found}) == 1:
-            return found[0]
-        return Status.FAILED if found else Status.MISSING
+        matches = [status for whole, status in statuses.items() if whole.startswith(name)]
+        if len({status is Status.PASSED for status in matches}) == 1:
+            return matches[0]
+        return Status.FAILED if matches else Status.MISSING
     return Status.MISSING

@@ -21,7 +21,7 @@ from halo_forge.tasks.patches import MAX_PATCH_BYTES, Changes
 from halo_forge.tasks.project import own_tests, runner_config
 from halo_forge.tasks.project.command import encoded
 from halo_forge.tasks.swe_bench import script
-from halo_forge.tasks.swe_bench.checkout import ENTER, GIT, LIMITS, Tools, read_archive
+from halo_forge.tasks.swe_bench.checkout import ENTER, GIT, LIMITS, InstanceTools, read_archive
 from halo_forge.types import Sample, SampleForm
 from halo_forge.types.project import Instance
 
@@ -29,28 +29,25 @@ _LIMITS = replace(LIMITS, cpu_s=120, file_mb=256, output_bytes=4 * 1024**2)
 _NOT_APPLIED = 65  # an exit status of predictions.sh
 # An editable installation sees changes to these files by itself.
 _NOT_BUILT = (".py", ".pyi", ".txt", ".rst", ".md", ".html", ".png", ".svg", ".pdf")
+# Extensions of sources that a build compiles or expands
 _COMPILED = re.compile(r"\.(?:[ch](?:pp|xx)?|cc|hh|pyx|px[di]|f\d*|rs|[ly]|in|tp|templ|src)$", re.IGNORECASE)
 _CONFIGURES_BUILD = re.compile(r"setup|pyproject\.|meson|CMakeLists\.|Makefile|Cargo\.|.*\.cfg$")
 _DIFF_START = re.compile(r"^(?:diff --git |--- \S.*\n\+\+\+ )", re.M)
 
 
 @dataclass(frozen=True, slots=True)
-class Applied:
-    """What a patch does to a commit.
-
-    Attributes:
-        before: the earlier content of the files that were there.
-    """
+class AppliedPatch:
+    """What a patch does to a commit."""
 
     changes: Changes
-    before: Mapping[str, bytes]
+    before: Mapping[str, bytes]  # the earlier content of the changed files that existed
 
     @property
     def affects_build(self) -> bool:
         """Whether an editable installation has to be repeated after these changes."""
         return any(_is_input_of_build(path, is_new=path not in self.before) for path in self.changes)
 
-    def without(self, paths: Collection[str]) -> Applied:
+    def without(self, paths: Collection[str]) -> AppliedPatch:
         """The same, with these paths unchanged."""
         return replace(self, changes={path: file for path, file in self.changes.items() if path not in paths})
 
@@ -75,7 +72,7 @@ def patch_in(sample: Sample) -> str:
     return patch[: next(ends, None)].removesuffix("\n") + "\n"
 
 
-def apply(patch: str, git: bytes, tools: Tools) -> Applied:
+def apply(patch: str, git: bytes, tools: InstanceTools) -> AppliedPatch:
     """Apply a patch to the commit in the archive `git`.
 
     Raises:
@@ -99,29 +96,29 @@ def apply(patch: str, git: bytes, tools: Tools) -> Applied:
             before[path] = data
         elif side == "new":
             changes[path] = File(link=member.linkname) if member.issym() else File(data, bool(member.mode & 0o100))
-    return Applied(changes, before)
+    return AppliedPatch(changes, before)
 
 
-def belonging_to_tests(instance: Instance, test_script: str, applied: Applied) -> list[str]:
-    """The changed paths that are files of the tests, or that steer their runner. Those that gold changes are not."""
-    of_gold = script.patched_paths([instance.gold])
+def belonging_to_tests(instance: Instance, test_script: str, applied: AppliedPatch) -> list[str]:
+    """The changed paths that are test files or configure the runner, unless the gold patch changes them too."""
+    gold_paths = script.patched_paths([instance.gold])
     patched = script.patched_paths([instance.test_patch, test_script])
     command = script.test_command(test_script)
     words = {word.removeprefix("./") for word in re.findall(r"[\w./-]+", command)}
     programs = script.programs_of(command)
     # A runner finds modules such as its settings in its own directory.
     directories = {PurePosixPath(program).parent for program in programs if "/" in program}
-    of_runner = programs | {f"{directory}/{word}.py" for directory in directories for word in words}
-    of_runner |= {f"{module.replace('.', '/')}.py" for module in re.findall(r" -p ?([\w.]+)", command)}  # plug-ins
+    runner_files = programs | {f"{directory}/{word}.py" for directory in directories for word in words}
+    runner_files |= {f"{module.replace('.', '/')}.py" for module in re.findall(r" -p ?([\w.]+)", command)}  # plug-ins
     with_tests = {name.partition("::")[0] for name in (*instance.fail_to_pass, *instance.pass_to_pass) if "::" in name}
-    of_tests = patched | of_runner | (with_tests if of_gold else set())
-    named = of_tests | words | with_tests
+    test_files = patched | runner_files | (with_tests if gold_paths else set())
+    named = test_files | words | with_tests
     parents = {str(parent) for path in named for parent in PurePosixPath(path).parents}
 
     def belongs(path: str, file: File | None) -> bool:
         # A file or link in place of a directory of tests, or the reverse, would keep the test patch from applying.
         is_below_a_test = any(str(parent) in patched for parent in PurePosixPath(path).parents)
-        if path in of_tests or (file is not None and path in parents) or is_below_a_test:
+        if path in test_files or (file is not None and path in parents) or is_below_a_test:
             return True
         before = _text(applied.before.get(path, b""))
         # A command may also name the code under test, for its doctests or to measure its coverage.
@@ -131,10 +128,10 @@ def belonging_to_tests(instance: Instance, test_script: str, applied: Applied) -
         if path not in applied.before and runner_config.shadows_module(path):
             return True
         if file is not None and file.link is not None:
-            return runner_config.steers_runner(path, before, "addopts")  # its target may have any setting
-        return runner_config.steers_runner(path, before, "" if file is None else _text(file.content))
+            return runner_config.configures_runner(path, before, "addopts")  # its target may have any setting
+        return runner_config.configures_runner(path, before, "" if file is None else _text(file.content))
 
-    return [path for path, file in applied.changes.items() if path not in of_gold and belongs(path, file)]
+    return [path for path, file in applied.changes.items() if path not in gold_paths and belongs(path, file)]
 
 
 def _text(content: bytes) -> str:

@@ -28,8 +28,9 @@ _RECIPES_COMMIT = "726c5461e2ef52d83cf1ea2107870a8bb3328d57"  # version 4.1.0; v
 _SPECS = "swebench/harness/constants/python.py"
 _LOCKS = "swebench/resources/swebench-og"
 _NAME = r"[A-Za-z0-9_][\w.-]*"
-_CONDA_PIN = re.compile(rf"(?P<name>{_NAME})==?(?P<version>[\w.!+]+)(?:=(?P<build>\S+))?", re.ASCII)
-_PIP_PIN = re.compile(rf"(?P<name>{_NAME})==(?P<version>[\w.!+]+)", re.ASCII)
+_CONDA_PIN = re.compile(rf"(?P<name>{_NAME})==?(?P<version>[\w.!+]+)(?:=(?P<build>\S+))?", re.ASCII)  # numpy=1.2=py39_0
+_PIP_PIN = re.compile(rf"(?P<name>{_NAME})==(?P<version>[\w.!+]+)", re.ASCII)  # numpy==1.2
+# The line of a script that installs the project, such as `python -m pip install -e .[test]`
 _INSTALL = re.compile(r"^(?:python3? -m )?pip3? install (?:.* )?[\"']?\.(?:\[.*\])?[\"']?(?: .*)?$", re.M)
 # These packages have the same versions for each implementation of BLAS, which only their build string names.
 _BLAS_PIN = re.compile(r"(?:lib)?blas==?[^=]+=(?:\S*_)?(?P<blas>openblas|mkl|blis|netlib)")
@@ -114,23 +115,24 @@ def read_pins(text: str, repository: str) -> Pins:
     """The pins of an ``environment.yml``, without the repository's own package, which is installed from its tree."""
     try:
         entries = list(yaml.load(text, getattr(yaml, "CSafeLoader", yaml.SafeLoader))["dependencies"])
-        of_pip = [line for entry in entries if isinstance(entry, dict) for line in entry.get("pip") or ()]
+        pip_lines = [line for entry in entries if isinstance(entry, dict) for line in entry.get("pip") or ()]
     except (yaml.YAMLError, TypeError, KeyError, RecursionError) as error:
         raise DependencyError(f"not an environment.yml with 'dependencies' ({first_line(error)})") from None
     own = own_package(repository)
-    of_conda = [_parsed(_CONDA_PIN, entry) for entry in entries if not isinstance(entry, dict)]
-    python = next((pin["version"] for pin in of_conda if pin["name"] == "python"), None)
+    conda_pins = [_parsed(_CONDA_PIN, entry) for entry in entries if not isinstance(entry, dict)]
+    python = next((pin["version"] for pin in conda_pins if pin["name"] == "python"), None)
     if python is None:
         raise DependencyError("the environment has no Python; add a line such as '- python=3.11'")
     conda: list[Pin] = []
     libraries: list[Pin] = []
-    for pin in of_conda:
+    for pin in conda_pins:
         if pin["name"] != "python" and normalised(pin["name"]) != own:
             is_python_package = pin["build"] is None or "py" in pin["build"]
             (conda if is_python_package else libraries).append((pin["name"], pin["version"]))
-    pip = [(pin["name"], pin["version"]) for pin in (_parsed(_PIP_PIN, line) for line in of_pip)]
+    pip = [(pin["name"], pin["version"]) for pin in (_parsed(_PIP_PIN, line) for line in pip_lines)]
     pip = [pin for pin in pip if normalised(pin[0]) != own]
-    blas = next((found["blas"] for pin in of_conda if (found := _BLAS_PIN.fullmatch(pin[0]))), USUAL_BLAS)
+    blas_pins = filter(None, (_BLAS_PIN.fullmatch(pin[0]) for pin in conda_pins))
+    blas = next((pin["blas"] for pin in blas_pins), USUAL_BLAS)
     return Pins(python, tuple(conda), tuple(libraries), tuple(pip), blas=blas)
 
 
@@ -140,9 +142,9 @@ def own_package(repository: str) -> str:
 
 
 def _parsed(pattern: re.Pattern[str], entry: object) -> re.Match[str]:
-    if (found := pattern.fullmatch(str(entry))) is None:
+    if (match := pattern.fullmatch(str(entry))) is None:
         raise DependencyError(f"{quote(str(entry))} is not pinned; write NAME==VERSION")
-    return found
+    return match
 
 
 def _official_pins(instance: Instance, spec: Mapping[str, Any]) -> Pins:

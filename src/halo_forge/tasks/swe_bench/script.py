@@ -18,16 +18,17 @@ TREE = "/testbed"
 _START, _END = ">>>>> Start Test Output", ">>>>> End Test Output"
 _AT_START = "{ set +x; } 2>/dev/null; exec >&9 2>&9"
 _AT_END = 'printf "ended %s\\n" "$?" >&8; exit'
-_HERE_DOCUMENT = re.compile(r"(?<!<)<<-?\s*(['\"]?)(?P<end>[A-Za-z_]\w*)\1")
-_TREE_PATH = re.compile(rf"(?<![\w./-]){TREE}(?![\w.-])")
-_REAL_TREE = re.compile(rf"(?<![\w./-])/[\w./-]{{1,200}}?{TREE}(?![\w.-])")
+_HERE_DOCUMENT = re.compile(r"(?<!<)<<-?\s*(['\"]?)(?P<end>[A-Za-z_]\w*)\1")  # <<EOF, <<-'EOF'
+_TREE_PATH = re.compile(rf"(?<![\w./-]){TREE}(?![\w.-])")  # /testbed
+_REAL_TREE = re.compile(rf"(?<![\w./-])/[\w./-]{{1,200}}?{TREE}(?![\w.-])")  # /tmp/sandbox-1/testbed
 # Commands that set up the image. In the sandbox they could only fail, and without one they would change the machine.
 _FOR_THE_IMAGE = re.compile(
     r"\s*(?:(?:source|\.) \S*conda\S*(?: \w+)?|conda [^&;|]*)\s*$|.*(?:locale[.-]gen|\bapt-get )"
 )
 _STUBS = "conda() { :; }"
-_FOR_THE_LOG = re.compile(r"git (?:status|show|-c core\.fileMode=false diff \w+)$")
-_LOCALE = re.compile(r"^(export (?:LANG|LC_\w+)=)\w+\.(?i:UTF-?8)$")
+_ONLY_PRINTS = re.compile(r"git (?:status|show|-c core\.fileMode=false diff \w+)$")
+_LOCALE = re.compile(r"^(export (?:LANG|LC_\w+)=)\w+\.(?i:UTF-?8)$")  # export LANG=en_US.UTF-8
+# A path in the header of a diff
 _PATCHED_PATH = re.compile(r"^(?:--- a/|\+\+\+ b/|rename (?:from|to) |diff --git a/.* b/)([^\t\r\n]+)", re.M)
 _ASSIGNMENT = re.compile(r"\w+=")
 _INTERPRETER = re.compile(r"(?:^|/)(?:python[\d.]*|(?:ba)?sh|coverage|\$\{?PYTHON\}?)$")
@@ -67,7 +68,7 @@ def adapted(script: str, *, without: str | None = None) -> str:
             lines.append(line)
         elif has_markers and (_START in line or _END in line):
             lines.append(_AT_START if _START in line else _AT_END)
-        elif line == without or _FOR_THE_LOG.match(line):
+        elif line == without or _ONLY_PRINTS.match(line):
             lines.append(":")
         else:
             lines.append(adapted_command(line))
@@ -80,7 +81,7 @@ def adapted_command(line: str) -> str:
         return ":"
     line = _LOCALE.sub(r"\1C.UTF-8", line)
     # A variable does not expand between single quotes, so they are closed around it.
-    return _TREE_PATH.sub(lambda found: "'${TESTBED}'" if _is_quoted(line[: found.start()]) else "${TESTBED}", line)
+    return _TREE_PATH.sub(lambda match: "'${TESTBED}'" if _is_quoted(line[: match.start()]) else "${TESTBED}", line)
 
 
 def _is_quoted(before: str) -> bool:
@@ -107,7 +108,7 @@ def programs_of(commands: str) -> set[str]:
     for command in re.split(r"[\n;|&()]+", commands.replace("\\\n", " ")):
         words = [word.strip("'\"") for word in command.split() if not _ASSIGNMENT.match(word)]
         programs.update(words[:1])
-        interpreter = next((at for at, word in enumerate(words) if _INTERPRETER.search(word)), len(words))
+        interpreter = next((position for position, word in enumerate(words) if _INTERPRETER.search(word)), len(words))
         arguments = words[interpreter + 1 :]
         for option, argument in zip(["", *arguments], arguments, strict=False):
             if option == "-m" and argument != "coverage":
@@ -132,5 +133,6 @@ def _lines(script: str) -> Iterator[tuple[str, bool]]:
             end = None if line.lstrip("\t") == end else end
             yield line, False
         else:
-            end = found["end"] if (found := _HERE_DOCUMENT.search(line)) else None
+            if opening := _HERE_DOCUMENT.search(line):
+                end = opening["end"]
             yield line, True

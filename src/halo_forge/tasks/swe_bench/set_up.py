@@ -20,7 +20,7 @@ from halo_forge.tasks.base import SetUp
 from halo_forge.tasks.dependencies.store import DependencyError
 from halo_forge.tasks.swe_bench import archives, cache, costs
 from halo_forge.tasks.swe_bench.clones import VARIABLE as LOCAL_CLONES
-from halo_forge.tasks.swe_bench.clones import lacking_locally, needs_cloning
+from halo_forge.tasks.swe_bench.clones import missing_local_clones, needs_cloning
 from halo_forge.tasks.swe_bench.costs import Cost
 from halo_forge.tasks.swe_bench.environments import InstanceEnvironment, require_rattler
 from halo_forge.tasks.swe_bench.verifier import InstanceVerifier
@@ -32,16 +32,12 @@ _WORTH_A_NOTE_S = 60.0  # of CPU time, if no environment is built
 
 
 @dataclass(frozen=True, slots=True)
-class _Step:
-    """A part of the set-up.
-
-    Attributes:
-        verdict_s: for instances, the mean CPU time of judging a patch afterwards.
-    """
+class _Stage:
+    """A part of the set-up, with its estimated cost."""
 
     what: str
     cost: Cost
-    verdict_s: float | None = None
+    verdict_s: float | None = None  # for instances, the mean CPU time of judging a patch afterwards
 
 
 def prepare_instances(
@@ -53,8 +49,8 @@ def prepare_instances(
         UserError: the disk is too small.
     """
     cache.limit_bytes()  # a wrong value is refused before the work
-    if builds and len(lacking := lacking_locally(instance.repository for instance in instances)) > 1:
-        listener(Note(f"note: {LOCAL_CLONES} has no clone of {', '.join(lacking)}"))
+    if builds and len(missing := missing_local_clones(instance.repository for instance in instances)) > 1:
+        listener(Note(f"note: {LOCAL_CLONES} has no clone of {', '.join(missing)}"))
 
     faults: dict[str, str] = {}
     environments: dict[Instance, InstanceEnvironment | None] = {}
@@ -74,25 +70,23 @@ def prepare_instances(
 
     if builds and not dry_run:
         try:
-            faults |= _faults_of_archives(list(environments), verifier, listener)
+            faults |= _fetch_archives(list(environments), verifier, listener)
             usable = [instance for instance in environments if instance.name not in faults]
             _announce(usable, verifier, listener)
-            faults |= _faults_before_the_first_success(usable, verifier, listener)
+            faults |= _build_first_environment(usable, verifier, listener)
         except Cancelled:
             listener(Note("stopped: finished clones and downloads are kept; run the same command to resume"))
             raise
-    return SetUp(faults, {one.name: one.version for one in environments.values() if one is not None})
+    return SetUp(faults, {env.name: env.version for env in environments.values() if env is not None})
 
 
-def _faults_of_archives(
-    instances: Sequence[Instance], verifier: InstanceVerifier, listener: Listener
-) -> dict[str, str]:
+def _fetch_archives(instances: Sequence[Instance], verifier: InstanceVerifier, listener: Listener) -> dict[str, str]:
     """Get the archives that the instances are known to need. Returns why that failed, by instance."""
     faults = {}
     for instance in instances:
-        if (lacking := verifier.lacking_archives(instance)) and not verifier.is_checked(instance):
+        if (missing := verifier.missing_archives(instance)) and not verifier.is_checked(instance):
             try:
-                with waiting(listener, f"downloading {', '.join(archive.name for archive in lacking)}"):
+                with waiting(listener, f"downloading {', '.join(archive.name for archive in missing)}"):
                     verifier.fetch_archives(instance)
             except DependencyError as error:
                 faults[instance.name] = str(error)
@@ -108,7 +102,7 @@ def _announce(instances: Sequence[Instance], verifier: InstanceVerifier, listene
         listener(Note(f"setting up, once: {'; '.join(step.what for step in steps)}. That takes {cost}"))
 
 
-def _faults_before_the_first_success(
+def _build_first_environment(
     instances: Sequence[Instance], verifier: InstanceVerifier, listener: Listener
 ) -> dict[str, str]:
     """Clone and build for one instance after another, until that works. Returns why it failed for those before."""
@@ -133,7 +127,7 @@ def missing_downloads(instances: Sequence[Instance], verifier: InstanceVerifier)
     """What has to be cloned, built and installed before these instances can be judged. Raises like `_steps`."""
     where = str(cache.root())
     unchecked = [instance for instance in instances if not verifier.is_checked(instance)]
-    for archive in dict.fromkeys(one for instance in unchecked for one in verifier.lacking_archives(instance)):
+    for archive in dict.fromkeys(needed for instance in unchecked for needed in verifier.missing_archives(instance)):
         yield Download(f"the archive {archive.urls[0]}", None, where)
     for repository in dict.fromkeys(instance.repository for instance in unchecked):
         if needs_cloning(repository):
@@ -144,7 +138,7 @@ def missing_downloads(instances: Sequence[Instance], verifier: InstanceVerifier)
         yield Download(what, round(step.cost.size_bytes), where)
 
 
-def _steps(instances: Sequence[Instance], verifier: InstanceVerifier) -> list[_Step]:
+def _steps(instances: Sequence[Instance], verifier: InstanceVerifier) -> list[_Stage]:
     """What is left to build and to install for these instances.
 
     Raises:
@@ -154,8 +148,8 @@ def _steps(instances: Sequence[Instance], verifier: InstanceVerifier) -> list[_S
     has_builds = bool(steps)
     if unchecked := [instance for instance in instances if not verifier.is_checked(instance)]:
         what = f"{pluralise(len(unchecked), 'instance')} to install and check"
-        cost = sum(map(costs.of_check, unchecked), Cost())
-        steps.append(_Step(what, cost, fmean(map(costs.verdict_seconds, unchecked))))
+        cost = sum(map(costs.check_cost, unchecked), Cost())
+        steps.append(_Stage(what, cost, fmean(map(costs.verdict_seconds, unchecked))))
     if has_builds:
         require_rattler()
         needed, free = sum(step.cost.size_bytes for step in steps), free_bytes(cache.root())
@@ -168,17 +162,17 @@ def _steps(instances: Sequence[Instance], verifier: InstanceVerifier) -> list[_S
     return steps
 
 
-def _builds(instances: Sequence[Instance], verifier: InstanceVerifier) -> Iterator[_Step]:
+def _builds(instances: Sequence[Instance], verifier: InstanceVerifier) -> Iterator[_Stage]:
     """The environments and system packages that are not built yet."""
-    estimates = costs.Builds()
-    needed = [one for one in map(verifier.environment, instances) if one is not None and not one.is_built]
+    estimates = costs.BuildEstimator()
+    needed = [env for env in map(verifier.environment, instances) if env is not None and not env.is_built]
     if missing := list(dict.fromkeys(needed)):
         what = f"{pluralise(len(missing), 'environment')} for {pluralise(len(needed), 'instance')}"
-        yield _Step(what, sum((estimates.environment(one.pins) for one in missing), Cost()))
+        yield _Stage(what, sum((estimates.environment(env.pins) for env in missing), Cost()))
     systems = dict.fromkeys(map(verifier.system_packages, instances))
-    if lacking := [one for one in systems if one is not None and not one.is_built]:
-        names = sorted({name for one in lacking for name in one.obtainable})
-        yield _Step(f"the system packages {', '.join(names)}", sum(map(estimates.system_packages, lacking), Cost()))
+    if unbuilt := [system for system in systems if system is not None and not system.is_built]:
+        names = sorted({name for system in unbuilt for name in system.obtainable})
+        yield _Stage(f"the system packages {', '.join(names)}", sum(map(estimates.system_packages, unbuilt), Cost()))
 
 
 def _duration(seconds: float) -> str:

@@ -1,6 +1,6 @@
 """Gets the sources that installing a commit needs besides its tree: its submodules, and archives that it downloads.
 
-The commit pins both: a submodule by its commit, and an archive by its SHA-256, which must stand in one of the commit's
+The commit pins both: a submodule by its commit, and an archive by its SHA-256, which must occur in one of the commit's
 files. Nothing is unpacked or built here. `install.sh` does that in the sandbox, which has no network.
 """
 
@@ -23,6 +23,7 @@ from halo_forge.tasks.swe_bench.clones import Clone, open_clone
 
 _HOOK = "stored_downloads.py"
 _MAX_ARCHIVES = 10  # that one installation may ask for
+# https://example.org/files/qhull-8.0.2.tgz
 _ARCHIVE_URL = re.compile(r"https?://[!-~]+/(?P<name>\w[\w.+-]{0,99}\.(?:tar\.(?:gz|bz2|xz)|tgz|zip))", re.ASCII)
 _ON_GITHUB = re.compile(r"(?:(?:https?|git)://github\.com/|git@github\.com:)(.+)")
 _REPOSITORY = re.compile(r"\w[\w.-]*/\w[\w.-]*", re.ASCII)
@@ -40,11 +41,7 @@ class Sources:
     """
 
     def __init__(self, clone: Clone, commit: str, scratch: Path, *, may_download: bool, is_public: bool) -> None:
-        """Look in the cache.
-
-        Args:
-            is_public: whether the repository is known to be public, so that others may learn its URLs.
-        """
+        """Start with the cached archives. For `is_public`, see `Archives`."""
         self._clone = clone
         self._commit = commit
         self._scratch = scratch
@@ -58,7 +55,7 @@ class Sources:
         self.files = {_HOOK: (resources.files(__package__) / _HOOK).read_bytes(), "submodules/list": b""}
         self._add_cached_archives()
 
-    def add_lacking(self, urls: Iterable[str]) -> bool:
+    def add_missing(self, urls: Iterable[str]) -> bool:
         """Add what a failed installation may have lacked. Returns whether another try can get further.
 
         Args:
@@ -100,8 +97,8 @@ class Sources:
 
     def _add_archives(self, urls: Iterable[str]) -> bool:
         mirrors: dict[str, list[str]] = {}
-        for found in filter(None, map(_ARCHIVE_URL.fullmatch, dict.fromkeys(urls))):
-            mirrors.setdefault(found["name"], []).append(found[0])
+        for match in filter(None, map(_ARCHIVE_URL.fullmatch, dict.fromkeys(urls))):
+            mirrors.setdefault(match["name"], []).append(match[0])
         has_added = False
         for name in mirrors:
             if name in self._tried_archives or len(self._tried_archives) >= _MAX_ARCHIVES:
@@ -143,8 +140,8 @@ def _repository_at(url: str, parent: str) -> str:
     repository = ""
     if url.startswith("../"):
         repository = posixpath.normpath(f"{parent}/{url}")
-    elif found := _ON_GITHUB.fullmatch(url):
-        repository = found[1].rstrip("/")
+    elif match := _ON_GITHUB.fullmatch(url):
+        repository = match[1].rstrip("/")
     if not _REPOSITORY.fullmatch(repository):
         raise DependencyError(f"{quote(url)} is no repository on GitHub")
     return repository.removesuffix(".git")

@@ -1,4 +1,4 @@
-"""The programs and libraries that SWE-bench installs with apt-get, as conda-forge has them.
+"""Installs the programs and libraries that SWE-bench's images get with apt-get, but from conda-forge and without root.
 
 They have a directory of their own, so they change no version in a Python environment, and environments share them.
 """
@@ -18,8 +18,8 @@ from halo_forge.tasks.swe_bench.environments import build_in_child, read_left_ou
 # The release of Ubuntu 22.04, which the official images have. Old projects don't compile with newer libraries.
 CUT_OFF = datetime(2022, 4, 21, tzinfo=UTC)
 _FORMAT = 1  # increase it when `build` makes something else of the same names
-_APT_INSTALL = re.compile(r"\bapt(?:-get)? (?:-\S+ )*install ([^&|;]+)")
-_HEADERS = re.compile(r"lib(.+?)[\d.-]*-dev")
+_APT_INSTALL = re.compile(r"\bapt(?:-get)? (?:-\S+ )*install ([^&|;]+)")  # apt-get -y install a b
+_HEADERS = re.compile(r"lib(.+?)[\d.-]*-dev")  # "freetype" in libfreetype6-dev
 _NOT_NEEDED = frozenset({"locales"})  # every locale of a script is replaced with C.UTF-8
 _TEX = re.compile(r"texlive(?:-.+)?|cm-super|dvipng")  # conda-forge has none of these
 
@@ -63,5 +63,5 @@ class SystemPackages:
 
 def conda_names(name: str) -> list[str]:
     """The names that one of Ubuntu's packages may have on conda-forge, where a library includes its headers."""
-    found = _HEADERS.fullmatch(name)
-    return [name] if found is None else [f"lib{found[1]}", found[1]]
+    match = _HEADERS.fullmatch(name)
+    return [name] if match is None else [f"lib{match[1]}", match[1]]

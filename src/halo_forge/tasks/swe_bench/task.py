@@ -1,4 +1,4 @@
-"""An instance as a task. The workspace has the installed commit at ``/testbed``, without its later history or tests."""
+"""A SWE-bench instance as a task. The workspace has its installed commit, without later history or the new tests."""
 
 from __future__ import annotations
 

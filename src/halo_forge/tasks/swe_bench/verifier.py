@@ -28,10 +28,10 @@ from halo_forge.tasks.project import messages
 from halo_forge.tasks.project.reports import Status, TestResult
 from halo_forge.tasks.swe_bench import cache, checkout, logs, predictions, script
 from halo_forge.tasks.swe_bench.archives import Archives, KnownArchive, cached_archives, known_archives
-from halo_forge.tasks.swe_bench.checkout import BYTECODE, FILES, GIT, LAYER, Tools
+from halo_forge.tasks.swe_bench.checkout import BYTECODE, FILES, GIT, LAYER, InstanceTools
 from halo_forge.tasks.swe_bench.clones import Clone, needs_cloning, open_clone
 from halo_forge.tasks.swe_bench.environments import InstanceEnvironment
-from halo_forge.tasks.swe_bench.predictions import Applied
+from halo_forge.tasks.swe_bench.predictions import AppliedPatch
 from halo_forge.tasks.swe_bench.recipes import Recipe, recipe_of
 from halo_forge.tasks.swe_bench.sources import is_pinned
 from halo_forge.tasks.swe_bench.system_packages import SystemPackages
@@ -48,23 +48,19 @@ _NEVER_RUN = "the record expects the test {!r}, which is never run"
 _CHECK = "check.json"
 _TIME_FACTOR, _SPARE_S = 10, 55.0  # an answer's CPU time: this multiple of gold's, plus these seconds and --time-limit
 _INSTALL_FACTOR = 3  # an answer that is installed again also gets this multiple of the first installation's CPU time
-_SIMILAR = 0.9  # of two names of tests, which mostly consist of the same path
+_SIMILAR = 0.9  # a high threshold for "did you mean", because the names of tests share most of their path
 _SHOWN_OUTPUT = 1500  # characters from the end of the log
 _SAYS_PASSED = re.compile(r"\b[1-9]\d* passed\b|^OK\b", re.M)  # in the last line of pytest or unittest
 
 
 @dataclass(frozen=True, slots=True)
 class Prepared:
-    """An instance with everything that runs it.
-
-    Attributes:
-        directory: where its archives are stored.
-    """
+    """An instance with everything that runs it."""
 
     instance: Instance
     recipe: Recipe
-    tools: Tools
-    directory: Path
+    tools: InstanceTools
+    directory: Path  # its entry in the cache, where its archives are stored
 
     @property
     def script(self) -> str:
@@ -81,7 +77,7 @@ class Prepared:
             archives[FILES] += (self.directory / BYTECODE).read_bytes()
         return archives
 
-    def reinstalls(self, applied: Applied) -> bool:
+    def reinstalls(self, applied: AppliedPatch) -> bool:
         """Whether the script's install command runs for these changes."""
         return " -e " not in (self.recipe.install or "") or applied.affects_build or not speedups_enabled()
 
@@ -111,7 +107,7 @@ class InstanceVerifier:
         self._context = context
         self._locks = defaultdict[object, threading.Lock](threading.Lock)
         self._failed: dict[object, str] = {}  # so that a slow failure is not repeated for each sample
-        self._given: dict[str, Tools] = {}  # those of --python, by repository
+        self._given: dict[str, InstanceTools] = {}  # those of --python, by repository
         self._checked_again: set[Instance] | None = None
         self._builds = threading.Semaphore(_MAX_BUILDS)
         self._under_way: list[tuple[str, float]] = []  # slow work in words, with the time at which it started
@@ -180,7 +176,7 @@ class InstanceVerifier:
         clone.require(instance.commit)
         return clone
 
-    def lacking_archives(self, instance: Instance) -> list[KnownArchive]:
+    def missing_archives(self, instance: Instance) -> list[KnownArchive]:
         """The archives that an instance is known to need, and that the cache lacks. Raises like `recipe`."""
         known, pins = known_archives(instance), self.recipe(instance).pins
         if not known or pins is None or not pins.is_trusted:
@@ -189,17 +185,17 @@ class InstanceVerifier:
         return [archive for archive in known if archive.name not in cached]
 
     def fetch_archives(self, instance: Instance) -> None:
-        """Get the `lacking_archives`. That needs neither a clone nor an environment, so it can come first.
+        """Get the `missing_archives`. That needs neither a clone nor an environment, so it can come first.
 
         Raises:
             DependencyError: some can't be had. It names all of them.
         """
         archives = Archives(instance.repository, self.tick, not self._context.serves_clients, is_public=True)
         failures = []
-        for archive in self.lacking_archives(instance):
+        for archive in self.missing_archives(instance):
             try:
                 with self._once(archive), self._doing(f"downloading {archive.name}"):
-                    if archive in self.lacking_archives(instance):  # unless another thread was first
+                    if archive in self.missing_archives(instance):  # unless another thread was first
                         archives.fetch(archive.urls, partial(self._expects, instance, archive))
             except DependencyError as error:
                 failures.append(f"{archive.urls[0]} is missing: {error}")
@@ -293,7 +289,7 @@ class InstanceVerifier:
             self.build(environment, instance)
             if (system := self.system_packages(instance)) is not None:
                 self.build(system, instance)
-            tools = Tools.built(self._context, environment, system)
+            tools = InstanceTools.built(self._context, environment, system)
         return Prepared(instance, self.recipe(instance), tools, self._directory(instance))
 
     def _directory(self, instance: Instance) -> Path:
@@ -312,11 +308,11 @@ class InstanceVerifier:
         machine = (*judge, self._context.sandbox.tier, self._context.limits.memory_mb, packages)
         return cache.entry("instance", (content, machine))
 
-    def _given_tools(self, instance: Instance) -> Tools:
+    def _given_tools(self, instance: Instance) -> InstanceTools:
         clone = self.clone(instance)
         with self._locks[instance.repository]:
             if instance.repository not in self._given:
-                tools = Tools.given(self._context, clone, instance.commit)
+                tools = InstanceTools.from_user_python(self._context, clone, instance.commit)
                 self._given[instance.repository] = tools
         return self._given[instance.repository]
 
@@ -348,29 +344,29 @@ class InstanceVerifier:
             if not verdict.passed:
                 return f"the gold patch fails here: {_why_gold_fails(prepared, gold, verdict)}\n{verdict.detail}", 0.0
             if gold.bytecode:
-                of_tests = script.patched_paths([instance.test_patch, prepared.script])
-                checkout.store_bytecode(gold.bytecode, {*applied.changes, *of_tests}, prepared.directory)
+                test_files = script.patched_paths([instance.test_patch, prepared.script])
+                checkout.store_bytecode(gold.bytecode, {*applied.changes, *test_files}, prepared.directory)
             gold_s = _seconds(gold.execution)
             limits = replace(limits, cpu_s=min(limits.cpu_s, _TIME_FACTOR * gold_s + _SPARE_S))  # the bug may be a loop
-        empty = _test(prepared, Applied({}, {}), limits)
+        empty = _test(prepared, AppliedPatch({}, {}), limits)
         if _verdict(instance, empty, builder).passed:
             return "the empty patch passes here, so the tests do not show whether the issue is fixed", 0.0
         broken = [test for test in empty.failed if test.name not in instance.fail_to_pass]
         if gold_s is None and (broken or not empty.statuses):
             why = f"{quote(broken[0].name)}: {broken[0].status}" if broken else messages.NO_TEST_REPORTED
             fault = f"the record has no gold patch, and its tests do not work here without one ({why})"
-            return "; ".join([fault, *_lacked(prepared, empty)]), 0.0
+            return "; ".join([fault, *_missing_requirements(prepared, empty)]), 0.0
         if gold_s is None and (unknown := _unknown_test(instance, empty)) is not None:
             return _never_run(prepared, empty, unknown), 0.0
         return None, _seconds(empty.execution) if gold_s is None else gold_s
 
-    def _test_gold(self, prepared: Prepared, applied: Applied, limits: ResourceLimits) -> tuple[_Run, Verdict]:
+    def _test_gold(self, prepared: Prepared, applied: AppliedPatch, limits: ResourceLimits) -> tuple[_Run, Verdict]:
         """Run the tests with the gold patch. If it adds a dependency, download that and run them again."""
-        wheels = checkout.Wheels(prepared.tools.environment, prepared.instance.repository, self.tick)
+        wheels = checkout.WheelFetcher(prepared.tools.environment, prepared.instance.repository, self.tick)
         while True:
             run = _test(prepared, applied, limits, keeps_bytecode=True)
             verdict = _verdict(prepared.instance, run, VerdictBuilder(Sample("", 0, "")))
-            if verdict.passed or not wheels.fetch_lacking(run.execution.stderr):
+            if verdict.passed or not wheels.fetch_missing(run.execution.stderr):
                 return run, verdict
 
 
@@ -411,7 +407,7 @@ def _unexpected_tests(instance: Instance, run: _Run) -> list[str]:
     return sorted(run.statuses.keys() - {*instance.fail_to_pass, *instance.pass_to_pass})
 
 
-def _test(prepared: Prepared, applied: Applied, limits: ResourceLimits, *, keeps_bytecode: bool = False) -> _Run:
+def _test(prepared: Prepared, applied: AppliedPatch, limits: ResourceLimits, *, keeps_bytecode: bool = False) -> _Run:
     skipped = None if prepared.reinstalls(applied) else prepared.recipe.install
     adapted = script.adapted(prepared.script, without=skipped)
     files = {**prepared.archives(), **change_files(applied.changes), "eval.sh": adapted.encode(errors="replace")}
@@ -466,24 +462,24 @@ def _why_gold_fails(prepared: Prepared, run: _Run, verdict: Verdict) -> str:
     if not run.statuses and _SAYS_PASSED.search(run.log):
         return "the log says that tests passed, but names none of them; check log_parser (pytest needs -rA)"
     if verdict.outcome is not Outcome.WRONG_ANSWER:
-        return "; ".join([verdict.detail.partition("\n")[0], *_lacked(prepared, run)])
+        return "; ".join([verdict.detail.partition("\n")[0], *_missing_requirements(prepared, run)])
 
     failed = f"{pluralise(len(run.failed), 'test does', 'tests do')} not pass, such as {run.failed[0].name!r}"
     missing = [test for test in run.failed if test.status is Status.MISSING]
-    of_tests = script.patched_paths([prepared.instance.test_patch])
-    if missing and of_tests and of_tests.isdisjoint(script.patched_paths([prepared.script])):
+    test_files = script.patched_paths([prepared.instance.test_patch])
+    if missing and test_files and test_files.isdisjoint(script.patched_paths([prepared.script])):
         return f"{failed}; the eval_script has to apply the test patch itself"
     if missing == run.failed:
         return _never_run(prepared, run, _misspelt_test(prepared.instance, run) or _NEVER_RUN.format(missing[0].name))
-    return "; ".join([failed, *_lacked(prepared, run)])
+    return "; ".join([failed, *_missing_requirements(prepared, run)])
 
 
-def _never_run(prepared: Prepared, run: _Run, of_the_record: str) -> str:
+def _never_run(prepared: Prepared, run: _Run, record_fault: str) -> str:
     """Why an expected test did not run. The record is blamed only if nothing was lacking here."""
-    lacked = _lacked(prepared, run)
-    return "; ".join([f"the test {_first_missing(run)!r} did not run", *lacked]) if lacked else of_the_record
+    missing = _missing_requirements(prepared, run)
+    return "; ".join([f"the test {_first_missing(run)!r} did not run", *missing]) if missing else record_fault
 
 
-def _lacked(prepared: Prepared, run: _Run) -> list[str]:
+def _missing_requirements(prepared: Prepared, run: _Run) -> list[str]:
     environment = prepared.tools.environment
     return logs.missing_requirements(run.log, [] if environment is None else environment.left_out())

@@ -1,4 +1,4 @@
-"""What leaves halo-forge for other programs: training data (`data`), and a model for llama.cpp and Ollama (`model`).
+"""Exports for other programs: training data (`data`), and a model for llama.cpp and Ollama (`model`).
 
 Nothing here prints.
 """

@@ -1,4 +1,4 @@
-"""``data export`` from start to end: it checks the inputs, selects, and writes one file for a trainer.
+"""Implements ``data export``: it checks the inputs, selects samples or problems, and writes one file for a trainer.
 
 `samples` selects samples, `rows` has each format's columns, and `writing` the file formats.
 """
@@ -39,8 +39,8 @@ def export_data(spec: ExportSpec, listener: Listener, cancel: threading.Event) -
     check_output(output, overwrite=spec.overwrite, inputs=[*spec.sources, spec.only])
     kept, dropped, problems = Counter[str](), Counter[str](), set[str]()
 
-    def counted(made: Iterable[Row]) -> Iterator[bytes]:
-        for row in made:
+    def counted(all_rows: Iterable[Row]) -> Iterator[bytes]:
+        for row in all_rows:
             if cancel.is_set():
                 raise Cancelled("stopped")
             if (line := row.line()) is None:
@@ -52,10 +52,10 @@ def export_data(spec: ExportSpec, listener: Listener, cancel: threading.Event) -
 
     with staging_folder(output) as folder:
         if spec.is_of_a_set:
-            made = _rows_of_a_set(spec, dropped, listener)
+            all_rows = _rows_of_a_set(spec, dropped, listener)
         else:
-            made = _rows_of_results(spec, folder, dropped, listener, cancel)
-        count = write_rows(counted(made), folder, output, listener)
+            all_rows = _rows_of_results(spec, folder, dropped, listener, cancel)
+        count = write_rows(counted(all_rows), folder, output, listener)
     return DataExport(output if count else None, spec.format, count, len(problems), dict(kept), dict(+dropped))
 
 
@@ -65,7 +65,7 @@ def _rows_of_results(
     sources = load_sources(spec, listener)
     for source in sources:
         _guard_test_problems(source.problem_set, source.path, spec, listener)
-    problems = list({problem.hash: problem for one in sources for problem in one.problem_set.problems}.values())
+    problems = list({problem.hash: problem for source in sources for problem in source.problem_set.problems}.values())
     allowed = {problem.hash for problem in _without_forgeable(problems, spec, listener)}
     if untested := sum(problem.test_style is TestStyle.COMPILE for problem in problems):
         listener(
@@ -74,11 +74,11 @@ def _rows_of_results(
     with SampleIndex(folder / "samples.sqlite", spec.seed) as index:
         for source in sources:
             index.add(source, cancel)
-        if index.unknown_ends:
+        if index.without_finish_reason:
             what = "the results do not say whether the answer was cut off; they count as complete"
-            listener(Note(f"note: for {pluralise(index.unknown_ends, 'sample')}, {what}"))
-        if index.inferred and spec.format == "sft":
-            what = f"an earlier version stored {pluralise(index.inferred, 'episode')} of an agent program"
+            listener(Note(f"note: for {pluralise(index.without_finish_reason, 'sample')}, {what}"))
+        if index.without_requests and spec.format == "sft":
+            what = f"an earlier version stored {pluralise(index.without_requests, 'episode')} of an agent program"
             why = "the conversation may be incomplete, and differ from what the model saw; run it again with --fresh"
             listener(Note(f"warning: {what} without the requests, so {why}"))
         has_passed_later = any(later.passed for source in sources for later in source.result.later_tries.values())

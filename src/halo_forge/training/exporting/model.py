@@ -1,4 +1,4 @@
-"""``models export`` from start to end: the GGUF file, the comparison of its prompts, its Modelfile, and its check.
+"""Implements ``models export``: writes a GGUF file and a Modelfile, and checks that the file behaves like the model.
 
 The output folder has a record of what the file was made from, so the same command resumes at the check.
 """
@@ -166,14 +166,14 @@ def _claim(folder: Path, identity: JSONObject, inputs: list[str | Path | None], 
     with store_errors(folder):
         done_marker.lock_directory(folder)
         if fresh and record.exists():
-            if any(Path(one).resolve().is_relative_to(folder.resolve()) for one in inputs if one is not None):
+            if any(Path(path).resolve().is_relative_to(folder.resolve()) for path in inputs if path is not None):
                 raise StoreError(f"--fresh would move {folder}, which holds an input; choose another --output")
             done_marker.back_up(folder)
             done_marker.lock_directory(folder)
     if not record.exists():
         write_file(record, encode_document(identity))
-    elif found := differences(_read_record(record), identity):
-        raise StoreError(f"{folder} holds another export ({summarized(found)}); {_START_OVER}")
+    elif changed := differences(_read_record(record), identity):
+        raise StoreError(f"{folder} holds another export ({summarized(changed)}); {_START_OVER}")
 
 
 def _read_record(record: Path) -> JSONObject:

@@ -23,15 +23,11 @@ from halo_forge.types import JSONObject, Problem, SampleForm
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """One row of the file.
-
-    Attributes:
-        kinds: the kind of each sample or problem in it, for the summary.
-    """
+    """One row of the file."""
 
     columns: JSONObject
     problem_hash: str
-    kinds: tuple[str, ...]
+    kinds: tuple[str, ...]  # for the summary, such as "accepted" or "failed" for each sample in it
 
     def line(self) -> bytes | None:
         """The row as a line of JSON; ``None`` if it has a lone surrogate, which no trainer's loader can read."""
@@ -53,7 +49,7 @@ def sft(answers: Sequence[SelectedSample], *, has_context: bool, has_tools: bool
             if has_context:
                 # A failed try, or an agent program's example, must not be learned. Other trainers read `weight`; TRL
                 # reads the two further columns.
-                context = [one | {"weight": 0} if one["role"] == "assistant" else one for one in prompt]
+                context = [message | {"weight": 0} if message["role"] == "assistant" else message for message in prompt]
                 columns = {"messages": [*context, *completion], "prompt": prompt, "completion": completion}
             if has_tools:
                 columns["tools"] = tools
@@ -66,8 +62,9 @@ def _conversations(answer: SelectedSample) -> Iterator[tuple[list[JSONObject], l
     if answer.sample.episode is None:
         yield _prompt(answer), _completion(answer), []
         return
-    for one in episode_conversations(answer.sample.episode):
-        yield one.messages[: one.answers[0]], one.messages[one.answers[0] :], list(one.tools)
+    for conversation in episode_conversations(answer.sample.episode):
+        messages, first_answer = conversation.messages, conversation.answers[0]
+        yield messages[:first_answer], messages[first_answer:], list(conversation.tools)
 
 
 def pairs(answers: Sequence[SelectedSample], dropped: Counter[str]) -> Iterator[Row]:

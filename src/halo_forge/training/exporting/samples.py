@@ -24,7 +24,7 @@ from halo_forge.store import RunFiles, Scope, read_samples_file
 from halo_forge.store.tries import read_tries
 from halo_forge.training.episodes import episode_conversations
 from halo_forge.training.examples import split_thinking
-from halo_forge.training.exporting.sources import Source
+from halo_forge.training.exporting.sources import ResultSource
 from halo_forge.training.select import DuplicateFilter, TrainingCandidate, normalised_program, random_key
 from halo_forge.types import FinishReason, Problem, Sample, SampleForm, Turn
 from halo_forge.types.episode import AgentFormat, Ending, Episode
@@ -62,17 +62,17 @@ class SampleIndex:
     """The samples of some results, on disk and sorted by problem.
 
     Attributes:
-        unknown_ends: the number of samples without a finish reason, as in a file that was only scored.
+        without_finish_reason: the number of such samples, as in a file that was only scored.
         has_tools: whether an episode among them has tool calls.
         has_context: whether an accepted episode among them has replies that are not to be learned.
-        inferred: the number of accepted episodes that lack their requests.
+        without_requests: the number of accepted episodes of agent programs that an earlier version stored.
     """
 
     def __init__(self, path: Path, seed: int) -> None:
-        self.unknown_ends = 0
+        self.without_finish_reason = 0
         self.has_tools = False
         self.has_context = False
-        self.inferred = 0
+        self.without_requests = 0
         self._path = path
         self._seed = seed
         self._prompting: list[SamplingSettings] = []  # by result
@@ -87,7 +87,7 @@ class SampleIndex:
         if isinstance(error, sqlite3.OperationalError):
             raise StoreError(f"cannot write {self._path}: {error}; make room, or choose another --output") from error
 
-    def add(self, source: Source, cancel: threading.Event) -> None:
+    def add(self, source: ResultSource, cancel: threading.Event) -> None:
         """Add all tries of the samples that a result counts.
 
         Raises:
@@ -99,7 +99,7 @@ class SampleIndex:
         rows = self._rows(source, len(self._prompting) - 1, cancel)
         self._database.executemany("INSERT INTO samples VALUES (?, ?, ?, ?, ?, ?)", rows)
 
-    def _rows(self, source: Source, number: int, cancel: threading.Event) -> Iterator[tuple[object, ...]]:
+    def _rows(self, source: ResultSource, number: int, cancel: threading.Event) -> Iterator[tuple[object, ...]]:
         """A row of the table for each try in `source`, which is the result with this `number`."""
         result = source.result
         files = RunFiles.of(source.path)
@@ -114,11 +114,11 @@ class SampleIndex:
             if attempt == 1:
                 scores[sample.problem_id, judged.verdict.score] += 1
             if sample.finish_reason is FinishReason.UNKNOWN:
-                self.unknown_ends += 1
+                self.without_finish_reason += 1
             if sample.episode is not None and sample.episode.format is AgentFormat.TOOLS:
                 self.has_tools = True
             if sample.episode is not None and judged.verdict.passed:
-                self.inferred += sample.episode.lacks_requests
+                self.without_requests += sample.episode.lacks_requests
                 self.has_context = self.has_context or _has_context(sample.episode)
             candidate = TrainingCandidate(sample, judged.verdict, cycle=number + 1, of_base=False)
             rank = random_key(candidate, self._seed)
@@ -151,10 +151,10 @@ class SampleIndex:
             passed = candidate.verdict.passed
             reason = _unusable(candidate, attempt, form)
             if reason is None:
-                asked = problem.in_try(self._history(problem, result, index, attempt, sample))
-                reason = duplicates.drops(problem.id, _digest(asked, sample), group=passed)
+                as_prompted = problem.in_try(self._history(problem, result, index, attempt, sample))
+                reason = duplicates.drops(problem.id, _digest(as_prompted, sample), group=passed)
             if reason is None:
-                kept.append(SelectedSample(asked, sample, passed, self._prompting[result]))
+                kept.append(SelectedSample(as_prompted, sample, passed, self._prompting[result]))
             else:
                 dropped[str(reason)] += 1
         return kept
@@ -163,15 +163,18 @@ class SampleIndex:
         """The tries before `last`, each with the feedback that it got. That feedback is stored with the next try."""
         if attempt == 1:
             return ()
-        found = self._database.execute(_EARLIER, [problem.hash, result, index, attempt])
-        earlier: list[Sample] = [pickle.loads(data).sample for (data,) in found]
+        rows = self._database.execute(_EARLIER, [problem.hash, result, index, attempt])
+        earlier: list[Sample] = [pickle.loads(data).sample for (data,) in rows]
         pairs = zip(earlier, [*earlier[1:], last], strict=True)
         return tuple(Turn(before.text, after.feedback or "", before.finish_reason) for before, after in pairs)
 
 
 def _has_context(episode: Episode) -> bool:
-    earlier = (message for one in episode_conversations(episode) for message in one.messages[: one.answers[0]])
-    return any(message["role"] == "assistant" for message in earlier)
+    """Whether the model's replies occur before the first one that is learned, as in a program's few-shot example."""
+    for conversation in episode_conversations(episode):
+        if any(message["role"] == "assistant" for message in conversation.messages[: conversation.answers[0]]):
+            return True
+    return False
 
 
 def _unusable(candidate: TrainingCandidate, attempt: int, form: str) -> str | None:

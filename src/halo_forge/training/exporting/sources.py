@@ -1,4 +1,4 @@
-"""Finds the problems of the results that are exported, and recognises problems that are meant for testing.
+"""Loads the results that ``data export`` reads, finds their problem sets, and recognises benchmarks' test problems.
 
 The problems that a run stores beside its result are shortened, so the set itself is loaded. Its hashes prove that it is
 the set that the result was measured on.
@@ -34,13 +34,13 @@ from halo_forge.training.raft.execute import TRAINING_SETS
 from halo_forge.types.events import Listener, Note
 
 _ADVICE = "give the --prompts that it was measured on"
-_MOST_ENTRIES = 50_000
+_MAX_SEARCHED_ENTRIES = 50_000
 _TEST_SPLIT = re.compile(r".*-test")  # of a data set of the hub, such as apps:test
 _BENCHMARK_ID = re.compile(r"(HumanEval|Mbpp|BigCodeBench)[/_]\d+.*", re.IGNORECASE)  # also in a local copy
 
 
 @dataclass(frozen=True, slots=True)
-class Source:
+class ResultSource:
     """A result, and those of its problems that are exported."""
 
     result: Result
@@ -48,11 +48,10 @@ class Source:
 
     @property
     def path(self) -> Path:
-        """The result's file."""
         return Path(self.result.path)
 
 
-def load_sources(spec: ExportSpec, listener: Listener) -> list[Source]:
+def load_sources(spec: ExportSpec, listener: Listener) -> list[ResultSource]:
     """The results of `spec`, each with its problems.
 
     Raises:
@@ -70,7 +69,7 @@ def load_sources(spec: ExportSpec, listener: Listener) -> list[Source]:
         _check_exportable(result)
         ids = [name for name in result.problems or () if only is None or name in only]
         if ids:
-            sources.append(Source(result, _problems_of(result, ids, spec)))
+            sources.append(ResultSource(result, _problems_of(result, ids, spec)))
     if not sources:
         what = "no judged sample" if only is None else f"no problem of --only {spec.only}"
         raise UserError(f"the results have {what}, so there is nothing to export")
@@ -132,7 +131,7 @@ def _candidates(result: Result, name: str) -> Iterator[str]:
 def _entries_below(top: Path) -> Iterator[Path]:
     """The files and folders below `top`, nearest first, without hidden ones. In a large tree, only the first ones."""
     folders = deque([top])
-    remaining = _MOST_ENTRIES
+    remaining = _MAX_SEARCHED_ENTRIES
     while folders and remaining > 0:
         with suppress(OSError):
             entries = sorted(path for path in folders.popleft().iterdir() if not path.name.startswith("."))

@@ -16,8 +16,8 @@ from halo_forge.errors import UserError, option_of
 from halo_forge.runs.fields import PathName, Settings, at_least
 
 PARQUET, JSONL = ".parquet", ".jsonl"
-_OF_SETS = ("limit", "since", "until", "shuffle")
-_OF_RESULTS = ("prompts", "per_problem")
+_ONLY_FOR_SETS = ("limit", "since", "until", "shuffle")
+_ONLY_FOR_RESULTS = ("prompts", "per_problem")
 
 
 class ExportSettings(Settings, frozen=True):
@@ -47,10 +47,10 @@ class ExportSettings(Settings, frozen=True):
         if not str(self.output).endswith((JSONL, PARQUET)):
             raise UserError(f"--output {self.output}: give a file with the extension {JSONL} or {PARQUET}")
         exported = "a problem set" if self.is_of_a_set else "results"
-        for name in sorted(self.given().keys() & (_OF_RESULTS if self.is_of_a_set else _OF_SETS)):
-            raise UserError(
-                f"--format {self.format} exports {exported}, so {option_of(name)} does not apply; leave it out"
-            )
+        inapplicable = _ONLY_FOR_RESULTS if self.is_of_a_set else _ONLY_FOR_SETS
+        if refused := self.given().keys() & inapplicable:
+            option = option_of(min(refused))
+            raise UserError(f"--format {self.format} exports {exported}, so {option} does not apply; leave it out")
         return self
 
 
@@ -100,7 +100,8 @@ class ModelExportSpec(Settings, frozen=True):
 
     @model_validator(mode="after")
     def _converts_or_checks(self) -> Self:
-        if self.gguf is not None:
-            for name in sorted(self.given().keys() & {"quantization", "imatrix", "llama_cpp"}):
-                raise UserError(f"--gguf names a file that exists, so {option_of(name)} does not apply; leave one out")
+        refused = self.given().keys() & {"quantization", "imatrix", "llama_cpp"}
+        if self.gguf is not None and refused:
+            option = option_of(min(refused))
+            raise UserError(f"--gguf names a file that exists, so {option} does not apply; leave one out")
         return self

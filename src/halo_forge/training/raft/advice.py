@@ -1,4 +1,4 @@
-"""Says what to do if a cycle has kept no sample. An option is advised only after the selection was tried with it."""
+"""Builds the error for a RAFT cycle that has kept no sample. It advises an option only if that would keep some."""
 
 from __future__ import annotations
 
@@ -19,7 +19,8 @@ def why_nothing_was_kept(plan: Plan, selected_with: Callable[[Rules], TrainingSe
     for options, rules in _other_rules(plan.rules):
         if kept := len(selected_with(rules).kept):
             remedy = plan.training.remedy(kept, plan.processes)
-            return f"{start}; repeat the command with {options}{'' if remedy is None else f' {remedy}'}"
+            all_options = options if remedy is None else f"{options} {remedy}"
+            return f"{start}; repeat the command with {all_options}"
     if Dropped.CUT_OFF in dropped:
         limit = "--max-steps or --max-tokens" if plan.settings.is_agent else "--max-tokens"
         return f"{start}; start over (--fresh) with a higher {limit}"
@@ -30,6 +31,6 @@ def why_nothing_was_kept(plan: Plan, selected_with: Callable[[Rules], TrainingSe
 
 
 def _other_rules(rules: Rules) -> Iterator[tuple[str, Rules]]:
-    """Rules that keep more, with their options. Those that keep only correct samples come first."""
+    """Looser rules for the selection, each with its option. Those that keep only correct samples come first."""
     yield "--solved-above 1", replace(rules, solved_above=1.0)
     yield "--keep best", replace(rules, keep=Keep.BEST)

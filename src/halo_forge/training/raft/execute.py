@@ -29,7 +29,7 @@ from halo_forge.training.enums import Control, Keep, KeepMerged
 from halo_forge.training.examples import load_tokenizer
 from halo_forge.training.forgeable import without_forgeable
 from halo_forge.training.gguf_export import Exporter, gguf_file
-from halo_forge.training.phases import Runner, Trainer, check_installed, measure_training, missing_packages
+from halo_forge.training.phases import PhaseRunner, Trainer, check_installed, measure_training, missing_packages
 from halo_forge.training.plan import Plan, RunPaths, Sampling
 from halo_forge.training.progress import TrainingProgress
 from halo_forge.training.raft.agent import (
@@ -176,7 +176,7 @@ def _run_cycles(
     progress = TrainingProgress(listener)
     measuring = partial(measure_training, enabled=spec.hardware_metrics)
     trainer = Trainer(plan.processes, cancel, progress, measuring, tokenizer, gguf_file(source))
-    notes = _try_out(spec, plan, trainer, exporter, paths, parts, listener)
+    notes = _preflight(spec, plan, trainer, exporter, paths, parts, listener)
     resumed = paths.claim(plan, fresh=spec.fresh)
     remove_killed_trials(paths.root)
     counts = f"{len(plan.train)} problems to train on, {len(plan.dev)} to choose the cycle, {len(plan.test)} to test"
@@ -184,7 +184,9 @@ def _run_cycles(
     listener(Planned(preview(plan, paths, parts)))
     for note in notes:
         listener(Note(f"plan: {note}"))
-    runner = Runner(plan, cancel, progress, trainer, without_plans(listener), rejudges_earlier=paths.corrected.exists())
+    runner = PhaseRunner(
+        plan, cancel, progress, trainer, without_plans(listener), rejudges_earlier=paths.corrected.exists()
+    )
     if sampling.offers_tools:
         runner = replace(runner, as_gguf=partial(as_gguf, source, paths.gguf_folder))
     cycles = Cycles(
@@ -198,7 +200,7 @@ def _run_cycles(
         paths.close_session()
 
 
-def _try_out(
+def _preflight(
     spec: RaftSpec | FullSpec,
     plan: Plan,
     trainer: Trainer,

@@ -29,7 +29,7 @@ from halo_forge.training.episodes import encode_episode
 from halo_forge.training.examples import context_length, from_teacher, to_example, write_examples
 from halo_forge.training.job import ADAPTER, FINAL_MODEL, TrainSettings, read_figures
 from halo_forge.training.merged import drop_merged_weights
-from halo_forge.training.phases import Runner
+from halo_forge.training.phases import PhaseRunner
 from halo_forge.training.plan import CyclePaths, Plan, RunPaths
 from halo_forge.training.raft.advice import why_nothing_was_kept
 from halo_forge.training.select import (
@@ -43,10 +43,10 @@ from halo_forge.training.select import (
 )
 from halo_forge.training.summary import (
     all_tries,
-    drawn_figures,
     energy_wh,
     measured_training,
     record_groups,
+    sampling_figures,
     summary,
     training_figures,
 )
@@ -67,7 +67,7 @@ class Cycles:
 
     plan: Plan
     paths: RunPaths
-    runner: Runner
+    runner: PhaseRunner
     problems: dict[str, Problem]
     load_tokenizer: Callable[[], PromptTokenizer]
     merged: KeepMerged = KeepMerged.ALL
@@ -78,12 +78,12 @@ class Cycles:
         if done_marker.is_complete(cycle_paths.root):
             done_marker.verify(cycle_paths.root)
             if self.runner.rejudges_earlier:
-                self._draw(number)  # later cycles train on these samples too
+                self._sample(number)  # later cycles train on these samples too
             return
         cycle_paths.root.mkdir(parents=True, exist_ok=True)
-        if not self._is_taught(number):  # `run` has asked the teacher already
+        if not self._is_from_teacher(number):  # `run` has asked the teacher already
             self.runner.progress.phase(f"cycle {number} of {self.plan.cycles}: drawing samples")
-            self._draw(number)
+            self._sample(number)
         self.runner.progress.phase(f"cycle {number} of {self.plan.cycles}: training")
         if not cycle_paths.selection.exists():
             self._keep(cycle_paths, self._select(number, self.plan.rules))
@@ -98,15 +98,15 @@ class Cycles:
         return select(self.candidates(number), program, rules, self._unfit())
 
     def keep_merged(self, needed: Collection[int], up_to: int) -> None:
-        """With ``--keep-merged chosen``, leave merged weights only to the `needed` ones of the first cycles."""
+        """With ``--keep-merged chosen``, delete the merged weights of the cycles 1 to `up_to`, unless `needed`."""
         for number in range(1, up_to + 1):
             if self.merged is KeepMerged.CHOSEN and number not in needed:
                 drop_merged_weights(self.paths.cycle(number))
 
-    def _draw(self, number: int) -> None:
+    def _sample(self, number: int) -> None:
         plan, output = self.plan, self.paths.cycle(number).samples
         model, ids = self.parent(number), self.paths.ids("train")
-        self.runner.sample(model, plan.trained_on, ids, plan.drawn, plan.seed_of(number), output, partly=True)
+        self.runner.sample(model, plan.trained_on, ids, plan.drawn, plan.seed_of(number), output, allow_unjudged=True)
 
     def ask_teacher(self, teacher: Teacher) -> None:
         """Have the teacher write the samples of the first cycle."""
@@ -148,7 +148,7 @@ class Cycles:
         """The samples that cycle `number` may keep: those of all cycles up to this one."""
         trained = self.trained_from(number)
         cycles = range(1, number + 1)
-        of_base = {cycle: self.parent(cycle) == trained and not self._is_taught(cycle) for cycle in cycles}
+        of_base = {cycle: self.parent(cycle) == trained and not self._is_from_teacher(cycle) for cycle in cycles}
         return [
             TrainingCandidate(judged.sample, judged.verdict, cycle, of_base[cycle], history)
             for cycle in cycles
@@ -161,24 +161,24 @@ class Cycles:
         """The problem as the model saw it for this sample. For a later try, it includes the conversation so far."""
         return self.problems[candidate.sample.problem_id].in_try(candidate.history)
 
-    def _is_taught(self, cycle: int) -> bool:
+    def _is_from_teacher(self, cycle: int) -> bool:
         return cycle == 1 and self.plan.teacher is not None
 
     def _encode(self, candidate: TrainingCandidate) -> Encoded:
         sample, tokenizer = candidate.sample, self.load_tokenizer()
         if sample.episode is None:
-            convert = from_teacher if self._is_taught(candidate.cycle) else to_example
+            convert = from_teacher if self._is_from_teacher(candidate.cycle) else to_example
             return Encoded([convert(tokenizer, self._problem(candidate), sample, candidate.cycle)])
         encoded = encode_episode(tokenizer, sample.episode, f"problem '{sample.problem_id}'")
         origin = partial(replace, problem_id=sample.problem_id, cycle=candidate.cycle, index=sample.index)
         return Encoded([origin(example) for example in encoded.examples], encoded.remarks)
 
     def _unfit(self) -> Unfit:
-        """The test whether the student can learn a sample."""
+        """A function that says why the student can't learn a sample, or returns ``None`` if it can."""
         context = cache(partial(context_length, self.plan.base))
 
         def reason(candidate: TrainingCandidate) -> Dropped | None:
-            if candidate.sample.episode is None and not self._is_taught(candidate.cycle):
+            if candidate.sample.episode is None and not self._is_from_teacher(candidate.cycle):
                 return None  # the student has written these very tokens
             try:
                 encoded = self._encode(candidate)
@@ -195,23 +195,25 @@ class Cycles:
         for candidate in selection.kept:
             encoded.add(self._encode(candidate))
         write_examples(cycle_paths.examples, encoded.examples)
-        record: JSONObject = {
-            "kept": len(selection.kept),
-            **({"repaired": repaired} if (repaired := sum(bool(c.history) for c in selection.kept)) else {}),
+        record: JSONObject = {"kept": len(selection.kept)}
+        if later_tries := sum(bool(kept.history) for kept in selection.kept):
+            record["repaired"] = later_tries
+        record |= {
             "problems": len(selection.per_problem),
             "dropped": {why.value: count for why, count in selection.dropped.items()},
             "per_problem": selection.per_problem,
-            "samples": [[c.sample.problem_id, c.cycle, c.sample.index] for c in selection.kept],
-            "shown": [c.sample.text for c in selection.kept[:2]],
-            **({"notes": notes} if (notes := remark_lines(encoded.remarks)) else {}),
+            "samples": [[kept.sample.problem_id, kept.cycle, kept.sample.index] for kept in selection.kept],
+            "shown": [kept.sample.text for kept in selection.kept[:2]],
         }
+        if notes := remark_lines(encoded.remarks):
+            record["notes"] = notes
         files.atomic_write(cycle_paths.selection, [encode_document(record)])
 
     def _train(self, cycle_paths: CyclePaths, number: int, base: Path, settings: TrainSettings) -> None:
         self.runner.progress.kept(json.loads(cycle_paths.selection.read_bytes()))
         started = time.time()
         self.runner.trainer.train(base, cycle_paths, settings, after=self.parent(number) if number else None)
-        drawn = drawn_figures(cycle_paths.samples) if cycle_paths.samples.exists() else None
+        drawn = sampling_figures(cycle_paths.samples) if cycle_paths.samples.exists() else None
         trained = measured_training(cycle_paths.energy)
         parts = [trained] if drawn is None else [drawn["hardware"], trained]
         record: JSONObject = {

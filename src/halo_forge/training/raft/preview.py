@@ -1,4 +1,4 @@
-"""The plan of a RAFT run for its user: the runs of all its sampling phases, and how precise the test will be.
+"""Builds the plan that RAFT prints first and for ``--dry-run``: its sampling phases, and the precision of its test.
 
 Limits: training time is not estimated.
 """
@@ -55,7 +55,8 @@ def preview(
 
     def phase(title: str, output: Path, problems: Sequence[Problem], engine: EnginePlan, /, **settings: Any) -> RunPlan:
         spec = RunSpec(**settings, model=plan.model, prompts=plan.prompts)
-        workload = Workload(spec, spec.sampling_settings(), [one for one in problems if one.fault is None], agent)
+        judgeable = [problem for problem in problems if problem.fault is None]
+        workload = Workload(spec, spec.sampling_settings(), judgeable, agent)
         return workload.plan(title, output, engine, StoredProgress() if fresh else peek(RunFiles.of(output)))
 
     def phases() -> Iterator[RunPlan]:
@@ -79,7 +80,7 @@ def preview(
 
 
 def _precision(plan: Plan) -> tuple[Precision, ...]:
-    """That of the test. Its gain is tested by concept, so problems of one concept count as samples of one problem."""
+    """The test's precision. Problems of one concept are not independent, so they count as samples of one problem."""
     if not plan.test:
         return ()
     problems, concepts = len(plan.test), len(set(plan.concepts))
@@ -166,9 +167,9 @@ def checked_preview(
         disk.check(paths.root)
         notes = training_notes(plan, parts, disk)
     paths.check(plan, knows_base=base is not None, fresh=fresh)
-    found = preview(plan, paths, parts, student=student, teacher=teacher, fresh=fresh)
-    first, *others = found.runs
-    return replace(found, runs=(with_downloads(first, downloads), *others), notes=notes)
+    planned = preview(plan, paths, parts, student=student, teacher=teacher, fresh=fresh)
+    first, *others = planned.runs
+    return replace(planned, runs=(with_downloads(first, downloads), *others), notes=notes)
 
 
 def check_student(plan: Plan, parts: Split) -> None:
@@ -186,9 +187,9 @@ def training_notes(plan: Plan, parts: Split, disk: DiskNeeds) -> tuple[str, ...]
     at_once = plan.training.at_once
     bfloat16, float32 = (format_bytes(int(size)) for size in training_memory(plan.base, at_once * length))
     models, size = pluralise(disk.trainings, "trained model"), format_bytes(disk.total(disk.keep))
-    lean = " with --keep-merged chosen" if disk.keep is KeepMerged.CHOSEN else ""
+    option = " with --keep-merged chosen" if disk.keep is KeepMerged.CHOSEN else ""
     return (
         f"training needs about {bfloat16} of memory in bfloat16, or {float32} in float32, for "
         f"{pluralise(at_once, 'example')} of {length:,} tokens at once",
-        f"the disk also gets {models}, which take{'s' if disk.trainings == 1 else ''} about {size}{lean}",
+        f"the disk also gets {models}, which take{'s' if disk.trainings == 1 else ''} about {size}{option}",
     )

@@ -18,8 +18,8 @@ import torch
 from halo_forge.errors import TrainingError
 from halo_forge.training.examples import Example
 
-_EXAMPLES, _POSITIONS = 4, 48  # that are checked; a short answer leaves some of the positions to its prompt
-_LAYER_INPUTS, _LAYER_ERROR = 8, 1e-3  # the error is relative; float32 causes a thousandth of it
+_EXAMPLES, _POSITIONS = 4, 48  # examples to check, and tokens at the end of each, which may reach into the prompt
+_LAYER_INPUTS, _LAYER_ERROR = 8, 1e-3  # random inputs for a layer, and the relative error allowed (float32 has 1e-6)
 
 
 def checked_examples(examples: Sequence[Example]) -> list[Example]:
@@ -28,15 +28,15 @@ def checked_examples(examples: Sequence[Example]) -> list[Example]:
     return [Example(prompt, by_prompt[prompt].answer[:_POSITIONS]) for prompt in sorted(by_prompt)[:_EXAMPLES]]
 
 
-def change(model: Any) -> tuple[float, float]:
+def weight_change_norms(model: Any) -> tuple[float, float]:
     """Norm of the adapter's changes, absolute and relative to the norm of the weights that they change."""
-    added = below = 0.0
+    added = original = 0.0
     for module in model.modules():
         if isinstance(module, peft.tuners.lora.LoraLayer) and "default" in module.lora_A:
             is_parameter = isinstance(module, peft.tuners.lora.ParamWrapper)
             added += _squared_norm(module.get_delta_weight("default"))
-            below += _squared_norm(module.get_param() if is_parameter else module.get_base_layer().weight)
-    return math.sqrt(added), math.sqrt(added / below) if below else 0.0
+            original += _squared_norm(module.get_param() if is_parameter else module.get_base_layer().weight)
+    return math.sqrt(added), math.sqrt(added / original) if original else 0.0
 
 
 def _squared_norm(tensor: Any) -> float:
@@ -82,12 +82,12 @@ def log_probs(model: Any, examples: Sequence[Example]) -> list[Any]:
     plain = model.get_base_model() if isinstance(model, peft.PeftModel) else model
     can_skip_prompt = "logits_to_keep" in inspect.signature(plain.forward).parameters
     arguments = {"logits_to_keep": _POSITIONS} if can_skip_prompt else {}
-    found = []
+    per_example = []
     for example in examples:
         ids = torch.tensor([example.input_ids[:-1]], device=model.device)
         logits = model(input_ids=ids, use_cache=False, **arguments).logits[0, -_POSITIONS:]
-        found.append(logits.float().log_softmax(-1))
-    return found
+        per_example.append(logits.float().log_softmax(-1))
+    return per_example
 
 
 def kl_to_base(model: Any, examples: Sequence[Example], trained: Sequence[Any]) -> float:

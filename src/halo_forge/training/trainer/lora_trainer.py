@@ -106,7 +106,7 @@ class LoraTrainer:
         self.model.peft_config["default"].base_model_name_or_path = os.path.abspath(job.base)
         self._checkpoints = Checkpoints(job)
         self._resumed = self._fitting_checkpoint()
-        self._recomputes: bool | None = None
+        self._uses_checkpointing: bool | None = None
         if int(os.environ.get("RANK", "0")) == 0:  # a stale one would look complete while TRL overwrites it
             self._checkpoints.remove_all_but(self._resumed)
         self.steps: list[TrainingStep] = [] if self._resumed is None else list(self._resumed.steps)
@@ -129,8 +129,8 @@ class LoraTrainer:
         latest = self._checkpoints.latest()
         if latest is None:
             return None
-        ours = {name: tuple(one.shape) for name, one in peft.get_peft_model_state_dict(self.model).items()}
-        return latest if adapters.adapter_shapes(latest.directory) == ours else None
+        shapes = {name: tuple(tensor.shape) for name, tensor in peft.get_peft_model_state_dict(self.model).items()}
+        return latest if adapters.adapter_shapes(latest.directory) == shapes else None
 
     def train(self) -> None:
         """Run the training steps that no checkpoint has."""
@@ -148,14 +148,14 @@ class LoraTrainer:
             {"input_ids": example.input_ids, "labels": [self._ends.get(label, label) for label in example.labels]}
             for example in self.examples
         ]
-        ours = self.job.settings_of_one_process
+        per_process = self.job.settings_of_one_process
         longest = max(len(example.input_ids) for example in self.examples)
-        self._recomputes = needs_checkpointing(self.model, ours.at_once, longest, self._free_memory())
+        self._uses_checkpointing = needs_checkpointing(self.model, per_process.at_once, longest, self._free_memory())
         arguments = trl.SFTConfig(
             output_dir=str(self._checkpoints.folder),
             max_steps=steps,
-            per_device_train_batch_size=ours.at_once,
-            gradient_accumulation_steps=ours.batch // ours.at_once,
+            per_device_train_batch_size=per_process.at_once,
+            gradient_accumulation_steps=per_process.batch // per_process.at_once,
             learning_rate=self.learning_rate,
             warmup_steps=settings.warmup,
             max_grad_norm=settings.clip,
@@ -176,7 +176,7 @@ class LoraTrainer:
             seed=settings.seed,
             data_seed=settings.seed,
             dataloader_pin_memory=self.device != "cpu",
-            **{_checkpointing_option(): self._recomputes},
+            **{_checkpointing_option(): self._uses_checkpointing},
             **_balancing_option(routers_learn=Layers.ROUTERS in self._layers),
         )
         trainer = _SFTTrainer(
@@ -219,7 +219,7 @@ class LoraTrainer:
         self.tokenizer.save_pretrained(self.job.place / ADAPTER)
         model = self._reloaded()
         checked = checks.checked_examples(self.examples)
-        moved, relative = checks.change(model)
+        moved, relative = checks.weight_change_norms(model)
         trained = checks.log_probs(model, checked)
         kl = checks.kl_to_base(model, checked, trained)
 
@@ -256,7 +256,7 @@ class LoraTrainer:
             layers=self._layers,
             frozen=self._frozen,
             end_token=next(map(self._prompts.token_text, self._ends.values()), None),
-            checkpointing=self._recomputes,
+            checkpointing=self._uses_checkpointing,
         )
 
     def _reloaded(self) -> Any:

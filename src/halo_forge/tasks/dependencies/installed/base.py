@@ -1,4 +1,4 @@
-"""What halo-forge has to know of a package manager, and helpers that the modules for them share."""
+"""`Ecosystem`, which the module of each package manager (`node`, `go`, `cargo`, …) fills in, and their helpers."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from pathlib import Path
 
 from halo_forge.types.project import Tree
 
-_SYSTEM = Path("/usr")  # every sandbox shows it
+_SYSTEM = Path("/usr")  # is mounted in every sandbox
 _FOREIGN = frozenset({"vendor", "node_modules", "testdata", "fixtures", "__fixtures__"})
 
 
@@ -21,8 +21,9 @@ class Packages:
     """The installed packages of one package manager, as commands in the sandbox get them.
 
     Attributes:
+        read_only: the directories to mount.
         secret: the copies of the project and the credentials, which have to be hidden wherever they are visible.
-        linking: the lines for `linking_script`.
+        linking: calls of the shell functions in ``link.sh``, which make the packages usable.
         path: the directories that come first in ``PATH``.
     """
 
@@ -34,14 +35,15 @@ class Packages:
     def with_programs(self, *names: str) -> Packages:
         """These packages with those of the programs `names` that the user has installed outside /usr."""
         shown, path = list(self.read_only), list(self.path)
-        for found in filter(None, map(shutil.which, names)):
-            link = Path(os.path.realpath(os.path.dirname(found)), os.path.basename(found))
+        for program in filter(None, map(shutil.which, names)):
+            link = Path(os.path.realpath(os.path.dirname(program)), os.path.basename(program))
             real = Path(os.path.realpath(link))
-            if real.is_relative_to(_SYSTEM) or (directory := _installation(real)) is None:
+            if real.is_relative_to(_SYSTEM) or (directory := _installation_directory(real)) is None:
                 continue
             shown.append(directory)
             if not link.is_relative_to(_SYSTEM):
-                shown += [] if link.is_relative_to(directory) else [link]
+                if not link.is_relative_to(directory):
+                    shown.append(link)
                 path.append(str(link.parent))
         return replace(self, read_only=shown, path=path)
 
@@ -90,29 +92,29 @@ def named(tree: Tree, *names: str) -> list[str]:
 
 
 def texts(tree: Tree, paths: Iterable[str]) -> dict[str, str]:
-    """The texts of these files, by path."""
     return {path: tree.files[path].decode(errors="replace") for path in paths}
 
 
 def matching(directories: Iterable[Path], patterns: Sequence[str]) -> list[Path]:
     """The paths below these directories that fit one of the glob patterns."""
-    return [found for directory in directories for pattern in patterns for found in directory.glob(pattern)]
+    return [path for directory in directories for pattern in patterns for path in directory.glob(pattern)]
 
 
 def version_numbers(version: str) -> list[int]:
-    """The numbers with which a version starts; none for a placeholder."""
+    """The numbers with which a version starts: ``[1, 2]`` for ``1.2-beta``, and none for ``${revision}``."""
     return list(map(int, re.findall(r"\d+", re.split(r"[^\d.]", version)[0])))
 
 
 def prefixes(tool: str) -> list[Path]:
-    """The directory in which a tool is installed. The sandbox shows all of it."""
-    found = shutil.which(tool)
-    return [] if found is None else [Path(os.path.realpath(found)).parents[1]]
+    """The directory in which a tool is installed, such as ``/opt/node``; empty if it is not on PATH."""
+    program = shutil.which(tool)
+    return [] if program is None else [Path(os.path.realpath(program)).parents[1]]
 
 
-def _installation(program: Path) -> Path | None:
+def _installation_directory(program: Path) -> Path | None:
     """The directory that a program needs; ``None`` if that would show the user's other files too."""
     packages = [parent for parent in program.parents if parent.parent.name == "node_modules"]
-    directory = packages[-1] if packages else program.parents[program.parent.name == "bin"]
+    prefix = program.parents[1] if program.parent.name == "bin" else program.parent
+    directory = packages[-1] if packages else prefix
     shared = (Path.home() / ".local/share").resolve()
     return None if shared.is_relative_to(directory) else directory

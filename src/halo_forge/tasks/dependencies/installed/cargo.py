@@ -1,4 +1,4 @@
-"""The crates in cargo's home."""
+"""The `Ecosystem` for Rust: mounts the crates in the user's ``CARGO_HOME``, and hides tokens and the project's own."""
 
 from __future__ import annotations
 
@@ -25,6 +25,7 @@ from halo_forge.tasks.dependencies.installed.base import (
 from halo_forge.types.project import Tree
 
 _REGISTRY_KEYS = ("registry", "replace-with", "directory", "index")  # those of cargo's keys that hold no token
+_HAS_CREDENTIALS = re.compile(r"//[^/]*:[^/]*@|https?://[^/]*@")  # https://user:password@host, https://token@host
 
 
 def _own_names(tree: Tree) -> list[str]:
@@ -36,26 +37,25 @@ def _locate_cargo(repository: Path, tree: Tree) -> list[Path]:
 
 
 def _cargo_packages(repository: Path, homes: Sequence[Path], own_names: Set[str]) -> Packages:
-    # Only these two directories are shown, because the others have tokens and installed programs.
+    # Only these two directories are mounted, because the others have tokens and installed programs.
     caches = [Path(os.path.realpath(path)) for path in matching(homes, ["registry", "git"])]
-    # Each part is shown by itself, because the sandbox hides a "src" that lies directly below a shown directory.
-    shown = matching(caches, ["index", "cache", "src", "db", "checkouts"])
+    # Each part is mounted by itself, because the sandbox hides a "src" that lies directly below a mounted directory.
+    mounted = matching(caches, ["index", "cache", "src", "db", "checkouts"])
     clone = f"-{'[0-9a-f]' * 16}"  # follows the last name in the address of a git dependency
     patterns = ["credentials*", "config", "config.toml", f"git/*/{glob.escape(repository.name)}{clone}"]
-    of_debian = []
+    debian_copies = []
     for name in filter(re.compile(r"[\w-]+").fullmatch, own_names):
         version = f"{name}-[0-9]*.[0-9]*.[0-9]*"
         patterns += [f"registry/*/*/{version}", f"git/*/{name}{clone}"]
-        of_debian += matching([Path("/usr/share/cargo/registry")], [version])
+        debian_copies += matching([Path("/usr/share/cargo/registry")], [version])
     settings = "\n".join(line for home in homes for line in _registry_settings(home))
-    linking = ["link_cargo", settings, *map(str, caches)]
-    unpacking = [shlex.join(["unpack_again", *private])] if (private := list(_private_crates(caches))) else []
-    return Packages(
-        shown, [*matching(homes, patterns), *of_debian], [shlex.join(linking), *unpacking, "check_cargo_lock"]
-    )
+    linking = [shlex.join(["link_cargo", settings, *map(str, caches)])]
+    if unreadable := list(_unreadable_crates(caches)):
+        linking.append(shlex.join(["unpack_again", *unreadable]))
+    return Packages(mounted, [*matching(homes, patterns), *debian_copies], [*linking, "check_cargo_lock"])
 
 
-def _private_crates(caches: Sequence[Path]) -> Iterator[str]:
+def _unreadable_crates(caches: Sequence[Path]) -> Iterator[str]:
     """The unpacked crates that a sandbox cannot read, as paths below ``registry/src``.
 
     cargo keeps the modes of a crate's archive, and the sandbox of root runs as another user.
@@ -73,7 +73,7 @@ def _registry_settings(home: Path) -> Iterator[str]:
         for table in ("source", "registries"):
             for name, keys in config.get(table, {}).items():
                 for key, value in keys.items():
-                    if key in _REGISTRY_KEYS and not re.search(r"//[^/]*:[^/]*@|https?://[^/]*@", str(value)):
+                    if key in _REGISTRY_KEYS and not _HAS_CREDENTIALS.search(str(value)):
                         yield f"{table}.{json.dumps(name)}.{key} = {json.dumps(value)}"
 
 

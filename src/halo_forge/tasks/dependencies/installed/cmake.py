@@ -1,4 +1,4 @@
-"""The sources that CMake's FetchContent has downloaded into the user's build directory.
+"""The `Ecosystem` for CMake: mounts the sources that FetchContent has downloaded into the user's build directory.
 
 Other libraries are found where the system has them.
 """
@@ -15,9 +15,9 @@ from pathlib import Path
 from halo_forge.tasks.dependencies.installed.base import Ecosystem, Packages, matching
 from halo_forge.types.project import Tree
 
-_PROJECT = re.compile(rb"^\s*project\s*\(\s*\"?(?:lib)?([\w-]{3,})", re.I | re.M)
-_HEADER = re.compile(r"(?:^|/)include/([^/]+)|(?:^|/)([^/]+\.h(?:pp)?)$")
-_CACHE_ENTRY = re.compile(r"^([\w.-]+):(\w+)=(.*)$", re.M)
+_PROJECT = re.compile(rb"^\s*project\s*\(\s*\"?(?:lib)?([\w-]{3,})", re.I | re.M)  # "foo" in project(libfoo ...)
+_HEADER = re.compile(r"(?:^|/)include/([^/]+)|(?:^|/)([^/]+\.h(?:pp)?)$")  # "foo" in include/foo/a.h, or "foo.hpp"
+_CACHE_ENTRY = re.compile(r"^([\w.-]+):(\w+)=(.*)$", re.M)  # NAME:TYPE=value
 _INCLUDES = (Path("/usr/include"), Path("/usr/local/include"))
 
 
@@ -35,14 +35,16 @@ def configured_build(repository: Path) -> tuple[Path, dict[str, str]] | None:
 def _own_names(tree: Tree) -> list[str]:
     """The names under which the project's headers may be installed."""
     project = _PROJECT.search(tree.files.get("CMakeLists.txt", b""))
-    headers = {found[1] or found[2] for found in map(_HEADER.search, tree.files) if found is not None}
+    headers = {match[1] or match[2] for match in map(_HEADER.search, tree.files) if match is not None}
     return sorted(name for name in headers if project is not None and project[1].decode().lower() in name.lower())
 
 
 def _locate(repository: Path, tree: Tree) -> list[Path]:
     build = configured_build(repository)
-    found = [] if build is None else [Path(os.path.realpath(build[0] / "_deps"))]
-    return [directory for directory in found if directory.is_relative_to(repository)]
+    if build is None:
+        return []
+    downloads = Path(os.path.realpath(build[0] / "_deps"))
+    return [downloads] if downloads.is_relative_to(repository) else []
 
 
 def _packages(repository: Path, directories: Sequence[Path], own_names: Set[str]) -> Packages:

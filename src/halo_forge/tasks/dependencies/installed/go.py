@@ -1,4 +1,4 @@
-"""Go's module cache."""
+"""The `Ecosystem` for Go: mounts the user's module cache, and hides the project's own releases in it."""
 
 from __future__ import annotations
 
@@ -21,8 +21,8 @@ from halo_forge.tasks.dependencies.installed.base import (
 )
 from halo_forge.types.project import Tree
 
-_GO_MODULE = re.compile(rb'^module\s+"?([^\s"]+)', re.M)
-_GO_IMPORTS = re.compile(rb"^import\s*(?:\([^)]*\)|.*)", re.M)
+_GO_MODULE = re.compile(rb'^module\s+"?([^\s"]+)', re.M)  # module example.com/a
+_GO_IMPORTS = re.compile(rb"^import\s*(?:\([^)]*\)|.*)", re.M)  # import "fmt", or import (...)
 _GO_PACKAGE = re.compile(rb'"(\w[\w./~-]*)"')
 _GO_MANIFESTS = ("go.mod", "go.sum", "go.work", "go.work.sum")
 _TIMEOUT_S = 60
@@ -44,10 +44,10 @@ def _go_packages(repository: Path, directories: Sequence[Path], own_names: Set[s
     patterns = ["cache/vcs"]  # clones, with their history and perhaps a password in their address
     copies = []
     for name in own_names:
-        module = re.sub(r"[/.]v\d+$", "", name)
+        module = re.sub(r"[/.]v\d+$", "", name)  # without a major version such as /v2
         if not re.fullmatch(r"\w[\w.~/-]*", module) or ".." in module:
             continue
-        stored = re.sub("[A-Z]", lambda capital: f"!{capital[0].lower()}", module)
+        stored = re.sub("[A-Z]", lambda capital: f"!{capital[0].lower()}", module)  # the cache writes A as !a
         for major in ("", "/v[0-9]*", ".v[0-9]*"):
             # The go.mod files beside the archives stay, because a dependency may require a version of the project.
             patterns += [f"{stored}{major}@*", f"cache/download/{stored}{major}/@v/*.zip"]
@@ -59,7 +59,7 @@ def _go_packages(repository: Path, directories: Sequence[Path], own_names: Set[s
 def _prebuild_go(tree: Tree) -> Prebuild:
     own = tuple(f"{name}/" for name in _own_names(tree))
     sources = (content for path, content in tree.files.items() if path.endswith(".go"))
-    imports = b"\n".join(found for content in sources for found in _GO_IMPORTS.findall(content))
+    imports = b"\n".join(statement for content in sources for statement in _GO_IMPORTS.findall(content))
     imported = {name.decode() for name in _GO_PACKAGE.findall(imports)} - {"C"}
     foreign = sorted(name for name in imported if not f"{name}/".startswith(own))
     return Prebuild(shlex.join(["prebuild_go", *foreign]), texts(tree, named(tree, *_GO_MANIFESTS)))

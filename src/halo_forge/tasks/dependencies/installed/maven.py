@@ -1,4 +1,4 @@
-"""Maven's local repository. The user's settings stay hidden, because they may have passwords."""
+"""The `Ecosystem` for Maven: mounts ``~/.m2/repository``, and hides the project's own jars and the user's settings."""
 
 from __future__ import annotations
 
@@ -21,8 +21,8 @@ from halo_forge.tasks.dependencies.installed.base import (
 )
 from halo_forge.types.project import Tree
 
-_OF_DEBIAN = Path("/etc/maven")
-_COORDINATES = re.compile(r"([\w-]+(?:\.[\w-]+)*):(\w[\w.-]*):(.*)")
+_DEBIAN_CONFIG = Path("/etc/maven")
+_COORDINATES = re.compile(r"([\w-]+(?:\.[\w-]+)*):(\w[\w.-]*):(.*)")  # group:artifact:version
 
 
 def _own_names(tree: Tree) -> list[str]:
@@ -53,17 +53,17 @@ def _locate(repository: Path, tree: Tree) -> list[Path]:
 
 
 def _packages(repository: Path, directories: Sequence[Path], own_names: Set[str]) -> Packages:
-    of_installation = [_OF_DEBIAN] if _OF_DEBIAN.is_dir() else []
-    credentials = [*_settings_files(), *matching(of_installation, ["settings*"])]
+    configuration = [_DEBIAN_CONFIG] if _DEBIAN_CONFIG.is_dir() else []
+    credentials = [*_settings_files(), *matching(configuration, ["settings*"])]  # they may have passwords
     copies = [jar for name in own_names for jar in _copies(name, directories)]
     linking = shlex.join(["link_maven", _offline_settings(directories)])
-    return Packages([*directories, *of_installation], [*copies, *credentials], [linking]).with_programs("mvn")
+    return Packages([*directories, *configuration], [*copies, *credentials], [linking]).with_programs("mvn")
 
 
 def _copies(name: str, repositories: Sequence[Path]) -> Iterator[Path]:
     """The jars of a project from its own version on. Maven's plug-ins may need an older one, which lacks the change."""
-    if (found := _COORDINATES.fullmatch(name)) is not None:
-        group, artifact, version = found.groups()
+    if (match := _COORDINATES.fullmatch(name)) is not None:
+        group, artifact, version = match.groups()
         for jar in matching(repositories, [f"{group.replace('.', '/')}/{artifact}/*/*.?ar"]):
             if version_numbers(jar.parent.name) >= version_numbers(version):
                 yield jar

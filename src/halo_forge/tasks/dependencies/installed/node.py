@@ -1,4 +1,4 @@
-"""The ``node_modules`` of a repository, as npm, pnpm or yarn has installed them."""
+"""The `Ecosystem` for npm, pnpm and yarn: mounts a repository's ``node_modules``, and hides copies of the project."""
 
 from __future__ import annotations
 
@@ -31,10 +31,10 @@ def _node_packages(repository: Path, directories: Sequence[Path], own_names: Set
     real = [Path(os.path.realpath(directory)) for directory in directories]
     targets = [f"./{directory.relative_to(repository)}" for directory in directories]
     linking = [shlex.join(["link_node_modules", str(one), target]) for one, target in zip(real, targets, strict=True)]
-    of_system = [Path("/usr/share/nodejs"), *(prefix / "lib/node_modules" for prefix in prefixes("node"))]
+    global_directories = [Path("/usr/share/nodejs"), *(prefix / "lib/node_modules" for prefix in prefixes("node"))]
     packages = (package for directory in real for package in _below_node_modules(directory))
     copies = [package for package in packages if _node_name(package) in own_names]
-    copies += [directory / name for directory in of_system for name in own_names if name and ".." not in name]
+    copies += [directory / name for directory in global_directories for name in own_names if name and ".." not in name]
     credentials = [prefix / "etc/npmrc" for prefix in prefixes("node")]
     secret = [*copies, *matching(real, _NODE_CACHES), *credentials]
     return Packages(real, secret, [*linking, "link_package_managers"], _PROGRAMS).with_programs("pnpm", "yarn")

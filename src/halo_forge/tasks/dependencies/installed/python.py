@@ -1,6 +1,6 @@
-"""Finds what installing a Python project has put into an environment, besides the modules that its tree has too.
+"""Finds the import hooks and compiled modules that installing a Python project has left, so that they can be hidden.
 
-Those modules are hidden by `halo_forge.tasks.function.originals`. The project's metadata and scripts stay visible.
+Its ``.py`` files are hidden by `halo_forge.tasks.function.originals`. The project's metadata and scripts stay visible.
 """
 
 from __future__ import annotations
@@ -17,14 +17,15 @@ from urllib.parse import unquote, urlsplit
 from halo_forge.tasks.dependencies.installed.base import matching
 from halo_forge.types.project import Tree
 
-_NAME = re.compile(rb"""(?:^|[\s(])name\s*=\s*["']?([\w.-]+)""")
+_NAME = re.compile(rb"""(?:^|[\s(])name\s*=\s*["']?([\w.-]+)""")  # name = "foo" in any of these files
 _MANIFESTS = ("pyproject.toml", "setup.cfg", "setup.py")
-_MAPPED = re.compile(r"^MAPPING\b.*", re.M)
+_MAPPING_LINE = re.compile(r"^MAPPING\b.*", re.M)  # MAPPING = {'foo': '/home/me/foo/src/foo'}
 
 
 def installed_files(directories: Iterable[str], repository: Path, tree: Tree, *, compiled: bool) -> Iterator[Path]:
     """The import hooks of the project's editable installation and, if `compiled`, its compiled modules."""
-    names = {normalised(found[1].decode()) for path in _MANIFESTS if (found := _NAME.search(tree.files.get(path, b"")))}
+    matches = (_NAME.search(tree.files.get(path, b"")) for path in _MANIFESTS)
+    names = {normalised(match[1].decode()) for match in matches if match}
     for metadata in matching(map(Path, directories), ["*.dist-info", "*.egg-info"]):
         source, is_editable = _source(metadata)
         is_own = source == repository or normalised(metadata.name.partition("-")[0]) in names
@@ -40,7 +41,7 @@ def mapped_directories(directories: Iterable[str]) -> Iterator[Path]:
     """The directories from which setuptools' hooks for editable installations import packages."""
     for hook in matching(map(Path, directories), ["__editable__*finder.py"]):
         with suppress(OSError):
-            for line in _MAPPED.findall(hook.read_text(errors="replace")):
+            for line in _MAPPING_LINE.findall(hook.read_text(errors="replace")):
                 yield from (Path(path).parent for path in re.findall(r"'\w+': '([^']+)'", line))
 
 

@@ -1,6 +1,6 @@
-"""Tells which published copies of a project are too old to give a task's change away.
+"""Decides which installed releases of a project need not be hidden, because they are older than the task's commit.
 
-A project's own tools may need such a copy: mocha, for example, imports the libraries that it is used to test.
+A project's own tools may need such a release: mocha, for example, imports the libraries that it is used to test.
 """
 
 from __future__ import annotations
@@ -25,6 +25,7 @@ def without_older_releases(hidden: Iterable[Path], project: Project) -> list[Pat
 
 
 def _unpacked(path: Path) -> Path:
+    """For a ``.crate`` archive, the directory into which cargo unpacks it. Any other path stays."""
     return path.parents[2] / "src" / path.parent.name / path.stem if path.suffix == ".crate" else path
 
 
@@ -32,7 +33,8 @@ def _is_older(copy: Path, project: Project) -> bool:
     for manifest in _MANIFESTS:
         with suppress(OSError, ValueError, LookupError, TypeError):
             name, version = _release(manifest, (copy / manifest).read_bytes())
-            is_lower = [] < version_numbers(version) < min(_versions(project.tree, manifest, name))
+            numbers = version_numbers(version)
+            is_lower = bool(numbers) and numbers < min(_versions(project.tree, manifest, name))
             # An old major version may get a fix too.
             return is_lower and not _has_any(copy, _added_lines(project))
     return False
@@ -55,6 +57,7 @@ def _versions(tree: Tree, manifest: str, name: str) -> Iterator[list[int]]:
 
 
 def _added_lines(project: Project) -> set[bytes]:
+    """The distinctive lines that the commit adds, without white space."""
     lines = set()
     for path, text in project.reference.items():
         before = without_spaces(project.tree.files.get(path, b""))
