@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from functools import cached_property
 
 from halo_forge.errors import UserError, quote
 from halo_forge.tasks import single_file
 from halo_forge.tasks.base import Kind, NeedsSetUp, SetUp, Task, TaskContext
 from halo_forge.tasks.commit import task as commit
 from halo_forge.tasks.dependencies.store import Dependency
-from halo_forge.tasks.function import task as repository
+from halo_forge.tasks.function import task as function
 from halo_forge.tasks.project import task as project
 from halo_forge.tasks.swe_bench import task as swe_bench
 from halo_forge.types import Language, Problem, Sample, Verdict
@@ -21,7 +20,7 @@ from halo_forge.verifiers.registry import AUTO, AutoVerifier, open_program_verif
 
 KINDS: Mapping[str, Kind] = {
     "swe-bench": swe_bench.KIND,
-    "repository": repository.KIND,
+    "repository": function.KIND,
     "commit": commit.KIND,
     "project": project.KIND,
     "single file": single_file.KIND,
@@ -48,6 +47,7 @@ class Tasks:
         self.programs = programs
         self.context = TaskContext(context, programs, versions)
         self._tasks = {kind: kind.open(self.context) for kind in KINDS.values()}
+        self._with_set_up = [task for task in self._tasks.values() if isinstance(task, NeedsSetUp)]
 
     @property
     def languages(self) -> frozenset[Language]:
@@ -88,28 +88,23 @@ class Tasks:
 
     def downloads(self, problems: Sequence[Problem]) -> list[Download]:
         """See `NeedsSetUp.downloads`."""
-        return [one for task, own in self._needing_set_up(problems) for one in task.downloads(own)]
+        return [download for task, own in self._needing_set_up(problems) for download in task.downloads(own)]
 
     def activities(self) -> tuple[str, ...]:
         """See `NeedsSetUp.activities`."""
-        return tuple(one for task in self._with_set_up for one in task.activities())
+        return tuple(activity for task in self._with_set_up for activity in task.activities())
 
     def ignore_stored_checks(self) -> None:
         """See `NeedsSetUp.ignore_stored_checks`."""
         for task in self._with_set_up:
             task.ignore_stored_checks()
 
-    @cached_property
-    def _with_set_up(self) -> list[NeedsSetUp]:
-        return [task for task in self._tasks.values() if isinstance(task, NeedsSetUp)]
-
     def _needing_set_up(self, problems: Sequence[Problem]) -> Iterator[tuple[NeedsSetUp, list[Problem]]]:
         """Each task that needs a set-up, with those of its problems that can be judged, if there are any."""
+        judgeable = [problem for problem in problems if problem.fault is None]
         for task in self._tasks.values():
-            if isinstance(task, NeedsSetUp):
-                own = [problem for problem in problems if problem.fault is None and self.of(problem) is task]
-                if own:
-                    yield task, own
+            if isinstance(task, NeedsSetUp) and (own := [problem for problem in judgeable if self.of(problem) is task]):
+                yield task, own
 
 
 def open_tasks(name: str, context: JudgeContext) -> tuple[Tasks, Verifier]:

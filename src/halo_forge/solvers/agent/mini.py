@@ -1,6 +1,6 @@
 """Reads a YAML configuration of mini-swe-agent, version 1 or 2, as an `AgentConfig`.
 
-Its templates, limits and way to submit apply. Its model, its container and its limit on elapsed time do not.
+The file's templates, limits and submit command are used. Its model, container and wall-time limit are ignored.
 """
 
 from __future__ import annotations
@@ -10,7 +10,6 @@ import json
 import platform
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass
 from pathlib import PurePosixPath
 from typing import Annotated, Any
 
@@ -19,14 +18,14 @@ from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
 from halo_forge._util.files import Source, open_file, read_text
 from halo_forge.errors import UserError, first_line
-from halo_forge.solvers.agent.config import AgentConfig, template_variables
+from halo_forge.solvers.agent.config import AgentConfig, SubmitRule, template_variables
 from halo_forge.types import CommandResult
 from halo_forge.types.episode import AgentFormat
 
 _SUBMIT = "COMPLETE_TASK_AND_SUBMIT_FINAL_OUTPUT"
 _SUBMIT_OF_VERSION_1 = "MINI_SWE_AGENT_FINAL_OUTPUT"
 _FENCE = "mswea_bash_command"  # of version 2's text format
-_OF_THE_IMAGE = ("BASH_ENV",)  # activates conda in the official containers
+_IGNORED_VARIABLES = ("BASH_ENV",)  # activates conda in the official containers
 # What mini-swe-agent 2 uses if the section `model` has no templates.
 _OBSERVATION = (
     "{% if output.exception_info %}<exception>{{output.exception_info}}</exception>\n{% endif %}"
@@ -83,31 +82,6 @@ class _File(_Section):
     environment: _Environment = _Environment()
 
 
-@dataclass(frozen=True, slots=True)
-class _BySubmitLine:
-    """mini-swe-agent's `Submitting`: a command prints one of `lines`.
-
-    Attributes:
-        may_fail: whether that command may have an exit status other than 0.
-        prints_patch: whether the prompts ask for the patch after that line. Otherwise the work is in the files.
-    """
-
-    lines: tuple[str, ...]
-    may_fail: bool
-    prints_patch: bool
-    needs_command = True
-
-    def submission(self, result: CommandResult) -> str | None:
-        if result.exit_code is None or (result.exit_code != 0 and not self.may_fail):
-            return None
-        first_line, _, rest = result.output.lstrip().partition(b"\n")
-        is_submission = first_line.strip().decode(errors="replace") in self.lines
-        return rest.decode(errors="surrogateescape") if is_submission else None
-
-    def patch(self, submission: str | None) -> str | None:
-        return (submission or "") if self.prints_patch else None
-
-
 def read_config(file: str) -> AgentConfig:
     """The configuration in a file.
 
@@ -153,7 +127,7 @@ def _config(file: _File, model_keys: Mapping[str, Any]) -> AgentConfig:
         format_error_template=agent.format_error_template or model.format_error_template or _FORMAT_ERROR[form],
         command_pattern=pattern or rf"```{'bash' if is_version_1 else _FENCE}\s*\n(.*?)\n```",
         timeout_template=agent.timeout_template,
-        submitting=_BySubmitLine(lines, may_fail=is_version_1, prints_patch=_asks_for_patch(prompts, lines)),
+        submitting=SubmitRule(lines, may_fail=is_version_1, prints_patch=_asks_for_patch(prompts, lines)),
         max_steps=agent.step_limit or None,
         max_cost=agent.cost_limit or None,
         max_format_errors=None if is_version_1 else agent.max_consecutive_format_errors or None,
@@ -161,16 +135,16 @@ def _config(file: _File, model_keys: Mapping[str, Any]) -> AgentConfig:
         temperature=model.model_kwargs.temperature,
         command_cpu_s=environment.timeout,
         path=environment.cwd if has_path else "/workspace",
-        env={name: value for name, value in environment.env.items() if name not in _OF_THE_IMAGE},
+        env={name: value for name, value in environment.env.items() if name not in _IGNORED_VARIABLES},
         variables=variables,
         notes=(_NO_TIME_LIMIT,) if agent.wall_time_limit_seconds else (),
     )
 
 
 def _asks_for_patch(prompts: str, lines: tuple[str, ...]) -> bool:
-    """Whether a patch follows the submit line. None does if the prompts show that line only as a whole command."""
-    rests = re.findall(rf"(?:{'|'.join(lines)})['\"]?[ \t]*(&&|;|\n\s*(?:git|cat)\b)?", prompts)
-    return not rests or any(rests)
+    """Whether the prompts tell the model to print a patch after the submit line, as in ``echo LINE && git diff``."""
+    continuations = re.findall(rf"(?:{'|'.join(lines)})['\"]?[ \t]*(&&|;|\n\s*(?:git|cat)\b)?", prompts)
+    return not continuations or any(continuations)  # prompts that never show the line are assumed to ask for one
 
 
 def _try_templates(config: AgentConfig, source: Source) -> None:
