@@ -16,7 +16,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import fields, replace
 from typing import Annotated, Any, Literal, Self
 
-from pydantic import AfterValidator, model_validator
+from pydantic import AfterValidator, field_validator, model_validator
 
 from halo_forge.answers.protocols import find_protocol
 from halo_forge.answers.protocols.base import HarnessProtocol
@@ -71,12 +71,17 @@ class JudgingSettings(Settings, VerdictSettings, frozen=True):
 
     time_limit: Annotated[float | None, between(0.1, 3600, "seconds of CPU time")] = None
     memory_limit: Annotated[int | None, between(16, 1_048_576, "MB")] = None
-    compile_flags: Annotated[Sequence[str] | None, parsed_by(parse_flags)] = None
     python: PathName | None = None
     workers: Annotated[int | None, at_least(1)] = None
     cluster: str | None = None
     sandbox: Annotated[str, _SANDBOX] = AUTO
     unsafe: bool = False
+
+    # Don't declare a field of `VerdictSettings` again to validate it: pydantic would undo that in every subclass.
+    @field_validator("compile_flags", mode="before")
+    @classmethod
+    def _split_flags(cls, value: object) -> object:
+        return None if value is None else parse_flags(value)
 
     @model_validator(mode="after")
     def _one_sandbox(self) -> Self:
