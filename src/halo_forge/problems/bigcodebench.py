@@ -27,8 +27,6 @@ _PREAMBLE = "import os, sys\nfrom os import environ\n"
 
 
 class BigCodeBenchRecord(StrictRecord):
-    """One task."""
-
     task_id: Label
     complete_prompt: Code
     instruct_prompt: Code
@@ -39,7 +37,6 @@ class BigCodeBenchRecord(StrictRecord):
 
 
 def to_problem(record: Record, source: Source, *, instruct: bool = False) -> Problem:
-    """The problem that a record describes."""
     fields = checked(BigCodeBenchRecord, record, source)
     solution = fields.canonical_solution
     if instruct and solution is not None:

@@ -11,10 +11,10 @@ import re
 from pathlib import PurePosixPath
 from typing import Annotated
 
-from pydantic import BaseModel, BeforeValidator, ConfigDict
+from pydantic import BeforeValidator
 
 from halo_forge.errors import quote
-from halo_forge.problems.fields import Characters, Code, Identifier, Label
+from halo_forge.problems.fields import Characters, ClosedRecord, Code, Identifier, Label
 from halo_forge.types import Checker, Convention, Language
 from halo_forge.types.languages import NAMES
 
@@ -23,10 +23,8 @@ _FUNCTION = re.compile(r"^def[ \t]+(\w+)", re.M)
 _USUAL_NAMES = ("output_judging_function", "check", "checker", "interact", "interactor")
 
 
-class CheckerRecord(BaseModel):
-    """A checker or an interactor. Unknown keys are an error, because ignoring one would give wrong verdicts."""
-
-    model_config = ConfigDict(strict=True, extra="forbid", frozen=True, defer_build=True)
+class CheckerRecord(ClosedRecord):
+    """A checker or an interactor."""
 
     source: Code
     convention: Label | None = None

@@ -25,6 +25,15 @@ _NAMES_CPP = re.compile(r"#\s*include|\bc\+\+|\bcpp\b", re.IGNORECASE)  # as in 
 _FENCED = re.compile(r"^```[^\n]*\n(.*?)^```", re.MULTILINE | re.DOTALL)
 
 
+def parse_python(source: str) -> ast.Module | None:
+    """The syntax tree of Python source; ``None`` if it cannot be parsed."""
+    try:
+        with warnings.catch_warnings(action="ignore"):  # about invalid escape sequences
+            return ast.parse(source)
+    except (SyntaxError, ValueError, RecursionError, MemoryError):
+        return None
+
+
 def language_of_code(prompt: str, row: JSONObject) -> Language | None:
     """The language of a prompt that is source code; ``None`` if it is prose, or does not show its language."""
     if is_prose(prompt):
@@ -61,12 +70,9 @@ def _last_function(prompt: str) -> ast.FunctionDef | ast.AsyncFunctionDef | None
     if len(prompt) > _MAX_CHARACTERS or "def " not in prompt:
         return None
     for end in ("", "\n    pass\n", "\n        pass\n"):
-        try:
-            with warnings.catch_warnings(action="ignore"):  # about invalid escape sequences
-                statements = ast.parse(prompt + end).body
-        except (SyntaxError, ValueError, RecursionError, MemoryError):
+        if (tree := parse_python(prompt + end)) is None:
             continue
-        last = statements[-1] if statements else None
+        last = tree.body[-1] if tree.body else None
         if isinstance(last, ast.ClassDef):
             last = last.body[-1]
         return last if isinstance(last, _FUNCTIONS) else None

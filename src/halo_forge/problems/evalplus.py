@@ -19,11 +19,8 @@ defines ``inputs`` and ``results`` and compares them in a loop, with numpy. That
 sandbox has no numpy, and because some loops compare wrongly (HumanEval/32) or not at all (Mbpp/461). Only the two
 lists, the tolerance and the name of the function are taken from the source.
 
-Each input is one test with the full time limit. Results are compared by EvalPlus's own rules
-(`halo_forge.problems.helpers.evalplus`). Some ``results`` were too long to be published. The reference solution then
-computes them; it runs for every sample, within the time limit.
-
-The prompt of an MBPP+ problem contains ``test_list``, as in MBPP.
+In these files, each input has the full time limit. Some ``results`` were too long to be published, so the reference
+solution computes them. The prompt of an MBPP+ problem contains ``test_list``, as in MBPP.
 """
 
 from __future__ import annotations
@@ -55,8 +52,6 @@ Inputs = list[list[Any]]
 
 
 class EvalPlusRecord(StrictRecord):
-    """One task."""
-
     task_id: TaskId
     prompt: Code
     entry_point: Identifier
@@ -68,7 +63,6 @@ class EvalPlusRecord(StrictRecord):
 
 
 def to_problem(record: Record, source: Source) -> Problem:
-    """The problem that a record describes."""
     fields = checked(EvalPlusRecord, record, source)
     name, function = mbpp.problem_id(fields.task_id), fields.entry_point
     reference = triple_quoted(fields.prompt + fields.canonical_solution)

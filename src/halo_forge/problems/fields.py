@@ -35,6 +35,12 @@ class StrictRecord(BaseModel):
     model_config = STRICT
 
 
+class ClosedRecord(BaseModel):
+    """Base class of the nested records, in which an unknown key is an error: ignoring it would give wrong verdicts."""
+
+    model_config = STRICT | ConfigDict(extra="forbid")
+
+
 def _identifier(value: str) -> str:
     if not value.isidentifier() or keyword.iskeyword(value):
         raise PydanticCustomError("identifier", "must be the bare name of a function, such as 'add'")

@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from halo_forge._util.files import Record
@@ -23,6 +23,7 @@ MAX_LISTED_KEYS = 8  # a note lists at most this many ignored keys
 _MIN_SIMILARITY = 0.8  # similarity, from 0 to 1, at which a key counts as a misspelling of a known key
 _MAX_FAULTS = 3  # a caveat quotes the faults of at most this many problems
 _CODE_AFTER_THE_ANSWER = "right_context"  # CrossCodeEval's key
+_NO_TESTS = ", and no tests: every answer that compiles passes"
 
 _WORD = re.compile(r"[A-Z]+(?![a-z])|[A-Z]?[a-z]+")
 _TESTS = r"(unit|py)?tests?|(test)?cases|testcase|assert(s|ions?)?|expected|checker|interactor"
@@ -106,22 +107,19 @@ class Findings:
             what += ": the program ends with the answer, so a right one may not compile"
             return FileFinding("unread_key", what, "halo-forge does not fill gaps in code")
         if meant is not None and record.data.get(meant) is None:
+            advice = f"{quote(meant)} was probably meant"
             if meant in self._form.tests and untested:
-                what += ", and no tests: every answer that compiles passes"
-                return FileFinding("unread_key", what, f"{quote(meant)} was probably meant")
+                return FileFinding("unread_key", what + _NO_TESTS, advice)
             if meant not in self._form.tests or key not in self._form.other_names:
-                return FileFinding("unread_key", what, f"{quote(meant)} was probably meant")
+                return FileFinding("unread_key", what, advice)
         if isinstance(record.data[key], bool):
             return None
         if is_like_tests(key):
-            what += ", and no tests: every answer that compiles passes" if untested else ""
-            return FileFinding(
-                "unread_key", what, "if it holds tests, move them to a key that is read (docs/reference/formats.md)"
-            )
+            advice = "if it holds tests, move them to a key that is read (docs/reference/formats.md)"
+            return FileFinding("unread_key", what + _NO_TESTS if untested else what, advice)
         if _LIKE_INPUT.fullmatch(_words(key)):
-            return FileFinding(
-                "unread_key", what, "if it is the program's input, call it 'stdin' (docs/reference/formats.md)"
-            )
+            advice = "if it is the program's input, call it 'stdin' (docs/reference/formats.md)"
+            return FileFinding("unread_key", what, advice)
         return None
 
     def similar(self, key: str) -> str | None:
@@ -134,7 +132,7 @@ class Findings:
     def found(self) -> tuple[FileFinding, ...]:
         """All findings, with the problems that have them."""
         ordered = sorted(self._ids.items(), key=lambda item: item[0].what)
-        return tuple(FileFinding(one.kind, one.what, one.advice, frozenset(ids)) for one, ids in ordered)
+        return tuple(replace(finding, ids=frozenset(ids)) for finding, ids in ordered)
 
     def notes(self) -> tuple[str, ...]:
         """Notes for the user about a file of problems: its format's remarks that apply, and the keys that are not read.

@@ -38,8 +38,6 @@ PACKAGE = "human-eval"
 
 
 class HumanEvalRecord(StrictRecord):
-    """One line of the file."""
-
     task_id: TaskId
     prompt: Code
     entry_point: Identifier
@@ -71,7 +69,6 @@ def load() -> ProblemSet:
 
 
 def to_problem(record: Record, source: Source) -> Problem:
-    """The problem that a record describes."""
     fields = checked(HumanEvalRecord if record.data.get("suffix") is None else InfillingRecord, record, source)
     if not defines_check(fields.test):
         raise source.bad("'test' does not define check(candidate); correct the suite", record)

@@ -20,7 +20,7 @@ from itertools import filterfalse
 from pathlib import PurePosixPath
 from typing import Annotated, TypeVar
 
-from pydantic import AliasChoices, BaseModel, BeforeValidator, ConfigDict, Field
+from pydantic import AliasChoices, BeforeValidator, Field
 
 from halo_forge._util.files import Record, Source
 from halo_forge._util.truncate import truncate
@@ -30,6 +30,7 @@ from halo_forge.problems.checker_keys import CheckerKey, read_checker
 from halo_forge.problems.code_prompts import ends_in_empty_function, language_of_code
 from halo_forge.problems.fields import (
     Characters,
+    ClosedRecord,
     Code,
     EntryPoint,
     Label,
@@ -78,10 +79,8 @@ Choice = TypeVar("Choice", bound=StrEnum)
 Stop = Annotated[Characters, Field(min_length=1)]  # whitespace alone is allowed, such as a newline
 
 
-class CaseRecord(BaseModel):
-    """One item of ``cases``. Unknown keys are an error, because ignoring one would give wrong verdicts."""
-
-    model_config = ConfigDict(strict=True, extra="forbid", frozen=True, defer_build=True)
+class CaseRecord(ClosedRecord):
+    """One item of ``cases``."""
 
     expected_output: Annotated[Printed | None, Field(validation_alias=AliasChoices("expected_output", "output"))] = None
     stdin: Annotated[Printed, Field(validation_alias=AliasChoices("stdin", "input"))] = ""
@@ -134,7 +133,6 @@ class GapAtStartRecord(ProblemRecord):
 
 
 def to_problem(record: Record, source: Source) -> Problem:
-    """The problem that a record describes."""
     starts_with_gap = record.data.get("suffix") is not None and not str(record.data.get("prompt") or "").strip()
     fields = checked(GapAtStartRecord if starts_with_gap else ProblemRecord, record, source)
     language = _language(fields, record, source)
@@ -202,9 +200,8 @@ def _language(fields: ProblemRecord, record: Record, source: Source) -> Language
 
 def _seems_code(fields: ProblemRecord, language: Language, record: Record) -> bool:
     """Whether the prompt is the start of the program, if the record does not say."""
-    if any(
-        key is not None for key in (fields.prompt_is_code, fields.project, fields.repo_function, fields.repo_commit)
-    ):
+    deciding_fields = (fields.prompt_is_code, fields.project, fields.repo_function, fields.repo_commit)
+    if any(value is not None for value in deciding_fields):
         return False
     has_tests = any(getattr(fields, key) is not None for key in TEST_KEYS)
     if not has_tests and language_of_code(fields.prompt, record.data) is language:

@@ -32,43 +32,21 @@ from halo_forge._util.files import Record, Source
 from halo_forge.problems.base import Format
 from halo_forge.problems.datasets.unpack import unpickled
 from halo_forge.problems.fields import Characters, Code, Identifier, Label, StrictRecord, TaskId, checked
-from halo_forge.problems.suites import build_suite
+from halo_forge.problems.suites import build_suite, star_imports
 from halo_forge.types import Case, Language, Limits, Match, OutputComparison, Problem
 
 LIMITS = Limits(cpu_s=6.0, memory_mb=1024)
 IGNORED = frozenset({"question_title", "platform", "contest_id", "contest_date"})
 _MODULES = (
-    "string",
-    "re",
-    "datetime",
-    "collections",
-    "heapq",
-    "bisect",
-    "copy",
-    "math",
-    "random",
-    "statistics",
-    "itertools",
-    "functools",
-    "operator",
-    "io",
-    "sys",
-    "json",
-    "builtins",
-    "typing",
+    "string re datetime collections heapq bisect copy math random statistics itertools functools operator io sys json "
+    "builtins typing"
 )
-_PREAMBLE = (
-    "".join(f"from {module} import *\n" for module in _MODULES)
-    + f"import {', '.join(_MODULES)}\n"
-    + "sys.setrecursionlimit(50000)\nsys.set_int_max_str_digits(50000)\n"
-)
+_PREAMBLE = star_imports(_MODULES) + "sys.set_int_max_str_digits(50000)\n"
 _PROGRAM = "Read the input from standard input and write the answer to standard output."
 _FUNCTION = "Use this starter code:"
 
 
 class LiveCodeBenchRecord(StrictRecord):
-    """One problem."""
-
     question_id: TaskId
     question_content: Code
     starter_code: Characters = ""
@@ -118,7 +96,6 @@ def to_problem(record: Record, source: Source) -> Problem:
 
 
 def _with_tests(problem: Problem, record: Record, source: Source) -> Problem:
-    """The problem with its tests."""
     tests = [*_tests("public_test_cases", record, source), *_tests("private_test_cases", record, source)]
     if not tests:
         raise source.bad("there is no test in 'public_test_cases' or 'private_test_cases'; add one", record)

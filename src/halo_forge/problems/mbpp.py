@@ -32,8 +32,6 @@ IGNORED = frozenset({"source_file"})
 
 
 class MbppRecord(StrictRecord):
-    """One task."""
-
     task_id: TaskId
     text: Code | None = None
     prompt: Code | None = None
@@ -49,7 +47,6 @@ def problem_id(task_id: str) -> str:
 
 
 def to_problem(record: Record, source: Source) -> Problem:
-    """The problem that a record describes."""
     fields = checked(MbppRecord, record, source)
     task = fields.prompt if fields.text is None else fields.text
     if task is None:

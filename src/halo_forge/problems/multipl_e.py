@@ -28,8 +28,6 @@ IGNORED = frozenset({"doctests", "original", "prompt_terminology"})
 
 
 class MultiplERecord(StrictRecord):
-    """One problem."""
-
     name: Label
     language: Label
     prompt: Code
@@ -39,7 +37,6 @@ class MultiplERecord(StrictRecord):
 
 
 def to_problem(record: Record, source: Source) -> Problem:
-    """The problem that a record describes."""
     fields = checked(MultiplERecord, record, source)
     if fields.language not in LANGUAGES:
         message = f"MultiPL-E's {quote(fields.language)} cannot be judged; these can: {', '.join(sorted(LANGUAGES))}"

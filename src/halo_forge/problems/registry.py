@@ -205,13 +205,8 @@ def _read_file(path: str, selection: Selection) -> ProblemSet:
             return exercises
     if os.path.isfile(path):
         source = replace(source, folder=Path(path).absolute().parent.resolve())
-    known = [
-        *names(),
-        infilling.NAME,
-        polyglot.NAME,
-        *swe_bench.SETS,
-        *(name for name in BENCHMARKS if ":" not in name),
-    ]
+    benchmarks = [name for name in BENCHMARKS if ":" not in name]
+    known = [*names(), infilling.NAME, polyglot.NAME, *swe_bench.SETS, *benchmarks]  # to suggest one for a missing file
     with open_file(path, source, known) as stream:
         return _build(stem(path), path, read_records(stream, source), source, selection)
 
@@ -228,9 +223,8 @@ def _build(
     first = list(itertools.islice(records, 1))
     if first and file_format is None:
         file_format = _plugin_format(first[0].data, source) or rows.known_format(first[0].data)
-    return build_set(
-        set_name(name), origin, itertools.chain(first, records), file_format or jsonl.FORMAT, source, selection
-    )
+    all_records = itertools.chain(first, records)
+    return build_set(set_name(name), origin, all_records, file_format or jsonl.FORMAT, source, selection)
 
 
 def set_name(name: str) -> str:

@@ -25,6 +25,13 @@ def build_suite(helper: str, setup: Iterable[str], asserts: Iterable[str], *furt
     return "\n".join([*head, *setup, *asserts]) + "\n"
 
 
+def star_imports(modules: str) -> str:
+    """Code that imports some modules, given as ``"re math"``, and all their names. It also allows deep recursion."""
+    names = modules.split()
+    lines = [f"from {name} import *" for name in names]
+    return "\n".join([*lines, f"import {', '.join(names)}", "sys.setrecursionlimit(50000)"]) + "\n"
+
+
 def triple_quoted(text: str) -> str:
     """`text` as a Python string literal that keeps its line breaks, so that people can read it."""
     escaped = text.replace("\\", "\\\\").replace("'", "\\'").replace("\r", "\\r")

@@ -71,7 +71,6 @@ class InstanceRecord(StrictRecord):
 
 
 def to_problem(record: Record, source: Source) -> Problem:
-    """The problem that a record describes."""
     fields = checked(InstanceRecord, record, source)
     if fields.eval_type not in (None, _EVAL_TYPE):
         raise source.bad(f"'eval_type' is {quote(str(fields.eval_type))}; only '{_EVAL_TYPE}' can be judged", record)

@@ -142,16 +142,8 @@ def _make_from_functions(
             except (OSError, StoreError):
                 note("the cache can't be written, so runs of this set need --python again")
             shown = {path: module for path, module in modules.items() if path not in found.of_tests}
-            maker = _ProblemMaker(
-                checkout,
-                shown,
-                documented,
-                found,
-                history,
-                since,
-                ".".join(python.version.split(".")[:2]),
-                spec.fill_in,
-            )
+            python_version = ".".join(python.version.split(".")[:2])  # such as 3.12
+            maker = _ProblemMaker(checkout, shown, documented, found, history, since, python_version, spec.fill_in)
             decided = folder.problems.keys() | folder.left_out.keys()
             waiting = [one for one in functions if one.id not in decided and one.module.path in shown]
             return folder, _fill(folder, maker, waiting, spec, listener)

@@ -25,12 +25,7 @@ from halo_forge.types.project import Tree, is_inside
 from halo_forge.verifiers.python.interpreter import Interpreter
 
 MAX_FILE_MB = 16
-_MARKER_FILES = (
-    "pyvenv.cfg",
-    "conda-meta",
-    "CACHEDIR.TAG",
-    MANIFEST,
-)  # these mark directories that are not project code
+_MARKER_FILES = ("pyvenv.cfg", "conda-meta", "CACHEDIR.TAG", MANIFEST)  # mark directories that are not project code
 _COPY = re.compile(r"(?:^|/)(?:build/(?:lib|bdist|temp)(?:[.-][^/]*)?|\.tox|\.nox|\.eggs|htmlcov|\.ipynb_checkpoints)$")
 _OUTPUT = frozenset({"build", "dist", "_build", "site", "results", "__pypackages__"})  # unless tracked, or a package
 _LEFTOVER = re.compile(r"(?:\.(?:py[co]|orig|rej|bak|sw[op])|~|,cover|^\.coverage)$")
@@ -40,7 +35,7 @@ _MAY_BE_SECRET = re.compile(
     r"|\.?(?:secrets?|credentials?|service.account|local_settings|settings_local)(?:\W.*)?"
 )
 _GENERATED = frozenset({".py", ".pyi", ".so", ".mo"})
-_CONFIGURATION = frozenset({"pyproject.toml", "pytest.ini", ".pytest.ini", "pytest.toml", "setup.cfg", "tox.ini"})
+PYTEST_CONFIG_FILES = ("pyproject.toml", "setup.cfg", "tox.ini", "pytest.ini", ".pytest.ini", "pytest.toml")
 _SOURCE_DIRECTORIES = ("src", "lib", "python")
 
 
@@ -131,7 +126,7 @@ class _Walk:
         if not self._history.tracked or path in self._history.tracked or entry.parent.suffix == ".egg-info":
             return True
         if path in self._history.untracked:
-            return is_in_package or is_test(path) or entry.suffix == ".py" or path in _CONFIGURATION
+            return is_in_package or is_test(path) or entry.suffix == ".py" or path in PYTEST_CONFIG_FILES
         return (is_in_package and entry.suffix in _GENERATED) or entry.name == "_version.py"
 
 

@@ -15,7 +15,7 @@ from halo_forge._util.files import Record, Source
 from halo_forge.problems import ground_truth, jsonl
 from halo_forge.problems.datasets import judging, parts
 from halo_forge.problems.datasets.encodings import Tests, read_tests, seems_tests
-from halo_forge.problems.datasets.shapes import USUAL, Shape, at, first
+from halo_forge.problems.datasets.shapes import USES_FILES, USUAL, Shape, at, first
 from halo_forge.problems.datasets.unpack import Unreadable
 from halo_forge.problems.findings import is_like_tests
 from halo_forge.problems.ids import positional_id
@@ -58,7 +58,6 @@ def _is_table(value: Any) -> bool:
 
 
 def id_of(record: Record, shape: Shape) -> str:
-    """The id of a row."""
     found = first(record.data, shape.id)
     return " ".join(str(found).split()) if isinstance(found, str | int) else positional_id(record)
 
@@ -77,7 +76,8 @@ def to_problem(record: Record, source: Source, shape: Shape, defaults: JSONObjec
     if (exact := ground_truth.marked_keys(row.get("ground_truth") or at(row, _OF_VERL))) is not None:
         own = keys | {"prompt": statement} | jsonl.with_defaults(exact, defaults or {})
         return ground_truth.problem_of_keys(own, record, source)
-    given = {key: value for key, value in _object(row.get("extra_info")).items() if key in JUDGING_KEYS}
+    extra_info = row["extra_info"] if isinstance(row.get("extra_info"), dict) else {}
+    given = {key: value for key, value in extra_info.items() if key in JUDGING_KEYS}
     given |= {key: value for key in _SETTINGS if (value := at(row, key)) is not None} | parts.limits(row, shape)
     try:
         tests = _tests(row, shape)
@@ -96,14 +96,10 @@ def to_problem(record: Record, source: Source, shape: Shape, defaults: JSONObjec
     )
 
 
-def _object(value: Any) -> JSONObject:
-    return value if isinstance(value, dict) else {}
-
-
 def _tests(row: JSONObject, shape: Shape) -> Tests:
     reasons = [reason for path, reason in shape.not_judged.items() if at(row, path)]
     if row.get("input_mode", "stdio") != "stdio":
-        reasons.append("it reads and writes files, and not standard input and output")
+        reasons.append(USES_FILES)
     if reasons:
         raise Unreadable(f"can't be run: {reasons[0]}")
     tests, *others = [*map(read_tests, tests_of(row, shape).values())] or [Tests()]

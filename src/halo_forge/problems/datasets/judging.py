@@ -9,15 +9,15 @@ from __future__ import annotations
 import ast
 import builtins
 import re
-import warnings
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from typing import Any
 
+from halo_forge.problems.code_prompts import parse_python
 from halo_forge.problems.datasets import tolerance
 from halo_forge.problems.datasets.unpack import Unreadable, as_json, parsed
 from halo_forge.problems.fields import defines_check
-from halo_forge.problems.suites import build_suite
+from halo_forge.problems.suites import build_suite, star_imports
 from halo_forge.types import JSONObject
 from halo_forge.verifiers.inside.names import free_names
 
@@ -71,10 +71,8 @@ _ANY_CASE = re.compile(r"\b(any|arbitrary|either) (letter )?case\b|case[- ]insen
 
 def _preamble(modules: str, without: Iterable[str] = ()) -> str:
     """Code that imports `modules` and all their names, except `without`, which the answer must define itself."""
-    names = modules.split()
-    lines = [*(f"from {module} import *" for module in names), f"import {', '.join(names)}"]
-    lines += ["sys.setrecursionlimit(50000)", "sys.set_int_max_str_digits(0)"]
-    return "\n".join([*lines, *(f"globals().pop({name!r}, None)" for name in sorted(without))]) + "\n"
+    removals = "".join(f"globals().pop({name!r}, None)\n" for name in sorted(without))
+    return f"{star_imports(modules)}sys.set_int_max_str_digits(0)\n{removals}"
 
 
 PROGRAM_PREAMBLE = _preamble(_MODULES)
@@ -237,11 +235,9 @@ def _tested_builtin(tests: str, question: str) -> str | None:
     Normally a built-in name in the tests means the built-in. It means the answer's function only if the tests use no
     other name from the answer.
     """
-    try:
-        with warnings.catch_warnings(action="ignore"):  # about invalid escape sequences
-            nodes = list(ast.walk(ast.parse(tests)))
-    except (SyntaxError, ValueError, RecursionError):
+    if (tree := parse_python(tests)) is None:
         return None
+    nodes = list(ast.walk(tree))
     if free_names(nodes) - _ASSERT_HELPER_NAMES - {"math"}:
         return None
     functions = (node.func for node in nodes if isinstance(node, ast.Call))

@@ -87,15 +87,11 @@ class Shape:
     remarks: Mapping[str, str] = field(default_factory=dict)
 
 
-def _with(*keys: str) -> Callable[[JSONObject], bool]:
-    return lambda row: all(key in row for key in keys)
-
-
 def _with_any(*keys: str) -> Callable[[JSONObject], bool]:
     return lambda row: any(key in row for key in keys)
 
 
-_FILES = "it reads and writes files, and not standard input and output"
+USES_FILES = "it reads and writes files, and not standard input and output"
 _OF_TRAINERS = ("reward_model.ground_truth", "reward_spec.ground_truth")
 _CONTESTS = ("public_tests", "private_tests", "generated_tests")
 
@@ -125,7 +121,7 @@ SHAPES: Mapping[str, Shape] = {
         joins_tests=True,
         difficulty=("cf_rating",),
         by_tokens=True,
-        not_judged={"input_file": _FILES, "output_file": _FILES},
+        not_judged={"input_file": USES_FILES, "output_file": USES_FILES},
     ),
     "code-contests-plus": Shape(
         _with_any("correct_submissions", "generator_cmd", "true_positive_rate"),
@@ -136,13 +132,13 @@ SHAPES: Mapping[str, Shape] = {
         checker=("checker", "testlib"),
     ),
     "hardtests": Shape(
-        _with("pid", "test_cases"),
+        {"pid", "test_cases"}.issubset,
         tests=("test_cases",),
         checker=("test_cases_kit.output_judging_function", "function"),
     ),
-    "rstar-coder": Shape(_with("inputs", "outputs", "func_name"), argument_lists=True),
+    "rstar-coder": Shape({"inputs", "outputs", "func_name"}.issubset, argument_lists=True),
     "kodcode": Shape(_with_any("test_info", "gpt_pass_percentage"), tests=("test", "test_code"), framework="pytest"),
-    "opencodeinstruct": Shape(_with("unit_tests", "input", "output"), statement=("input",), reference=("output",)),
+    "opencodeinstruct": Shape({"unit_tests", "input", "output"}.issubset, statement=("input",), reference=("output",)),
 }
 USUAL = Shape(lambda row: True)
 

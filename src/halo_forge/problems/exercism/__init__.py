@@ -7,8 +7,6 @@ Aider's set. Nothing is run while a directory is read.
 
 from __future__ import annotations
 
-import os
-from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 
@@ -18,6 +16,7 @@ from halo_forge.problems.base import Format, ProblemSet, build_set
 from halo_forge.problems.exercism.exercise import CONFIG, Exercise
 from halo_forge.problems.exercism.tracks import TRACKS
 from halo_forge.problems.projects.keys import with_project
+from halo_forge.problems.projects.tree import directories_with
 from halo_forge.problems.selection import Selection
 from halo_forge.types import Language, LimitOverrides, Problem
 
@@ -41,7 +40,7 @@ def load(name: str, root: Path, source: Source, selection: Selection) -> Problem
     Raises:
         ProblemFileError: none of the exercises can be judged.
     """
-    problems = [_problem(directory) for directory in _find(root)]
+    problems = [_problem(directory) for directory in directories_with(CONFIG, root, _MAX_DEPTH, _LESSONS)]
     if not problems:
         return None
     left_out = [problem.id for problem in problems if problem.id in _STUB_PASSES]
@@ -55,15 +54,6 @@ def load(name: str, root: Path, source: Source, selection: Selection) -> Problem
     found = build_set(name, source.name, records, form, source, selection)
     notes = (*found.notes, note) if left_out else found.notes
     return replace(found, notes=notes, left_out=found.left_out | set(left_out))
-
-
-def _find(directory: Path, depth: int = _MAX_DEPTH) -> Iterator[Path]:
-    if os.path.isfile(directory / CONFIG):
-        yield directory
-    elif depth:
-        for below in sorted(filter(os.path.isdir, directory.glob("[!.]*"))):
-            if below.name not in _LESSONS:
-                yield from _find(below, depth - 1)
 
 
 def _problem(directory: Path) -> Problem:

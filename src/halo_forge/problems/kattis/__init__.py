@@ -6,8 +6,6 @@ is read. A package that needs something which halo-forge lacks, such as several 
 
 from __future__ import annotations
 
-import os
-from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 
@@ -18,6 +16,7 @@ from halo_forge.problems.kattis.cases import read_cases
 from halo_forge.problems.kattis.package import METADATA, Package, PackageError
 from halo_forge.problems.kattis.programs import default_comparison, read_submissions, read_validator
 from halo_forge.problems.kattis.statement import read_statement, write_prompt
+from halo_forge.problems.projects.tree import directories_with
 from halo_forge.problems.selection import Selection
 from halo_forge.types import Language, LimitOverrides, Limits, Outcome, Problem
 
@@ -48,7 +47,8 @@ def load(name: str, source: Source, selection: Selection) -> ProblemSet | None:
         ProblemFileError: none of the packages can be judged.
     """
     root = Path(source.name)
-    paths = {path.relative_to(root).as_posix() if path != root else root.resolve().name: path for path in _find(root)}
+    directories = directories_with(METADATA, root, _MAX_DEPTH)
+    paths = {root.resolve().name if path == root else path.relative_to(root).as_posix(): path for path in directories}
     if not paths:
         return None
     found: dict[FileFinding, set[str]] = {_NO_TIME_LIMIT: set(), _NO_STATEMENT: set()}
@@ -68,14 +68,6 @@ def load(name: str, source: Source, selection: Selection) -> ProblemSet | None:
     problems = build_set(name, source.name, records, form, source, selection)
     findings = tuple(replace(finding, ids=frozenset(ids)) for finding, ids in found.items())
     return replace(problems, findings=findings, caveats=caveats_of(findings, problems.problems))
-
-
-def _find(directory: Path, depth: int = _MAX_DEPTH) -> Iterator[Path]:
-    if os.path.isfile(directory / METADATA):
-        yield directory
-    elif depth:
-        for below in sorted(filter(os.path.isdir, directory.glob("[!.]*"))):
-            yield from _find(below, depth - 1)
 
 
 def _read(problem_id: str, package: Package) -> tuple[Problem, list[FileFinding]]:

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import ast
 import re
-import warnings
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from halo_forge.errors import quote
+from halo_forge.problems.code_prompts import parse_python
 from halo_forge.problems.kattis.package import Package, PackageError, mapping, number, words
 from halo_forge.types import Checker, Convention, JSONObject, Match, Outcome, OutputComparison, Submission
 from halo_forge.types.languages import ENDINGS, Language
@@ -49,7 +49,7 @@ def read_validator(package: Package) -> Checker | None:
     if package.files(folder):
         programs = [folder]
     else:
-        programs = [path for path in _members(package.path / "output_validators") if _sources(package, path)]
+        programs = [path for path in _members(package.path / "output_validators") if _has_source(package, path)]
     if not programs and not package.is_legacy:
         return None
     if len(programs) != 1:
@@ -65,12 +65,9 @@ def read_validator(package: Package) -> Checker | None:
 
 def _needs_python_2(source: str) -> bool:
     """Whether a program fails in Python 3. In a legacy package, ``.py`` without a shebang means Python 2."""
-    try:
-        with warnings.catch_warnings(action="ignore"):  # about invalid escape sequences
-            names = [node for node in ast.walk(ast.parse(source)) if isinstance(node, ast.Name)]
-    except (SyntaxError, ValueError, RecursionError):
+    if (tree := parse_python(source)) is None:
         return _PYTHON_2_SYNTAX.search(source) is not None
-    used = {name.id for name in names} & _PYTHON_2_NAMES
+    used = {node.id for node in ast.walk(tree) if isinstance(node, ast.Name)} & _PYTHON_2_NAMES
     supports_both = re.search(r"NameError|version_info|\bsix\b|\b(raw_input|xrange) *=|def (raw_input|xrange)", source)
     return bool(used) and not supports_both
 
@@ -79,16 +76,18 @@ def _members(folder: Path) -> list[Path]:
     return sorted(folder.glob("[!.]*")) if folder.is_dir() else []
 
 
-def _sources(package: Package, program: Path) -> list[Path]:
-    paths = package.files(program) if program.is_dir() else [program]
-    return [path for path in paths if _language(path.name) is not None or path.name in ("build", "run")]
+def _paths(package: Package, program: Path) -> list[Path]:
+    """The files of a program, which is one file or a directory."""
+    return package.files(program) if program.is_dir() else [program]
+
+
+def _has_source(package: Package, program: Path) -> bool:
+    return any(_language(path.name) is not None or path.name in ("build", "run") for path in _paths(package, program))
 
 
 def _files(package: Package, program: Path) -> dict[str, str]:
     """The text files of a program, by their paths in it. Compiled files that were left there are skipped."""
-    paths = [
-        path for path in (package.files(program) if program.is_dir() else [program]) if b"\0" not in package.read(path)
-    ]
+    paths = [path for path in _paths(package, program) if b"\0" not in package.read(path)]
     root = program if program.is_dir() else program.parent
     if len(members := _members(root)) == 1 and members[0].is_dir():  # a draft of the format had one more level
         root = members[0]
@@ -164,7 +163,7 @@ def _expected(rules: list[JSONObject]) -> Iterator[Outcome]:
 
 def _submission(package: Package, name: str, path: Path, expected: tuple[Outcome, ...]) -> Submission:
     """Read a submission. If it has several files, it gets no language and is not run, as an answer is one file."""
-    paths = package.files(path) if path.is_dir() else [path]
+    paths = _paths(package, path)
     if len(paths) != 1 or (language := _language(paths[0].name)) is None:
         return Submission(name, None, "", expected)
     source = package.plain_text(paths[0])  # as in BAPCtools; {{n}} is valid C++ and Python

@@ -8,10 +8,10 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Annotated
 
-from pydantic import BaseModel, ConfigDict, Field
+from pydantic import Field
 
 from halo_forge.errors import quote
-from halo_forge.problems.fields import Text
+from halo_forge.problems.fields import ClosedRecord, Text
 from halo_forge.problems.projects.objects import Objects
 from halo_forge.tasks.dependencies.installed import ECOSYSTEMS
 from halo_forge.types import Problem, SampleForm
@@ -22,10 +22,8 @@ SHOWS_TESTS = "shows_tests"
 _NEW_LEVELS = 4  # of directories that an answer may create below the deepest one
 
 
-class CommitRecord(BaseModel):
+class CommitRecord(ClosedRecord):
     """A commit and its tests (docs/reference/commits.md). `before`, `tested`, `after` and `patch` name objects."""
-
-    model_config = ConfigDict(strict=True, extra="forbid", frozen=True, defer_build=True)
 
     repository: Text
     commit: Text
@@ -43,9 +41,9 @@ class CommitRecord(BaseModel):
     tests_to_keep: list[str]
     dropped_tests: dict[str, list[str]]
     build: Text | None = None
-    sources: list[Text] = []
-    supplied: list[Text] = []
-    variables: list[Text] = []
+    sources: list[Text] = Field(default=[])
+    supplied: list[Text] = Field(default=[])
+    variables: list[Text] = Field(default=[])
     shows_tests: bool = False
     described_by: Text | None = None
 

@@ -11,12 +11,12 @@ from dataclasses import replace
 from pathlib import Path, PurePosixPath
 from typing import Annotated
 
-from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, WrapValidator
+from pydantic import BeforeValidator, Field, WrapValidator
 
 from halo_forge._util.records import Source
 from halo_forge.answers.code_blocks import whole_files
 from halo_forge.errors import closest, quote, quote_path
-from halo_forge.problems.fields import Characters, Text
+from halo_forge.problems.fields import Characters, ClosedRecord, Text
 from halo_forge.problems.projects.prompt import project_prompt
 from halo_forge.problems.projects.tree import read_tree
 from halo_forge.tasks.dependencies import packages_of
@@ -28,10 +28,8 @@ _Texts = Annotated[list[Text], BeforeValidator(lambda value: [value] if isinstan
 TextOrPath = Annotated[Text, WrapValidator(lambda value, check: value if isinstance(value, Path) else check(value))]
 
 
-class DependenciesRecord(BaseModel):
+class DependenciesRecord(ClosedRecord):
     """The key ``dependencies`` of a project (docs/reference/dependencies.md)."""
-
-    model_config = ConfigDict(strict=True, extra="forbid", frozen=True, defer_build=True)
 
     npm: Text | None = None
     maven: _Texts | None = None
@@ -40,10 +38,8 @@ class DependenciesRecord(BaseModel):
     setup_files: _Texts | None = None
 
 
-class ProjectRecord(BaseModel):
-    """A project. Unknown keys are an error, because ignoring one would give wrong verdicts."""
-
-    model_config = ConfigDict(strict=True, extra="forbid", frozen=True, defer_build=True)
+class ProjectRecord(ClosedRecord):
+    """The key ``project``."""
 
     editable: Annotated[_Texts, Field(min_length=1)]
     test: Text

@@ -12,11 +12,11 @@ import tokenize
 from dataclasses import replace
 from typing import Annotated
 
-from pydantic import BaseModel, ConfigDict, Field
+from pydantic import Field
 
 from halo_forge.answers.code_blocks import code_block
 from halo_forge.errors import quote
-from halo_forge.problems.fields import Text
+from halo_forge.problems.fields import ClosedRecord, Text
 from halo_forge.problems.projects.keys import TextOrPath
 from halo_forge.types import Problem, SampleForm
 from halo_forge.types.project import PLACEHOLDER, MaskedFunction, Project, Tree, is_inside
@@ -26,10 +26,8 @@ _CHARACTERS_PER_TOKEN = 3  # fewer than code usually has, so that the budget hol
 _SUFFIX_SHARE = 0.25  # of the budget
 
 
-class BlankRecord(BaseModel):
+class BlankRecord(ClosedRecord):
     """The function and its tests (docs/reference/from-repo.md). Lines count from 1."""
-
-    model_config = ConfigDict(strict=True, extra="forbid", frozen=True, defer_build=True)
 
     tree: TextOrPath
     path: Text

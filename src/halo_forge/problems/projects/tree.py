@@ -31,6 +31,16 @@ def read_tree(directory: Path, left_out: Collection[str] = LEFT_OUT) -> Tree:
         raise ValueError(f"{quote_path(str(error.filename))} cannot be read: {error.strerror}; check it") from None
 
 
+def directories_with(marker: str, directory: Path, depth: int, skipped: Collection[str] = ()) -> Iterator[Path]:
+    """Yield the outermost directories that have the file `marker`, down to `depth` levels below `directory`."""
+    if os.path.isfile(directory / marker):
+        yield directory
+    elif depth:
+        for below in sorted(filter(os.path.isdir, directory.glob("[!.]*"))):
+            if below.name not in skipped:
+                yield from directories_with(marker, below, depth - 1, skipped)
+
+
 def _read(root: Path, left_out: Collection[str]) -> Tree:
     found: dict[str, Path] = {}
     size = 0

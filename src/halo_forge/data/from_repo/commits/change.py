@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import difflib
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import PurePosixPath
 
 from halo_forge.problems.projects.commits import differing
 from halo_forge.tasks.commit import inline_tests
 from halo_forge.tasks.project import own_tests
+from halo_forge.tasks.project.command import encoded
 from halo_forge.types.languages import NAMES, Language
 from halo_forge.types.project import Roles, Tree, comes_with_tests, is_test_file
 from halo_forge.verifiers.joining import braces
@@ -152,6 +153,12 @@ def language_of(path: str) -> Language | None:
 def text_of(tree: Tree, path: str) -> str:
     """The text of a file; empty if the tree lacks it."""
     return tree.files.get(path, b"").decode(errors="surrogateescape")
+
+
+def with_texts(tree: Tree, texts: Mapping[str, str], deleted: Collection[str]) -> Tree:
+    """The tree after writing `texts`, which are keyed by path, and removing the files `deleted`."""
+    files = {**tree.files, **{path: encoded(text) for path, text in texts.items()}}
+    return Tree({path: content for path, content in files.items() if path not in deleted}, tree.executable)
 
 
 def _essence(path: str, text: str) -> list[str]:

@@ -182,9 +182,8 @@ class _Reader:
         grammar, text = self.grammar, self._text(node)
         is_statement = node.type.endswith(("_statement", "_declaration"))
         if is_statement and (start := re.match(grammar.imports, text)):
-            yield from (
-                Definition(name, text, owners, True, is_import=True) for name in WORD.findall(text, start.end())
-            )
+            for name in WORD.findall(text, start.end()):
+                yield Definition(name, text, owners, is_public=True, is_import=True)
         elif (inner := self._type_in(node)) is not None:
             yield from self._type(inner, node, owners, depth)
         elif re.fullmatch(grammar.definitions, node.type):
@@ -237,13 +236,9 @@ class _Reader:
             found = re.match(r"(?:(?:module\.)?exports|\w+(?:\.prototype)?)\.(\w+)\s*=", self._text(node))
             return None if found is None or found[1] == "exports" else found[1]
         while node.named_children and node.type not in ("destructor_name", "operator_name"):
-            fields = (
-                "declarator",
-                "name",
-                "left",
-                "property",
-                *(("type",) if node.type.startswith(("impl", "gen")) else ()),
-            )
+            fields = ["declarator", "name", "left", "property"]
+            if node.type.startswith(("impl", "gen")):  # impl_item, generic_type
+                fields.append("type")
             if node.type == "qualified_identifier":  # in C++, the body of a member that its class has declared
                 return None
             inner = next(filter(None, map(node.child_by_field_name, fields)), None)

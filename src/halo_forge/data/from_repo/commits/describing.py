@@ -67,6 +67,7 @@ class Describer:
             ModelError: the model or its server failed, which says nothing about the task.
         """
         messages = [Message("user", encodable(describing_prompt(change, message, failing)))]
+        quotes = Quotes(change)
         for _ in range(2):
             reply = self._ask(name, messages)
             if reply.finish_reason is FinishReason.CONTEXT or Anomaly.PROMPT_CUT in (reply.anomalies or ()):
@@ -76,7 +77,7 @@ class Describer:
                 return LeftOut(id=name, reason=Reason.NOT_DESCRIBED, detail=f"it replied {quote(reply.text)}")
             if kind == "reject":
                 return LeftOut(id=name, reason=Reason.REJECTED, detail=text.strip())
-            if (line := Quotes(change).first_in(text)) is None:
+            if (line := quotes.first_in(text)) is None:
                 return str(text).strip()
             messages += [Message("assistant", reply.text), Message("user", encodable(_QUOTES.format(line=line)))]
         return LeftOut(id=name, reason=Reason.NOT_DESCRIBED, detail=f"it quotes the change: {line}")

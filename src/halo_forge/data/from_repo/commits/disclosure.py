@@ -77,7 +77,7 @@ def knowledge_of(change: Change, message: str, usage: str) -> Knowledge:
 def with_visible_tests(change: Change, message: str, usage: str) -> Knowledge:
     """Like `knowledge_of`, for an agent that can read the tests, so that they need nothing that it cannot know."""
     paths = [edit.path for edit in change.tests if edit.path in change.tested.files]
-    named = ", ".join(f"`{path}`" for path in paths[:_MOST_NAMED]) + (", …" if len(paths) > _MOST_NAMED else "")
+    named = _code_list(paths[:_MOST_NAMED]) + (", …" if len(paths) > _MOST_NAMED else "")
     ending = (
         f"The repository already has the tests for this change, in {named}. Run the tests with {_command(usage)}. "
         "Make the new ones pass, and keep the others passing."
@@ -135,18 +135,17 @@ def _prompt(change: Change, message: str, ending: Sequence[str]) -> str:
     parts = ["Make the following change to this repository.", message] if message else []
     fixed = [path for path in change.roles.supplied if is_build_file(path)]
     if fixed:
-        parts.append(
-            f"Your changes to {', '.join(f'`{path}`' for path in fixed)} are not kept, because it defines tests."
-        )
-    listed = "\n".join(text_of(change.after, path) for path in change.after.files if _lists_sources(path, change))
+        parts.append(f"Your changes to {_code_list(fixed)} are not kept, because it defines tests.")
+    build_files = [path for path in change.after.files if is_build_file(path) and change.roles.comes_with_tests(path)]
+    listed = "\n".join(text_of(change.after, path) for path in build_files)
     created = (edit.path for edit in change.source if edit.path not in change.before.files)
     if expected := [path for path in created if posixpath.basename(path) in listed]:
-        parts.append(f"The build will expect these new files: {', '.join(f'`{path}`' for path in expected)}.")
+        parts.append(f"The build will expect these new files: {_code_list(expected)}.")
     return "\n\n".join([*parts, *ending])
 
 
-def _lists_sources(path: str, change: Change) -> bool:
-    return is_build_file(path) and change.roles.comes_with_tests(path)
+def _code_list(paths: Iterable[str]) -> str:
+    return ", ".join(f"`{path}`" for path in paths)
 
 
 def _command(usage: str) -> str:

@@ -11,14 +11,15 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 
 from halo_forge._util.scripts import shell_script
+from halo_forge.data.from_repo.commits.change import with_texts
 from halo_forge.sandbox.base import RESULT_PATH, Command
 from halo_forge.sandbox.environment import MEBIBYTE
 from halo_forge.tasks.commit.verifier import CommitVerifier
 from halo_forge.tasks.project.applying import Patched
-from halo_forge.tasks.project.command import TestRun, encoded, tree_archive
+from halo_forge.tasks.project.command import TestRun, tree_archive
 from halo_forge.tasks.project.verifier import project_of
 from halo_forge.types import Problem
-from halo_forge.types.project import Project, Tree
+from halo_forge.types.project import Tree
 
 _ARCHIVE = "built.tar"  # beside the project's directory
 _MAX_ARCHIVE_MB = 512
@@ -48,7 +49,8 @@ class IncrementalVerifier(CommitVerifier):
 
     def run_tests(self, problem: Problem, changed: Mapping[str, str], patched: Patched | None = None) -> TestRun:
         project = project_of(problem)
-        if (built := self._built(problem, _final_tree(project, changed, patched))) is None:
+        tree = with_texts(project.tree, changed, deleted=() if patched is None else patched.deleted)
+        if (built := self._built(problem, tree)) is None:
             return super().run_tests(problem, changed, patched)
         # A build that has failed is repeated for its messages, and ends at once.
         build = f"tar -xof ../{_ARCHIVE}" + ("" if built.has_succeeded else f" && {project.build}")
@@ -67,21 +69,13 @@ class IncrementalVerifier(CommitVerifier):
         dependencies = self.dependencies(problem)
         build = f"{self.surroundings.of(project, dependencies).linking}\n{project.build}"
         script = shell_script(__package__, "incremental.sh")
-        argv = (
-            "/bin/sh",
-            "-c",
-            script,
-            "build",
-            RESULT_PATH,
-            _ARCHIVE,
-            shlex.join(["rm", "-f", "--", *removed]),
-            build,
-        )
+        remove_command = shlex.join(["rm", "-f", "--", *removed])
+        argv = ("/bin/sh", "-c", script, "build", RESULT_PATH, _ARCHIVE, remove_command, build)
         limits = replace(self._limits(problem), file_mb=_MAX_ARCHIVE_MB)
         command = Command(argv, limits, stdin=tree_archive(newer), wants_result=True)
-        done = self.surroundings.run(
-            project, dependencies, _with_archive(command, latest.archive) if latest else command
-        )
+        if latest is not None:
+            command = _with_archive(command, latest.archive)
+        done = self.surroundings.run(project, dependencies, command)
         if done.exit_code not in (_BUILT, _FAILED) or len(done.result) >= _MAX_ARCHIVE_MB * MEBIBYTE:
             self._is_possible = False  # the build is too large, or has reached a limit that a clean one will report
             return None
@@ -89,12 +83,6 @@ class IncrementalVerifier(CommitVerifier):
             self.clean_build_s = done.cpu_s
         built = self._latest = _Built(tree.files, project.build, done.result, done.exit_code == _BUILT)
         return built
-
-
-def _final_tree(project: Project, changed: Mapping[str, str], patched: Patched | None) -> Tree:
-    files = {**project.tree.files, **{path: encoded(text) for path, text in changed.items()}}
-    deleted = frozenset() if patched is None else patched.deleted
-    return Tree({path: content for path, content in files.items() if path not in deleted}, project.tree.executable)
 
 
 def _with_archive(command: Command, archive: bytes) -> Command:

@@ -122,11 +122,8 @@ def what_lacks(projects: Projects, files: CommitFiles, trial: Trial) -> Iterator
 def build_advice(projects: Projects, tree: Tree) -> str | None:
     """How to install what building the extensions of a Python project lacks; ``None`` if it lacks nothing."""
     python = projects.judge.context.python
-    if (
-        python is None
-        or projects.suites.runner.language is not Language.PYTHON
-        or builds.extension_build(tree, ".") is None
-    ):
+    is_python_project = projects.suites.runner.language is Language.PYTHON
+    if python is None or not is_python_project or builds.extension_build(tree, ".") is None:
         return None
     # `packages` leaves out the installers.
     tools = {one.name: one.version for one in distributions(name="setuptools", path=list(python.directories))}

@@ -11,10 +11,11 @@ from pathlib import PurePosixPath
 
 from halo_forge.data.from_repo.commits.change import text_of
 from halo_forge.data.from_repo.commits.runners import DJANGO, PYTEST, UNITTEST, Runner
+from halo_forge.data.from_repo.files import PYTEST_CONFIG_FILES
 from halo_forge.types.project import Tree, is_test_file
 
-_SETTINGS = ("pyproject.toml", "setup.cfg", "tox.ini", "pytest.ini", ".pytest.ini", "pytest.toml", "conftest.py")
-_MARKS_A_PROJECT = (*_SETTINGS[:-1], "setup.py", "requirements.txt", "Pipfile", "manage.py")
+_SETTINGS = (*PYTEST_CONFIG_FILES, "conftest.py")
+_MARKS_A_PROJECT = (*PYTEST_CONFIG_FILES, "setup.py", "requirements.txt", "Pipfile", "manage.py")
 _CONFIGURES_PYTEST = re.compile(r"^\[(?:tool[.:])?pytest", re.MULTILINE)  # "[tool.pytest.ini_options]"
 _CONFIGURES_DJANGO = re.compile(r"DJANGO_SETTINGS_MODULE|--ds[= ]|settings\.configure\(|django\.setup\(")
 _TEST_SETTINGS = re.compile(r"(?:\w+/)?(?:settings[/_]test(?:s|ing)?|test_settings)\.py")
@@ -48,11 +49,8 @@ def _manage_py(tree: Tree) -> str | None:
 def _is_django_set_up_for_pytest(tree: Tree, packages: Collection[str], manage: str) -> bool:
     if "pytest" not in packages:
         return False
-    directories = {
-        "",
-        posixpath.dirname(manage),
-        *(posixpath.dirname(path) for path in tree.files if "conftest" in path),
-    }
+    with_conftest = {posixpath.dirname(path) for path in tree.files if "conftest" in path}
+    directories = {"", posixpath.dirname(manage), *with_conftest}
     texts = (text_of(tree, posixpath.join(directory, name)) for directory in directories for name in _SETTINGS)
     return any(map(_CONFIGURES_DJANGO.search, texts))
 

@@ -4,14 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from halo_forge.data.from_repo.commits.change import Change, is_source, language_of
+from halo_forge.data.from_repo.commits.change import Change, is_source, language_of, with_texts
 from halo_forge.data.from_repo.commits.disclosure import DECLARED
 from halo_forge.data.from_repo.commits.mocks import mocking_tests
 from halo_forge.data.from_repo.commits.quoting import Quotes
 from halo_forge.data.from_repo.commits.roles import roles_of
 from halo_forge.errors import quote
 from halo_forge.problems.projects.commits import SHOWS_TESTS, differing
-from halo_forge.tasks.project.command import encoded
 from halo_forge.types import Problem
 from halo_forge.types.project import Project, Tree
 
@@ -41,6 +40,5 @@ def _change(project: Project) -> Change:
     tested, hidden = project.tree.files, set(project.hidden or ())
     before = {path: content for path, content in tested.items() if path not in hidden}
     before.update(project.commit.earlier_tests.files)
-    changed = {**tested, **{path: encoded(text) for path, text in project.reference.items()}}
-    after = Tree({path: content for path, content in changed.items() if path not in project.commit.deleted})
+    after = with_texts(Tree(tested), project.reference, project.commit.deleted)
     return Change.of(Tree(before), after, differing(Tree(before), after), project.commit.roles)

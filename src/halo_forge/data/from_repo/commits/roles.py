@@ -63,15 +63,14 @@ def roles_of(tree: Tree, changed: Collection[str], supplied: Iterable[str] = ())
     plain = [path for path in tree.files if not comes_with_tests(path) and path not in setup]
     unnamed_tests = {path for path in plain if not is_documentation(path) and _defines_tests(path, tree.files[path])}
     code = {path for path in plain if not is_documentation(path) and not _is_data(path)} - unnamed_tests
-    imports = _Imports(tree)
-    with_own_tests = imports.reached_from(code, unnamed_tests)  # some frameworks keep tests in the source
+    with_own_tests = _imported_by(tree, code, unnamed_tests)  # some frameworks keep tests in the source
     code, unnamed_tests = code | with_own_tests, unnamed_tests - with_own_tests
-    sources = _sources(tree, code, imports)
+    sources = _sources(tree, code)
     tests = {path for path in tree.files if is_test_file(path)}.difference(sources) | unnamed_tests
 
     # Only tests import a helper. A commit that changes nothing else is about the helper itself.
     helpers = set(filter(_MAY_HELP_TESTS.search, code.intersection(changed)))
-    helpers -= imports.reached_from(code - helpers, helpers)
+    helpers -= _imported_by(tree, code - helpers, helpers)
     if helpers == code.intersection(changed):
         helpers = set()
     others = set(plain) - code - unnamed_tests
@@ -105,12 +104,12 @@ def _defines_tests(path: str, content: bytes) -> bool:
     return language not in (None, Language.RUST) and _DEFINES_TESTS.search(content) is not None
 
 
-def _sources(tree: Tree, code: Set[str], imports: _Imports) -> set[str]:
+def _sources(tree: Tree, code: Set[str]) -> set[str]:
     """The files that are named like tests, but that the project imports or ships."""
     named = {path for path in tree.files if is_test_file(path) and language_of(path) and not path.endswith("_test.go")}
     named = {path for path in named if not _defines_tests(path, tree.files[path])}
     shipped = {path for path in named if _is_shipped(path)}
-    return shipped | imports.reached_from(code | shipped, named)
+    return shipped | _imported_by(tree, code | shipped, named)
 
 
 def _is_shipped(path: str) -> bool:
@@ -171,38 +170,32 @@ def _shortened(supplied: Set[str], tree: Tree, sources: Set[str]) -> Iterator[st
     own = (path for path in tree.files if path in sources or not (path in supplied or is_test_file(path)))
     with_own = {".", *(str(parent) for path in own for parent in PurePosixPath(path).parents)}
     for path in supplied:
-        yield next(
-            (str(parent) for parent in reversed(PurePosixPath(path).parents) if str(parent) not in with_own), path
-        )
+        outermost_first = map(str, reversed(PurePosixPath(path).parents))
+        yield next((directory for directory in outermost_first if directory not in with_own), path)
 
 
-class _Imports:
-    """Which files of a tree import which, as far as their import statements show."""
+def _imported_by(tree: Tree, importers: Iterable[str], targets: Set[str]) -> set[str]:
+    """Those of the files `targets` that the `importers` import, directly or through each other."""
+    by_name = defaultdict[str, list[str]](list)
+    for path in targets:
+        by_name[posixpath.basename(_module(path))].append(path)
+    reached: set[str] = set()
+    waiting = list(importers) if targets else []
+    while waiting:
+        importer = waiting.pop()
+        for module in _imported(importer, tree.files[importer]):
+            for path in by_name.get(posixpath.basename(module), ()):
+                if path not in reached and _is_meant(module, path) and _are_in_one_package(tree, importer, path):
+                    reached.add(path)
+                    waiting.append(path)
+    return reached
 
-    def __init__(self, tree: Tree) -> None:
-        self._tree = tree
 
-    def reached_from(self, importers: Iterable[str], wanted: Set[str]) -> set[str]:
-        """Those of the `wanted` files that the `importers` import, directly or through each other."""
-        by_name = defaultdict[str, list[str]](list)
-        for path in wanted:
-            by_name[posixpath.basename(_module(path))].append(path)
-        reached: set[str] = set()
-        waiting = list(importers) if wanted else []
-        while waiting:
-            importer = waiting.pop()
-            for module in _imported(importer, self._tree.files[importer]):
-                for path in by_name.get(posixpath.basename(module), ()):
-                    if path not in reached and _is_meant(module, path) and self._are_in_one_package(importer, path):
-                        reached.add(path)
-                        waiting.append(path)
-        return reached
-
-    def _are_in_one_package(self, importer: str, path: str) -> bool:
-        """Whether a project can ship both. A script or a benchmark beside the tests may import those too."""
-        shared = posixpath.commonpath([posixpath.dirname(importer), posixpath.dirname(path)])
-        is_top = not shared or any(f"{shared}/{manifest}" in self._tree.files for manifest in _MANIFESTS)
-        return not is_top or posixpath.dirname(importer) == posixpath.dirname(path) or path.endswith(".go")
+def _are_in_one_package(tree: Tree, importer: str, path: str) -> bool:
+    """Whether a project can ship both files. A script or a benchmark next to the tests may import those too."""
+    shared = posixpath.commonpath([posixpath.dirname(importer), posixpath.dirname(path)])
+    is_top = not shared or any(f"{shared}/{manifest}" in tree.files for manifest in _MANIFESTS)
+    return not is_top or posixpath.dirname(importer) == posixpath.dirname(path) or path.endswith(".go")
 
 
 def _module(path: str) -> str:

@@ -19,14 +19,14 @@ from halo_forge.data.from_repo.commits.projects import Projects
 from halo_forge.data.from_repo.commits.roles import is_build_file
 from halo_forge.data.from_repo.commits.runners import changed_tests
 from halo_forge.data.from_repo.commits.suites import Commands
-from halo_forge.data.from_repo.commits.trials import Trial, best_trial, in_only_some, run_trial, with_status
+from halo_forge.data.from_repo.commits.trials import Trial, best_trial, run_trial
 from halo_forge.data.from_repo.screening import LeftOut, Reason
 from halo_forge.errors import quote
 from halo_forge.tasks.commit import inline_tests
 from halo_forge.tasks.project import own_tests
 from halo_forge.tasks.project.applying import Patched
 from halo_forge.tasks.project.command import TestRun
-from halo_forge.tasks.project.expected import ExpectedTest, expected_from, undated
+from halo_forge.tasks.project.expected import ExpectedTest, expected_from, results_of, undated
 from halo_forge.tasks.project.reports import Status
 from halo_forge.tasks.project.verifier import project_of
 from halo_forge.types import LimitOverrides, Problem
@@ -190,7 +190,8 @@ class Screening:
 
     def _in_only_some(self, runs: Sequence[TestRun]) -> frozenset[str]:
         """The tests that one repetition has and another lacks, for example because it crashed or hung."""
-        return in_only_some([self._ran_in([run]) for run in runs])
+        ran = [self._ran_in([run]) for run in runs]
+        return frozenset.union(*ran) - frozenset.intersection(*ran) if ran else frozenset()
 
     def _why_no_test_fails(self) -> LeftOut:
         changed = [edit.path for edit in self._change.source]
@@ -241,7 +242,11 @@ class Screening:
         return self._passing & self._with(Status.PASSED, run)
 
     def _with(self, status: Status, run: TestRun) -> frozenset[str]:
-        return with_status(status, self._expected, _renamed(run, self._after.first))
+        """The names of the tests with this status, as a verdict would count them."""
+        if run.execution.killed_by is not None:
+            return frozenset()
+        results = results_of(self._expected, _renamed(run, self._after.first).tests)
+        return frozenset(test.name for test in results if test.status is status)
 
     def _left_out(self, reason: Reason, detail: str = "") -> LeftOut:
         return LeftOut(id=self.problem.id, reason=reason, detail=detail)

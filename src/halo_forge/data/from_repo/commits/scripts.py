@@ -95,9 +95,8 @@ class Package:
 
     def is_built(self, tree: Tree) -> bool:
         """Whether a tree has the files from which the package is imported."""
-        entries = re.findall(
-            r'"([^"*]+\.[cm]?js)"', json.dumps([self.manifest.get(key) for key in ("main", "exports")])
-        )
+        entry_points = json.dumps([self.manifest.get("main"), self.manifest.get("exports")])
+        entries = re.findall(r'"([^"*]+\.[cm]?js)"', entry_points)  # "dist/index.js"
         return all(posixpath.normpath(posixpath.join(self.directory, entry)) in tree.files for entry in entries)
 
     def _table(self, key: str) -> JSONObject:
@@ -141,11 +140,8 @@ def builds_for(directories: Sequence[str], tree: Tree) -> list[str]:
         # The tests at the top of a workspace are those of all its packages.
         for member in [package] if package.directory else packages.values():
             add_dependencies(member, {member.directory})
-    needed = [
-        in_directory(one.directory, " && ".join(one.build_steps()))
-        for one in ordered.values()
-        if not one.is_built(tree)
-    ]
+    unbuilt = [package for package in ordered.values() if not package.is_built(tree)]
+    needed = [in_directory(package.directory, " && ".join(package.build_steps())) for package in unbuilt]
     own = []
     for package in tested:
         before = (package.own_runner() or (None, []))[1]

@@ -10,7 +10,6 @@ from dataclasses import dataclass, replace
 from halo_forge._util.scripts import shell_script
 from halo_forge.errors import last_line
 from halo_forge.tasks.project.command import MAX_REPORT_BYTES, TestRun
-from halo_forge.tasks.project.expected import ExpectedTest, results_of
 from halo_forge.tasks.project.reports import Status
 from halo_forge.tasks.project.verifier import project_of
 from halo_forge.types import KilledBy, LimitOverrides, Problem
@@ -109,15 +108,3 @@ def run_trial(
     if not runs:
         return Trial(whole, (), execution.cpu_s, whole.is_report_cut)
     return Trial(runs[0], runs[1:], max(0.0, execution.cpu_s - (times[-1] - times[0])), is_cut=False)
-
-
-def with_status(status: Status, expected: Sequence[ExpectedTest], run: TestRun) -> frozenset[str]:
-    """The names of the tests with this status, as a verdict would count them."""
-    if run.execution.killed_by is not None:
-        return frozenset()
-    return frozenset(test.name for test in results_of(expected, run.tests) if test.status is status)
-
-
-def in_only_some(repetitions: Sequence[frozenset[str]]) -> frozenset[str]:
-    """The test names that some of the repetitions have, but not all."""
-    return frozenset.union(*repetitions) - frozenset.intersection(*repetitions) if repetitions else frozenset()
