@@ -13,8 +13,8 @@ from dataclasses import dataclass, field, replace
 from halo_forge._util.files import Record, Source, reject_nan
 from halo_forge.errors import ProblemFileError, closest, pluralise, quote
 from halo_forge.problems.characters import escape_invalid_characters, may_have_invalid_characters
-from halo_forge.problems.findings import FileFinding, Findings, caveats_of
-from halo_forge.problems.ids import Spellings, positional_id
+from halo_forge.problems.findings import FileFinding, FindingCollector, caveats_of
+from halo_forge.problems.ids import IdIndex, positional_id
 from halo_forge.problems.selection import ALL, Selection, Selector
 from halo_forge.problems.spill import Spill, size_of_tests
 from halo_forge.types import Caveat, JSONObject, Limits, Problem
@@ -41,7 +41,7 @@ class ProblemSet:
         limits: the default limits of a program, used where neither the user nor the problem sets one.
         warnings: a plug-in's sentences on anything that may make the score misleading; shown like `caveats`.
         revision: the commit of the hub's data set `source`; ``None`` for other sets.
-        caveats: what may make the score of these problems misleading; shown beside the score.
+        caveats: what may make the score of these problems misleading; shown with the score.
         findings: the irregularities found in the file; `caveats` are recomputed from them when problems are left out.
         earlier_ids: maps the id that earlier versions gave a problem, such as ``line-3``, to the id in its record.
         order: the id of each record of the file, or ``None`` if it was skipped; empty if nothing was left out.
@@ -73,11 +73,7 @@ class ProblemSet:
         return {"hash": self.hash, "count": len(self.problems), "languages": languages}
 
     def limited(self, limit: int | None) -> ProblemSet:
-        """The first `limit` problems (at least 1); ``None`` keeps all.
-
-        Raises:
-            ProblemFileError: a limit below 1.
-        """
+        """The first `limit` problems, which must be at least 1; ``None`` keeps all."""
         return self.selected(Selection(limit))
 
     def selected(self, selection: Selection) -> ProblemSet:
@@ -111,24 +107,24 @@ class ProblemSet:
         Raises:
             ProblemFileError: the set has no problem with one of the ids, or several, or `ids` is empty.
         """
-        spellings = Spellings((problem.id for problem in self.problems), self.earlier_ids)
-        found = {name: spellings.matches(name) for name in ids}
-        if unknown := sorted(name for name, matches in found.items() if not matches):
+        spellings = IdIndex((problem.id for problem in self.problems), self.earlier_ids)
+        matching = {name: spellings.matches(name) for name in ids}
+        if unknown := sorted(name for name, matches in matching.items() if not matches):
             similar = closest(unknown[0], (problem.id for problem in self.problems))
             others = f", nor {pluralise(len(unknown) - 1, 'other id')}" if unknown[1:] else ""
             advice = "" if similar is None else f"; did you mean {quote(similar)}?"
             raise ProblemFileError(f"{self.name} has no problem {quote(unknown[0])}{others}{advice}")
-        if several := next((name for name, matches in found.items() if len(matches) > 1), None):
-            listed = " or ".join(map(quote, found[several][:2]))
+        if several := next((name for name, matches in matching.items() if len(matches) > 1), None):
+            listed = " or ".join(map(quote, matching[several][:2]))
             raise ProblemFileError(f"{quote(several)} may be {listed} of {self.name}; write the whole id")
-        if not found:
+        if not matching:
             raise ProblemFileError(f"no id is given, so no problem of {self.name} is left")
-        wanted = {matches[0] for matches in found.values()}
-        return self._with(tuple(problem for problem in self.problems if problem.id in wanted))
+        chosen = {matches[0] for matches in matching.values()}
+        return self._with(tuple(problem for problem in self.problems if problem.id in chosen))
 
-    def fitting(self, most_tokens: int) -> ProblemSet:
-        """The set without the problems that have more `Problem.prompt_tokens`. It may be empty."""
-        return self._with(tuple(one for one in self.problems if (one.prompt_tokens or 0) <= most_tokens))
+    def fitting(self, max_tokens: int) -> ProblemSet:
+        """The set without the problems whose `Problem.prompt_tokens` exceed `max_tokens`. It may be empty."""
+        return self._with(tuple(problem for problem in self.problems if (problem.prompt_tokens or 0) <= max_tokens))
 
     def _with(self, problems: tuple[Problem, ...]) -> ProblemSet:
         """A copy of the set that has only `problems`."""
@@ -159,7 +155,7 @@ class Format:
         tests: the optional keys that decide how an answer is tested.
         other_names: names that other tools use for some of the keys, to suggest the right key.
         renamed: given a record, maps the alternative key names that it uses to the keys that they stand for.
-        of_record: chooses another format for each record.
+        of_record: for a file that may mix formats, returns the format of each record.
         read_keys: further keys of a record that are not reported as unread.
         without_tests: returns a record's id if it must be left out because it has no tests, otherwise ``None``.
         repeats_ids: whether an id that is used again gets the record's number appended, instead of being refused.
@@ -189,28 +185,31 @@ def build_set(
     Raises:
         ProblemFileError: a record is invalid, an id is used twice, there is no record, or no problem can be judged.
     """
-    selector, found = Selector(selection, source), _SetBuilder(source)
+    selector, builder = Selector(selection, source), _SetBuilder(source)
     admitted, size = [], 0
     for position, record in enumerate(records):
-        is_large, size = size > LARGE_BYTES, size + record.size
+        is_large = size > LARGE_BYTES
+        size += record.size
         own_form = form if form.of_record is None else form.of_record(record.data)
         if (untested := own_form.without_tests(record)) is not None:
-            found.untested.add(untested)
+            builder.untested.add(untested)
         elif (is_chosen := selector.admits(position, record)) or not is_large:
             if is_chosen:
                 admitted.append(position)
-            problem = found.add(position, record, own_form, spills=is_large)
+            problem = builder.add(position, record, own_form, spills=is_large)
             size += max(0, size_of_tests(problem) - record.size)  # the tests may have been compressed
             if form.of_record is not None and "id" not in record.data and problem.id != positional_id(record):
-                found.earlier_ids[positional_id(record)] = problem.id
+                builder.earlier_ids[positional_id(record)] = problem.id
         else:
-            found.is_read_whole = False
-        found.records = position + 1
-        if size > LARGE_BYTES and selector.is_complete(found.places.keys()):
-            found.is_read_whole = False
+            builder.is_read_whole = False
+        builder.records = position + 1
+        if size > LARGE_BYTES and selector.is_complete(builder.places.keys()):
+            builder.is_read_whole = False
             break
-    whole = found.problem_set(name, origin, form.limits)
-    return whole if selection == ALL else whole._with(tuple(found.problems[at] for at in selector.ordered(admitted)))
+    whole = builder.problem_set(name, origin, form.limits)
+    if selection == ALL:
+        return whole
+    return whole._with(tuple(builder.problems[index] for index in selector.ordered(admitted)))
 
 
 class _SetBuilder:
@@ -223,8 +222,8 @@ class _SetBuilder:
         self.earlier_ids: dict[str, str] = {}
         self.is_read_whole = True
         self._source = source
-        self.places: dict[str, str] = {}  # by id
-        self._findings: dict[int, Findings] = {}  # by the identity of their format
+        self.places: dict[str, str] = {}  # by id, where in the file the problem is
+        self._findings: dict[int, FindingCollector] = {}  # by the identity of their format
         self._spill = Spill()
 
     def add(self, position: int, record: Record, form: Format, *, spills: bool) -> Problem:
@@ -239,7 +238,7 @@ class _SetBuilder:
         self.places[problem.id] = record.place
         self.problems[position] = self._spill.store(problem) if spills else problem
         if id(form) not in self._findings:
-            self._findings[id(form)] = Findings(form)
+            self._findings[id(form)] = FindingCollector(form)
         self._findings[id(form)].add(record, problem)
         return problem
 
@@ -256,13 +255,13 @@ class _SetBuilder:
             raise self._source.error(str(problems[0].fault))
         if self.untested:
             notes.append(f"rows that are left out because they have no tests: {len(self.untested)}")
-        findings = tuple(finding for one in self._findings.values() for finding in one.found())
-        order = (self.problems[at].id if at in self.problems else None for at in range(self.records))
+        findings = tuple(finding for collector in self._findings.values() for finding in collector.findings())
+        order = (self.problems[index].id if index in self.problems else None for index in range(self.records))
         return ProblemSet(
             name,
             origin,
             problems,
-            notes=(*notes, *(note for one in self._findings.values() for note in one.notes())),
+            notes=(*notes, *(note for collector in self._findings.values() for note in collector.notes())),
             left_out=frozenset(self.untested - self.places.keys()),
             limits=limits,
             caveats=caveats_of(findings, problems),
@@ -274,11 +273,7 @@ class _SetBuilder:
 
 
 def read_problem(record: Record, form: Format, source: Source) -> Problem:
-    """The problem that a record describes, with its invalid characters replaced.
-
-    Raises:
-        UserError: the record is invalid; the type is that of `source`.
-    """
+    """The problem that a record describes, with its invalid characters replaced. Raises `source`'s error if invalid."""
     if isinstance(suffix := record.data.get("suffix"), str) and suffix and "suffix" not in form.keys:
         what = "'suffix' makes this a fill-in-the-middle problem, which needs halo-forge's own keys or HumanEval's"
         raise source.bad(f"{what}; if the key means something else, rename it", record)

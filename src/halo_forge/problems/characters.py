@@ -76,12 +76,12 @@ def may_have_invalid_characters(problem: Problem) -> bool:
 def _escaped(text: str, language: Language) -> str:
     """The source code with invalid characters in string literals escaped, where the language has a suitable escape."""
 
-    def escape(found: re.Match[str]) -> str:
-        line = text[text.rfind("\n", 0, found.start()) + 1 : found.start()]
+    def escape(match: re.Match[str]) -> str:
+        line = text[text.rfind("\n", 0, match.start()) + 1 : match.start()]
         quote = _open_quote(line)
-        if found[0] == "\r":
+        if match[0] == "\r":
             return r"\r" if len(quote) == 1 and language in _RETURN_ENDS_LINE else "\r"
-        return _escape(found[0], language) if quote else found[0]
+        return _escape(match[0], language) if quote else match[0]
 
     return _INVALID_IN_CODE.sub(escape, text)
 

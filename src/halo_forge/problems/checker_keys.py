@@ -78,7 +78,8 @@ def _convention(key: str, fields: CheckerRecord) -> Convention:
     is_function = "argv" not in source and not _INCLUDE.search(source) and _only_function(source) is not None
     if fields.entry_point is not None or is_function:
         return Convention.FUNCTION
-    if re.search(r"(?:(?i:exit)\w*[ \t]*[(=][ \t]*|return )42\b", "".join([source, *(fields.files or {}).values()])):
+    all_code = "".join([source, *(fields.files or {}).values()])
+    if re.search(r"(?:(?i:exit)\w*[ \t]*[(=][ \t]*|return )42\b", all_code):  # Kattis accepts with exit status 42
         return Convention.KATTIS
     raise ValueError(
         f'{key!r} does not show how it is called; write {{"source": …, "convention": …}} with one of: {known}'

@@ -26,11 +26,7 @@ DEFAULT_COUNT, MAX_COUNT = 200, 2000
 
 
 def load(number: str | None = None) -> ProblemSet:
-    """The first `number` problems, or the first `DEFAULT_COUNT` if `number` is ``None``.
-
-    Raises:
-        ProblemFileError: `number` is not an integer from 1 to `MAX_COUNT`.
-    """
+    """The first `number` problems, or the first `DEFAULT_COUNT` if `number` is ``None``."""
     count = DEFAULT_COUNT if number is None else _count(number)
     name = NAME if number is None else f"{NAME}-{count}"
     source = Source(name, ProblemFileError)

@@ -70,13 +70,13 @@ def to_problem(record: Record, source: Source) -> Problem:
         f'_agrees = _helper["comparer"]({reference}, {function!r}, {number_in_mbpp(name)}, {fields.atol or 0.0!r})'
     )
     # inputs are quoted as JSON, from which json.loads restores NaN and Infinity too
-    given = [*fields.base_input, *(fields.plus_input or [])]
-    inputs = (repr(json.dumps(arguments)) for arguments in given if not _is_too_large(name, arguments))
+    all_inputs = [*fields.base_input, *(fields.plus_input or [])]
+    inputs = (repr(json.dumps(arguments)) for arguments in all_inputs if not _is_too_large(name, arguments))
     return Problem(
         id=name,
         prompt=fields.prompt,
         language=Language.PYTHON,
-        tests=build_suite("evalplus", [comparer], (f"assert _agrees({function}, {one})" for one in inputs)),
+        tests=build_suite("evalplus", [comparer], (f"assert _agrees({function}, {text})" for text in inputs)),
         entry_point=function,
         prompt_is_code=re.search(rf"^[ \t]*def[ \t]+{function}\b", fields.prompt, re.MULTILINE) is not None,
         solution=fields.canonical_solution,
@@ -94,8 +94,8 @@ def _is_too_large(name: str, arguments: list[Any]) -> bool:
 
 def number_in_mbpp(name: str) -> int | None:
     """The number of an MBPP task, or ``None`` for other problems. Some tasks have comparison rules of their own."""
-    found = re.fullmatch(r"mbpp/([0-9]{1,9})", name, re.IGNORECASE)
-    return None if found is None else int(found[1])
+    match = re.fullmatch(r"mbpp/([0-9]{1,9})", name, re.IGNORECASE)
+    return None if match is None else int(match[1])
 
 
 FORMAT = Format(
@@ -113,7 +113,7 @@ MBPP_FORMAT = replace(
 )
 
 
-_LOOP = re.compile(
+_LOOP = re.compile(  # the lines "inputs = […]", "results = […]", "for i, … :" and "assertion(f(*inp), exp, 0)"
     r"^(?P<indent>[ \t]*)inputs = (?P<inputs>\[.*\])\n"
     r"(?:(?P=indent)results = (?P<results>\[.*\])\n)?"
     r"(?P=indent)for i, .*:\n"
@@ -130,8 +130,8 @@ def hub_to_problem(record: Record, source: Source) -> Problem:
     """Convert a hub record to a problem. A record without EvalPlus's test loop is read as plain HumanEval or MBPP."""
     if "test_list" in record.data:
         problem = mbpp.to_problem(record, source)
-        asked = record.data.get("prompt") or record.data["text"]  # the key of MBPP's full set
-        docstring = f'"""\n{asked}\n{record.data["test_list"][0]}\n"""\n'  # as in EvalPlus's own file
+        question = record.data.get("prompt") or record.data["text"]  # the key of MBPP's full set
+        docstring = f'"""\n{question}\n{record.data["test_list"][0]}\n"""\n'  # as in EvalPlus's own file
         problem = replace(problem, texts={"evalplus_prompt": docstring})
     else:
         problem = humaneval.to_problem(record, source)
@@ -163,20 +163,20 @@ def hub_to_problem(record: Record, source: Source) -> Problem:
 def _too_large_inputs(name: str, inputs: str) -> set[int]:
     """The positions of those inputs, given as Python source, whose result `_is_too_large`."""
     try:
-        given = ast.literal_eval(inputs)
+        values = ast.literal_eval(inputs)
     except (ValueError, SyntaxError, TypeError, RecursionError):  # not the published row, so nothing is known of it
         return set()
-    return {number for number, arguments in enumerate(given) if _is_too_large(name, arguments)}
+    return {number for number, arguments in enumerate(values) if _is_too_large(name, arguments)}
 
 
 def _length(inputs: str) -> int:
     """The number of items in a list of lists, given as Python source."""
     depth = count = 0
-    for found in _STRINGS_AND_BRACKETS.finditer(inputs):
-        if found[1]:
+    for token in _STRINGS_AND_BRACKETS.finditer(inputs):
+        if token[1]:
             depth += 1
             count += depth == 2
-        elif found[2]:
+        elif token[2]:
             depth -= 1
     return count
 

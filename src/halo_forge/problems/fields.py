@@ -52,7 +52,7 @@ def _entry_point(value: str) -> str:
     return value
 
 
-def _number_as_text(value: object) -> object:
+def number_as_text(value: object) -> object:
     return str(value) if isinstance(value, int) and not isinstance(value, bool) else value
 
 
@@ -63,8 +63,8 @@ def whole_number(value: object) -> object:
 
 Identifier = Annotated[str, AfterValidator(_identifier)]
 EntryPoint = Annotated[str, AfterValidator(_entry_point)]
-TaskId = Annotated[Label, BeforeValidator(lambda value: _number_as_text(whole_number(value)))]  # often a number
-Printed = Annotated[str, BeforeValidator(_number_as_text)]  # no float, because 2.50 can't be told from 2.5
+TaskId = Annotated[Label, BeforeValidator(lambda value: number_as_text(whole_number(value)))]  # often a number
+Printed = Annotated[str, BeforeValidator(number_as_text)]  # no float, because 2.50 can't be told from 2.5
 
 # pydantic's error type -> our message. {kind} describes the invalid value; other placeholders are pydantic's context.
 MESSAGES: Mapping[str, str] = {
@@ -94,7 +94,7 @@ def checked(model: type[Model], record: Record, source: Source) -> Model:
     try:
         return model.model_validate(record.data)
     except ValidationError as error:
-        if (data := _with_values(record, error)) != record.data:
+        if (data := _with_parsed_cells(record, error)) != record.data:
             return checked(model, replace(record, data=data, is_text=False), source)
         message, fault = error_message(error), error.errors()[0]
         if fault["type"] == "missing" and len(fault["loc"]) == 1:
@@ -105,7 +105,7 @@ def checked(model: type[Model], record: Record, source: Source) -> Model:
         raise source.bad(message, record) from None
 
 
-def _with_values(record: Record, error: ValidationError) -> JSONObject:
+def _with_parsed_cells(record: Record, error: ValidationError) -> JSONObject:
     """The record's data, with strings converted where a number is required (in a spreadsheet, any other type)."""
     cells, values = record.data, {}
     for fault in error.errors():
@@ -122,22 +122,22 @@ _TRUTH = {
     **dict.fromkeys(["false", "no", "n", "0", "falsch", "faux", "falso", "onwaar"], False),
 }
 _NUMBER = re.compile(r"[+-]?(?:[0-9]+[.,]?[0-9]*|[.,][0-9]+)(?:[eE][+-]?[0-9]+)?")
-_THOUSANDS = re.compile(r"[1-9][0-9]{0,2}[.,][0-9]{3}")
+_THOUSANDS = re.compile(r"[1-9][0-9]{0,2}[.,][0-9]{3}")  # 1,024 or 1.024
 
 
-def _value(text: str, wanted: str) -> object:
-    """Parse a spreadsheet cell in any locale. `wanted` is pydantic's error type, which names the required type.
+def _value(text: str, error_type: str) -> object:
+    """Parse a spreadsheet cell in any locale. `error_type` is pydantic's error type, which names the required type.
 
     ``1,024`` may be about one or about a thousand, so it is rejected.
 
     Raises:
         ValueError: it is not of that type.
     """
-    if wanted == "bool_type":
+    if error_type == "bool_type":
         return _TRUTH.get(text.lower(), text)
-    if wanted not in ("int_type", "float_type"):
+    if error_type not in ("int_type", "float_type"):
         return json.loads(text)
-    if not _NUMBER.fullmatch(text) or (_THOUSANDS.fullmatch(text) and ("," in text or wanted == "int_type")):
+    if not _NUMBER.fullmatch(text) or (_THOUSANDS.fullmatch(text) and ("," in text or error_type == "int_type")):
         raise ValueError(text)
     return int(text) if text.isdecimal() else whole_number(float(text.replace(",", ".")))
 
@@ -152,10 +152,10 @@ def error_message(error: ValidationError) -> str:
     return f"{quote(field)} {template.format(**context)}"
 
 
-_NO_STATEMENT = re.compile(
+_LEADING_COMMENTS = re.compile(
     r"""(?:\s+|(?:\#|//).*|/\*(?s:.*?)(?:\*/|\Z)|[rR]?(?P<quote>"{3}|'{3})(?s:.*?)(?:(?P=quote)|\Z))*+"""
 )
-_CODE_LINE = re.compile(
+_CODE_LINE = re.compile(  # such as "<?php", "x = 1", "def f(", "import a" or "int f(int a)"
     r"(?:<\?|@|\w+ *=[^=])|.*[{;(\[]$|(?:async +)?(?:def|class) +\w+ *[(:]"
     r"|(?:import|package) +[\w.\"]+(?:$| as |,)|from +[\w.]+ +import |(?:pub +)?(?:fn|func|function) +\w+ *[(<]"
     r"|(?:[a-z][\w:<>*&]* +){1,3}[*&]?\w+\(.*\)\s*$"
@@ -167,8 +167,8 @@ def is_prose(prompt: str) -> bool:
 
     Its first line outside of comments decides. A prompt that is all comment is code.
     """
-    found = _NO_STATEMENT.match(prompt)
-    line = prompt[found.end() if found else 0 :].partition("\n")[0].strip()
+    comments = _LEADING_COMMENTS.match(prompt)
+    line = prompt[comments.end() if comments else 0 :].partition("\n")[0].strip()
     return bool(line) and _CODE_LINE.match(line[:1000]) is None
 
 

@@ -25,15 +25,15 @@ _MAX_FAULTS = 3  # a caveat quotes the faults of at most this many problems
 _CODE_AFTER_THE_ANSWER = "right_context"  # CrossCodeEval's key
 _NO_TESTS = ", and no tests: every answer that compiles passes"
 
-_WORD = re.compile(r"[A-Z]+(?![a-z])|[A-Z]?[a-z]+")
+_WORD = re.compile(r"[A-Z]+(?![a-z])|[A-Z]?[a-z]+")  # splits camelCase and snake_case
 _TESTS = r"(unit|py)?tests?|(test)?cases|testcase|assert(s|ions?)?|expected|checker|interactor"
 _INPUT = r"inputs?|stdin|args|arguments"
 # ``hidden_tests`` and ``test_code`` hold tests, while ``num_tests`` and ``test_type`` describe them.
-_ABOUT = r"(?!(n|num|number|count|total|is|has|max|min|passed|failed) )(\w+ )*"
+_PREFIX_WORDS = r"(?!(n|num|number|count|total|is|has|max|min|passed|failed) )(\w+ )*"
 _CONTENT = r"( (case|code|list|data|suite|script|files?|text|outputs?|results?|answers?|stdout|values?))?"
-_LIKE_TESTS = re.compile(f"{_ABOUT}({_TESTS}){_CONTENT}")
-_LIKE_INPUT = re.compile(f"{_ABOUT}({_INPUT}){_CONTENT}")
-_REFORMATTED = re.compile(r"-?[0-9]([.,][0-9]+)?E[+-][0-9]{2,3}|TRUE|FALSE")
+_LIKE_TESTS = re.compile(f"{_PREFIX_WORDS}({_TESTS}){_CONTENT}")
+_LIKE_INPUT = re.compile(f"{_PREFIX_WORDS}({_INPUT}){_CONTENT}")
+_REFORMATTED = re.compile(r"-?[0-9]([.,][0-9]+)?E[+-][0-9]{2,3}|TRUE|FALSE")  # 1.2E+12
 # What is left of a text that begins with "=", "+" or "-", and the formula with which exports protect 007.
 _FORMULA = re.compile(r'#(NAME\?|VALUE!|REF!|DIV/0!|NUM!|N/A|ERROR!)|Err:5[0-9]{2}|="[^"]*"')
 _DECIMAL_COMMA = re.compile(r"-?[0-9]+,[0-9]+")
@@ -76,7 +76,7 @@ def _words(key: str) -> str:
     return " ".join(_WORD.findall(key[:100])).lower()
 
 
-class Findings:
+class FindingCollector:
     """Collects the findings and the notes of a file, record by record."""
 
     def __init__(self, form: Format) -> None:
@@ -129,7 +129,7 @@ class Findings:
             self._similar[key] = meant or closest(key, sorted(self._known), cutoff=_MIN_SIMILARITY)
         return self._similar[key]
 
-    def found(self) -> tuple[FileFinding, ...]:
+    def findings(self) -> tuple[FileFinding, ...]:
         """All findings, with the problems that have them."""
         ordered = sorted(self._ids.items(), key=lambda item: item[0].what)
         return tuple(replace(finding, ids=frozenset(ids)) for finding, ids in ordered)

@@ -11,14 +11,14 @@ from halo_forge.errors import UserError, quote
 from halo_forge.types import JSONObject, Problem, SampleForm
 
 GAP = "<FILL_ME>"  # stands for the answer where a problem is shown
-_TEMPLATE_START = re.compile(r"\s*(?:<[^<>\s]{0,3}(?:fim|code_prefix)[^<>\s]*>|<PRE>|\[SUFFIX\])")
+_TEMPLATE_START = re.compile(r"\s*(?:<[^<>\s]{0,3}(?:fim|code_prefix)[^<>\s]*>|<PRE>|\[SUFFIX\])")  # <|fim_prefix|>
 
 
 def with_suffix(problem: Problem, suffix: str, record: Record, source: Source) -> Problem:
     """The problem with a gap after its prompt. Its solution fills the gap, and the gaps of one concept form a group."""
-    if found := _TEMPLATE_START.match(problem.prompt):  # as a trainer passes it to a reward
+    if token := _TEMPLATE_START.match(problem.prompt):  # as a trainer passes it to a reward
         raise source.bad(
-            f"'prompt' starts with {quote(found[0])}; put the plain code before the gap in 'prefix'", record
+            f"'prompt' starts with {quote(token[0])}; put the plain code before the gap in 'prefix'", record
         )
     return replace(
         problem,
@@ -31,7 +31,7 @@ def with_suffix(problem: Problem, suffix: str, record: Record, source: Source) -
 
 
 def prefix_as_prompt(data: JSONObject) -> dict[str, str]:
-    """For `Format.renamed`: beside ``suffix``, the key ``prefix`` is the prompt."""
+    """For `Format.renamed`: in a record with a ``suffix``, the key ``prefix`` is the prompt."""
     has_both = isinstance(data.get("prefix"), str) and isinstance(data.get("suffix"), str)
     return {"prefix": "prompt"} if has_both else {}
 

@@ -30,7 +30,7 @@ class NotExpressible(ValueError):
 
 
 def marked_keys(value: Any) -> JSONObject | None:
-    """The keys in a ground truth of `ground_truth_of`; ``None`` for any other value."""
+    """The keys in a ground truth that `ground_truth_of` wrote; ``None`` for any other value."""
     with suppress(Unreadable):
         keys = unpacked(value)
         if isinstance(keys, dict) and keys.get("format") == _MARK["format"]:

@@ -29,7 +29,7 @@ from halo_forge.types import JSONObject
 
 _log = logging.getLogger(__name__)
 
-_NAME = re.compile(
+_NAME = re.compile(  # owner/name@revision:config:split
     r"(?P<repository>[\w-][\w.-]*/[\w-][\w.-]*)(@(?P<revision>[^:]+))?(?P<parts>(:[\w.+-]+){0,2})", re.ASCII
 )
 _ENTRY = "files.json"
@@ -61,8 +61,7 @@ class HubSet:
     def records(self, columns: frozenset[str] = frozenset(), *, reads_all: bool = True) -> Iterator[Record]:
         """Yield the records, numbered across all files. A file that is not cached is downloaded when it is reached.
 
-        Args:
-            reads_all: whether the caller is sure to read them all, so that the disk needs room for all files.
+        `reads_all` says that the caller is sure to read them all, so that the disk needs space for all files.
         """
         earlier_records = 0
         for file, path in self._fetched_files(reads_all=reads_all):
@@ -149,12 +148,12 @@ class DataSet:
 
     def find(self, suffix: str = "") -> HubSet:
         """The commit and files of this data set. `suffix` is the ``[@REVISION][:CONFIG][:SPLIT]`` after its name."""
-        found = _NAME.fullmatch(self.repository + suffix)
-        if found is None:
+        match = _NAME.fullmatch(self.repository + suffix)
+        if match is None:
             raise ProblemFileError(
                 f"{quote(suffix)} can't follow the name of a set; write NAME[@COMMIT][:CONFIG][:SPLIT]"
             )
-        return _pinned(self.repository, found["revision"], found["parts"].split(":")[1:], self)
+        return _pinned(self.repository, match["revision"], match["parts"].split(":")[1:], self)
 
     def with_questions(self, records: Iterator[Record]) -> Iterator[Record]:
         """The records, joined to their statements if those are in another data set."""
@@ -172,11 +171,11 @@ class DataSet:
 
 def find(name: str) -> HubSet | None:
     """The data set that ``OWNER/DATASET[@REVISION][:CONFIG][:SPLIT]`` names; ``None`` if `name` names a file."""
-    found = _NAME.fullmatch(name)
+    match = _NAME.fullmatch(name)
     # ``data/problems.jsonl`` and ``data/problems`` have the form of a data set too
-    if found is None or os.path.isdir(os.path.dirname(name)) or stem(name) != os.path.basename(name):
+    if match is None or os.path.isdir(os.path.dirname(name)) or stem(name) != os.path.basename(name):
         return None
-    return _pinned(found["repository"], found["revision"], found["parts"].split(":")[1:], None)
+    return _pinned(match["repository"], match["revision"], match["parts"].split(":")[1:], None)
 
 
 def _pinned(repository: str, revision: str | None, parts: list[str], named: DataSet | None) -> HubSet:

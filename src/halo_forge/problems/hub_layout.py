@@ -37,11 +37,9 @@ class Layout:
                 self._configs[_DEFAULT] = splits
 
     def choose(self, parts: Sequence[str], usual_configs: Sequence[str], usual_split: str) -> list[str]:
-        """The files that the user's ``CONFIG``, ``SPLIT`` or ``CONFIG:SPLIT`` names. `parts` may also be empty.
+        """The files that the user's ``CONFIG``, ``SPLIT`` or ``CONFIG:SPLIT`` in `parts` names.
 
-        Args:
-            usual_configs: those that are read if `parts` names none; empty for the data set's own default.
-            usual_split: the one that is read if `parts` names none.
+        What `parts` leaves out comes from `usual_configs`, or else the data set's own default, and from `usual_split`.
         """
         if not usual_configs or (parts and parts[0] in self._configs):
             return self._files(parts, usual_split)
@@ -60,7 +58,7 @@ class Layout:
         splits = self._configs[rest.pop(0) if names_config else _default_part(_DEFAULT, self._configs, repository)]
         split = rest.pop(0) if rest else _default_part(usual_split, splits, ":".join([repository, *parts]))
         if rest or split not in splits:
-            known = ", ".join(f"{config}:{one}" for config, its_splits in self._configs.items() for one in its_splits)
+            known = ", ".join(f"{config}:{name}" for config, its_splits in self._configs.items() for name in its_splits)
             raise ProblemFileError(f"data set '{repository}' has no '{':'.join(parts)}'; there are: {known}")
         if not splits[split]:
             raise _has_no_files(repository)
@@ -87,8 +85,8 @@ def _splits_by_name(files: Sequence[str], directory: str) -> Splits:
 
 
 def _matching(patterns: str | list[str], files: Sequence[str]) -> list[str]:
-    wanted = [patterns] if isinstance(patterns, str) else patterns
-    return [file for file in files if any(fnmatchcase(file, pattern) for pattern in wanted)]
+    globs = [patterns] if isinstance(patterns, str) else patterns
+    return [file for file in files if any(fnmatchcase(file, pattern) for pattern in globs)]
 
 
 def _default_part(usual: str, names: Collection[str], what: str) -> str:

@@ -53,11 +53,7 @@ class InfillingRecord(HumanEvalRecord):
 
 
 def load() -> ProblemSet:
-    """The 164 problems of the installed package.
-
-    Raises:
-        ProblemFileError: the package or its data file is missing.
-    """
+    """The 164 problems of the installed package."""
     source = Source(NAME, ProblemFileError)
     try:
         version = metadata.version(PACKAGE)

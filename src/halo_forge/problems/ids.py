@@ -26,7 +26,7 @@ def is_positional(name: str) -> bool:
     return _POSITIONAL.fullmatch(name) is not None
 
 
-class Spellings:
+class IdIndex:
     """An index that finds the ids of a problem set by any accepted spelling."""
 
     def __init__(self, ids: Iterable[str], earlier: Mapping[str, str]) -> None:

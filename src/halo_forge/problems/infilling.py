@@ -32,11 +32,7 @@ _PINNED = PinnedRepository(
 
 
 def load(name: str, selection: Selection) -> ProblemSet:
-    """The set ``humaneval-infilling``, or a variant such as ``humaneval-infilling:random-span``.
-
-    Raises:
-        ProblemFileError: it has no such variant, or can't be fetched.
-    """
+    """The set ``humaneval-infilling``, or a variant such as ``humaneval-infilling:random-span``."""
     source = Source(name, ProblemFileError)
     _, colon, typed = name.partition(":")
     variant = typed if colon else next(iter(VARIANTS))
@@ -45,5 +41,5 @@ def load(name: str, selection: Selection) -> ProblemSet:
     file = _PINNED.root(source) / "data" / f"HumanEval-{VARIANTS[variant]}.jsonl.gz"
     with open_file(str(file), source) as stream:
         records = read_records(stream, source)
-        found = build_set(f"{NAME}-{variant}", _PINNED.repository, records, humaneval.FORMAT, source, selection)
-    return replace(found, revision=_PINNED.commit)
+        problems = build_set(f"{NAME}-{variant}", _PINNED.repository, records, humaneval.FORMAT, source, selection)
+    return replace(problems, revision=_PINNED.commit)

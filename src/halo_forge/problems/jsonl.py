@@ -46,8 +46,8 @@ from halo_forge.problems.gaps import prefix_as_prompt, shown_prompt, with_suffix
 from halo_forge.problems.ids import positional_id
 from halo_forge.problems.projects.commits import CommitRecord, with_commit
 from halo_forge.problems.projects.keys import ProjectRecord, named_tree, read_project
-from halo_forge.problems.projects.masked_functions import BlankRecord, with_blank
-from halo_forge.problems.projects.objects import objects_beside
+from halo_forge.problems.projects.masked_functions import MaskedFunctionRecord, with_masked_function
+from halo_forge.problems.projects.objects import objects_of
 from halo_forge.problems.references import stored_work
 from halo_forge.types import (
     Case,
@@ -111,7 +111,7 @@ class ProblemRecord(StrictRecord):
     command: Text | None = None
     files: dict[str, Characters] | None = None
     project: ProjectRecord | None = None
-    repo_function: BlankRecord | None = None
+    repo_function: MaskedFunctionRecord | None = None
     repo_commit: CommitRecord | None = None
     prompt_is_code: bool | None = None
     suffix: Characters | None = None
@@ -170,9 +170,9 @@ def to_problem(record: Record, source: Source) -> Problem:
         return with_suffix(problem, fields.suffix, record, source)
     try:
         if fields.repo_commit is not None:
-            return with_commit(problem, fields.repo_commit, objects_beside(source))
+            return with_commit(problem, fields.repo_commit, objects_of(source))
         if fields.repo_function is not None:
-            return with_blank(problem, fields.repo_function, named_tree(fields.repo_function.tree, source))
+            return with_masked_function(problem, fields.repo_function, named_tree(fields.repo_function.tree, source))
         return problem if fields.project is None else read_project(problem, fields.project, source)
     except ValueError as error:
         raise source.bad(str(error), record) from None
@@ -261,23 +261,23 @@ _REQUIRED_KEYS = {
 }
 
 
-def with_defaults(keys: JSONObject, defaults: JSONObject, beside: JSONObject | None = None) -> JSONObject:
+def with_defaults(keys: JSONObject, defaults: JSONObject, other_fields: JSONObject | None = None) -> JSONObject:
     """A problem's fields `keys`, completed with those `defaults` that are missing and apply to this problem.
 
-    `beside` holds the problem's other fields. They help to decide which defaults apply, but are not returned.
+    The `other_fields` of the problem help to decide which defaults apply, but are not returned.
     """
     if not defaults:
         return keys
-    every = defaults | (beside or {}) | keys
-    is_python = NAMES.get(str(every.get("language", "py" if "tests" in every else "")).lower()) is Language.PYTHON
-    unfit = {key for key, needed in _REQUIRED_KEYS.items() if every.keys().isdisjoint(needed)}
-    unfit |= set() if is_python else {"framework", "preamble"}
-    if "checker" in every or "interactor" in every:
-        unfit |= {"comparison", "case_sensitive"}
-    is_exact = "comparison" not in defaults and every.get("comparison", Match.NUMERIC) not in _WITH_TOLERANCE
-    if "comparison" in keys or "comparison" in unfit or is_exact:
-        unfit.add("tolerance")
-    return {key: value for key, value in defaults.items() if key not in unfit} | keys
+    merged = defaults | (other_fields or {}) | keys
+    is_python = NAMES.get(str(merged.get("language", "py" if "tests" in merged else "")).lower()) is Language.PYTHON
+    unusable = {key for key, needed in _REQUIRED_KEYS.items() if merged.keys().isdisjoint(needed)}
+    unusable |= set() if is_python else {"framework", "preamble"}
+    if "checker" in merged or "interactor" in merged:
+        unusable |= {"comparison", "case_sensitive"}
+    is_exact = "comparison" not in defaults and merged.get("comparison", Match.NUMERIC) not in _WITH_TOLERANCE
+    if "comparison" in keys or "comparison" in unusable or is_exact:
+        unusable.add("tolerance")
+    return {key: value for key, value in defaults.items() if key not in unusable} | keys
 
 
 def _is_plain_name(name: str) -> bool:
@@ -285,7 +285,6 @@ def _is_plain_name(name: str) -> bool:
 
 
 def _checkers(fields: ProblemRecord, record: Record, source: Source) -> tuple[Checker | None, Checker | None]:
-    """The checker and the interactor."""
     try:
         checker = None if fields.checker is None else read_checker("checker", fields.checker)
         interactor = None if fields.interactor is None else read_checker("interactor", fields.interactor)
@@ -353,7 +352,7 @@ _MAX_CASES_CHARS = 32_000  # characters stored of all cases of a problem togethe
 
 @dataclass(frozen=True, slots=True)
 class StoredProblem:
-    """The part of a problem that a run saves beside its result. The fields are those of `Problem`.
+    """The part of a problem that a run saves with its result. The fields are those of `Problem`.
 
     Attributes:
         cases_left_out: the number of cases that are not stored; they are the last ones.
@@ -421,11 +420,11 @@ def _shortened(text: str | None) -> str | None:
 
 
 def _first_cases(problem: Problem) -> Iterator[JSONObject]:
-    room = _MAX_CASES_CHARS
+    chars_left = _MAX_CASES_CHARS
     for case in problem.cases:
         shown = {"stdin": truncate(case.stdin), "expected_output": truncate(case.expected_output)}
-        room -= sum(map(len, shown.values()))
-        if room < 0:
+        chars_left -= sum(map(len, shown.values()))
+        if chars_left < 0:
             return
         yield shown
 

@@ -65,8 +65,6 @@ class TestCaseRecord(StrictRecord):
 
 
 class MetadataRecord(StrictRecord):
-    """The part of the metadata that is read."""
-
     func_name: Identifier | None = None
 
 

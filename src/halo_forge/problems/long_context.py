@@ -21,7 +21,7 @@ from halo_forge.types import Language, Problem
 from halo_forge.version import __version__
 
 NAME = "long-context"
-LENGTHS = (500, 1000, 2000, 4000, 8000, 16000, 32000)  # tokens of a prompt; each leaves room in a power of two
+LENGTHS = (500, 1000, 2000, 4000, 8000, 16000, 32000)  # tokens of a prompt; with an answer, each fits a power of two
 _MODULES = 8  # of each length; a paired test needs at least six that differ
 _DEPTHS = (0.05, 0.2, 0.35, 0.5)  # where in its module the constant of each problem is
 _CHARACTERS_PER_TOKEN = 3.45
@@ -43,13 +43,9 @@ _TASK = "Write one line of Python that sets {name} to the number that it has in 
 
 
 def load(number: str | None = None) -> ProblemSet:
-    """The problems of up to `number` tokens, or all of them.
-
-    Raises:
-        ProblemFileError: `number` is no whole number, or less than the shortest length.
-    """
-    most = LENGTHS[-1] if number is None else _tokens(number)
-    lengths = [length for length in LENGTHS if length <= most]
+    """The problems of up to `number` tokens, or all of them."""
+    max_tokens = LENGTHS[-1] if number is None else _tokens(number)
+    lengths = [length for length in LENGTHS if length <= max_tokens]
     problems = (problem for length in lengths for module in range(_MODULES) for problem in _problems(length, module))
     name = NAME if number is None else f"{NAME}-{lengths[-1]}"
     return ProblemSet(name, f"halo-forge {__version__}", tuple(problems))
@@ -99,5 +95,5 @@ def _functions(module: str, characters: int) -> Iterator[str]:
 
 
 def _draw(module: str, key: str) -> int:
-    """A random number that never changes, as those of `random` may between Python's versions."""
+    """A pseudo-random number that never changes. Those of `random` may change between Python versions."""
     return int.from_bytes(hashlib.sha256(f"{module}/{key}".encode()).digest()[:8])

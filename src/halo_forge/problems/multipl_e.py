@@ -62,10 +62,10 @@ def _entry_point(name: str, prompt: str) -> str | None:
 
     The last match counts, because comments before the function may use a different spelling.
     """
-    found = re.fullmatch(r"[A-Za-z]+_[0-9]+_(\w+)", name)
-    if found is None:
+    match = re.fullmatch(r"[A-Za-z]+_[0-9]+_(\w+)", name)
+    if match is None:
         return None
-    snake = found[1]
+    snake = match[1]
     first, *others = snake.split("_")
     camel = first + "".join(word[:1].upper() + word[1:] for word in others)
     spellings = (snake, camel, camel[:1].upper() + camel[1:])

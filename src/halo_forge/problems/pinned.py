@@ -18,8 +18,8 @@ class PinnedRepository:
     """A repository on GitHub.
 
     Attributes:
-        name: of its problem set.
-        digest: of the unpacked files, not of the archive, which GitHub may compress differently each time.
+        name: the name of its problem set.
+        digest: the hash of the unpacked files, not of the archive, which GitHub may compress differently each time.
         by_path: what a user without a network can name instead, in a copy of the repository.
     """
 

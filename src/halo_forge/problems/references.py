@@ -1,4 +1,4 @@
-"""A problem's reference solution as a reader sees it beside an agent's work. Nothing here is used for judging."""
+"""Prepares a problem's reference solution for reports, which show it next to an agent's work. Not for judging."""
 
 from __future__ import annotations
 

@@ -123,7 +123,6 @@ BUILT_IN: dict[str, Callable[[], ProblemSet]] = {
 
 
 def names() -> list[str]:
-    """The names of all built-in sets, followed by those of plug-ins."""
     return list(dict.fromkeys([*BUILT_IN, *sorted(metadata.entry_points(group=_PLUGIN_SETS).names)]))
 
 
@@ -142,10 +141,11 @@ def load(name_or_path: str, selection: Selection = ALL) -> ProblemSet:
         return infilling.load(name_or_path, selection)
     if name_or_path in swe_bench.SETS:
         source = Source(name_or_path, ProblemFileError, _columns())
-        found = _build(name, OFFICIAL_REPOSITORY, swe_bench.records(name, source), source, selection, swe_bench.FORMAT)
-        return replace(found, revision=RECORDS_COMMIT)
-    if (of_plugin := _plugin_set(name_or_path)) is not None:
-        return of_plugin.selected(selection)
+        records = swe_bench.records(name, source)
+        problems = _build(name, OFFICIAL_REPOSITORY, records, source, selection, swe_bench.FORMAT)
+        return replace(problems, revision=RECORDS_COMMIT)
+    if (plugin_set := _plugin_set(name_or_path)) is not None:
+        return plugin_set.selected(selection)
     return _load_from_hub(name_or_path, selection) or _read_file(name_or_path, selection)
 
 
@@ -165,22 +165,22 @@ def _load_from_hub(name: str, selection: Selection) -> ProblemSet | None:
     family = [known for known in BENCHMARKS if known.startswith(f"{name.partition(':')[0]}:")]
     if family and name not in BENCHMARKS:
         raise ProblemFileError(f"there is no benchmark {quote(name)}; there are: {', '.join(family)}")
-    found = BENCHMARKS.get(name)
+    hub_set = BENCHMARKS.get(name)
     short = re.split("[@:]", name)[0]
     data_set = DATA_SETS.get(short)
-    if found is None and not os.path.exists(name):
-        found = hub.find(name) if data_set is None else data_set.find(name.removeprefix(short))
-    if found is None:
+    if hub_set is None and not os.path.exists(name):
+        hub_set = hub.find(name) if data_set is None else data_set.find(name.removeprefix(short))
+    if hub_set is None:
         return None
     source = Source(name, ProblemFileError, _columns())
-    records = found.records(source.columns, reads_all=selection.reads_all)
+    records = hub_set.records(source.columns, reads_all=selection.reads_all)
     records = records if data_set is None else data_set.with_questions(records)
-    problems = _build(name.replace("+", "-plus"), found.repository, records, source, selection, found.form)
+    problems = _build(name.replace("+", "-plus"), hub_set.repository, records, source, selection, hub_set.form)
     notes = problems.notes
     if name not in BENCHMARKS:
-        stays = f"{found.repository} stays at the commit {found.revision[:12]} that was fetched first"
+        stays = f"{hub_set.repository} stays at the commit {hub_set.revision[:12]} that was fetched first"
         notes += (f"{stays}; for another one: {short}@COMMIT",)
-    return replace(problems, revision=found.revision, notes=notes)
+    return replace(problems, revision=hub_set.revision, notes=notes)
 
 
 def _columns() -> frozenset[str]:

@@ -19,10 +19,10 @@ from halo_forge.problems.base import Format, read_problem
 from halo_forge.problems.code_prompts import code_in_message
 from halo_forge.problems.datasets import convert
 from halo_forge.problems.datasets.encodings import seems_tests
-from halo_forge.problems.datasets.shapes import SHAPES, USUAL, Shape, first, is_for_a_trainer, shape_of
+from halo_forge.problems.datasets.shapes import SHAPES, USUAL, Shape, first_value, is_for_a_trainer, shape_of
 from halo_forge.problems.datasets.unpack import is_source, plain
 from halo_forge.problems.fields import is_prose
-from halo_forge.problems.findings import Findings, is_like_tests
+from halo_forge.problems.findings import FindingCollector, is_like_tests
 from halo_forge.problems.gaps import prefix_as_prompt
 from halo_forge.types import JSONObject, Limits, Problem, TestStyle
 from halo_forge.types.languages import NAMES, Language
@@ -46,9 +46,9 @@ def _shape(row: JSONObject) -> Shape | None:
     if _has_own_tests(row):
         return None
     shape = shape_of(row)
-    has_own_prompt = isinstance(row.get("prompt"), str)
-    is_of_a_set = any(key in row for key in _ALWAYS_TESTS) or (not has_own_prompt and first(row, USUAL.statement))
-    return shape if shape is not USUAL or is_of_a_set or convert.tests_of(row, shape) else None
+    has_only_statement = not isinstance(row.get("prompt"), str) and first_value(row, USUAL.statement)
+    is_published = any(key in row for key in _ALWAYS_TESTS) or has_only_statement
+    return shape if shape is not USUAL or is_published or convert.tests_of(row, shape) else None
 
 
 def _data_set_format(shape: Shape) -> Format:
@@ -70,9 +70,9 @@ def _data_set_format(shape: Shape) -> Format:
     )
 
 
-_OF_SHAPES = {id(shape): _data_set_format(shape) for shape in (*SHAPES.values(), USUAL)}
+_FORMAT_BY_SHAPE = {id(shape): _data_set_format(shape) for shape in (*SHAPES.values(), USUAL)}
 
-FORMAT = replace(jsonl.FORMAT, of_record=lambda row: _OF_SHAPES.get(id(_shape(row)), jsonl.FORMAT))
+FORMAT = replace(jsonl.FORMAT, of_record=lambda row: _FORMAT_BY_SHAPE.get(id(_shape(row)), jsonl.FORMAT))
 """The format that reads each record as halo-forge's own or as a data set's, whichever fits it."""
 
 COLUMNS = frozenset({*jsonl.ID_KEYS, *jsonl.OTHER_NAMES, *USUAL.statement, *_ALWAYS_TESTS, "input", "inputs", "prefix"})
@@ -132,10 +132,10 @@ def read_row(row: Mapping[str, Any], defaults: Mapping[str, Any] | None = None, 
         problem = read_problem(Record(number, data, "problem"), form, _SOURCE)
         return _with_limits(problem, form.limits, settings)
     if (shape := _shape(data)) is not None:
-        missing = {} if isinstance(first(data, shape.statement), str) else {shape.statement[0]: "-"}
+        missing = {} if isinstance(first_value(data, shape.statement), str) else {shape.statement[0]: "-"}
         record = Record(number, {shape.id[0]: "-", **missing} | data, "problem")
         to_problem = partial(convert.to_problem, shape=shape, defaults=settings)
-        return read_problem(record, replace(_OF_SHAPES[id(shape)], to_problem=to_problem), _SOURCE)
+        return read_problem(record, replace(_FORMAT_BY_SHAPE[id(shape)], to_problem=to_problem), _SOURCE)
     if not isinstance(data.get("prompt"), str):
         data["prompt"] = "-"
     record = Record(number, {"id": "-"} | jsonl.with_defaults(data, settings), "problem")
@@ -146,7 +146,7 @@ def read_row(row: Mapping[str, Any], defaults: Mapping[str, Any] | None = None, 
 
 
 def _with_original_prompt(row: JSONObject, form: Format, defaults: JSONObject) -> JSONObject:
-    """The row with the prompt that its data set had, as far as that shows in the prompt that a trainer passes.
+    """The row with its data set's original code prompt, if that can be recovered from the prompt of a trainer.
 
     People put a code prompt into an instruction or a chat message. The tests still need its imports and helpers.
     """
@@ -160,9 +160,9 @@ def _with_original_prompt(row: JSONObject, form: Format, defaults: JSONObject) -
         return row if isinstance(prompt, str) and not is_prose(request) else row | {"prompt": '""""""\n'}
     if isinstance(prompt, str) and not _CHAT_MARKER.match(prompt) and (form is FORMAT or not is_prose(request)):
         return row
-    given = defaults | row
-    language = NAMES.get(str(given.get("language") or Language.PYTHON).lower())
-    code = None if language is None else code_in_message(request, language, given.get("entry_point"))
+    fields = defaults | row
+    language = NAMES.get(str(fields.get("language") or Language.PYTHON).lower())
+    code = None if language is None else code_in_message(request, language, fields.get("entry_point"))
     return row if code is None else row | {"prompt": code}
 
 
@@ -177,17 +177,17 @@ def _last_request(messages: list[Any]) -> str | None:
     return None
 
 
-def _with_limits(problem: Problem, of_benchmark: Limits, settings: JSONObject) -> Problem:
+def _with_limits(problem: Problem, benchmark: Limits, settings: JSONObject) -> Problem:
     """The problem with its missing limits taken from `settings` or its benchmark, as they would be in a run."""
     usual = Limits()
-    cpu_s = settings.get("time_limit", None if of_benchmark.cpu_s == usual.cpu_s else of_benchmark.cpu_s)
-    memory = settings.get("memory_limit", None if of_benchmark.memory_mb == usual.memory_mb else of_benchmark.memory_mb)
+    cpu_s = settings.get("time_limit", None if benchmark.cpu_s == usual.cpu_s else benchmark.cpu_s)
+    memory = settings.get("memory_limit", None if benchmark.memory_mb == usual.memory_mb else benchmark.memory_mb)
     own = problem.limits
     return replace(problem, limits=replace(own, cpu_s=own.cpu_s or cpu_s, memory_mb=own.memory_mb or memory))
 
 
 def _refuse_unread_tests(record: Record) -> None:
-    findings = Findings(jsonl.FORMAT)
+    findings = FindingCollector(jsonl.FORMAT)
     for key in sorted(record.data.keys() - jsonl.FORMAT.keys):
         meant = findings.similar(key)
         if meant in jsonl.FORMAT.tests or (is_like_tests(key) and not isinstance(record.data[key], bool)):
@@ -197,13 +197,13 @@ def _refuse_unread_tests(record: Record) -> None:
 
 def row_of(ground_truth: Any, extra_info: Mapping[str, Any] | None = None) -> JSONObject:
     """Build a row from the ground truth and the optional extra information that a trainer passes."""
-    truth, more = plain(ground_truth), plain(extra_info or {})
-    if is_source(truth) and not more.keys().isdisjoint({"entry_point", "framework"}):
-        more["tests"] = truth  # in any language, and so perhaps without an assert
-    if (not seems_tests(truth) or more.get("tests") is truth) and _has_own_tests(more):
-        given = more | truth if isinstance(truth, dict) else more
-        return {key: value for key, value in given.items() if key in JUDGING_KEYS}
-    return {"ground_truth": truth, "extra_info": more}
+    truth, extra = plain(ground_truth), plain(extra_info or {})
+    if is_source(truth) and not extra.keys().isdisjoint({"entry_point", "framework"}):
+        extra["tests"] = truth  # in any language, and so perhaps without an assert
+    if (not seems_tests(truth) or extra.get("tests") is truth) and _has_own_tests(extra):
+        fields = extra | truth if isinstance(truth, dict) else extra
+        return {key: value for key, value in fields.items() if key in JUDGING_KEYS}
+    return {"ground_truth": truth, "extra_info": extra}
 
 
 def has_tests(row: Mapping[str, Any]) -> bool:

@@ -64,12 +64,12 @@ ALL = Selection()
 
 def _days(option: str, typed: str) -> tuple[date, date]:
     """The first and the last day of ``2025-01`` or ``2025-01-31``."""
-    if found := _MONTH_OR_DAY.fullmatch(typed.strip()):
-        year = int(found["year"])
-        month = int(found["month"])
+    if match := _MONTH_OR_DAY.fullmatch(typed.strip()):
+        year = int(match["year"])
+        month = int(match["month"])
         with suppress(ValueError):  # there is no such month or day
-            if found["day"] is not None:
-                day = date(year, month, int(found["day"]))
+            if match["day"] is not None:
+                day = date(year, month, int(match["day"]))
                 return day, day
             _, days_in_month = calendar.monthrange(year, month)
             return date(year, month, 1), date(year, month, days_in_month)
@@ -108,12 +108,12 @@ class Selector:
         self._dates.add(day)  # for the message if no record is chosen
         return (since or date.min) <= day <= (until or date.max)
 
-    def is_complete(self, found: Set[str]) -> bool:
-        """Whether no further record is wanted, given the ids that were `found` so far."""
+    def is_complete(self, seen: Set[str]) -> bool:
+        """Whether no further record is wanted, given the ids that were `seen` so far."""
         if self._selection.shuffle is not None:
             return False  # any later record may have a lower rank
         needed = self._selection.needed
-        has_needed = needed is not None and found >= needed
+        has_needed = needed is not None and seen >= needed
         return has_needed or len(self._best) == self._selection.limit
 
     def ordered(self, admitted: Iterable[int]) -> list[int]:

@@ -10,17 +10,17 @@ from collections.abc import Iterable
 from importlib import resources
 
 
-def build_suite(helper: str, setup: Iterable[str], asserts: Iterable[str], *further: str) -> str:
+def build_suite(helper: str, setup: Iterable[str], asserts: Iterable[str], *extra_helpers: str) -> str:
     """A suite of bare asserts that can use the definitions of ``helpers/NAME.py``.
 
     Args:
         helper: the name of the module. Its source is copied into the suite, which then runs without halo-forge.
         setup: statements before the asserts; they can use a definition of the module as ``_helper["name"]``.
         asserts: one statement per test.
-        further: more helper modules, which can use the definitions of the first one.
+        extra_helpers: more helper modules, which can use the definitions of the first one.
     """
     folder = resources.files("halo_forge.problems") / "helpers"
-    sources = ((folder / f"{name}.py").read_text(encoding="utf-8") for name in (helper, *further))
+    sources = ((folder / f"{name}.py").read_text(encoding="utf-8") for name in (helper, *extra_helpers))
     head = ('_helper = {"__name__": "helper"}', *(f"exec({triple_quoted(source)}, _helper)" for source in sources))
     return "\n".join([*head, *setup, *asserts]) + "\n"
 

@@ -1,4 +1,4 @@
-"""Writes and reads a problem as a run sends it to a judge server's ``/verdicts``. No file of this machine is read.
+"""Converts a problem to and from the JSON that a run sends to a judge server's ``/verdicts``. It reads no file.
 
 Released servers and clients know this form, so it does not follow `Problem`: an instance of SWE-bench travels as a key
 of an otherwise empty project.

@@ -18,10 +18,10 @@ ADD = "a, b = map(int, input().split())\n"
 SOLUTION = "class Solution:\n    def f(self, *given):\n        "
 WORKS = "import time\n{}end = time.process_time() + 0.6\n{}while time.process_time() < end: pass\n"
 
-Tests = Sequence[tuple[Any, Any]]
+RowTests = Sequence[tuple[Any, Any]]
 
 
-def problem(folder: Path, tests: Tests, function: str | None = None) -> Problem:
+def problem(folder: Path, tests: RowTests, function: str | None = None) -> Problem:
     """A problem as the data set has it. What a function gets and returns is JSON, one argument a line."""
     written = [
         {"input": "\n".join(map(json.dumps, given)), "output": json.dumps(wanted), "testtype": "functional"}

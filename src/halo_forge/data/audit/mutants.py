@@ -9,8 +9,9 @@ import ast
 import random
 from collections.abc import Iterator
 from dataclasses import dataclass
+from itertools import chain
 
-_OTHER: dict[type, type] = {
+_OTHER_OPERATOR: dict[type, type] = {
     ast.Add: ast.Sub,
     ast.Sub: ast.Add,
     ast.Mult: ast.Add,
@@ -38,7 +39,7 @@ _OTHER: dict[type, type] = {
 }
 _OTHER_FUNCTION = {"min": "max", "max": "min", "any": "all", "all": "any"}
 _LARGEST_CHANGED = 100  # larger numbers are mostly sizes and infinities, where adding 1 changes nothing
-_NEVER_RUN = ("annotation", "returns", "decorator_list")
+_NEVER_RUN = ("annotation", "returns", "decorator_list")  # fields of a node that are not mutated
 _MAX_SHOWN_CHARS = 60
 
 
@@ -48,8 +49,8 @@ class Mutant:
     change: str  # for example ``line 3: a < b -> a <= b``
 
 
-def mutants(tree: ast.Module, most: int, *, first_line: int = 1, runs_as_main: bool = True) -> list[Mutant]:
-    """Up to `most` mutants of a program. The same program always gives the same mutants.
+def mutants(tree: ast.Module, limit: int, *, first_line: int = 1, runs_as_main: bool = True) -> list[Mutant]:
+    """Up to `limit` mutants of a program. The same program always gives the same mutants.
 
     Args:
         first_line: earlier lines stay as they are.
@@ -61,14 +62,14 @@ def mutants(tree: ast.Module, most: int, *, first_line: int = 1, runs_as_main: b
         if getattr(node, "lineno", 0) >= first_line
         for change in _changes(node)
     ]
-    found = []
-    for index in sorted(random.Random(0).sample(range(len(changes)), min(most, len(changes)))):
+    result = []
+    for index in sorted(random.Random(0).sample(range(len(changes)), min(limit, len(changes)))):
         node, name, value = changes[index]
         before, original = _shown(node), getattr(node, name)
         setattr(node, name, value)
-        found.append(Mutant(ast.unparse(tree), f"line {getattr(node, 'lineno', 0)}: {before} -> {_shown(node)}"))
+        result.append(Mutant(ast.unparse(tree), f"line {getattr(node, 'lineno', 0)}: {before} -> {_shown(node)}"))
         setattr(node, name, original)
-    return found
+    return result
 
 
 def _nodes(node: ast.AST, *, runs_as_main: bool) -> Iterator[ast.AST]:
@@ -77,8 +78,8 @@ def _nodes(node: ast.AST, *, runs_as_main: bool) -> Iterator[ast.AST]:
     else:
         yield node
         values = (value for name, value in ast.iter_fields(node) if name not in _NEVER_RUN)
-        listed = (one for value in values for one in (value if isinstance(value, list) else [value]))
-        children = [one for one in listed if isinstance(one, ast.AST) and not isinstance(one, ast.Assert)]
+        listed = chain.from_iterable(value if isinstance(value, list) else [value] for value in values)
+        children = [child for child in listed if isinstance(child, ast.AST) and not isinstance(child, ast.Assert)]
     for child in children:
         yield from _nodes(child, runs_as_main=runs_as_main)
 
@@ -86,11 +87,11 @@ def _nodes(node: ast.AST, *, runs_as_main: bool) -> Iterator[ast.AST]:
 def _changes(node: ast.AST) -> Iterator[tuple[str, object]]:
     """Yield the possible mutations of a node, each as the name of a field and its new value."""
     match node:
-        case ast.BinOp(op=op) | ast.AugAssign(op=op) | ast.BoolOp(op=op) if type(op) in _OTHER:
-            yield "op", _OTHER[type(op)]()
+        case ast.BinOp(op=op) | ast.AugAssign(op=op) | ast.BoolOp(op=op) if type(op) in _OTHER_OPERATOR:
+            yield "op", _OTHER_OPERATOR[type(op)]()
         case ast.Compare(ops=ops):
-            for at, comparison in enumerate(ops):
-                yield "ops", [*ops[:at], _OTHER[type(comparison)](), *ops[at + 1 :]]
+            for index, comparison in enumerate(ops):
+                yield "ops", [*ops[:index], _OTHER_OPERATOR[type(comparison)](), *ops[index + 1 :]]
         case ast.UnaryOp(op=ast.Not(), operand=operand):
             yield "operand", ast.UnaryOp(ast.Not(), operand)
         case ast.Constant(value=bool(value)):

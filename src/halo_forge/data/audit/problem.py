@@ -21,7 +21,7 @@ from halo_forge.verifiers.base import Verifier
 from halo_forge.verifiers.verdict import judge
 
 MUTANTS = 20  # of one reference, at most
-_FEWEST_MUTANTS = 5  # with fewer, the share that the tests catch means little
+_MIN_MUTANTS = 5  # with fewer, the share that the tests catch means little
 # A mutant's time limit is this multiple of the reference's time, since many mutants loop for ever.
 _MUTANT_TIME_FACTOR = 10
 
@@ -81,75 +81,74 @@ class Auditor:
         self._with_mutants = with_mutants
 
     def audit(self, problem: Problem) -> ProblemAudit:
-        """Run all checks on one problem, and return the findings."""
-        found = ProblemAudit(id=problem.id)
+        audit = ProblemAudit(id=problem.id)
         if problem.fault is not None:
-            found.findings[AuditFinding.NOT_JUDGED] = problem.fault
-            return found
-        reference = self._reference(problem, found)
+            audit.findings[AuditFinding.NOT_JUDGED] = problem.fault
+            return audit
+        reference = self._check_reference(problem, audit)
         if problem.test_style is TestStyle.COMPILE:
-            found.findings[AuditFinding.NO_TESTS] = "every answer that compiles passes"
-            return found
+            audit.findings[AuditFinding.NO_TESTS] = "every answer that compiles passes"
+            return audit
         if problem.suffix is not None:
-            self._empty_gap(problem, found)
-            return found
+            self._check_empty_gap(problem, audit)
+            return audit
         if problem.is_tree:
-            self._untouched(problem, found)
+            self._check_untouched(problem, audit)
             if reasons := list(why_unfair(problem)):
-                found.findings[AuditFinding.UNFAIR_TASK] = "\n".join(reasons)
-            return found
-        if (sign := why_checker(problem, reference)) is not None:
-            found.findings[AuditFinding.NEEDS_CHECKER] = sign
-        self._published(problem, found)
+                audit.findings[AuditFinding.UNFAIR_TASK] = "\n".join(reasons)
+            return audit
+        if (reason := why_checker(problem, reference)) is not None:
+            audit.findings[AuditFinding.NEEDS_CHECKER] = reason
+        self._check_submissions(problem, audit)
         problem, tree = replace(problem, stop_at_first_failure=True), _python_reference(problem)
         with suppress(RecursionError):  # a reference that is nested too deeply to be rewritten
-            self._trivial(problem, tree, found)
+            self._check_trivial(problem, tree, audit)
             if self._with_mutants and tree is not None and reference is not None and reference.passed:
-                self._mutants(problem, tree, reference, found)
-        return found
+                self._check_mutants(problem, tree, reference, audit)
+        return audit
 
-    def _reference(self, problem: Problem, found: ProblemAudit) -> Verdict | None:
+    def _check_reference(self, problem: Problem, audit: ProblemAudit) -> Verdict | None:
         """Judge the reference solution twice and record any finding. Returns the worse of the two verdicts."""
         if problem.solution is None:
             return None
         sample = Sample(problem.id, 0, problem.solution, problem.solution_form)
         first, second = (judge(self._verifier, problem, sample) for _ in range(2))
-        found.reference = [first.outcome, second.outcome]
+        audit.reference = [first.outcome, second.outcome]
         worse = second if first.passed or second.outcome is Outcome.JUDGE_ERROR else first
         if worse.outcome is Outcome.JUDGE_ERROR:
-            found.findings[AuditFinding.NOT_JUDGED] = worse.detail
+            audit.findings[AuditFinding.NOT_JUDGED] = worse.detail
         elif not worse.passed:
             is_alike = (first.outcome, first.tests_passed) == (second.outcome, second.tests_passed)
-            found.findings[AuditFinding.REFERENCE_FAILS if is_alike else AuditFinding.FLAKY] = worse.detail
+            audit.findings[AuditFinding.REFERENCE_FAILS if is_alike else AuditFinding.FLAKY] = worse.detail
         return worse
 
-    def _empty_gap(self, problem: Problem, found: ProblemAudit) -> None:
+    def _check_empty_gap(self, problem: Problem, audit: ProblemAudit) -> None:
         """A gap has no other trivial answer. It gets no mutants, which would mostly change the given code."""
         if judge(self._verifier, problem, Sample(problem.id, 0, "", SampleForm.COMPLETION)).passed:
-            found.findings[AuditFinding.EMPTY_PASSES] = "the program passes with an empty gap"
+            audit.findings[AuditFinding.EMPTY_PASSES] = "the program passes with an empty gap"
 
-    def _untouched(self, problem: Problem, found: ProblemAudit) -> None:
+    def _check_untouched(self, problem: Problem, audit: ProblemAudit) -> None:
         """Judge the project's unchanged files. Without a reference solution, only this can reveal a broken project."""
         kind = kind_of(problem)
         verdict = judge(self._verifier, problem, Sample(problem.id, 0, kind.idle_answer(problem)))
         if verdict.passed:
-            found.findings[AuditFinding.EMPTY_PASSES] = "the project passes as it is"
+            audit.findings[AuditFinding.EMPTY_PASSES] = "the project passes as it is"
         elif verdict.outcome is Outcome.JUDGE_ERROR:
-            found.findings.setdefault(AuditFinding.NOT_JUDGED, verdict.detail)
+            audit.findings.setdefault(AuditFinding.NOT_JUDGED, verdict.detail)
         elif problem.solution is None and (why := kind.why_broken(problem, verdict)) is not None:
-            found.findings[AuditFinding.NOT_JUDGED] = f"{why}\n{verdict.detail}"
+            audit.findings[AuditFinding.NOT_JUDGED] = f"{why}\n{verdict.detail}"
 
-    def _published(self, problem: Problem, found: ProblemAudit) -> None:
+    def _check_submissions(self, problem: Problem, audit: ProblemAudit) -> None:
         for submission in problem.submissions:
             judged = self._submissions.judge(problem, submission)
             if judged.verdict is None:
-                found.submissions_skipped.append(judged.skipped)
+                audit.submissions_skipped.append(judged.skipped)
             elif judged.agrees:
-                found.submissions_agree += 1
+                audit.submissions_agree += 1
             elif judged.verdict.outcome is Outcome.JUDGE_ERROR:
-                found.findings.setdefault(AuditFinding.NOT_JUDGED, f"{submission.name}: {judged.verdict.detail}")
+                audit.findings.setdefault(AuditFinding.NOT_JUDGED, f"{submission.name}: {judged.verdict.detail}")
             else:
-                found.submissions_differ.append(
+                audit.submissions_differ.append(
                     SubmissionMismatch(
                         name=submission.name,
                         difference=judged.difference,
@@ -158,11 +157,11 @@ class Auditor:
                     )
                 )
                 if judged.verdict.passed:
-                    found.findings.setdefault(AuditFinding.WRONG_SUBMISSION_PASSES, submission.name)
+                    audit.findings.setdefault(AuditFinding.WRONG_SUBMISSION_PASSES, submission.name)
                 elif Outcome.ACCEPTED in submission.expected:
-                    found.findings.setdefault(AuditFinding.RIGHT_SUBMISSION_FAILS, submission.name)
+                    audit.findings.setdefault(AuditFinding.RIGHT_SUBMISSION_FAILS, submission.name)
 
-    def _trivial(self, problem: Problem, reference: ast.Module | None, found: ProblemAudit) -> None:
+    def _check_trivial(self, problem: Problem, reference: ast.Module | None, audit: ProblemAudit) -> None:
         empty, constants = ["pass"], {}
         if problem.cases and problem.tests is None and problem.custom is None:
             if (output := trivial.constant_output(problem)) is not None:
@@ -177,12 +176,12 @@ class Auditor:
         else:
             nothing = Sample(problem.id, 0, "\n", SampleForm.COMPLETION)
             if problem.prompt_is_code and judge(self._verifier, problem, nothing).passed:
-                found.findings[AuditFinding.EMPTY_PASSES] = "the prompt passes as it is"
+                audit.findings[AuditFinding.EMPTY_PASSES] = "the prompt passes as it is"
             return
         if any(passes(problem, program) for program in empty):
-            found.findings[AuditFinding.EMPTY_PASSES] = "an answer that does nothing passes"
+            audit.findings[AuditFinding.EMPTY_PASSES] = "an answer that does nothing passes"
         elif what := next((what for program, what in constants.items() if passes(problem, program)), None):
-            found.findings[AuditFinding.CONSTANT_PASSES] = what
+            audit.findings[AuditFinding.CONSTANT_PASSES] = what
 
     def _program_passes(self, problem: Problem, source: str) -> bool:
         """Whether a Python program passes the cases of a problem in any language."""
@@ -196,23 +195,22 @@ class Auditor:
         fence = "`" * (10 if "```" in source else 3)
         return judge(self._verifier, problem, Sample(problem.id, 0, f"{fence}python\n{source}\n{fence}"))
 
-    def _mutants(self, problem: Problem, tree: ast.Module, reference: Verdict, found: ProblemAudit) -> None:
+    def _check_mutants(self, problem: Problem, tree: ast.Module, reference: Verdict, audit: ProblemAudit) -> None:
         limit_s = problem.limits.apply(self._limits).cpu_s
         if reference.cpu_s is not None:
             limit_s = min(limit_s, max(1.0, _MUTANT_TIME_FACTOR * reference.cpu_s))
         problem = replace(problem, limits=replace(problem.limits, cpu_s=limit_s))
         if not self._answer_passes(problem, ast.unparse(tree)):
             return  # every mutant would seem to be caught
-        given_lines = problem.prompt.count("\n") if problem.solution_form is SampleForm.COMPLETION else 0
-        changed = mutants(tree, MUTANTS, first_line=given_lines + 1, runs_as_main=problem.tests is None)
+        prompt_lines = problem.prompt.count("\n") if problem.solution_form is SampleForm.COMPLETION else 0
+        changed = mutants(tree, MUTANTS, first_line=prompt_lines + 1, runs_as_main=problem.tests is None)
         verdicts = [self._verdict(problem, mutant.source) for mutant in changed]
         missed = [mutant.change for mutant, verdict in zip(changed, verdicts, strict=True) if verdict.passed]
         caught = sum(verdict.score == 0 for verdict in verdicts)
-        found.mutants_caught, found.mutants_missed = caught, missed
-        if caught + len(missed) >= _FEWEST_MUTANTS and caught < len(missed):
-            found.findings[AuditFinding.MUTANTS_PASS] = (
-                f"{len(missed)} of {caught + len(missed)} pass, such as {missed[0]}"
-            )
+        audit.mutants_caught, audit.mutants_missed = caught, missed
+        judged = caught + len(missed)
+        if judged >= _MIN_MUTANTS and caught < len(missed):
+            audit.findings[AuditFinding.MUTANTS_PASS] = f"{len(missed)} of {judged} pass, such as {missed[0]}"
 
 
 def _python_reference(problem: Problem) -> ast.Module | None:

@@ -88,7 +88,8 @@ def audit_set(
         on_progress(len(done), flawed)
         pool = ThreadPoolExecutor(judging.workers)
         stack.callback(pool.shutdown, cancel_futures=True)
-        for future in as_completed([pool.submit(auditor.audit, one) for one in problems if one.id not in done]):
+        waiting = [problem for problem in problems if problem.id not in done]
+        for future in as_completed([pool.submit(auditor.audit, problem) for problem in waiting]):
             audit = future.result()
             if cancel.is_set():
                 raise Cancelled("stopped")
@@ -112,7 +113,7 @@ def worth_keeping(audits: Sequence[ProblemAudit]) -> list[str]:
 
 
 def _key(problem: Problem, settings: str) -> str:
-    submissions = [(one.name, one.language, one.source, one.expected) for one in problem.submissions]
+    submissions = [(item.name, item.language, item.source, item.expected) for item in problem.submissions]
     decisive = json.dumps([settings, problem.hash, problem.solution, problem.solution_form, submissions])
     return hashlib.sha256(decisive.encode()).hexdigest()[:16]
 

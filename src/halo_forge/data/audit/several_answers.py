@@ -11,7 +11,7 @@ import re
 from halo_forge.types import Outcome, Problem, TestStyle, Verdict
 
 _GIVE = r"(?:print|output|return|find|give|choose|display|report|submit|restore)"
-_ANY_ANSWER = re.compile(
+_ANY_ANSWER = re.compile(  # "print any of them", "any order is accepted", "if there are multiple answers, … any"
     rf"\b{_GIVE} (?:any|either)(?: one)?(?: of (?:them|these|those|the\b)|[.,)]| such\b"
     r"| (?:valid|possible|correct|optimal|solution|answer)\b)"
     r"|\bany(?: \w+){0,4} (?:will|would|is|are|can|may)(?: also)?(?: be)? (?:accepted|acceptable|considered correct)"
@@ -21,7 +21,7 @@ _ANY_ANSWER = re.compile(
 )
 _TOLERANCE = re.compile(r"(?:absolute|relative)(?: \w+){0,2} (?:error|difference|precision)", re.IGNORECASE)
 _DECIMAL = re.compile(r"\d\.\d")
-_MARKUP = re.compile(r"[*_`$]|</?\w+>|\\\w+\{|[{}]")
+_MARKUP = re.compile(r"[*_`$]|</?\w+>|\\\w+\{|[{}]")  # of Markdown, HTML and LaTeX
 # What tests use to accept several answers.
 _LENIENT = re.compile(
     r"\b(?:sorted|set|frozenset|Counter|assertCountEqual|assertIn|all|any)\(|\)\s+in\s+[\[({]|\.sort\("

@@ -1,4 +1,4 @@
-"""Chooses the kind of set, and runs all steps that make one from functions. The steps are in the other modules."""
+"""Runs ``data from-repo``: chooses between tasks from commits (`commits`) and from functions, and makes the latter."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from halo_forge.data.from_repo.screening import LeftOut, Reason, Screening
 from halo_forge.data.from_repo.spec import FromRepoSpec, RepositorySet
 from halo_forge.data.from_repo.survey import Survey, survey
 from halo_forge.errors import Cancelled, StoreError, UserError, quote_path
-from halo_forge.problems.projects.masked_functions import BlankRecord, with_blank
+from halo_forge.problems.projects.masked_functions import MaskedFunctionRecord, with_masked_function
 from halo_forge.tasks.function.jobs import Checkout, is_test
 from halo_forge.tasks.function.origins import remember
 from halo_forge.tasks.function.verifier import parts_of
@@ -52,22 +52,22 @@ def make_set(spec: FromRepoSpec, listener: Listener, cancel: threading.Event) ->
         wants_commits = _wants_commits(request)
         if (refusal := request.history.refusal) is not None and not wants_commits:
             listener(Note(f"note: all files are used as they are, because {refusal}"))
-        of_functions = None if wants_commits else _make_from_functions(request, listener, cancel)
-        folder, untried = of_functions or make_from_commits(request, listener, cancel)
+        from_functions = None if wants_commits else _make_from_functions(request, listener, cancel)
+        folder, untried = from_functions or make_from_commits(request, listener, cancel)
     except Cancelled:
         listener(Note("stopped; run the same command to resume"))
         raise
     finally:
         listener(Done())
-    if of_functions and folder.problems and folder.path.resolve().is_relative_to(Path(spec.repository).resolve()):
+    if from_functions and folder.problems and folder.path.resolve().is_relative_to(Path(spec.repository).resolve()):
         advice = "move it out of the repository"
         listener(Note(f"note: {folder.path} has a copy of the tests, which pytest may collect; {advice}"))
     left_out = {}
     for reason in Reason:
-        if ids := tuple(one.id for one in folder.left_out.values() if one.reason == reason):
+        if ids := tuple(item.id for item in folder.left_out.values() if item.reason == reason):
             left_out[reason.value] = ids
     in_process = tuple(name for name, is_marked in folder.problems.items() if is_marked)
-    return RepositorySet(folder.path, tuple(folder.problems), in_process, left_out, untried, of_functions is None)
+    return RepositorySet(folder.path, tuple(folder.problems), in_process, left_out, untried, from_functions is None)
 
 
 def _wants_commits(request: SetRequest) -> bool:
@@ -105,10 +105,10 @@ def _make_from_functions(
         listener(Counted("tests", done, total))
 
     spec, root, output, history = request.spec, request.root, request.output, request.history
-    since, typed = spec.selection().since, request.typed
+    since, name = spec.selection().since, request.typed
     folder = SetFolder(Path(spec.output))
     if since is not None and history.why_no_dates is not None:
-        raise UserError(f"--since needs the history of {typed}, but {history.why_no_dates}")
+        raise UserError(f"--since needs the history of {name}, but {history.why_no_dates}")
     environment = request.required_python()
     if request.other_python is not None:
         note(str(request.python_note()))
@@ -126,33 +126,34 @@ def _make_from_functions(
             note("no Python function has a docstring, so the tasks are made from commits")
             return None
         if not documented:
-            raise UserError(f"{typed} has no Python function with a docstring and a body, outside of its tests")
+            raise UserError(f"{name} has no Python function with a docstring and a body, outside of its tests")
         manifest = None if spec.fresh else folder.earlier({"--commits": None, **inputs})
         earlier = None if manifest is None else manifest.survey
         for line in (*filter(None, [opened.sandbox.notice]), *_notes(snapshot)):
             note(line)
-        found = earlier or survey(checkout, functions, tests, count_tests)
-        for line in found.notes:
+        surveyed = earlier or survey(checkout, functions, tests, count_tests)
+        for line in surveyed.notes:
             note(line)
-        with folder.opened(Manifest(inputs=inputs, survey=found), tree, is_new=earlier is None):
+        with folder.opened(Manifest(inputs=inputs, survey=surveyed), tree, is_new=earlier is None):
             if earlier is not None:
                 note(f"resuming the set in {spec.output}; --fresh makes it again")
             try:
                 remember(tree, Path(os.path.abspath(environment)), (root, output))
             except (OSError, StoreError):
                 note("the cache can't be written, so runs of this set need --python again")
-            shown = {path: module for path, module in modules.items() if path not in found.of_tests}
+            sources = {path: module for path, module in modules.items() if path not in surveyed.of_tests}
             python_version = ".".join(python.version.split(".")[:2])  # such as 3.12
-            maker = _ProblemMaker(checkout, shown, documented, found, history, since, python_version, spec.fill_in)
+            maker = _ProblemMaker(checkout, sources, documented, surveyed, history, since, python_version, spec.fill_in)
             decided = folder.problems.keys() | folder.left_out.keys()
-            waiting = [one for one in functions if one.id not in decided and one.module.path in shown]
-            return folder, _fill(folder, maker, waiting, spec, listener)
+            waiting = [item for item in functions if item.id not in decided and item.module.path in sources]
+            return folder, _add_problems(folder, maker, waiting, spec, listener)
 
 
 def _documented(functions: Sequence[Function], modules: Mapping[str, Module]) -> frozenset[str]:
     """The ids of the functions that have a docstring, or that inherit one."""
     by_name = {module.name: module for module in modules.values()}
-    return frozenset(one.id for one in functions if one.definition.summary or documented_base(one, by_name))
+    documented = (item for item in functions if item.definition.summary or documented_base(item, by_name))
+    return frozenset(function.id for function in documented)
 
 
 def _notes(snapshot: Snapshot) -> Iterable[str]:
@@ -177,7 +178,7 @@ class _ProblemMaker:
     python: str
     fill_in: int | None
 
-    def unfit(self, function: Function) -> LeftOut | None:
+    def why_unusable(self, function: Function) -> LeftOut | None:
         """Why a function cannot become a problem, if that is clear without running it; otherwise ``None``."""
         if function.id not in self.documented:
             return LeftOut(id=function.id, reason=Reason.UNDOCUMENTED)
@@ -192,7 +193,7 @@ class _ProblemMaker:
     def make(self, function: Function, screening: Screening) -> JSONObject | LeftOut:
         """The record of the function's problem, or why it has none."""
         path, definition = function.module.path, function.definition
-        blank = BlankRecord(
+        record = MaskedFunctionRecord(
             tree=TREE,
             path=path,
             name=definition.name,
@@ -201,12 +202,12 @@ class _ProblemMaker:
             roots=list(self.checkout.roots),
             tests=self.survey.tests[function.id],
         )
-        problem = with_blank(Problem(function.id, "", Language.PYTHON), blank, self.checkout.tree)
+        problem = with_masked_function(Problem(function.id, "", Language.PYTHON), record, self.checkout.tree)
         screened = screening.screen(problem, "\n".join(function.body))
         if isinstance(screened, LeftOut):
             return screened
         day = self._written(function)
-        stored = blank.model_copy(update={"fill_in": self.fill_in}).model_dump(exclude_none=True)
+        stored = record.model_copy(update={"fill_in": self.fill_in}).model_dump(exclude_none=True)
         return {
             "id": function.id,
             "category": function.module.name,
@@ -222,13 +223,13 @@ class _ProblemMaker:
         return self.history.written(function.module.path, function.definition.docstring + 1, function.body)
 
 
-def _fill(
+def _add_problems(
     folder: SetFolder, maker: _ProblemMaker, functions: Sequence[Function], spec: FromRepoSpec, listener: Listener
 ) -> int:
     """Keep or reject each function in order, until the limit is reached. Returns how many were not tried."""
     waiting = deque[Function]()
     for function in functions:
-        if (left_out := maker.unfit(function)) is None:
+        if (left_out := maker.why_unusable(function)) is None:
             waiting.append(function)
         else:
             folder.add(left_out)
@@ -238,7 +239,7 @@ def _fill(
     pool = ThreadPoolExecutor(workers, "screening")
     try:
         while True:  # results are stored in order, so that the set does not depend on the number of workers
-            while waiting and len(running) < min(4 * workers, limit - len(folder.problems)):
+            while waiting and len(running) < min(4 * workers, limit - len(folder.problems)):  # a queue for each worker
                 running.append(pool.submit(maker.make, waiting.popleft(), screening))
             if not running:
                 return len(waiting)

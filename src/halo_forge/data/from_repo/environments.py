@@ -18,12 +18,12 @@ from typing import NamedTuple
 
 from halo_forge.data.from_repo.history import History
 
-_NAMES = (".venv", "venv", "env")
+_VENV_NAMES = (".venv", "venv", "env")
 _CONDA_NAME = re.compile(r"^name:\s*[\"']?([\w.-]+)", re.MULTILINE)  # "name: shop" in environment.yml
 
 
 class FoundEnvironment(NamedTuple):
-    """An environment, and the end of a sentence that says where it comes from."""
+    """An environment, and a clause for messages on where it comes from, such as "which poetry has made"."""
 
     path: Path
     how: str
@@ -31,14 +31,14 @@ class FoundEnvironment(NamedTuple):
 
 def in_repository(root: Path, history: History) -> Path | None:
     """The virtual environment that the user has made at the top of a clone."""
-    return next((root / name for name in _NAMES if _is_users_own(root / name, root, history, "pyvenv.cfg")), None)
+    return next((root / name for name in _VENV_NAMES if _is_users_own(root / name, root, history, "pyvenv.cfg")), None)
 
 
 def elsewhere(root: Path, history: History) -> FoundEnvironment | None:
     """The active environment, or else one that a tool has made for the project. It is never halo-forge's own."""
-    usable = [found for found in _candidates(root, history) if _is_usable(found.path)]
+    usable = [env for env in _candidates(root, history) if _is_usable(env.path)]
     # The active one may be that of other work, and tox also makes environments for linters.
-    with_runner = (found for found in usable if _has(found.path, "pytest") or _has(found.path, "django"))
+    with_runner = (env for env in usable if _has_package(env.path, "pytest") or _has_package(env.path, "django"))
     return next(with_runner, usable[0] if usable else None)
 
 
@@ -47,55 +47,55 @@ def _candidates(root: Path, history: History) -> Iterator[FoundEnvironment]:
         yield FoundEnvironment(Path(active), "which is active")
     if (active := os.environ.get("CONDA_PREFIX")) and os.environ.get("CONDA_DEFAULT_ENV") != "base":
         yield FoundEnvironment(Path(active), "which is active")
-    if os.path.isabs(of_uv := os.environ.get("UV_PROJECT_ENVIRONMENT", "")):
-        yield FoundEnvironment(Path(of_uv), "which uv has made")
-    elif of_uv and _is_users_own(root / of_uv, root, history, "pyvenv.cfg"):
-        yield FoundEnvironment(root / of_uv, "which uv has made")
+    if os.path.isabs(uv_path := os.environ.get("UV_PROJECT_ENVIRONMENT", "")):
+        yield FoundEnvironment(Path(uv_path), "which uv has made")
+    elif uv_path and _is_users_own(root / uv_path, root, history, "pyvenv.cfg"):
+        yield FoundEnvironment(root / uv_path, "which uv has made")
     # A service with a front end often has its Python project one level down, such as in backend/.
     below = sorted({path.partition("/")[0] for path in history.tracked if path.count("/") == 1})
     for project in (root, *(root / name for name in below)):
-        yield from _of_project(project, root, history)
+        yield from _project_environments(project, root, history)
 
 
-def _of_project(project: Path, root: Path, history: History) -> Iterator[FoundEnvironment]:
+def _project_environments(project: Path, root: Path, history: History) -> Iterator[FoundEnvironment]:
     def own(pattern: str, marker: str = "pyvenv.cfg") -> list[Path]:
         return [path for path in sorted(project.glob(pattern)) if _is_users_own(path, root, history, marker)]
 
-    yield from (FoundEnvironment(path, "which is in the repository") for name in _NAMES for path in own(name))
+    yield from (FoundEnvironment(path, "which is in the repository") for name in _VENV_NAMES for path in own(name))
     if (project / "pyproject.toml").is_file():
-        yield from (FoundEnvironment(path, "which poetry has made") for path in _of_poetry(project))
-    yield from (FoundEnvironment(path, "which conda has made") for path in _of_conda(project))
+        yield from (FoundEnvironment(path, "which poetry has made") for path in _poetry_environments(project))
+    yield from (FoundEnvironment(path, "which conda has made") for path in _conda_environments(project))
     yield from (FoundEnvironment(path, "which pixi has made") for path in own(".pixi/envs/*", "conda-meta"))
     for tool in ("tox", "nox"):
         yield from (FoundEnvironment(path, f"which {tool} has made") for path in own(f".{tool}/[!.]*"))
 
 
-def _of_poetry(project: Path) -> list[Path]:
+def _poetry_environments(project: Path) -> list[Path]:
     """Poetry names an environment after a hash of its project's directory. The newest comes first."""
     digest = base64.urlsafe_b64encode(hashlib.sha256(os.fsencode(project)).digest()).decode()[:8]
-    cache = os.environ.get("POETRY_CACHE_DIR") or _home("XDG_CACHE_HOME", ".cache") / "pypoetry"
+    cache = os.environ.get("POETRY_CACHE_DIR") or _directory_from("XDG_CACHE_HOME", ".cache") / "pypoetry"
     folder = os.environ.get("POETRY_VIRTUALENVS_PATH") or _configured_by_poetry() or "{cache-dir}/virtualenvs"
-    found = Path(os.path.expanduser(folder.replace("{cache-dir}", str(cache)))).glob(f"*-{digest}-py*")
-    return sorted(found, key=lambda path: path.lstat().st_mtime, reverse=True)
+    environments = Path(os.path.expanduser(folder.replace("{cache-dir}", str(cache)))).glob(f"*-{digest}-py*")
+    return sorted(environments, key=lambda path: path.lstat().st_mtime, reverse=True)
 
 
 def _configured_by_poetry() -> str | None:
     with suppress(OSError, ValueError, LookupError, TypeError):
-        config = _home("XDG_CONFIG_HOME", ".config") / "pypoetry/config.toml"
+        config = _directory_from("XDG_CONFIG_HOME", ".config") / "pypoetry/config.toml"
         return str(tomllib.loads(config.read_text())["virtualenvs"]["path"])
     return None
 
 
-def _of_conda(project: Path) -> Iterator[Path]:
+def _conda_environments(project: Path) -> Iterator[Path]:
     """The environment that has the name in the project's ``environment.yml``."""
     for file in sorted(project.glob("environment.y*ml")):
         with suppress(OSError, ValueError):
             names = _CONDA_NAME.findall(file.read_text())
-            known = _home("", ".conda/environments.txt").read_text().splitlines()
+            known = _directory_from("", ".conda/environments.txt").read_text().splitlines()
             yield from (Path(path) for path in known if Path(path).name in names)
 
 
-def _home(variable: str, default: str) -> Path:
+def _directory_from(variable: str, default: str) -> Path:
     return Path(os.environ.get(variable) or os.path.expanduser(f"~/{default}"))
 
 
@@ -105,14 +105,14 @@ def _is_users_own(path: Path, root: Path, history: History, marker: str) -> bool
         return False
     name = path.relative_to(root).as_posix().lower()
     names = {name, *(parent.as_posix() for parent in Path(name).parents)}  # a link or a submodule above it is tracked
-    is_tracked = any(one.lower() in names or one.lower().startswith(f"{name}/") for one in history.tracked)
+    is_tracked = any(file.lower() in names or file.lower().startswith(f"{name}/") for file in history.tracked)
     return not is_tracked and not os.path.exists(path / ".git")
 
 
 def _is_usable(path: Path) -> bool:
-    is_ours = os.path.realpath(path) == os.path.realpath(sys.prefix) or _has(path, "halo_forge")
+    is_ours = os.path.realpath(path) == os.path.realpath(sys.prefix) or _has_package(path, "halo_forge")
     return os.access(path / "bin/python", os.X_OK) and not is_ours
 
 
-def _has(path: Path, package: str) -> bool:
+def _has_package(path: Path, package: str) -> bool:
     return any(path.glob(f"lib/python*/site-packages/[{package[0]}{package[0].upper()}]{package[1:]}-[0-9]*-info"))

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import os
 import re
+import stat
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path, PurePosixPath
@@ -28,9 +29,10 @@ MAX_FILE_MB = 16
 _MARKER_FILES = ("pyvenv.cfg", "conda-meta", "CACHEDIR.TAG", MANIFEST)  # mark directories that are not project code
 _COPY = re.compile(r"(?:^|/)(?:build/(?:lib|bdist|temp)(?:[.-][^/]*)?|\.tox|\.nox|\.eggs|htmlcov|\.ipynb_checkpoints)$")
 _OUTPUT = frozenset({"build", "dist", "_build", "site", "results", "__pypackages__"})  # unless tracked, or a package
-_LEFTOVER = re.compile(r"(?:\.(?:py[co]|orig|rej|bak|sw[op])|~|,cover|^\.coverage)$")
+_LEFTOVER = re.compile(r"(?:\.(?:py[co]|orig|rej|bak|sw[op])|~|,cover|^\.coverage)$")  # a.pyc, a.py~
+# Left out even if git tracks it: .env, .env.local, .netrc, but not .env.example
 _SECRET = re.compile(r"\.env(?!\.(?:example|sample|template)$)(?:rc|\..*)?|\.(?:netrc|pypirc|npmrc|git-credentials)")
-_MAY_BE_SECRET = re.compile(
+_MAY_BE_SECRET = re.compile(  # server.pem, id_rsa, secrets.yml; left out unless git tracks it
     r"(?i).*\.(?:env|pem|key|p12|pfx|jks|kdbx|tfvars|tfstate)|id_(?:rsa|dsa|ecdsa|ed25519).*"
     r"|\.?(?:secrets?|credentials?|service.account|local_settings|settings_local)(?:\W.*)?"
 )
@@ -61,12 +63,13 @@ def read_repository(root: Path, history: History) -> Snapshot:
     """
     snapshot, files, executable, size = Snapshot(), dict[str, bytes](), set[str](), 0
     try:
-        for path in _Walk(root, history).files(root, is_in_package=False):
+        for path in _FileWalker(root, history).files(root, is_in_package=False):
             if (why := _why_withheld(root, path, history)) is not None:
                 snapshot.withheld.setdefault(why, []).append(path)
                 continue
             files[path] = (root / path).read_bytes()
-            executable |= {path} if (root / path).stat().st_mode & 0o100 else set()
+            if (root / path).stat().st_mode & stat.S_IXUSR:
+                executable.add(path)
             size += len(files[path])
             if len(files) > MAX_FILES or size > MAX_MB * MEBIBYTE:
                 limit = f"{MAX_FILES} files" if len(files) > MAX_FILES else f"{MAX_MB} MB"
@@ -86,14 +89,15 @@ def is_secret(name: str) -> bool:
 def import_roots(root: Path, tree: Tree, python: Interpreter) -> tuple[str, ...]:
     """The directories for ``sys.path``: those of an editable install, ``src`` and the like, and the tree's root."""
     directories = [*python.directories, *map(str, mapped_directories(python.directories))]
-    installed = (Path(os.path.realpath(one)) for one in directories)
-    named = [path.relative_to(root).as_posix() for path in installed if root in path.parents]
+    installed = (Path(os.path.realpath(path)) for path in directories)
+    editable = [path.relative_to(root).as_posix() for path in installed if root in path.parents]
     usual = [name for name in _SOURCE_DIRECTORIES if f"{name}/__init__.py" not in tree.files]
     sources = [path for path in tree.files if path.endswith(".py")]
-    return (*(name for name in dict.fromkeys(named + usual) if any(p.startswith(f"{name}/") for p in sources)), ".")
+    roots = [name for name in dict.fromkeys(editable + usual) if any(path.startswith(f"{name}/") for path in sources)]
+    return (*roots, ".")
 
 
-class _Walk:
+class _FileWalker:
     def __init__(self, root: Path, history: History) -> None:
         self._root, self._history = root, history
         self._with_tracked = _directories(history.tracked)
@@ -107,12 +111,12 @@ class _Walk:
             if entry.name in LEFT_OUT or _LEFTOVER.search(entry.name):
                 continue
             if entry.is_dir() and not entry.is_symlink():
-                if self._enters(entry, path, is_in_package=is_in_package):
+                if self._should_enter(entry, path, is_in_package=is_in_package):
                     yield from self.files(entry, is_in_package=is_in_package)
-            elif self._takes(entry, path, is_in_package=is_in_package):
+            elif self._should_include(entry, path, is_in_package=is_in_package):
                 yield path
 
-    def _enters(self, entry: Path, path: str, *, is_in_package: bool) -> bool:
+    def _should_enter(self, entry: Path, path: str, *, is_in_package: bool) -> bool:
         if _COPY.search(path) or any(os.path.exists(entry / mark) for mark in _MARKER_FILES):
             return False
         if path in self._with_tracked:
@@ -122,7 +126,7 @@ class _Walk:
             return False
         return not self._history.tracked or path in self._with_untracked or is_in_package or entry.suffix == ".egg-info"
 
-    def _takes(self, entry: Path, path: str, *, is_in_package: bool) -> bool:
+    def _should_include(self, entry: Path, path: str, *, is_in_package: bool) -> bool:
         if not self._history.tracked or path in self._history.tracked or entry.parent.suffix == ".egg-info":
             return True
         if path in self._history.untracked:

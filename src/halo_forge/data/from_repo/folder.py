@@ -43,7 +43,7 @@ class Manifest(BaseModel):
     survey: Survey | None = None
 
 
-class Checked(BaseModel):
+class LastCheck(BaseModel):
     """The packages with which the tasks of a set of commits were last tested, and the tests that have been flaky."""
 
     packages: dict[str, str]
@@ -85,7 +85,9 @@ class SetFolder:
             raise StoreError(f"{quote_path(str(self.path / MANIFEST))} cannot be read; {advice}") from None
         if differing := [name for name, value in inputs.items() if manifest.inputs.get(name) != value]:
             name = differing[0]
-            how = "without" if inputs[name] is True else "with" if manifest.inputs.get(name) is True else "with other"
+            how = "with" if manifest.inputs.get(name) is True else "with other"
+            if inputs[name] is True:
+                how = "without"
             raise StoreError(f"the set in {quote_path(str(self.path))} was made {how} {name}; {advice}")
         return manifest
 
@@ -110,36 +112,36 @@ class SetFolder:
                 stack.enter_context(closing(appender))
             yield
 
-    def checked(self) -> Checked | None:
-        """What `note_checked` has stored; ``None`` if it has stored nothing."""
+    def last_check(self) -> LastCheck | None:
+        """What `save_last_check` has stored; ``None`` if it has stored nothing."""
         with suppress(OSError, ValidationError):
-            return Checked.model_validate_json((self.path / _CHECKED_FILE).read_bytes())
+            return LastCheck.model_validate_json((self.path / _CHECKED_FILE).read_bytes())
         return None
 
-    def note_checked(self, checked: Checked) -> None:
-        atomic_write(self.path / _CHECKED_FILE, [checked.model_dump_json().encode()])
+    def save_last_check(self, last_check: LastCheck) -> None:
+        atomic_write(self.path / _CHECKED_FILE, [last_check.model_dump_json().encode()])
 
     def forget(self, reason: Reason) -> None:
-        """Let what was left out for this reason be tried again. Call it before `add`."""
-        self.left_out = {name: one for name, one in self.left_out.items() if one.reason is not reason}
+        """Drop what was left out for this reason, so that it is tried again. Call this before `add`."""
+        self.left_out = {name: item for name, item in self.left_out.items() if item.reason is not reason}
         atomic_write(self.path / LEFT_OUT_FILE, map(_line, self.left_out.values()))
 
-    def add(self, decided: JSONObject | LeftOut) -> None:
+    def add(self, entry: JSONObject | LeftOut) -> None:
         """Append the record of a problem, or what is left out."""
-        if isinstance(decided, LeftOut):
-            self._appenders[LEFT_OUT_FILE].append(_line(decided))
+        if isinstance(entry, LeftOut):
+            self._appenders[LEFT_OUT_FILE].append(_line(entry))
         else:
-            self._appenders[SET_FILE].append(json.dumps(decided).encode() + b"\n")
-        self._note(decided)
+            self._appenders[SET_FILE].append(json.dumps(entry).encode() + b"\n")
+        self._remember(entry)
 
-    def _note(self, decided: JSONObject | LeftOut) -> None:
-        if isinstance(decided, LeftOut):
-            self.left_out[decided.id] = decided
-            self.flaky_tests.update(decided.flaky_tests or ())
+    def _remember(self, entry: JSONObject | LeftOut) -> None:
+        if isinstance(entry, LeftOut):
+            self.left_out[entry.id] = entry
+            self.flaky_tests.update(entry.flaky_tests or ())
         else:
-            self.problems[decided["id"]] = bool(decided.get("in_process"))
-            if "repo_commit" in decided:
-                self.flaky_tests.update(decided["repo_commit"]["dropped_tests"]["flaky"])
+            self.problems[entry["id"]] = bool(entry.get("in_process"))
+            if "repo_commit" in entry:
+                self.flaky_tests.update(entry["repo_commit"]["dropped_tests"]["flaky"])
 
     def _write_tree(self, tree: Tree) -> None:
         directory = self.path / TREE
@@ -155,9 +157,9 @@ class SetFolder:
     def _read(self) -> None:
         try:
             for record in self._records(SET_FILE):
-                self._note(record)
+                self._remember(record)
             for record in self._records(LEFT_OUT_FILE):
-                self._note(LeftOut(**record))
+                self._remember(LeftOut(**record))
         except (ValueError, LookupError, TypeError):
             raise StoreError(f"a line in {quote_path(str(self.path))} is damaged; make it again with --fresh") from None
 

@@ -11,7 +11,7 @@ from datetime import UTC, date, datetime
 from pathlib import Path
 
 _BLAME = re.compile(rb"^author-time (-?\d+)$", re.MULTILINE)
-_FEWEST_LETTERS = 12  # a shorter line, such as ``else:``, may survive a rewrite by chance
+_MIN_LETTERS = 12  # a shorter line, such as ``else:``, may survive a rewrite by chance
 
 
 def git_command(root: Path, *arguments: str) -> list[str]:
@@ -56,8 +56,8 @@ class History:
         if path not in self.tracked:
             return datetime.now(UTC).date() if path in self.untracked else None
         dated = list(zip(self._times(path)[first - 1 :], lines, strict=False))
-        telling = [time for time, line in dated if sum(map(str.isalnum, line)) >= _FEWEST_LETTERS]
-        oldest = min(telling or [time for time, line in dated if line.strip()], default=None)
+        long_line_times = [time for time, line in dated if sum(map(str.isalnum, line)) >= _MIN_LETTERS]
+        oldest = min(long_line_times or [time for time, line in dated if line.strip()], default=None)
         return None if oldest is None else datetime.fromtimestamp(oldest, UTC).date()
 
     def _refusal(self) -> str | None:
@@ -68,8 +68,8 @@ class History:
             done = subprocess.run(git_command(self._root, "rev-parse"), capture_output=True, check=False)
         except OSError as error:
             return f"git cannot be started ({error.strerror}); install it"
-        words = " ".join(done.stderr.decode(errors="replace").removeprefix("fatal: ").split())
-        return f"git refuses the repository: {words}" if done.returncode != 0 else None
+        message = " ".join(done.stderr.decode(errors="replace").removeprefix("fatal: ").split())
+        return f"git refuses the repository: {message}" if done.returncode != 0 else None
 
     def _blame(self, path: str) -> list[int]:
         output = self._git("blame", "--line-porcelain", "--no-textconv", "-w", "-M", "-C", "--", path)

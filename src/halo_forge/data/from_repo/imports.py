@@ -1,4 +1,4 @@
-"""Resolves imports and inherited methods among a project's modules, without running any code."""
+"""Resolves imports and inherited methods among a project's modules for `prompt`, without running any code."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from halo_forge.data.from_repo.modules import Definition, Function, Module
 
-_DEEPEST_REEXPORT = 4
+_MAX_REEXPORT_DEPTH = 4
 _CONSTRUCTORS = ("__init__", "__new__")  # a base class's docstring does not say what these add
 _PUBLIC_SPECIAL_METHODS = ("__init__", "__call__")
 
@@ -46,7 +46,7 @@ def resolve(importer: Module, source: str, name: str | None, modules: Modules, d
             yield Imported(module, definition, is_whole)
 
     # A module that lacks the name may have imported it itself.
-    if not is_whole and not _defines(module, name) and depth < _DEEPEST_REEXPORT:
+    if not is_whole and not _defines(module, name) and depth < _MAX_REEXPORT_DEPTH:
         for statement in module.imports:
             if statement.name in (name, "*"):
                 yield from resolve(module, statement.module, name, modules, depth + 1)
@@ -104,5 +104,5 @@ def _classes_named(written: str, module: Module, modules: Modules) -> list[tuple
         elif prefix == (statement.name or statement.module):
             imported += resolve(module, statement.module, statement.name, modules)
     candidates = [(module, definition) for definition in module.definitions if definition.name == written]
-    candidates += [(one.module, one.definition) for one in imported]
-    return [(its_module, one) for its_module, one in candidates if one.kind == "class" and one.name in (name, written)]
+    candidates += [(item.module, item.definition) for item in imported]
+    return [(source, cls) for source, cls in candidates if cls.kind == "class" and cls.name in (name, written)]

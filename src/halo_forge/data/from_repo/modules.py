@@ -97,14 +97,14 @@ def read_modules(checkout: Checkout) -> dict[str, Module]:
     if execution.exit_code != 0:
         raise JudgeError(f"the project could not be parsed: {last_line(execution.stderr) or execution.killed_by}")
     return {
-        found["path"]: Module(
-            found["path"],
-            _import_name(found["path"], checkout.roots),
-            lines[found["path"]],
-            [Definition(**definition) for definition in found["definitions"]],
-            [Import(*parts) for parts in found["imports"]],
+        outline["path"]: Module(
+            outline["path"],
+            _import_name(outline["path"], checkout.roots),
+            lines[outline["path"]],
+            [Definition(**definition) for definition in outline["definitions"]],
+            [Import(*parts) for parts in outline["imports"]],
         )
-        for found in Report.of(execution).having("path")
+        for outline in Report.of(execution).having("path")
     }
 
 

@@ -24,7 +24,7 @@ def function_prompt(function: Function, modules: Mapping[str, Module], python: s
 
     `python` is the Python version that runs the tests, and `exceptions` are the errors and warnings that they expect.
     """
-    by_name = {one.name: one for one in modules.values()}
+    by_name = {item.name: item for item in modules.values()}
     path = function.module.path
     name = function.definition.name
     kind = "method" if "." in name else "function"
@@ -49,7 +49,7 @@ def function_prompt(function: Function, modules: Mapping[str, Module], python: s
         parts.append(whole_files({base_module.path: documented}))
 
     if exceptions:
-        listed = "\n".join(f"- `{one}`" for one in exceptions)
+        listed = "\n".join(f"- `{item}`" for item in exceptions)
         parts.append(f"The tests expect these errors or warnings from `{name}`, where they apply:\n\n{listed}")
     return "\n\n".join([*parts, answer_request(name, what)])
 
@@ -100,56 +100,56 @@ def _cuts(module: Module, target: Definition) -> Iterator[tuple[int, int, str]]:
         return max(target.first - last, first - target.last)
 
     constructor = target.name.rpartition(".")[0] + ".__init__"
-    around = [one for one in module.definitions if one.first <= target.first and target.last <= one.last]
-    others = [one for one in module.definitions if one not in around]
-    others.sort(key=lambda one: (one.name == constructor, -distance(one.first, one.last)))
+    enclosing = [item for item in module.definitions if item.first <= target.first and target.last <= item.last]
+    others = [item for item in module.definitions if item not in enclosing]
+    others.sort(key=lambda item: (item.name == constructor, -distance(item.first, item.last)))
 
     # First the bodies of the other definitions go, then these definitions, and then single lines.
-    for one in others:
-        last = one.docstring if one.kind == "class" else one.last  # members are definitions of their own
-        yield one.first, last, _without_body(module, one)
-    for one in others:
-        yield one.first, one.last, ""
+    for item in others:
+        last = item.docstring if item.kind == "class" else item.last  # members are definitions of their own
+        yield item.first, last, _without_body(module, item)
+    for item in others:
+        yield item.first, item.last, ""
     needed = set(range(target.first, target.last + 1))
-    needed.update(one.line for one in around)
-    needed.update(one.line for one in module.imports)
+    needed.update(item.line for item in enclosing)
+    needed.update(item.line for item in module.imports)
     rest = set(range(1, len(module.lines) + 1)) - needed
     for line in sorted(rest, key=lambda line: -distance(line, line)):
         yield line, line, ""
 
 
-def _without_body(module: Module, one: Definition, *, with_docstring: bool = False) -> str:
+def _without_body(module: Module, definition: Definition, *, with_docstring: bool = False) -> str:
     """A definition without its body. For a class, that is the part before its members."""
-    last = one.docstring if with_docstring else one.header
-    lines = module.lines[one.first - 1 : last]
+    last = definition.docstring if with_docstring else definition.header
+    lines = module.lines[definition.first - 1 : last]
     margin = lines[0].removesuffix(lines[0].lstrip())
     indent = margin + ("\t" if "\t" in margin else "    ")
-    if one.kind == "variable":
+    if definition.kind == "variable":
         if len(lines) > _LONGEST_VARIABLE:
-            return f"{margin}{one.name.rpartition('.')[2]} = ..."
+            return f"{margin}{definition.name.rpartition('.')[2]} = ..."
         return "\n".join(lines)
-    if one.summary and not with_docstring and one.header < one.last:
-        lines.append(f'{indent}"""{one.summary}"""')
-    if one.kind != "class" and one.docstring < one.last:
+    if definition.summary and not with_docstring and definition.header < definition.last:
+        lines.append(f'{indent}"""{definition.summary}"""')
+    if definition.kind != "class" and definition.docstring < definition.last:
         lines.append(f"{indent}...")
     return "\n".join(lines)
 
 
 def _imported(function: Function, by_name: Mapping[str, Module]) -> dict[str, str]:
     """The imported definitions without bodies, as text by file path."""
-    wanted = _imported_definitions(function, by_name)
-    texts = [_without_body(source, one, with_docstring=True) for source, one in wanted]
+    definitions = _imported_definitions(function, by_name)
+    texts = [_without_body(source, definition, with_docstring=True) for source, definition in definitions]
 
-    # To make room, first shorten the docstrings and then drop definitions, both from the end.
-    for at in reversed(range(len(texts))):
+    # To fit the limit, first shorten the docstrings and then drop definitions, both from the end.
+    for index in reversed(range(len(texts))):
         if sum(map(len, texts)) > IMPORTED_CHARACTERS:
-            texts[at] = _without_body(*wanted[at])
+            texts[index] = _without_body(*definitions[index])
     while sum(map(len, texts)) > IMPORTED_CHARACTERS:
         texts.pop()
 
     files: dict[str, dict[int, str]] = {}  # by path and first line
-    for (source, one), text in zip(wanted, texts, strict=False):
-        files.setdefault(source.path, {})[one.first] = text
+    for (source, definition), text in zip(definitions, texts, strict=False):
+        files.setdefault(source.path, {})[definition.first] = text
     return {path: "\n\n".join(parts[line] for line in sorted(parts)) for path, parts in sorted(files.items())}
 
 
@@ -158,8 +158,8 @@ def _imported_definitions(function: Function, by_name: Mapping[str, Module]) -> 
     module = function.module
     target = function.definition
     # The imports in the body would reveal the solution.
-    imports = [one for one in module.imports if not target.docstring < one.line <= target.last]
-    found = [part for one in imports for part in resolve(module, one.module, one.name, by_name)]
-    found.sort(key=lambda part: part.with_whole_module)
-    unique = {(source.path, one.first): (source, one) for source, one, _ in found if source is not module}
+    imports = [item for item in module.imports if not target.docstring < item.line <= target.last]
+    imported = [part for item in imports for part in resolve(module, item.module, item.name, by_name)]
+    imported.sort(key=lambda part: part.with_whole_module)
+    unique = {(source.path, item.first): (source, item) for source, item, _ in imported if source is not module}
     return list(unique.values())

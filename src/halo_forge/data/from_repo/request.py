@@ -1,4 +1,4 @@
-"""Resolves the paths of a spec, for both kinds of set."""
+"""Checks the paths and variables that the user gave to ``data from-repo``, and finds the Python environment."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from halo_forge.data.from_repo.spec import FromRepoSpec
 from halo_forge.errors import UserError, quote_path
 
 _VARIABLE = re.compile(r"[A-Za-z_]\w*", re.ASCII)
-_OF_THE_SANDBOX = frozenset({"PATH", "PWD", "HOME", "TMPDIR", "REPORT", "PREBUILT", "PYTHON", "PYTHONPATH"})
+_RESERVED_VARIABLES = frozenset({"PATH", "PWD", "HOME", "TMPDIR", "REPORT", "PREBUILT", "PYTHON", "PYTHONPATH"})
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,21 +54,12 @@ class SetRequest:
         python = environments.in_repository(root, history) if spec.python is None else spec.python
         other = environments.elsewhere(root, history) if python is None else None
         kept = tuple(sorted({_kept_path(root, history, str(path)) for path in spec.keep_file}))
-        return cls(
-            spec,
-            root,
-            output,
-            history,
-            tests,
-            None if python is None else str(python),
-            other,
-            _variables(spec.env),
-            kept,
-        )
+        python_path = None if python is None else str(python)
+        return cls(spec, root, output, history, tests, python_path, other, _variables(spec.env), kept)
 
     @property
     def typed(self) -> str:
-        """The repository, for a message."""
+        """The repository's path as the user typed it, quoted for a message."""
         return quote_path(str(self.spec.repository))
 
     def required_python(self) -> str:
@@ -90,14 +81,14 @@ class SetRequest:
         return f"the tests run in the environment {quote_path(str(path))}, {how}; --python names another"
 
 
-def _variables(given: Iterable[str]) -> dict[str, str]:
-    """The values of ``--env``. No message has one, because it may be a secret."""
+def _variables(options: Iterable[str]) -> dict[str, str]:
+    """The values of ``--env``, by name. No error message shows a value, because it may be a secret."""
     variables = {}
-    for text in given:
+    for text in options:
         name, has_value, value = text.partition("=")
         if not _VARIABLE.fullmatch(name) or "\0" in value:
             raise UserError("--env takes the name of a variable, or NAME=VALUE")
-        if name in _OF_THE_SANDBOX:
+        if name in _RESERVED_VARIABLES:
             raise UserError(f"--env {name}: the sandbox sets this variable itself; leave it out")
         if not has_value and name not in os.environ:
             raise UserError(f"--env {name}: there is no such variable; export it, or write {name}=VALUE")

@@ -1,4 +1,4 @@
-"""Checks that a problem's tests are reliable: the original function passes twice, and trivial answers fail.
+"""Checks that a function's tests are reliable: the original function passes twice, and trivial answers fail.
 
 It also decides whether the tests can run in another process than the answer, and how much time they get.
 """
@@ -80,11 +80,11 @@ class Screening:
 
     def __init__(self, checkout: Checkout) -> None:
         self._checkout = checkout
-        self._squeezed = {path: without_spaces(content) for path, content in checkout.tree.files.items()}
+        self._files_without_spaces = {path: without_spaces(content) for path, content in checkout.tree.files.items()}
 
     def screen(self, problem: Problem, body: str) -> Problem | LeftOut:
         """The problem with its usable tests, its ``in_process`` setting and its time limit, or why it is rejected."""
-        project, blank = parts_of(problem)
+        project, function = parts_of(problem)
         if (copy := self._copy_of(body, project)) is not None:
             return LeftOut(id=problem.id, reason=Reason.COPIED, detail=copy)
         trial = self._original(replace(problem, limits=LimitOverrides(_SCREENING_CPU_S)))
@@ -96,7 +96,7 @@ class Screening:
             return LeftOut(id=problem.id, reason=Reason.ORIGINAL_FAILS, detail=verdict.detail)
         limit_s = _TIME_STEP_S * max(1, math.ceil(_TIME_FACTOR * trial.cpu_s / _TIME_STEP_S))
         problem = replace(trial.problem, limits=LimitOverrides(limit_s), stop_at_first_failure=True)
-        if not (verdict := _verdict(run_tests(self._checkout, problem, blank.original))).passed:
+        if not (verdict := _verdict(run_tests(self._checkout, problem, function.original))).passed:
             return LeftOut(id=problem.id, reason=Reason.FLAKY, detail=verdict.detail)
         wrong = {"the blank": f"    {PLACEHOLDER}", "return None": "    return None"}
         if not problem.in_process:  # in a shared process, this answer would fool any test
@@ -116,9 +116,10 @@ class Screening:
 
     def _copy_of(self, body: str, project: Project) -> str | None:
         """The path of a file that has a copy of the removed body, which an answer could read; else ``None``."""
-        wanted = without_spaces(body.encode())
-        files = self._squeezed | {path: without_spaces(text.encode()) for path, text in project.files.items()}
-        return next((path for path, text in files.items() if len(wanted) >= _SHORTEST_BODY and wanted in text), None)
+        code = without_spaces(body.encode())
+        overlaid = {path: without_spaces(text.encode()) for path, text in project.files.items()}
+        files = self._files_without_spaces | overlaid
+        return next((path for path, text in files.items() if len(code) >= _SHORTEST_BODY and code in text), None)
 
 
 def _verdict(trial: Trial) -> Verdict:

@@ -28,7 +28,7 @@ class FromRepoSettings(JudgingSettings, frozen=True):
         test: a shell command that runs the tests. It implies `commits`.
         tests: the files or directories of the tests to use; if empty, those that the test runner finds.
         env: the variables that the tests get, as ``NAME`` or ``NAME=VALUE``. It implies `commits`.
-        keep_file: tracked files such as ``.env.test`` that enter the set although they may be secret. The same.
+        keep_file: tracked files such as ``.env.test`` to include although they may be secret. It implies `commits`.
         describe: the model that writes the description of each task. It implies `commits`.
         show_tests: whether an agent gets the tests that judge it. It implies `commits`.
         fill_in: makes each function a gap for a completion model, which gets so many tokens of the file around it.

@@ -50,17 +50,17 @@ class Survey(BaseModel):
 
 
 def survey(
-    checkout: Checkout, functions: Sequence[Function], paths: Sequence[str], show: Callable[[int, int], None]
+    checkout: Checkout, functions: Sequence[Function], paths: Sequence[str], on_progress: Callable[[int, int], None]
 ) -> Survey:
-    """Run the tests in `paths`, or all. `show` is called with the numbers of finished tests and of all tests.
+    """Run the tests in `paths`, or all. `on_progress` is called with the numbers of finished tests and of all tests.
 
     Raises:
         UserError: no test passes.
     """
-    locations = [(one.module.path, one.definition.first, _bare_name(one)) for one in functions]
+    locations = [(item.module.path, item.definition.first, _bare_name(item)) for item in functions]
     limits = checkout.limits(_SUITE_CPU_S, _SUITE_MEMORY_MB)
     command = checkout.command("survey", limits, functions=locations, paths=paths)
-    execution, text = _run(checkout, command, show)
+    execution, text = _run(checkout, command, on_progress)
 
     report = Report.of(execution, text)
     ended = report.having("test")
@@ -118,10 +118,10 @@ def _tests_and_exceptions(
     return tests, exceptions
 
 
-def _run(checkout: Checkout, command: Command, show: Callable[[int, int], None]) -> tuple[Execution, bytes]:
+def _run(checkout: Checkout, command: Command, on_progress: Callable[[int, int], None]) -> tuple[Execution, bytes]:
     """Run the test command in the sandbox, and return how it ended and the JSON lines that it printed.
 
-    While it runs, `show` is called with the numbers of finished tests and of all tests.
+    While it runs, `on_progress` is called with the numbers of finished tests and of all tests.
     """
     reader, writer = os.pipe()
 
@@ -140,11 +140,11 @@ def _run(checkout: Checkout, command: Command, show: Callable[[int, int], None])
         for line in output:
             lines.append(line)
             with suppress(ValueError):  # it was killed while it wrote
-                found = json.loads(line)
-                total = found.get("collected", total)
-                if "test" in found:
+                event = json.loads(line)
+                total = event.get("collected", total)
+                if "test" in event:
                     ended += 1
-                show(ended, total)
+                on_progress(ended, total)
         return execution.result(), b"".join(lines)
 
 
@@ -182,14 +182,14 @@ def _chosen(function: Function, tests: Sequence[JSONObject]) -> list[JSONObject]
     chosen: list[int] = []
     files: set[str] = set()
     seconds = 0.0
-    for at in _most_specific_first(function, tests):
-        more_files = files | {_file(tests[at])}
-        more_seconds = seconds + tests[at]["seconds"]
+    for index in _most_specific_first(function, tests):
+        more_files = files | {_file(tests[index])}
+        more_seconds = seconds + tests[index]["seconds"]
         if len(chosen) < MAX_TESTS and len(more_files) <= MAX_TEST_FILES and more_seconds <= MAX_TESTS_S:
-            chosen.append(at)
+            chosen.append(index)
             files = more_files
             seconds = more_seconds
-    return [tests[at] for at in sorted(chosen)]
+    return [tests[index] for index in sorted(chosen)]
 
 
 def _most_specific_first(function: Function, tests: Sequence[JSONObject]) -> list[int]:
@@ -201,13 +201,13 @@ def _most_specific_first(function: Function, tests: Sequence[JSONObject]) -> lis
     name = _bare_name(function).strip("_").lower()
     variants = Counter[str]()
     ranks = {}
-    for at, test in enumerate(tests):
+    for index, test in enumerate(tests):
         if _file(test) == function.module.path:
             continue
         without_parameters = test["test"].partition("[")[0]
         variants[without_parameters] += 1
         is_named_after = name in without_parameters.partition("::")[2].lower()
-        ranks[at] = (not is_named_after, variants[without_parameters], len(test["functions"]))
+        ranks[index] = (not is_named_after, variants[without_parameters], len(test["functions"]))
     return sorted(ranks, key=ranks.__getitem__)
 
 
@@ -215,15 +215,15 @@ def _exceptions(function: Function, number: int, tests: Sequence[JSONObject]) ->
     """The exceptions and warnings that `tests` expect from a function. `number` is its index in the report."""
     events = (event for test in tests for event in test["exceptions"])
     raised = sorted((line, name) for raiser, line, name in events if raiser == number)
-    found = []
+    expected = []
     for line, name in raised:
         statements = (text for first, last, text in function.definition.raises if first <= line <= last)
         # A statement such as `raise error` says less than the name of the type.
         informative = (text for text in statements if name in text or "(" in text)
-        found.append(next(informative, name))
+        expected.append(next(informative, name))
     if any(test["expects_warning"] for test in tests):
-        found += function.definition.warns
-    return list(dict.fromkeys(found))
+        expected += function.definition.warns
+    return list(dict.fromkeys(expected))
 
 
 def _bare_name(function: Function) -> str:

@@ -1,6 +1,6 @@
-"""Reads the rows of the data sets that people train on, as they are published.
+"""Reads the rows of published training sets, such as APPS, TACO and CodeContests.
 
-`shapes` says in which columns a set has its question, tests, limits and reference solution. `unpack` decodes values
-that are stored as text, `encodings` reads the five ways in which tests are written, and `convert` turns a row into a
-problem. Nothing here runs code from a data set.
+`shapes` says in which columns a set has each part of a problem, and `unpack` and `pickles` decode their values.
+`encodings` reads the tests, `parts` everything else, and `judging` and `tolerance` decide how answers are compared.
+`convert` puts it all together. Nothing here runs code from a data set.
 """

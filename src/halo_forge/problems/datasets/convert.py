@@ -14,8 +14,8 @@ from typing import Any
 from halo_forge._util.files import Record, Source
 from halo_forge.problems import ground_truth, jsonl
 from halo_forge.problems.datasets import judging, parts
-from halo_forge.problems.datasets.encodings import Tests, read_tests, seems_tests
-from halo_forge.problems.datasets.shapes import USES_FILES, USUAL, Shape, at, first
+from halo_forge.problems.datasets.encodings import RowTests, read_tests, seems_tests
+from halo_forge.problems.datasets.shapes import USES_FILES, USUAL, Shape, first_value, value_at
 from halo_forge.problems.datasets.unpack import Unreadable
 from halo_forge.problems.findings import is_like_tests
 from halo_forge.problems.ids import positional_id
@@ -24,10 +24,10 @@ from halo_forge.types.languages import NAMES
 
 _FOR_SAMPLING = frozenset({"stop", "temperature", "top_p", "max_tokens", "system_prompt", "prompt_is_code"})
 _FOR_READERS = frozenset({"id", "prompt", "category", "concept", "difficulty", "solution"})
-# Other columns may use the names that are left out differently.
+# The keys of halo-forge's own format that a row may set directly. In a data set, the others may mean something else.
 JUDGING_KEYS = (jsonl.FORMAT.keys | {"prefix"}) - _FOR_SAMPLING - _FOR_READERS
 _SETTINGS = JUDGING_KEYS - {*jsonl.TEST_KEYS, "stdin", "time_limit", "memory_limit", "prefix", "suffix"}
-_OF_VERL = "reward_model.ground_truth"
+_VERL_TESTS = "reward_model.ground_truth"
 _TOP_LEVEL_TEST_KEYS = ("inputs", "assert_case", "functional", "pytest")  # the row itself holds the tests
 
 
@@ -36,9 +36,9 @@ def tests_of(row: JSONObject, shape: Shape) -> dict[str, Any]:
     own = {key: row[key] for key in (*_TOP_LEVEL_TEST_KEYS, "outputs", "fn_name", "remote") if key in row}
     if seems_tests(own):
         return {"": own}
-    found = {path: value for path in shape.tests if seems_tests(value := at(row, path))}
-    if found:
-        return found if shape.joins_tests else dict([next(iter(found.items()))])
+    by_path = {path: value for path in shape.tests if seems_tests(value := value_at(row, path))}
+    if by_path:
+        return by_path if shape.joins_tests else dict(list(by_path.items())[:1])
     if shape is not USUAL:
         return {}
     # Keys such as ``public_tests`` and ``hidden_tests``. Plain text there may not be tests, and only gets a caveat.
@@ -58,8 +58,8 @@ def _is_table(value: Any) -> bool:
 
 
 def id_of(record: Record, shape: Shape) -> str:
-    found = first(record.data, shape.id)
-    return " ".join(str(found).split()) if isinstance(found, str | int) else positional_id(record)
+    value = first_value(record.data, shape.id)
+    return " ".join(str(value).split()) if isinstance(value, str | int) else positional_id(record)
 
 
 def to_problem(record: Record, source: Source, shape: Shape, defaults: JSONObject | None = None) -> Problem:
@@ -70,46 +70,48 @@ def to_problem(record: Record, source: Source, shape: Shape, defaults: JSONObjec
     if statement is None:
         fault = f"{source.at(record)}: no question; add one under {shape.statement[0]!r}"
         return Problem(keys["id"], "", Language.PYTHON, fault=fault)
-    if isinstance(difficulty := first(row, shape.difficulty), str | int) and str(difficulty).isprintable():
+    if isinstance(difficulty := first_value(row, shape.difficulty), str | int) and str(difficulty).isprintable():
         keys["difficulty"] = keys["category"] = str(difficulty)
     keys |= {key: row[key] for key in ("category", "concept") if isinstance(row.get(key), str) and row[key].strip()}
-    if (exact := ground_truth.marked_keys(row.get("ground_truth") or at(row, _OF_VERL))) is not None:
+    if (exact := ground_truth.marked_keys(row.get("ground_truth") or value_at(row, _VERL_TESTS))) is not None:
         own = keys | {"prompt": statement} | jsonl.with_defaults(exact, defaults or {})
         return ground_truth.problem_of_keys(own, record, source)
     extra_info = row["extra_info"] if isinstance(row.get("extra_info"), dict) else {}
-    given = {key: value for key, value in extra_info.items() if key in JUDGING_KEYS}
-    given |= {key: value for key in _SETTINGS if (value := at(row, key)) is not None} | parts.limits(row, shape)
+    explicit = {key: value for key, value in extra_info.items() if key in JUDGING_KEYS}
+    explicit |= {key: value for key in _SETTINGS if (value := value_at(row, key)) is not None}
+    explicit |= parts.limits(row, shape)
     try:
         tests = _tests(row, shape)
-        given |= {key: value for key, value in tests.keys.items() if key in JUDGING_KEYS}
-        judged_by = _judged_by(row, shape, tests, given, statement, defaults or {})
-        keys["prompt"] = _full_prompt(statement, row, shape, tests, judged_by, is_whole="prompt" in keys)
+        explicit |= {key: value for key, value in tests.keys.items() if key in JUDGING_KEYS}
+        judging_keys = _judging_keys(row, shape, tests, explicit, statement, defaults or {})
+        keys["prompt"] = _full_prompt(statement, row, shape, tests, judging_keys, is_whole="prompt" in keys)
         keys["solution"] = parts.reference(row, shape)
-        problem = jsonl.to_problem(Record(record.number, keys | judged_by, record.unit), source)
+        problem = jsonl.to_problem(Record(record.number, keys | judging_keys, record.unit), source)
     except (Unreadable, source.error) as error:
         fault = f"{source.at(record)}: the tests {error}" if isinstance(error, Unreadable) else str(error)
         return Problem(keys["id"], statement, Language.PYTHON, keys.get("category"), fault=fault)
-    any_language = bool(tests.pairs and problem.cases) and "language" not in given | (defaults or {})
+    any_language = bool(tests.pairs and problem.cases) and "language" not in explicit | (defaults or {})
     one_test_per_line = problem.tests is not None and _has_bare_asserts(problem.tests, tests)
     return replace(
         problem, any_language=any_language, submissions=parts.submissions(row, shape), limit_per_test=one_test_per_line
     )
 
 
-def _tests(row: JSONObject, shape: Shape) -> Tests:
-    reasons = [reason for path, reason in shape.not_judged.items() if at(row, path)]
+def _tests(row: JSONObject, shape: Shape) -> RowTests:
+    reasons = [reason for path, reason in shape.not_judged.items() if value_at(row, path)]
     if row.get("input_mode", "stdio") != "stdio":
         reasons.append(USES_FILES)
     if reasons:
         raise Unreadable(f"can't be run: {reasons[0]}")
-    tests, *others = [*map(read_tests, tests_of(row, shape).values())] or [Tests()]
+    groups = [read_tests(value) for value in tests_of(row, shape).values()]
+    tests, *others = groups or [RowTests()]
     for other in others:
         if other.keys.keys() & set(jsonl.TEST_KEYS) or bool(other.pairs) != bool(tests.pairs):
             raise Unreadable("are under several keys, and of different kinds")
         tests = replace(tests, pairs=tests.pairs + other.pairs, statements=tests.statements + other.statements)
     if not tests:
         raise Unreadable("are missing")
-    function = tests.function or first(row, shape.function)
+    function = tests.function or first_value(row, shape.function)
     if shape.argument_lists and any(_is_assertion(*pair) for pair in tests.pairs):
         return _as_statements(tests, function)
     if function is None and tests.pairs and (tests.are_calls or row.get("entry_point") is not None):
@@ -120,70 +122,71 @@ def _tests(row: JSONObject, shape: Shape) -> Tests:
     return replace(tests, function=None if function is None else str(function).removeprefix("Solution()."))
 
 
-def _is_assertion(given: Any, wanted: Any) -> bool:
+def _is_assertion(code: Any, output: Any) -> bool:
     """Whether a test's input is itself an assert, as with rStar-Coder's ``test_case_type`` 2."""
-    return isinstance(given, str) and not wanted and re.search(r"^\s*assert\b", given, re.MULTILINE) is not None
+    return isinstance(code, str) and not output and re.search(r"^\s*assert\b", code, re.MULTILINE) is not None
 
 
-def _as_statements(tests: Tests, function: Any) -> Tests:
+def _as_statements(tests: RowTests, function: Any) -> RowTests:
     if not all(_is_assertion(*pair) for pair in tests.pairs):
         raise Unreadable("mix asserts with inputs and outputs")
-    statements = tuple(textwrap.dedent(given).strip() for given, _ in tests.pairs)
+    statements = tuple(textwrap.dedent(code).strip() for code, _ in tests.pairs)
     return replace(tests, pairs=(), statements=statements, function=None if function is None else str(function))
 
 
 def _starter(row: JSONObject, shape: Shape) -> str:
-    found = first(row, shape.starter)
-    return found if isinstance(found, str) else ""
+    value = first_value(row, shape.starter)
+    return value if isinstance(value, str) else ""
 
 
-def _judged_by(
-    row: JSONObject, shape: Shape, tests: Tests, given: JSONObject, question: str, defaults: JSONObject
+def _judging_keys(
+    row: JSONObject, shape: Shape, tests: RowTests, explicit: JSONObject, question: str, defaults: JSONObject
 ) -> JSONObject:
     """The fields of a problem that say how answers are judged (tests, comparison, checker), derived from a row.
 
-    The keys in `given` override the derived ones.
+    The keys in `explicit` override the derived ones.
     """
-    starter, keys = _starter(row, shape), dict(given)
-    if isinstance(preamble := first(row, shape.preamble), str):
+    starter, keys = _starter(row, shape), dict(explicit)
+    if isinstance(preamble := first_value(row, shape.preamble), str):
         keys["preamble"] = preamble
     if shape.checker is not None:
         keys.pop("checker", None)
     language = NAMES.get(str((defaults | keys).get("language", "python")).strip().lower())
     if tests.pairs and tests.function is None:
-        found = judging.of_program(tests.pairs, question, by_tokens=shape.by_tokens)
-        found |= {"preamble": judging.PROGRAM_PREAMBLE} if language is Language.PYTHON else {}
-        if shape.checker is not None and (checker := at(row, shape.checker[0])) is not None:
+        derived = judging.keys_for_program(tests.pairs, question, by_tokens=shape.by_tokens)
+        derived |= {"preamble": judging.PROGRAM_PREAMBLE} if language is Language.PYTHON else {}
+        if shape.checker is not None and (checker := value_at(row, shape.checker[0])) is not None:
             keys["checker"] = {"source": checker, "convention": shape.checker[1]}
         if "checker" in keys or "interactor" in keys:
-            del found["comparison"], found["case_sensitive"]
-        if "comparison" not in found or "comparison" in defaults | keys:
-            found.pop("tolerance", None)
+            del derived["comparison"], derived["case_sensitive"]
+        if "comparison" not in derived or "comparison" in defaults | keys:
+            derived.pop("tolerance", None)
     elif tests.pairs:
         signature = starter or (question if f"def {tests.function}(" in question else "")
-        origin = " ".join(str(at(row, path)) for path in shape.origin).lower()
-        found = judging.of_calls(
+        origin = " ".join(str(value_at(row, path)) for path in shape.origin).lower()
+        derived = judging.keys_for_calls(
             tests.pairs, str(tests.function), signature, origin, question, as_lists=shape.argument_lists
         )
         keys = {key: value for key, value in keys.items() if key != "entry_point"}
-        found["preamble"] += keys.pop("preamble", "")
+        derived["preamble"] += keys.pop("preamble", "")
     elif language is not Language.PYTHON:
-        found = {"tests": "\n".join(tests.statements)} if tests.statements else {}
+        derived = {"tests": "\n".join(tests.statements)} if tests.statements else {}
     elif tests.statements:
-        found = judging.of_statements(tests.statements, question)
+        derived = judging.keys_for_asserts(tests.statements, question)
     elif "tests" in keys:
-        found = judging.of_file(str(keys.pop("tests")), str(keys.pop("entry_point", "")) or None, question)
-        found |= {} if shape.framework is None else {"framework": shape.framework}
+        derived = judging.keys_for_file(str(keys.pop("tests")), str(keys.pop("entry_point", "")) or None, question)
+        if shape.framework is not None:
+            derived["framework"] = shape.framework
     else:
         return jsonl.with_defaults(keys, defaults)  # halo-forge's own keys, with their own default language
     is_call = bool(tests.pairs and tests.function)
     if is_call and "language" in keys and language is not Language.PYTHON:
         raise Unreadable(f"call a function in {keys['language']}, and only Python's can be called")
     usable = {key: value for key, value in defaults.items() if not (is_call and key == "language")}
-    return {"language": "python"} | found | jsonl.with_defaults(keys, usable, beside=found)
+    return {"language": "python"} | derived | jsonl.with_defaults(keys, usable, other_fields=derived)
 
 
-def _has_bare_asserts(suite: str, tests: Tests) -> bool:
+def _has_bare_asserts(suite: str, tests: RowTests) -> bool:
     """Whether each test is one line of the suite, so that each can have the whole time limit."""
     if tests.pairs or suite.startswith("candidate = "):
         return True
@@ -191,7 +194,7 @@ def _has_bare_asserts(suite: str, tests: Tests) -> bool:
 
 
 def _full_prompt(
-    statement: str, row: JSONObject, shape: Shape, tests: Tests, keys: JSONObject, *, is_whole: bool
+    statement: str, row: JSONObject, shape: Shape, tests: RowTests, keys: JSONObject, *, is_whole: bool
 ) -> str:
     """The statement, plus the instructions that it lacks: the language, starter code or function name."""
     language = NAMES.get(str(keys.get("language")).strip().lower())

@@ -23,21 +23,22 @@ from halo_forge.problems.findings import is_like_tests
 from halo_forge.problems.jsonl import TEST_KEYS
 from halo_forge.types import JSONObject
 
-_HOLDERS = ("test_cases", "unit_tests", "tests", "assert_case", "functional", "pytest", "test_code", "test")
+_NESTING_KEYS = ("test_cases", "unit_tests", "tests", "assert_case", "functional", "pytest", "test_code", "test")
 _LISTS = (("inputs", "outputs"), ("input", "output"), ("stdin", "stdout"))
 _INPUT, _OUTPUT = ("input", "stdin", "inputs"), ("output", "expected_output", "outputs", "stdout", "expected")
 _CALL_TYPES = ("functional", "function_call")
-_CODE = re.compile(
+_CODE = re.compile(  # signs of test code: assert, def test, import, t.Fatal
     r"""(^|[;:{"']|\\n)[ \t]*assert\b|[Aa]ssert\w*([(!]|\.\w)|\braise \w*(Error|Exception)|\bdef (test|check)"""
     r"|^import \w|^from \S+ import |\bt\.(Error|Fatal)",
     re.MULTILINE,
 )
-_KEY = re.compile(r"""["'](\w{1,40})\\*["']\s*:""")
+_KEY = re.compile(r"""["'](\w{1,40})\\*["']\s*:""")  # a key in JSON text, even in an escaped one
+# Tests without a case: {"inputs": [], "outputs": []}
 _EMPTY = re.compile(r"""\s*\{(\s*["'](fn_name["']: ["']\w*["']|(in|out)puts["']: \[\s*\]),?)*\s*\}\s*""")
 
 
 @dataclass(frozen=True, slots=True)
-class Tests:
+class RowTests:
     """The tests of a row, independent of how the data set encodes them.
 
     Attributes:
@@ -64,9 +65,9 @@ def seems_tests(value: Any) -> bool:
     if isinstance(value, str):
         if not is_encoded(value):
             return _CODE.search(value) is not None
-        keys = (found[1] for found in _KEY.finditer(value))
+        keys = (match[1] for match in _KEY.finditer(value))
         names_tests = any(key in _INPUT or _is_for_tests(key) for key in keys) and not _EMPTY.fullmatch(value)
-        return value.startswith("e") or names_tests or _CODE.search(value) is not None
+        return value.startswith("e") or names_tests or _CODE.search(value) is not None  # "e" starts zlib's Base64
     if isinstance(value, dict):
         has_pairs = all(any(value.get(key) not in (None, [], "[]") for key in keys) for keys in (_INPUT, _OUTPUT))
         return has_pairs or any(_is_for_tests(key) and item not in (None, [], {}) for key, item in value.items())
@@ -75,34 +76,34 @@ def seems_tests(value: Any) -> bool:
 
 def _is_for_tests(key: object) -> bool:
     return isinstance(key, str) and (
-        key in (*_HOLDERS, *TEST_KEYS) or key.startswith("expected_") or is_like_tests(key)
+        key in (*_NESTING_KEYS, *TEST_KEYS) or key.startswith("expected_") or is_like_tests(key)
     )
 
 
-def read_tests(value: Any) -> Tests:
+def read_tests(value: Any) -> RowTests:
     """The tests that a value holds.
 
     Raises:
         Unreadable: it has none of the encodings.
     """
     if is_source(value):
-        return Tests(keys={"tests": value})
+        return RowTests(keys={"tests": value})
     value = unpacked(value)
     if isinstance(value, dict):
-        return _of_object(value)
+        return _from_object(value)
     if not isinstance(value, list | tuple):
         raise Unreadable(f"are {json_type(value)}")
     if len(value) == 1 and isinstance(value[0], str) and is_encoded(value[0]):
         return read_tests(value[0])
     items = list(map(unpacked, value))
     if all(isinstance(item, dict) for item in items):
-        return _of_objects(items)
+        return _from_objects(items)
     if not all(isinstance(item, str) for item in items) or not any(map(_CODE.search, items)):
         raise Unreadable("are a list, but not of asserts or of objects with 'input' and 'output'")
-    return Tests(statements=tuple(textwrap.dedent(item).strip() for item in items if item.strip()))
+    return RowTests(statements=tuple(textwrap.dedent(item).strip() for item in items if item.strip()))
 
 
-def _of_object(value: JSONObject) -> Tests:
+def _from_object(value: JSONObject) -> RowTests:
     if value.get("remote"):
         raise Unreadable("are not in the row, which has only their addresses")
     keys = {key: item for key, item in value.items() if item not in (None, "") or key == "expected_output"}
@@ -110,7 +111,7 @@ def _of_object(value: JSONObject) -> Tests:
         keys["preamble"] = keys.pop("import_prefix")
     function = keys.get("fn_name") or keys.get("func_name")
     if keys.keys() & set(TEST_KEYS) - {"tests"}:
-        return Tests(keys=keys)
+        return RowTests(keys=keys)
     for names in _LISTS:
         if all(name in keys for name in names):
             inputs, outputs = (unpacked(keys.pop(name)) for name in names)
@@ -118,23 +119,23 @@ def _of_object(value: JSONObject) -> Tests:
                 raise Unreadable(f"need lists in {names[0]!r} and {names[1]!r}")
             if len(inputs) != len(outputs):
                 raise Unreadable(f"have {len(inputs)} inputs and {len(outputs)} outputs")
-            return Tests(tuple(zip(inputs, outputs, strict=True)), function, keys=keys)
-    holder = next((key for key in (*_HOLDERS, "test_list", "testcases") if key in keys), None)
+            return RowTests(tuple(zip(inputs, outputs, strict=True)), function, keys=keys)
+    holder = next((key for key in (*_NESTING_KEYS, "test_list", "testcases") if key in keys), None)
     if holder is None:
         raise Unreadable(f"are an object with unknown keys: {', '.join(map(str, list(value)[:8]))}")
     tests = read_tests(keys.pop(holder))
-    keys = {key: item for key, item in keys.items() if key not in _HOLDERS}
+    keys = {key: item for key, item in keys.items() if key not in _NESTING_KEYS}
     framework = {"framework": "pytest"} if holder == "pytest" else {}
     return replace(tests, function=tests.function or function, keys=keys | framework | tests.keys)
 
 
-def _of_objects(items: list[JSONObject]) -> Tests:
+def _from_objects(items: list[JSONObject]) -> RowTests:
     pairs, functions, kinds = [], set(), set()
     for item in items:
-        given, wanted = (next((key for key in keys if key in item), None) for keys in (_INPUT, _OUTPUT))
-        if given is None or wanted is None:
+        input_key, output_key = (next((key for key in keys if key in item), None) for keys in (_INPUT, _OUTPUT))
+        if input_key is None or output_key is None:
             raise Unreadable(f"need 'input' and 'output' in each, and one has: {', '.join(map(str, list(item)[:8]))}")
-        pairs.append((item[given], item[wanted]))
+        pairs.append((item[input_key], item[output_key]))
         metadata = item.get("metadata")
         function = item.get("fn_name") or (metadata.get("func_name") if isinstance(metadata, dict) else None)
         kind = item.get("type") or item.get("testtype")
@@ -142,4 +143,4 @@ def _of_objects(items: list[JSONObject]) -> Tests:
         functions.add(str(function) if function else None)
     if len(kinds) > 1 or len(functions) > 1:
         raise Unreadable("call several functions, or mix calls with standard input")
-    return Tests(tuple(pairs), next(iter(functions), None), True in kinds)
+    return RowTests(tuple(pairs), next(iter(functions), None), True in kinds)

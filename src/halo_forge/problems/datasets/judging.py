@@ -62,10 +62,10 @@ def is_same_tree(a, b):
 _USES_NODE_TOOLS = re.compile(r"(?<!def )\b(list_node|tree_node)\(")
 _ASSERT_HELPER_NAMES = frozenset({"deque", "defaultdict", "Counter", "OrderedDict", "isclose"})
 _INSPECTED_CHARS = 10_000  # characters of each expected output that decide how it is compared
-_FRACTION = re.compile(r"(?<!\S)-?[0-9]+\.[0-9]+(?:[eE][+-]?[0-9]+)?(?!\S)")
+_FRACTION = re.compile(r"(?<!\S)-?[0-9]+\.[0-9]+(?:[eE][+-]?[0-9]+)?(?!\S)")  # 0.5, -1.0e3
 _ABOUT_ZEROS = re.compile(r"leading (zero|0)|binary (string|representation|notation)", re.IGNORECASE)
 _LEADING_ZERO = re.compile(r"(?<!\S)0[0-9]")
-_OTHER_WORD = re.compile(r"\b(?!(yes|no)\b)[a-z]", re.IGNORECASE)
+_OTHER_WORD = re.compile(r"\b(?!(yes|no)\b)[a-z]", re.IGNORECASE)  # any word but yes and no
 _ANY_CASE = re.compile(r"\b(any|arbitrary|either) (letter )?case\b|case[- ]insensitive", re.IGNORECASE)
 
 
@@ -82,9 +82,9 @@ def _function_preamble(tested: Iterable[str]) -> str:
     return _preamble(f"datetime random {_MODULES}", tested)
 
 
-def of_program(pairs: Pairs, question: str, *, by_tokens: bool) -> JSONObject:
+def keys_for_program(pairs: Pairs, question: str, *, by_tokens: bool) -> JSONObject:
     """The problem's test keys (cases and comparison) for a program that reads standard input."""
-    cases = [{"stdin": _text(given), "expected_output": _text(wanted)} for given, wanted in pairs]
+    cases = [{"stdin": _text(inputs), "expected_output": _text(expected)} for inputs, expected in pairs]
     outputs = "\n".join(case["expected_output"][:_INSPECTED_CHARS] for case in cases)
     keys: JSONObject = {"cases": cases}
     if _FRACTION.search(outputs):
@@ -92,8 +92,11 @@ def of_program(pairs: Pairs, question: str, *, by_tokens: bool) -> JSONObject:
         # A relative tolerance would accept wrong integers that are close to such a large one.
         large_digits = allowed.digits + 1 if allowed.factor == 1 else allowed.digits
         has_large_integer = re.search(rf"(?<!\S)-?[0-9]{{{large_digits},}}(?!\S)", outputs)
-        comparison = "fractions" if has_large_integer else "floats" if by_tokens else "numeric"
-        keys |= {} if allowed == tolerance.USUAL else {"tolerance": allowed.factor * 10.0**-allowed.digits}
+        comparison = "floats" if by_tokens else "numeric"
+        if has_large_integer:
+            comparison = "fractions"
+        if allowed != tolerance.USUAL:
+            keys["tolerance"] = allowed.factor * 10.0**-allowed.digits
     else:
         zeros_matter = _LEADING_ZERO.search(outputs) or _ABOUT_ZEROS.search(question)
         comparison = "tokens" if by_tokens else "lines" if zeros_matter else "decimals"
@@ -111,7 +114,9 @@ def _text(value: Any) -> str:
     return value.replace("\r\n", "\n") if isinstance(value, str) else as_json(value)
 
 
-def of_calls(pairs: Pairs, function: str, starter: str, origin: str, question: str, *, as_lists: bool) -> JSONObject:
+def keys_for_calls(
+    pairs: Pairs, function: str, starter: str, origin: str, question: str, *, as_lists: bool
+) -> JSONObject:
     """The problem's test keys for calls of a function or a method of ``Solution``, with one assert per call.
 
     Args:
@@ -125,22 +130,22 @@ def of_calls(pairs: Pairs, function: str, starter: str, origin: str, question: s
     parameters, returns = (signature[1], signature[2]) if signature else ("", "")
     types = [part for part in re.split(r",(?![^[]*\])", parameters) if part.strip() not in ("self", "")]
     may_wrap = False
-    if all(isinstance(given, dict) for given, _ in pairs):
-        pairs = [(_in_order(given, types), wanted) for given, wanted in pairs]
-    if all(isinstance(given, str) for given, _ in pairs):
+    if all(isinstance(inputs, dict) for inputs, _ in pairs):
+        pairs = [(_in_order(inputs, types), expected) for inputs, expected in pairs]
+    if all(isinstance(inputs, str) for inputs, _ in pairs):
         calls = _from_json(pairs, types, as_lists=as_lists)
-    elif all(isinstance(given, list | tuple) for given, _ in pairs):
-        calls = [(list(given), wanted) for given, wanted in pairs]
-        if _are_wrapped([wanted for _, wanted in calls], returns, is_leetcode=is_leetcode):
-            calls, may_wrap = [(given, wanted[0]) for given, wanted in calls], not starter
+    elif all(isinstance(inputs, list | tuple) for inputs, _ in pairs):
+        calls = [(list(inputs), expected) for inputs, expected in pairs]
+        if _are_wrapped([expected for _, expected in calls], returns, is_leetcode=is_leetcode):
+            calls, may_wrap = [(inputs, expected[0]) for inputs, expected in calls], not starter
         calls = _unquoted(calls) if is_leetcode else calls
     else:
         raise Unreadable("need a list of arguments for each call")
     nodes = [_node_kind(part) for part in (*types, returns)]
-    is_in_place = re.search(r"-> *None\b", returns) and types and any(wanted is not None for _, wanted in calls)
+    is_in_place = re.search(r"-> *None\b", returns) and types and any(expected is not None for _, expected in calls)
     # By its bare name, the tests would get Python's own ``sum`` or ``filter``.
     free = f"from solution import {function} as _function; _is_method = False" if function in vars(builtins) else None
-    error = tolerance.of_results([wanted for _, wanted in calls], question, is_leetcode=is_leetcode)
+    error = tolerance.for_results([expected for _, expected in calls], question, is_leetcode=is_leetcode)
     setup = (
         f"try: _function, _is_method = Solution().{function}, True",
         "except (NameError, AttributeError): " + (free or f"_function, _is_method = {function}, False"),
@@ -149,24 +154,24 @@ def of_calls(pairs: Pairs, function: str, starter: str, origin: str, question: s
         *(["_agrees.__self__.is_in_place = True"] if is_in_place else []),
         *([] if error is None else [f'_helper["allow_error"]({error!r})']),
     )
-    asserts = (f"assert _agrees({as_json(given)!r}, {as_json(wanted)!r})" for given, wanted in calls)
+    asserts = (f"assert _agrees({as_json(inputs)!r}, {as_json(expected)!r})" for inputs, expected in calls)
     preamble = _function_preamble([function]) + (_NODES if any(nodes) else "")
-    further = () if error is None else ("tolerance",)
-    return {"tests": build_suite("calls", setup, asserts, *further), "preamble": preamble}
+    extra_helpers = () if error is None else ("tolerance",)
+    return {"tests": build_suite("calls", setup, asserts, *extra_helpers), "preamble": preamble}
 
 
 def _from_json(pairs: Pairs, parameters: Sequence[str], *, as_lists: bool) -> list[tuple[list[Any], Any]]:
     """Parse calls whose arguments are JSON: one value per line, one list, or (with `as_lists`) one object."""
-    arguments = [[parsed(line) for line in given.split("\n") if line.strip()] for given, _ in pairs]
-    if as_lists and all(len(one) == 1 and _has_names(one[0], parameters) for one in arguments):
-        arguments = [[_in_order(one[0], parameters)] for one in arguments]
+    arguments = [[parsed(line) for line in inputs.split("\n") if line.strip()] for inputs, _ in pairs]
+    if as_lists and all(len(values) == 1 and _has_names(values[0], parameters) for values in arguments):
+        arguments = [[_in_order(values[0], parameters)] for values in arguments]
     is_packed = as_lists or len(parameters) > 1
-    are_lists = is_packed and all(len(one) == 1 and isinstance(one[0], list) for one in arguments)
+    are_lists = is_packed and all(len(values) == 1 and isinstance(values[0], list) for values in arguments)
     calls = []
-    for given, (_, wanted) in zip(arguments, pairs, strict=True):
+    for inputs, (_, expected) in zip(arguments, pairs, strict=True):
         with suppress(Unreadable):  # a result that is a text may lack its quotes
-            wanted = parsed(wanted) if isinstance(wanted, str) else wanted
-        calls.append((given[0] if are_lists else given, wanted))
+            expected = parsed(expected) if isinstance(expected, str) else expected
+        calls.append((inputs[0] if are_lists else inputs, expected))
     return calls
 
 
@@ -174,17 +179,17 @@ def _names(parameters: Sequence[str]) -> list[str]:
     return [re.split("[:=]", parameter)[0].strip() for parameter in parameters]
 
 
-def _has_names(given: Any, parameters: Sequence[str]) -> bool:
+def _has_names(inputs: Any, parameters: Sequence[str]) -> bool:
     """Whether a test's input is a dict of keyword arguments, and not a dict that is the function's only argument."""
-    return isinstance(given, dict) and (len(parameters) != 1 or list(given) == _names(parameters))
+    return isinstance(inputs, dict) and (len(parameters) != 1 or list(inputs) == _names(parameters))
 
 
-def _in_order(given: JSONObject, parameters: Sequence[str]) -> list[Any]:
+def _in_order(inputs: JSONObject, parameters: Sequence[str]) -> list[Any]:
     """Convert named arguments to a list, in the order of the function's signature if that is known."""
-    names = _names(parameters)[: len(given)] if parameters else list(given)
-    if given.keys() != set(names):
-        raise Unreadable(f"name arguments that the function does not have: {', '.join(map(str, list(given)[:8]))}")
-    return [given[name] for name in names]
+    names = _names(parameters)[: len(inputs)] if parameters else list(inputs)
+    if inputs.keys() != set(names):
+        raise Unreadable(f"name arguments that the function does not have: {', '.join(map(str, list(inputs)[:8]))}")
+    return [inputs[name] for name in names]
 
 
 def _are_wrapped(results: Sequence[Any], returns: str, *, is_leetcode: bool) -> bool:
@@ -203,23 +208,23 @@ def _depth(value: Any) -> int:
 
 def _unquoted(calls: list[tuple[list[Any], Any]]) -> list[tuple[list[Any], Any]]:
     """The calls without the quotes that APPS has left around all strings of some problems."""
-    texts = [value for given, wanted in calls for value in (*given, wanted) if isinstance(value, str)]
+    texts = [value for inputs, expected in calls for value in (*inputs, expected) if isinstance(value, str)]
     if not all(len(text) > 1 and text[0] == text[-1] == '"' for text in texts):
         return calls
 
     def bare(value: Any) -> Any:
         return value[1:-1] if isinstance(value, str) else value
 
-    return [(list(map(bare, given)), bare(wanted)) for given, wanted in calls]
+    return [(list(map(bare, inputs)), bare(expected)) for inputs, expected in calls]
 
 
 def _node_kind(annotation: str) -> str:
     """``list`` or ``tree`` for a node, ``lists`` or ``trees`` for a list of nodes, and empty for any other type."""
-    found = re.search(r"([Ll]ist\[.*)?\b(List|Tree)Node\b", annotation)
-    return "" if found is None else found[2].lower() + "s" * bool(found[1])
+    match = re.search(r"([Ll]ist\[.*)?\b(List|Tree)Node\b", annotation)
+    return "" if match is None else match[2].lower() + "s" * bool(match[1])
 
 
-def of_statements(statements: Sequence[str], question: str) -> JSONObject:
+def keys_for_asserts(statements: Sequence[str], question: str) -> JSONObject:
     """The problem's test keys (suite and preamble) for tests that are a list of asserts."""
     tests = "\n".join(statements) + "\n"
     called = set(re.findall(r"(?<![\w.])([A-Za-z_]\w*)\(", tests)) - _ASSERT_HELPER_NAMES
@@ -247,7 +252,7 @@ def _tested_builtin(tests: str, question: str) -> str | None:
     return called.pop() if len(called) == 1 else None
 
 
-def of_file(tests: str, entry_point: str | None, question: str) -> JSONObject:
+def keys_for_file(tests: str, entry_point: str | None, question: str) -> JSONObject:
     """The problem's test keys for tests that are a whole Python file.
 
     If LeetCode's ``check(candidate)`` only asserts, each assert becomes a statement of its own.

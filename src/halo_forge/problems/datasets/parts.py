@@ -9,13 +9,13 @@ from collections.abc import Iterator
 from contextlib import suppress
 from typing import Any
 
-from halo_forge.problems.datasets.shapes import Shape, at, first
+from halo_forge.problems.datasets.shapes import Shape, first_value, value_at
 from halo_forge.problems.datasets.unpack import Unreadable, unpacked
 from halo_forge.problems.jsonl import MAX_MEMORY_MB, MAX_TIME_S
 from halo_forge.types import JSONObject, Outcome, Submission
 from halo_forge.types.languages import NAMES, Language
 
-_AMOUNT = re.compile(r"([0-9]+(?:\.[0-9]+)?)\s*([a-z]*)")
+_AMOUNT = re.compile(r"([0-9]+(?:\.[0-9]+)?)\s*([a-z]*)")  # "2 seconds", "256mb"
 _SECONDS = {"s": 1.0, "ms": 0.001, "mil": 0.001, "min": 60.0}  # by the beginning of the unit
 _MEGABYTES = {"b": 1e-6, "k": 1 / 1024, "m": 1.0, "g": 1024.0}
 _MIN_MB = 32  # no interpreter starts with less; TACO sometimes has CodeChef's source size limit (50000 bytes) here
@@ -27,29 +27,30 @@ _SUBMITTED = {**NAMES, "pypy3": Language.PYTHON}
 
 def statement(row: JSONObject, shape: Shape) -> str | None:
     """The problem as the row states it, with its sections."""
-    found = first(row, shape.statement)
-    if not isinstance(found, str):
+    text = first_value(row, shape.statement)
+    if not isinstance(text, str):
         return None
-    sections = ((heading, at(row, path)) for path, heading in shape.sections.items())
-    return "\n\n".join([found.strip(), *(f"## {heading}\n{_section(part)}" for heading, part in sections if part)])
+    sections = ((heading, value_at(row, path)) for path, heading in shape.sections.items())
+    return "\n\n".join([text.strip(), *(f"## {heading}\n{_section(part)}" for heading, part in sections if part)])
 
 
 def _section(part: Any) -> str:
     if not isinstance(part, list):
         return str(part).strip()
-    texts = ((key, str(one.get(key)).strip()) for one in part if isinstance(one, dict) for key in ("input", "output"))
+    examples = [example for example in part if isinstance(example, dict)]
+    texts = ((key, str(example.get(key)).strip()) for example in examples for key in ("input", "output"))
     return "\n".join(f"```{key}\n{text}\n```" for key, text in texts)
 
 
 def whole_prompt(row: JSONObject, shape: Shape) -> JSONObject:
     """The keys ``prompt`` and ``system_prompt``, if the row has a prompt that is ready to be sent."""
-    found = first(row, shape.prompt)
-    if isinstance(found, str) and re.match(r"\s*\[\s*\{", found):  # messages in a CSV file
+    prompt = first_value(row, shape.prompt)
+    if isinstance(prompt, str) and re.match(r"\s*\[\s*\{", prompt):  # messages in a CSV file
         with suppress(Unreadable):
-            found = unpacked(found)
-    if isinstance(found, str):
-        return {"prompt": found.removeprefix("user: ")}
-    messages = [message for message in found if isinstance(message, dict)] if isinstance(found, list) else []
+            prompt = unpacked(prompt)
+    if isinstance(prompt, str):
+        return {"prompt": prompt.removeprefix("user: ")}
+    messages = [message for message in prompt if isinstance(message, dict)] if isinstance(prompt, list) else []
     texts = {
         key: "\n\n".join(_content(message.get("content")) for message in messages if message.get("role") in roles)
         for key, roles in (("prompt", ("user",)), ("system_prompt", ("system", "developer")))
@@ -72,27 +73,27 @@ def limits(row: JSONObject, shape: Shape) -> JSONObject:
     megabytes = _amount(row.get("memory_limit"), shape.megabytes, _MEGABYTES)
     if isinstance(in_bytes := row.get("memory_limit_bytes"), int):
         megabytes = in_bytes / 1e6  # CodeContests has 256000000 for 256 MB
-    return {
-        **({"time_limit": seconds} if 0 < seconds <= MAX_TIME_S else {}),
-        **({"memory_limit": math.ceil(megabytes)} if _MIN_MB <= megabytes <= MAX_MEMORY_MB else {}),
-    }
+    keys: JSONObject = {"time_limit": seconds} if 0 < seconds <= MAX_TIME_S else {}
+    if _MIN_MB <= megabytes <= MAX_MEMORY_MB:
+        keys["memory_limit"] = math.ceil(megabytes)
+    return keys
 
 
-def _amount(value: Any, bare: float, units: dict[str, float]) -> float:
+def _amount(value: Any, unitless: float, units: dict[str, float]) -> float:
     """Parse a limit such as ``2``, ``256 megabytes`` or ``0.5 - 1 seconds`` (the upper end); 0 if it is none."""
     if isinstance(value, int | float):
-        return value * bare
-    found = _AMOUNT.findall(str(value).lower())
-    if not found:
+        return value * unitless
+    amounts = _AMOUNT.findall(str(value).lower())
+    if not amounts:
         return 0.0
-    number, unit = found[-1]
-    factor = next((factor for start, factor in units.items() if unit.startswith(start)), 0.0) if unit else bare
+    number, unit = amounts[-1]
+    factor = next((factor for start, factor in units.items() if unit.startswith(start)), 0.0) if unit else unitless
     return float(number) * factor
 
 
 def reference(row: JSONObject, shape: Shape) -> str | None:
     """The row's first Python 3 solution, or else its first other solution, in a code block with its language."""
-    solutions = list(_programs(first(row, shape.reference)))
+    solutions = list(_programs(first_value(row, shape.reference)))
     in_python = (code for language, code in solutions if language is Language.PYTHON)
     others = (f"```{language}\n{code.rstrip()}\n```" for language, code in solutions)
     return next(in_python, None) or next(others, None)
@@ -100,7 +101,7 @@ def reference(row: JSONObject, shape: Shape) -> str | None:
 
 def submissions(row: JSONObject, shape: Shape) -> tuple[Submission, ...]:
     """The first few programs that the row lists as wrong. Some rows have thousands."""
-    wrong = itertools.islice(_programs(first(row, shape.wrong)), _MAX_WRONG)
+    wrong = itertools.islice(_programs(first_value(row, shape.wrong)), _MAX_WRONG)
     return tuple(
         Submission(f"incorrect/{number}", language, code, _FAILURES) for number, (language, code) in enumerate(wrong, 1)
     )
@@ -110,7 +111,7 @@ def _programs(value: Any) -> Iterator[tuple[Language, str]]:
     """Yield the language and code of each program in a value, except for languages that cannot be judged."""
     with suppress(Unreadable):
         value = unpacked(value)
-    if isinstance(value, dict):  # CodeContests has a list of language numbers beside a list of programs
+    if isinstance(value, dict):  # CodeContests has a list of language numbers and a list of programs
         numbers, codes = value.get("language"), value.get("solution")
         if not (isinstance(numbers, list) and isinstance(codes, list)):
             return

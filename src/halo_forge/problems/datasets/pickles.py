@@ -17,11 +17,11 @@ _CONSTANTS = {"NONE": None, "NEWTRUE": True, "NEWFALSE": False}
 _ITEMS_POPPED = {"APPEND": 1, "SETITEM": 2}  # APPENDS and SETITEMS pop everything since the last mark
 
 
-def plain_data(pickled: bytes, most: int) -> Any:
+def plain_data(pickled: bytes, budget: int) -> Any:
     """The value of a pickle.
 
     Args:
-        most: the maximum number of characters that references to earlier strings may add to the value.
+        budget: the maximum number of characters that references to earlier strings may add to the value.
 
     Raises:
         ValueError: it is damaged, or holds something other than plain data.
@@ -42,8 +42,8 @@ def plain_data(pickled: bytes, most: int) -> Any:
                 memo[len(memo) if argument is None else argument] = stack[-1]
             elif name in ("BINGET", "LONG_BINGET"):
                 stack.append(memo[argument])
-                most -= _size(stack[-1])
-                if most < 0:
+                budget -= _size(stack[-1])
+                if budget < 0:
                     raise ValueError("it repeats too much")
             elif name.removesuffix("S") in _ITEMS_POPPED:
                 _fill(stack, len(stack) - _ITEMS_POPPED[name] if name in _ITEMS_POPPED else marks.pop(), name)

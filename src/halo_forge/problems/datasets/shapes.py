@@ -87,12 +87,12 @@ class Shape:
     remarks: Mapping[str, str] = field(default_factory=dict)
 
 
-def _with_any(*keys: str) -> Callable[[JSONObject], bool]:
+def _has_any_key(*keys: str) -> Callable[[JSONObject], bool]:
     return lambda row: any(key in row for key in keys)
 
 
 USES_FILES = "it reads and writes files, and not standard input and output"
-_OF_TRAINERS = ("reward_model.ground_truth", "reward_spec.ground_truth")
+_TRAINER_TESTS = ("reward_model.ground_truth", "reward_spec.ground_truth")
 _CONTESTS = ("public_tests", "private_tests", "generated_tests")
 
 SHAPES: Mapping[str, Shape] = {
@@ -106,7 +106,7 @@ SHAPES: Mapping[str, Shape] = {
         difficulty=("difficulty", "meta.difficulty"),
     ),
     "codeforces": Shape(
-        _with_any("official_tests", "official_tests_complete"),
+        _has_any_key("official_tests", "official_tests_complete"),
         sections={"input_format": "Input", "output_format": "Output", "examples": "Examples", "note": "Note"},
         tests=("official_tests",),
         by_tokens=True,
@@ -124,7 +124,7 @@ SHAPES: Mapping[str, Shape] = {
         not_judged={"input_file": USES_FILES, "output_file": USES_FILES},
     ),
     "code-contests-plus": Shape(
-        _with_any("correct_submissions", "generator_cmd", "true_positive_rate"),
+        _has_any_key("correct_submissions", "generator_cmd", "true_positive_rate"),
         tests=("test_cases",),
         reference=("correct_submissions",),
         seconds=0.001,
@@ -137,7 +137,7 @@ SHAPES: Mapping[str, Shape] = {
         checker=("test_cases_kit.output_judging_function", "function"),
     ),
     "rstar-coder": Shape({"inputs", "outputs", "func_name"}.issubset, argument_lists=True),
-    "kodcode": Shape(_with_any("test_info", "gpt_pass_percentage"), tests=("test", "test_code"), framework="pytest"),
+    "kodcode": Shape(_has_any_key("test_info", "gpt_pass_percentage"), tests=("test", "test_code"), framework="pytest"),
     "opencodeinstruct": Shape({"unit_tests", "input", "output"}.issubset, statement=("input",), reference=("output",)),
 }
 USUAL = Shape(lambda row: True)
@@ -157,10 +157,10 @@ def shape_of(row: JSONObject) -> Shape:
 
 def is_for_a_trainer(row: JSONObject) -> bool:
     """Whether a row was converted for the trainer verl or SkyRL, which nest the tests under ``ground_truth``."""
-    return first(row, _OF_TRAINERS) is not None
+    return first_value(row, _TRAINER_TESTS) is not None
 
 
-def at(row: JSONObject, path: str) -> Any:
+def value_at(row: JSONObject, path: str) -> Any:
     """The value in `row` at a dotted path of keys and list indices; ``None`` if it is missing or empty."""
     value: Any = row
     for step in path.split("."):
@@ -173,6 +173,6 @@ def at(row: JSONObject, path: str) -> Any:
     return None if value in ("", [], {}) or (isinstance(value, str) and value.isspace()) else value
 
 
-def first(row: JSONObject, paths: Iterable[str]) -> Any:
+def first_value(row: JSONObject, paths: Iterable[str]) -> Any:
     """The first non-empty value in `row` at one of the dotted `paths`, or ``None``."""
-    return next((value for path in paths if (value := at(row, path)) is not None), None)
+    return next((value for path in paths if (value := value_at(row, path)) is not None), None)

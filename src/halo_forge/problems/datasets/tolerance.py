@@ -24,10 +24,10 @@ _BOUND = r"(?: (?:at least|at most|about))?"
 _RESULT = r"(?:answer|solution|output|result)s?"
 _RIGHT = r"(?:actual|true|correct|exact|expected|real|right|jury|judge|reference)"
 _NOT_PRINTED = r"(?<![\"'`\u2018\u201c])(?<!print )"  # the word "error" as a program's output
-_STATEMENTS = tuple(
+_STATEMENTS = tuple(  # "1e-6 absolute error", "answers within 10^-5", "correct to 0.001"
     re.compile(pattern, re.IGNORECASE)
     for pattern in (
-        rf"\b(?:{_NOT_PRINTED}error|precision|accuracy|tolerance|differs?)\b[^.]{{0,100}}?{_NUMBER}",
+        rf"\b(?:{_NOT_PRINTED}error|precision|accuracy|tolerance|differs?)\b[^.]{{0,100}}?{_NUMBER}",  # error … 1e-6
         rf"{_NUMBER}{_MARKUP}(?:(?:absolute|relative|or|and)\s+)*(?:error|precision|accuracy|tolerance)\b",
         rf"\b{_RESULT} within{_MARKUP}{_NUMBER}",
         rf"\b{_ACCURATE}(?: up)? (?:to|within|to within){_BOUND}{_MARKUP}{_NUMBER}",
@@ -54,8 +54,8 @@ USUAL = Tolerance(6)  # unless the statement allows more
 def stated(question: str) -> Tolerance:
     """The smallest error that a statement allows, but at least `USUAL`."""
     text = unicodedata.normalize("NFKC", question)  # superscripts become plain digits
-    found = (one for statement in _STATEMENTS for one in statement.finditer(text))
-    smallest = min(map(_tolerance, found), key=float, default=USUAL)
+    matches = (match for statement in _STATEMENTS for match in statement.finditer(text))
+    smallest = min(map(_tolerance, matches), key=float, default=USUAL)
     return max(USUAL, smallest, key=float)
 
 
@@ -64,33 +64,33 @@ def _tolerance(number: re.Match[str]) -> Tolerance:
     return Tolerance(digits, factor=int(number["times"] or number["lead"] or number["last"] or 1))
 
 
-def of_results(results: Any, question: str, *, is_leetcode: bool) -> float | None:
+def for_results(results: Any, question: str, *, is_leetcode: bool) -> float | None:
     """The tolerance for the expected `results` of calls; ``None`` if the default tolerance is enough."""
     floats = _floats(results)
     if not floats:
         return None
     allowed = stated(question)
-    is_rounded = all(round(one, _LEETCODE_DIGITS) == one for one in floats)
-    if is_leetcode and is_rounded and any(round(one, _LEETCODE_DIGITS - 1) != one for one in floats):
+    is_rounded = all(round(number, _LEETCODE_DIGITS) == number for number in floats)
+    if is_leetcode and is_rounded and any(round(number, _LEETCODE_DIGITS - 1) != number for number in floats):
         allowed = max(allowed, Tolerance(_LEETCODE_DIGITS), key=float)
     return None if allowed == USUAL else float(allowed)
 
 
 def _floats(value: Any) -> list[float]:
     if isinstance(value, list | tuple | dict):
-        return [one for item in (value.values() if isinstance(value, dict) else value) for one in _floats(item)]
+        return [number for item in (value.values() if isinstance(value, dict) else value) for number in _floats(item)]
     return [value] if isinstance(value, float) else []
 
 
 def tolerant_asserts(lines: list[str], question: str, *, is_leetcode: bool) -> list[str]:
-    """Rewrite each ``assert CALL == LITERAL`` to allow the tolerance of `of_results`; keep the other lines."""
+    """Rewrite each ``assert CALL == LITERAL`` to allow the tolerance of `for_results`; keep the other lines."""
     if not any(re.search(r"[0-9]\.[0-9]", line.rpartition("==")[2]) for line in lines):  # parsing is slow
         return lines
-    found = {number: sides for number, line in enumerate(lines) if (sides := _sides(line)) is not None}
-    tolerance = of_results([value for _, _, value in found.values()], question, is_leetcode=is_leetcode)
+    equalities = {number: sides for number, line in enumerate(lines) if (sides := _sides(line)) is not None}
+    tolerance = for_results([value for _, _, value in equalities.values()], question, is_leetcode=is_leetcode)
     if tolerance is None:
         return lines
-    changed = {at: f"assert _near({call}, {wanted}, {tolerance!r})" for at, (call, wanted, _) in found.items()}
+    changed = {at: f"assert _near({call}, {literal}, {tolerance!r})" for at, (call, literal, _) in equalities.items()}
     asserts = (changed.get(number, line) for number, line in enumerate(lines))
     return [build_suite("tolerance", ['_near = _helper["near"]'], asserts).removesuffix("\n")]
 
@@ -99,6 +99,6 @@ def _sides(statement: str) -> tuple[str, str, Any] | None:
     """The sources of both sides of ``assert CALL == LITERAL``, and the literal's value."""
     with suppress(SyntaxError, ValueError, TypeError, RecursionError), warnings.catch_warnings(action="ignore"):
         match ast.parse(statement).body:
-            case [ast.Assert(test=ast.Compare(left=ast.Call() as call, ops=[ast.Eq()], comparators=[wanted]))]:
-                return ast.unparse(call), ast.unparse(wanted), ast.literal_eval(wanted)
+            case [ast.Assert(test=ast.Compare(left=ast.Call() as call, ops=[ast.Eq()], comparators=[expected]))]:
+                return ast.unparse(call), ast.unparse(expected), ast.literal_eval(expected)
     return None

@@ -20,6 +20,7 @@ from halo_forge.problems.datasets.pickles import plain_data
 MAX_UNPACKED_BYTES = 512 * 1024 * 1024
 _MAX_LITERAL_CHARS = 64 * 1024 * 1024
 _MAX_LAYERS = 4
+# The start of a list or an object, such as {"a": or [1, or of one inside a JSON string
 _STRUCTURE = re.compile(r"""\s*(\{\s*(["'][\w ]*["']\s*:|\})|\[\s*([][{"'0-9-]|true|false|null))|"[\[{]""")
 _PACKED = re.compile(r"e[AFJN][A-Za-z0-9+/]{14,}={0,2}\s*\Z")  # zlib's header in base64
 _VALUES = frozenset({"input", "inputs", "output", "outputs"})  # of tests, in which ``None`` is a value like any other
@@ -78,7 +79,7 @@ def parsed(text: str) -> Any:
 
 
 def _integer(digits: str) -> int:
-    return int(digits) if len(digits) < 600 else int(Decimal(digits))  # int() refuses very long strings
+    return int(digits) if len(digits) < 600 else int(Decimal(digits))  # int() may be limited to 640 digits
 
 
 def as_json(value: Any) -> str:

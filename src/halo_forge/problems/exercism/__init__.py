@@ -35,11 +35,7 @@ _RULES = (
 
 
 def load(name: str, root: Path, source: Source, selection: Selection) -> ProblemSet | None:
-    """The exercises in a directory, with ids such as ``go/bowling``; ``None`` if there is none.
-
-    Raises:
-        ProblemFileError: none of the exercises can be judged.
-    """
+    """The exercises in a directory, with ids such as ``go/bowling``; ``None`` if there is none."""
     problems = [_problem(directory) for directory in directories_with(CONFIG, root, _MAX_DEPTH, _LESSONS)]
     if not problems:
         return None
@@ -49,11 +45,12 @@ def load(name: str, root: Path, source: Source, selection: Selection) -> Problem
     kept = [problem for problem in problems if problem.id not in left_out]
     if not kept:
         raise source.bad(f"{note}; choose another one")
+    # `build_set` applies the selection. The problems exist already, so its records are only their numbers.
     records = (Record(number, {}, "exercise") for number in range(1, len(kept) + 1))
     form = Format(frozenset(), bool, lambda record, _: kept[record.number - 1])
-    found = build_set(name, source.name, records, form, source, selection)
-    notes = (*found.notes, note) if left_out else found.notes
-    return replace(found, notes=notes, left_out=found.left_out | set(left_out))
+    problem_set = build_set(name, source.name, records, form, source, selection)
+    notes = (*problem_set.notes, note) if left_out else problem_set.notes
+    return replace(problem_set, notes=notes, left_out=problem_set.left_out | set(left_out))
 
 
 def _problem(directory: Path) -> Problem:

@@ -30,7 +30,7 @@ class Exercise:
         stubs: the files that a student writes.
         helpers: the other files that a student reads, apart from tests.
         example: the files of the right answer, by the paths that they have when they are tested.
-        whole: all files, also the hidden ones.
+        all_files: `tree` and the hidden folders.
     """
 
     task: str
@@ -39,33 +39,33 @@ class Exercise:
     tests: tuple[str, ...]
     helpers: tuple[str, ...]
     example: Mapping[str, str]
-    whole: Tree
+    all_files: Tree
 
     @classmethod
     def read(cls, directory: Path) -> Exercise:
         """Read the exercise in a directory. Raises ValueError, with the reason, if the exercise is incomplete."""
-        whole = read_tree(directory, _NOT_READ)
+        all_files = read_tree(directory, _NOT_READ)
         try:
-            named = json.loads(whole.files[CONFIG])["files"]
+            named = json.loads(all_files.files[CONFIG])["files"]
             stubs = tuple(path for path in named["solution"] if path not in _BUILD_FILES)
             tests, examples = tuple(named["test"]), tuple(named.get("example") or named["exemplar"])
             helpers = tuple(path for path in named.get("editor", ()) if not _IS_TEST.search(path))
-            missing = [path for path in (*stubs, *tests, *examples, _TASK[1]) if path not in whole.files]
+            missing = [path for path in (*stubs, *tests, *examples, _TASK[1]) if path not in all_files.files]
         except (ValueError, KeyError, TypeError, AttributeError, RecursionError):
             stubs = ()
         if not (stubs and tests and examples):
             raise ValueError(f"{CONFIG} does not name the 'solution', 'test' and 'example' under 'files'")
         if missing:
             raise ValueError(f"the file {quote(missing[0])} is missing")
-        visible = {path: content for path, content in whole.files.items() if not path.startswith(".")}
+        visible = {path: content for path, content in all_files.files.items() if not path.startswith(".")}
         return cls(
-            task="\n\n".join(_text(whole, path).strip() for path in _TASK if path in whole.files),
+            task="\n\n".join(_text(all_files, path).strip() for path in _TASK if path in all_files.files),
             tree=Tree({path: content for path, content in visible.items() if path not in examples}),
             stubs=stubs,
             tests=tests,
             helpers=helpers,
-            example={_tested_path(path, stubs): _with_local_imports(path, _text(whole, path)) for path in examples},
-            whole=whole,
+            example={_tested_path(path, stubs): _with_local_imports(path, _text(all_files, path)) for path in examples},
+            all_files=all_files,
         )
 
     @property
@@ -78,7 +78,7 @@ class Exercise:
 
     def text(self, path: str) -> str:
         """The text of any file; empty if there is no such file."""
-        return _text(self.whole, path)
+        return _text(self.all_files, path)
 
 
 def _text(tree: Tree, path: str) -> str:

@@ -20,18 +20,14 @@ _PINNED = PinnedRepository(NAME, REPOSITORY, COMMIT, "197f2707ba360e9ce0e84a6ebe
 
 
 def load(name: str, selection: Selection) -> ProblemSet:
-    """The set ``polyglot``, or one language of it: ``polyglot:go``.
-
-    Raises:
-        ProblemFileError: it has no such language, or can't be fetched.
-    """
+    """The set ``polyglot``, or one language of it: ``polyglot:go``."""
     source = Source(name, ProblemFileError)
     _, colon, typed = name.partition(":")
     language = NAMES.get(typed.lower())
     if colon and language not in TRACKS:
         raise source.bad(f"it has no language {quote(typed)}; there are: {', '.join(TRACKS)}")
     root = _PINNED.root(source)
-    found = exercism.load(f"{NAME}-{language}" if colon else NAME, root / (language or ""), source, selection)
-    if found is None:
+    problems = exercism.load(f"{NAME}-{language}" if colon else NAME, root / (language or ""), source, selection)
+    if problems is None:
         raise source.bad(f"its copy is damaged; delete {root}")
-    return replace(found, revision=COMMIT)
+    return replace(problems, revision=COMMIT)

@@ -44,7 +44,7 @@ echo 'module warm' >go.mod
   echo 'func TestNothing(t *testing.T) {{}}'; }} >warm_test.go
 go test -c -o tests && go tool test2json ./tests && cp -r "$GOCACHE" "$PREBUILT"
 """
-# The cache has links to the prepared files, because go writes new ones beside them. trim.txt postpones its clean-up.
+# The cache has links to the prepared files, because go writes new ones next to them. trim.txt postpones its clean-up.
 _GO_BUILD = f"""{_GO}
 cp -rs "$PREBUILT/go-cache" "$GOCACHE"; rm -f "$GOCACHE/trim.txt"; date +%s >"$GOCACHE/trim.txt"
 go test -c -o tests
@@ -160,13 +160,13 @@ def _rust(exercise: Exercise) -> Project:
     allowed = crates.requirements(exercise.text("Cargo.toml"))
     if allowed:
         project = replace(project, dependencies=Dependencies(cargo="Cargo.toml"))
-    if not (further := crates.requirements(exercise.text(".meta/Cargo-example.toml")).keys() - allowed.keys()):
+    if not (extra_crates := crates.requirements(exercise.text(".meta/Cargo-example.toml")).keys() - allowed.keys()):
         return project
     # The example uses crates that answers cannot use, so the expected tests are taken from the test file instead.
     tests = "".join(map(exercise.text, exercise.tests))
     names = tuple(_RUST_TEST.findall(tests))
     if not names or len(names) != tests.count("#[test]") or "#[cfg" in tests:
-        raise ValueError(f"its example needs the crate {min(further)}, which an answer can't use")
+        raise ValueError(f"its example needs the crate {min(extra_crates)}, which an answer can't use")
     return replace(project, reference={}, expected_tests=names)
 
 

@@ -41,17 +41,13 @@ _NO_STATEMENT = FileFinding(
 
 
 def load(name: str, source: Source, selection: Selection) -> ProblemSet | None:
-    """The packages in the directory that `source` names; ``None`` if there is none. Their ids are their paths in it.
-
-    Raises:
-        ProblemFileError: none of the packages can be judged.
-    """
+    """The packages in the directory that `source` names; ``None`` if there is none. Their ids are their paths in it."""
     root = Path(source.name)
     directories = directories_with(METADATA, root, _MAX_DEPTH)
     paths = {root.resolve().name if path == root else path.relative_to(root).as_posix(): path for path in directories}
     if not paths:
         return None
-    found: dict[FileFinding, set[str]] = {_NO_TIME_LIMIT: set(), _NO_STATEMENT: set()}
+    ids_by_finding: dict[FileFinding, set[str]] = {_NO_TIME_LIMIT: set(), _NO_STATEMENT: set()}
 
     def to_problem(record: Record, _: Source) -> Problem:
         problem_id = record.data["id"]
@@ -60,13 +56,13 @@ def load(name: str, source: Source, selection: Selection) -> ProblemSet | None:
         except PackageError as error:
             return Problem(problem_id, problem_id, Language.PYTHON, fault=f"{paths[problem_id]}: {error}")
         for finding in findings:
-            found[finding].add(problem_id)
+            ids_by_finding[finding].add(problem_id)
         return problem
 
     records = (Record(number, {"id": problem_id}, "package") for number, problem_id in enumerate(paths, 1))
     form = Format(frozenset({"id"}), bool, to_problem, limits=LIMITS)
     problems = build_set(name, source.name, records, form, source, selection)
-    findings = tuple(replace(finding, ids=frozenset(ids)) for finding, ids in found.items())
+    findings = tuple(replace(finding, ids=frozenset(ids)) for finding, ids in ids_by_finding.items())
     return replace(problems, findings=findings, caveats=caveats_of(findings, problems.problems))
 
 
@@ -79,7 +75,7 @@ def _read(problem_id: str, package: Package) -> tuple[Problem, list[FileFinding]
     if is_interactive and validator is None:
         raise PackageError("it is interactive, and has no output validator; add one")
     statement, submissions = read_statement(package), read_submissions(package)
-    references = (one for one in submissions if one.expected == (Outcome.ACCEPTED,) and one.language is Language.PYTHON)
+    accepted = (submission for submission in submissions if submission.expected == (Outcome.ACCEPTED,))
     problem = Problem(
         id=problem_id,
         prompt=write_prompt(package, statement),
@@ -89,7 +85,7 @@ def _read(problem_id: str, package: Package) -> tuple[Problem, list[FileFinding]
         checker=None if is_interactive else validator,
         interactor=validator if is_interactive else None,
         limits=LimitOverrides(package.time_limit(), package.memory_limit(), output_bytes=package.output_limit()),
-        solution=next((one.source for one in references), None),
+        solution=next((submission.source for submission in accepted if submission.language is Language.PYTHON), None),
         submissions=submissions,
     )
     if validator is None:

@@ -5,24 +5,24 @@ from __future__ import annotations
 from collections.abc import Iterator
 from pathlib import Path
 
-from halo_forge.problems.kattis.package import Package, PackageError, mapping, number, words
+from halo_forge.problems.kattis.package import Package, PackageError, as_words, mapping, number
 from halo_forge.types import Case, JSONObject
 
 _MAX_DEPTH = 20  # of groups; links may form a loop
-_SECRET_SCORE = 100
+_SECRET_SCORE = 100  # the format's default maximum for data/secret
 
 
 def read_cases(package: Package) -> tuple[Case, ...]:
     """The samples and then the secret cases. A case that several groups share is listed once."""
     data = package.path / "data"
     settings = _settings(package, data, {})
-    counts_samples = "ignore_sample" not in words(settings.get("grader_flags"))
+    counts_samples = "ignore_sample" not in as_words(settings.get("grader_flags"))
     groups = ("sample", "secret") if counts_samples else ("secret",)
-    cases = (case for group in groups for case in _of_group(package, data / group, settings))
-    found = tuple(dict.fromkeys(cases))
-    if not found:
+    cases = (case for group in groups for case in _group_cases(package, data / group, settings))
+    unique = tuple(dict.fromkeys(cases))
+    if not unique:
         raise PackageError("there is no test case in data/sample or data/secret; generate them first")
-    return found
+    return unique
 
 
 def _settings(package: Package, group: Path, inherited: JSONObject) -> JSONObject:
@@ -31,7 +31,7 @@ def _settings(package: Package, group: Path, inherited: JSONObject) -> JSONObjec
     return kept | own
 
 
-def _of_group(package: Package, group: Path, inherited: JSONObject) -> Iterator[Case]:
+def _group_cases(package: Package, group: Path, inherited: JSONObject) -> Iterator[Case]:
     if not group.is_dir():
         return
     if len(group.relative_to(package.path).parts) > _MAX_DEPTH:
@@ -48,15 +48,16 @@ def _of_group(package: Package, group: Path, inherited: JSONObject) -> Iterator[
         if path.suffix == ".files":
             raise PackageError(f"cases with files ({package.name(path)}) are not supported")
         if path.is_dir():
-            yield from _of_group(package, path, settings)
+            yield from _group_cases(package, path, settings)
             continue
         own = settings | package.yaml(path.with_suffix(".yaml"))
         if own.get("args"):
             raise PackageError(f"cases with arguments for the submission ({package.name(path)}) are not supported")
-        args = words(own.get("output_validator_args", own.get("output_validator_flags")))
+        args = as_words(own.get("output_validator_args", own.get("output_validator_flags")))
         answer = path.with_suffix(".ans")
         expected = "" if "interactive" in package.types and not answer.exists() else _text(package, answer)
-        yield Case(_text(package, path), expected, (*words(package.settings.get("validator_flags")), *args), full_score)
+        common_args = as_words(package.settings.get("validator_flags"))
+        yield Case(_text(package, path), expected, (*common_args, *args), full_score)
 
 
 def _text(package: Package, path: Path) -> str:
@@ -73,11 +74,11 @@ def _full_score(package: Package, group: Path, settings: JSONObject, members: in
     if package.is_legacy:
         if "score" not in package.types:
             return None
-        most = number(next(reversed(words(settings.get("range"))), None))
-        is_sum = {"min", "max", "avg"}.isdisjoint(words(settings.get("grader_flags")))
+        maximum = number(next(reversed(as_words(settings.get("range"))), None))
+        is_sum = {"min", "max", "avg"}.isdisjoint(as_words(settings.get("grader_flags")))
     else:
         if "scoring" not in package.types:
             return None
-        most = number(settings.get("max_score", _SECRET_SCORE if group.name == "secret" else None))
+        maximum = number(settings.get("max_score", _SECRET_SCORE if group.name == "secret" else None))
         is_sum = settings.get("score_aggregation") != "min"
-    return most / members if most is not None and is_sum else most
+    return maximum / members if maximum is not None and is_sum else maximum

@@ -13,7 +13,7 @@ from halo_forge.problems.jsonl import MAX_MEMORY_MB, MAX_TIME_S
 from halo_forge.types import JSONObject
 
 METADATA = "problem.yaml"
-_CONSTANT = re.compile(r"\{\{([\w.]+)\}\}|\\constant\{([\w.]+)\}")
+_CONSTANT = re.compile(r"\{\{([\w.]+)\}\}|\\constant\{([\w.]+)\}")  # {{max_n}} or \constant{max_n}
 _DOMJUDGE_TIME_LIMIT = re.compile(r"""^[ \t]*timelimit[ \t]*=[ \t]*['"]?([^'"\s]+)""", re.M)
 
 
@@ -22,7 +22,7 @@ class PackageError(Exception):
 
 
 class Package:
-    """One package.
+    """The directory of one package, with methods to read its files and limits.
 
     Attributes:
         settings: the content of ``problem.yaml``.
@@ -34,7 +34,7 @@ class Package:
         self._constants: dict[str, str] = {}
         self.settings = self.yaml(path / METADATA)
         self.is_legacy = str(self.settings.get("problem_format_version", "legacy")).startswith("legacy")
-        self.types = {*words(self.settings.get("type")), *words(self.settings.get("validation"))}
+        self.types = {*as_words(self.settings.get("type")), *as_words(self.settings.get("validation"))}
         for name, value in mapping(self.settings.get("constants")).items():
             variants = value if isinstance(value, dict) else {"value": value}
             self._constants |= {f"{name}.{variant}": str(text) for variant, text in variants.items()}
@@ -46,14 +46,13 @@ class Package:
 
     def files(self, directory: Path) -> list[Path]:
         """The sorted files at any depth below `directory`, without hidden ones; empty if there is no such directory."""
-        found = []
+        paths = []
         for parent, below, names in os.walk(directory):
             below[:] = (name for name in below if not name.startswith("."))
-            found += [Path(parent, name) for name in names if not name.startswith(".")]
-        return sorted(found)
+            paths += [Path(parent, name) for name in names if not name.startswith(".")]
+        return sorted(paths)
 
     def read(self, path: Path) -> bytes:
-        """The content of a file."""
         try:
             if path.exists() and not path.is_file():
                 raise PackageError(f"{self.name(path)} is no file")
@@ -108,25 +107,25 @@ class Package:
         return None if limit is None else math.ceil(limit * 1024 * 1024)
 
 
-def _limit(value: object, kind: str, most: float, unit: str) -> float | None:
+def _limit(value: object, kind: str, maximum: float, unit: str) -> float | None:
     if value is None:
         return None
     limit = number(value)
-    if limit is None or not 0 < limit <= most:
-        raise PackageError(f"its {kind} limit is {value!r:.40}; write a number of {unit} up to {most:.0f}")
+    if limit is None or not 0 < limit <= maximum:
+        raise PackageError(f"its {kind} limit is {value!r:.40}; write a number of {unit} up to {maximum:.0f}")
     return limit
 
 
 def number(value: object) -> float | None:
     """A number or a numeric string as a finite float; otherwise ``None``."""
     try:
-        found = float(str(value))
+        result = float(str(value))
     except ValueError:
         return None
-    return found if math.isfinite(found) else None
+    return result if math.isfinite(result) else None
 
 
-def words(value: object) -> tuple[str, ...]:
+def as_words(value: object) -> tuple[str, ...]:
     """The items of a setting, which is a list or a space-separated string, depending on the format's version."""
     if isinstance(value, list):
         return tuple(map(str, value))

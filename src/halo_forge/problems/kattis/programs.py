@@ -9,7 +9,7 @@ from pathlib import Path
 
 from halo_forge.errors import quote
 from halo_forge.problems.code_prompts import parse_python
-from halo_forge.problems.kattis.package import Package, PackageError, mapping, number, words
+from halo_forge.problems.kattis.package import Package, PackageError, as_words, mapping, number
 from halo_forge.types import Checker, Convention, JSONObject, Match, Outcome, OutputComparison, Submission
 from halo_forge.types.languages import ENDINGS, Language
 
@@ -34,9 +34,9 @@ _LEGACY_FOLDERS: dict[str, JSONObject] = {  # other cases may fail in a milder w
     "run_time_error": {"permitted": ["AC", "WA", "TLE", "RTE"], "required": ["RTE"]},
 }
 _TOLERANCES = ("float_tolerance", "float_absolute_tolerance", "float_relative_tolerance")
-_STARTS = re.compile(r"\b[Mm]ain[ \t]*\(|__main__")
+_HAS_MAIN = re.compile(r"\b[Mm]ain[ \t]*\(|__main__")
 _PYTHON_2 = re.compile(r"#![^\n]*(?:python2|pypy2?\b)")
-_PYTHON_2_SYNTAX = re.compile(r"(?:^|:)[ \t]*print[ \t]+[^\s(=]|^[ \t]*except [\w.]+, *\w+:", re.MULTILINE)
+_PYTHON_2_SYNTAX = re.compile(r"(?:^|:)[ \t]*print[ \t]+[^\s(=]|^[ \t]*except [\w.]+, *\w+:", re.MULTILINE)  # print x
 _PYTHON_2_NAMES = frozenset({"raw_input", "xrange"})
 _NO_PROGRAM = (".disabled", ".md", ".txt", ".out", ".yaml", ".pdf", ".class", ".pyc", ".o")
 
@@ -102,13 +102,13 @@ def _language(name: str) -> Language | None:
 def _main(files: dict[str, str]) -> str | None:
     sources = [name for name in files if Path(name).suffix[1:] in ENDINGS]
     named = (name for name in sources if Path(name).stem.lower() in ("main", "__main__"))
-    starting = (name for name in sources if _STARTS.search(files[name]))
+    starting = (name for name in sources if _HAS_MAIN.search(files[name]))
     return next(named, None) or next(starting, None) or next(iter(sources), None)
 
 
-def default_comparison(given: Sequence[str]) -> OutputComparison:
+def default_comparison(arguments: Sequence[str]) -> OutputComparison:
     """The comparison that the default output validator makes with these flags."""
-    flags, tolerances = iter(given), {}
+    flags, tolerances = iter(arguments), {}
     switches = set()
     for flag in flags:
         if flag in ("case_sensitive", "space_change_sensitive"):
@@ -132,13 +132,13 @@ def read_submissions(package: Package) -> tuple[Submission, ...]:
     stated = {str(glob): mapping(rule) for glob, rule in package.yaml(root / "submissions.yaml").items()}
     folders = _LEGACY_FOLDERS if package.is_legacy else _FOLDERS
     rules = {**stated, **{folder: rule | stated.get(folder, {}) for folder, rule in folders.items()}}
-    found = []
+    submissions = []
     for path in (path for folder in _members(root) for path in _members(folder) if path.suffix not in _NO_PROGRAM):
         name = path.relative_to(root).as_posix()
         applying = [rule for glob, rule in rules.items() if _matches(glob, name)]
         if expected := tuple(dict.fromkeys(_expected(applying))):
-            found.append(_submission(package, name, path, expected))
-    return tuple(found)
+            submissions.append(_submission(package, name, path, expected))
+    return tuple(submissions)
 
 
 def _matches(glob: str, name: str) -> bool:
@@ -146,7 +146,7 @@ def _matches(glob: str, name: str) -> bool:
 
     def pattern(part: re.Match[str]) -> str:
         if part["choices"] is not None:
-            return f"(?:{'|'.join(re.escape(one.strip()) for one in part['choices'].split(','))})"
+            return f"(?:{'|'.join(re.escape(choice.strip()) for choice in part['choices'].split(','))})"
         return "[^/]*" if part[0] == "*" else re.escape(part[0])
 
     return re.match(re.sub(r"\{(?P<choices>[^{}]*)\}|.", pattern, glob.rstrip("/")) + r"(?:/|\Z)", name) is not None
@@ -157,7 +157,7 @@ def _expected(rules: list[JSONObject]) -> Iterator[Outcome]:
     rules = [rule for rule in rules if "permitted" in rule or "required" in rule]
     for verdict, outcomes in _OUTCOMES.items() if rules else ():
         keys = ("permitted", "required") if verdict == "AC" else ("permitted",)
-        if all(verdict in words(rule[key]) for rule in rules for key in keys if key in rule):
+        if all(verdict in as_words(rule[key]) for rule in rules for key in keys if key in rule):
             yield from outcomes
 
 

@@ -19,12 +19,11 @@ _DIALOGUE = "Sample interaction {} (lines with < are read, lines with > are writ
 
 def read_statement(package: Package) -> str | None:
     """The English statement, or else the first one; ``None`` if there is none in LaTeX or Markdown."""
-    paths = [
-        path for name in _FOLDERS for path in (package.path / name).glob("problem*") if path.suffix in (".tex", ".md")
-    ]
+    named = (path for folder in _FOLDERS for path in (package.path / folder).glob("problem*"))
+    paths = [path for path in named if path.suffix in (".tex", ".md")]
     if not paths:
         return None
-    path = min(paths, key=lambda one: (one.stem != "problem.en", one.stem != "problem", one.name))
+    path = min(paths, key=lambda file: (file.stem != "problem.en", file.stem != "problem", file.name))
     text = _text_for_prompt(package, path)
     if path.suffix == ".md":
         return text
@@ -40,8 +39,8 @@ def write_prompt(package: Package, statement: str | None) -> str:
     """The prompt of a package: its title, statement and sample cases, and the request to write a program."""
     name = package.settings.get("name")
     title = mapping(name).get("en") or next(iter(mapping(name).values()), name)
-    if statement is not None and (found := _TITLE.search(statement)):
-        statement, title = statement.replace(found[0], ""), found[1] or title
+    if statement is not None and (heading := _TITLE.search(statement)):
+        statement, title = statement.replace(heading[0], ""), heading[1] or title
     request = _REQUEST + (_INTERACTIVE if "interactive" in package.types else "")
     parts = (f"# {title or package.path.resolve().name}", (statement or "").strip(), *_samples(package), request)
     return "\n\n".join(filter(None, parts))
@@ -53,12 +52,12 @@ def _samples(package: Package) -> Iterator[str]:
     files = {path.name: path for path in package.files(folder)}
     extensions = r"\.(?:in|interaction|in\.statement)$"
     stems = sorted({re.sub(extensions, "", name) for name in files if re.search(extensions, name)})
-    plain = "interactive" not in package.types
+    is_interactive = "interactive" in package.types
     for number, stem in enumerate(stems, 1):
         choices = {
             _DIALOGUE: [".interaction"],
-            "Sample input {}": [".in.statement", *[".in"] * plain],
-            "Sample output {}": [".ans.statement", *[".out", ".ans"] * plain],
+            "Sample input {}": [".in.statement"] if is_interactive else [".in.statement", ".in"],
+            "Sample output {}": [".ans.statement"] if is_interactive else [".ans.statement", ".out", ".ans"],
         }
         for label, suffixes in choices.items():
             if path := next((files[stem + suffix] for suffix in suffixes if stem + suffix in files), None):

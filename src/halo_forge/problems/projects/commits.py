@@ -89,7 +89,7 @@ def commit_project(before: Tree, tested: Tree, after: Tree, test: str, commit: C
     depth = max(path.count("/") for path in after.files) + 1 + _NEW_LEVELS
     return Project(
         tree=tested,
-        editable=tuple("/".join("*" * names) for names in range(1, depth + 1)),
+        editable=tuple("/".join("*" * names) for names in range(1, depth + 1)),  # "*", "*/*", …: every file
         test=test,
         reference={path: after.files.get(path, b"").decode(errors="surrogateescape") for path in changed},
         hidden=tuple(hidden),
@@ -101,6 +101,6 @@ def commit_project(before: Tree, tested: Tree, after: Tree, test: str, commit: C
     )
 
 
-def differing(one: Tree, other: Tree) -> list[str]:
+def differing(tree: Tree, other: Tree) -> list[str]:
     """The paths of the files that only one of the trees has, or that have another content in each."""
-    return sorted(path for path in {*one.files, *other.files} if one.files.get(path) != other.files.get(path))
+    return sorted(path for path in {*tree.files, *other.files} if tree.files.get(path) != other.files.get(path))

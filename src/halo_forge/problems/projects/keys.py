@@ -69,17 +69,17 @@ def read_project(problem: Problem, fields: ProjectRecord, source: Source) -> Pro
     """
     project = Project(
         tree=Tree() if fields.tree is None else named_tree(fields.tree, source),
-        editable=_plain(fields.editable),
+        editable=_normalised(fields.editable),
         test=fields.test,
         build=fields.build,
         files=fields.files or {},
         expected_tests=tuple(dict.fromkeys(fields.expected_tests or ())),
         reference=fields.reference or {},
     )
-    shown = _plain(fields.show or [])
+    shown = _normalised(fields.show or [])
     _check(project, shown)
     if fields.hidden is not None:
-        project = replace(project, hidden=tuple(path.rstrip("/") for path in _plain(fields.hidden)))
+        project = replace(project, hidden=tuple(path.rstrip("/") for path in _normalised(fields.hidden)))
         _check_hidden(project, shown)
     if fields.dependencies is not None:
         project = _with_dependencies(project, fields.dependencies)
@@ -88,7 +88,7 @@ def read_project(problem: Problem, fields: ProjectRecord, source: Source) -> Pro
 
 def _with_dependencies(project: Project, fields: DependenciesRecord) -> Project:
     npm, cargo = (path and path.removeprefix("./") for path in (fields.npm, fields.cargo))
-    declared = Dependencies(npm, tuple(fields.maven or ()), cargo, fields.setup, _plain(fields.setup_files or []))
+    declared = Dependencies(npm, tuple(fields.maven or ()), cargo, fields.setup, _normalised(fields.setup_files or []))
     for path in filter(None, (npm, cargo, *declared.setup_files)):
         if project.text(path) is None:
             raise ValueError(f"{quote(path)} in 'project.dependencies' is no file of the project; check the path")
@@ -100,7 +100,7 @@ def _with_dependencies(project: Project, fields: DependenciesRecord) -> Project:
     return project
 
 
-def _plain(paths: list[str]) -> tuple[str, ...]:
+def _normalised(paths: list[str]) -> tuple[str, ...]:
     return tuple(path.removeprefix("./") for path in paths)
 
 
@@ -151,5 +151,5 @@ def _check_hidden(project: Project, shown: tuple[str, ...]) -> None:
             advice = "check the path" if meant is None else f"did you mean {quote(meant)}?"
             raise ValueError(f"the project has no file or directory {quote(pattern)} to hide; {advice}")
     for path in paths:
-        if not project.is_visible(path) and (project.is_editable(path) or any(matches(path, one) for one in shown)):
+        if not project.is_visible(path) and (project.is_editable(path) or any(matches(path, glob) for glob in shown)):
             raise ValueError(f"{quote(path)} is in 'project.hidden' and also in 'editable' or 'show'; choose one")

@@ -26,7 +26,7 @@ _CHARACTERS_PER_TOKEN = 3  # fewer than code usually has, so that the budget hol
 _SUFFIX_SHARE = 0.25  # of the budget
 
 
-class BlankRecord(ClosedRecord):
+class MaskedFunctionRecord(ClosedRecord):
     """The function and its tests (docs/reference/from-repo.md). Lines count from 1."""
 
     tree: TextOrPath
@@ -39,7 +39,7 @@ class BlankRecord(ClosedRecord):
     fill_in: Annotated[int, Field(ge=1)] | None = None
 
 
-def with_blank(problem: Problem, fields: BlankRecord, tree: Tree) -> Problem:
+def with_masked_function(problem: Problem, fields: MaskedFunctionRecord, tree: Tree) -> Problem:
     """The problem with a project in which the model must write the body of the function that `fields` names.
 
     Unless the problem has a reference solution, the original function becomes that solution.
@@ -55,33 +55,33 @@ def with_blank(problem: Problem, fields: BlankRecord, tree: Tree) -> Problem:
         raise ValueError(f"{quote(fields.name)} is not in {where}; if the tree was changed, make the set again")
     if not all(root == "." or is_inside(root) for root in fields.roots):
         raise ValueError("'repo_function.roots' has a path that is not inside the tree; write one like src")
-    blanked = [*lines[: first - 1], placeholder_for(lines[first - 1 : last]), *lines[last:]]
+    masked = [*lines[: first - 1], placeholder_for(lines[first - 1 : last]), *lines[last:]]
     original = "\n".join(lines[fields.line - 1 : last]) + "\n"
     project = Project(
         tree=tree,
         editable=(fields.path,),
         test="",
-        files={fields.path: "\n".join(blanked)},
+        files={fields.path: "\n".join(masked)},
         expected_tests=tuple(dict.fromkeys(fields.tests)),
         task=problem.prompt.rpartition(f"\n\n{_REQUEST_START}")[0] or None,
     )
-    blank = MaskedFunction(fields.name, fields.line, tuple(fields.roots), original)
-    problem = replace(problem, project=project, blank=blank)
+    function = MaskedFunction(fields.name, fields.line, tuple(fields.roots), original)
+    problem = replace(problem, project=project, blank=function)
     if fields.fill_in is not None:
         return _as_gap(problem, "\n".join(lines[first - 1 : last]), fields.fill_in)
     return replace(problem, solution=problem.solution or code_block(original, "python"))
 
 
 def _as_gap(problem: Problem, body: str, tokens: int) -> Problem:
-    """The problem for a completion model, which gets about so many tokens of the file around the `body`."""
+    """The problem for a completion model, which gets about `tokens` tokens of the file around the `body`."""
     before, after = problem.around_body()
-    room = tokens * _CHARACTERS_PER_TOKEN
+    budget = tokens * _CHARACTERS_PER_TOKEN
     # What one side does not need goes to the other. Only whole lines are kept.
-    suffix_room = max(int(room * _SUFFIX_SHARE), room - len(before))
-    if len(after) > suffix_room:
-        after = after[: after.rfind("\n", 0, suffix_room) + 1]
-    if len(before) > room - len(after):
-        before = before[len(before) - (room - len(after)) - 1 :].partition("\n")[2]
+    suffix_budget = max(int(budget * _SUFFIX_SHARE), budget - len(before))
+    if len(after) > suffix_budget:
+        after = after[: after.rfind("\n", 0, suffix_budget) + 1]
+    if len(before) > budget - len(after):
+        before = before[len(before) - (budget - len(after)) - 1 :].partition("\n")[2]
     return replace(
         problem, prompt=before, suffix=after, prompt_is_code=True, solution=body, solution_form=SampleForm.COMPLETION
     )

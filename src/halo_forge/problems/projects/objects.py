@@ -101,7 +101,7 @@ class Objects:
                 yield prefix + name, kind, self.read(inner)
 
 
-def objects_beside(source: Source) -> Objects:
+def objects_of(source: Source) -> Objects:
     """The objects of the set whose problem file is `source`. Raises ValueError if the records come from no file."""
     if source.folder is None:
         raise ValueError("'repo_commit' needs the files of its set, but this problem is in no file; load the set")

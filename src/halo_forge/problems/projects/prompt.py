@@ -25,7 +25,7 @@ def project_prompt(task: str, project: Project, shown: Iterable[str] = ()) -> st
     """The whole prompt. It has the editable files, and the other files that fit a path or pattern of `shown`."""
     patterns, paths = tuple(shown), project.paths()
     editable = [path for path in paths if project.is_editable(path)]
-    others = [path for path in paths if path not in editable and any(matches(path, one) for one in patterns)]
+    others = [path for path in paths if path not in editable and any(matches(path, glob) for glob in patterns)]
     parts = [_EDITS, task.strip()]
     for heading, group in (("These files are only for you to read:", others), ("The files to work on:", editable)):
         if group:

@@ -42,19 +42,19 @@ def directories_with(marker: str, directory: Path, depth: int, skipped: Collecti
 
 
 def _read(root: Path, left_out: Collection[str]) -> Tree:
-    found: dict[str, Path] = {}
+    files: dict[str, Path] = {}
     size = 0
     for file in _files(root, root, left_out):
         path = file.relative_to(root).as_posix()
         if not is_inside(path):
             raise ValueError(f"the name of {quote_path(path)} has a character that is no text; rename it")
-        found[path] = file
+        files[path] = file
         size += file.stat().st_size
-        if len(found) > MAX_FILES or size > MAX_MB * 1024 * 1024:
-            limit = f"{MAX_FILES} files" if len(found) > MAX_FILES else f"{MAX_MB} MB"
+        if len(files) > MAX_FILES or size > MAX_MB * 1024 * 1024:
+            limit = f"{MAX_FILES} files" if len(files) > MAX_FILES else f"{MAX_MB} MB"
             raise ValueError(f"{quote_path(str(root))} has more than {limit}; remove what the tests do not need")
-    executable = frozenset(path for path, file in found.items() if file.stat().st_mode & 0o100)
-    return Tree({path: file.read_bytes() for path, file in found.items()}, executable)
+    executable = frozenset(path for path, file in files.items() if file.stat().st_mode & 0o100)
+    return Tree({path: file.read_bytes() for path, file in files.items()}, executable)
 
 
 def _files(directory: Path, root: Path, left_out: Collection[str]) -> Iterator[Path]:

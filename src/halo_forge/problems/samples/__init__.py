@@ -67,7 +67,7 @@ def _numbered(
     with_prose_prompt = {
         problem.id for problem in problem_set.problems if not problem.prompt_is_code and is_prose(problem.prompt)
     }
-    prefixes = {one.id: one.prompt.strip() for one in problem_set.problems if one.suffix is not None}
+    prefixes = {problem.id: problem.prompt.strip() for problem in problem_set.problems if problem.suffix is not None}
     ids, indices = ProblemIds(problem_set), SampleIndices()
     seen = selected = 0
     if os.path.isdir(path):

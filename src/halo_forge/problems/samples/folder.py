@@ -28,7 +28,6 @@ _COMPLETIONS = re.compile(r"(?!.*\.results\.json)[^.].*\.json(\.gz)?")
 
 
 def read_folder(path: str, source: Source, problem_set: ProblemSet) -> Iterator[GivenSample]:
-    """Yield the answers in a folder."""
     programs, completions = _programs(path, source), _completions(path, source)
     if programs and completions:
         message = f"it holds programs ({_inside(path, programs[0])}) and completions ({_inside(path, completions[0])})"
@@ -66,11 +65,11 @@ def fingerprint(path: str) -> str:
 def _programs(path: str, source: Source) -> list[Path]:
     """All files ``PROBLEM/NUMBER.EXTENSION`` in a folder, sorted by problem and number."""
     folders = [entry for entry in _entries(Path(path), source) if entry.is_dir() and not entry.name.startswith(".")]
-    found: list[Path] = []
+    files: list[Path] = []
     for folder in folders:
         programs = [file for file in _entries(folder, source) if _PROGRAM.fullmatch(file.name) and file.is_file()]
-        found += sorted(programs, key=lambda file: (int(file.name.partition(".")[0]), file.name))
-    return found
+        files += sorted(programs, key=lambda file: (int(file.name.partition(".")[0]), file.name))
+    return files
 
 
 def _completions(path: str, source: Source) -> list[Path]:

@@ -37,8 +37,8 @@ import msgspec
 from halo_forge._util.files import Item, Record, Source, as_record, open_file, read_items, reject_nan
 from halo_forge.errors import UserError, closest, json_type, quote
 from halo_forge.problems.base import ProblemSet
-from halo_forge.problems.fields import whole_number
-from halo_forge.problems.ids import Spellings, is_positional
+from halo_forge.problems.fields import number_as_text, whole_number
+from halo_forge.problems.ids import IdIndex, is_positional
 from halo_forge.types import FinishReason, JSONObject, SampleForm, SampleKey, SampleKeys
 
 
@@ -63,6 +63,7 @@ _FINISH_REASONS = {reason.value: reason for reason in FinishReason}
 _COUNT_KEYS = ("n_tokens", "prompt_tokens", "seed", "think_tokens")
 _OPTIONAL_KEYS = frozenset({"finish_reason", *_COUNT_KEYS})
 _PROBLEM_KEYS = frozenset({"test", "tests", "test_list", "expected_output", "cases", "base_input"})
+# As a spreadsheet may write it: 1024, 1,024, 1 024 or 1024.0
 _WHOLE_NUMBER = re.compile(r"([0-9]{1,20}|[1-9][0-9]{0,2}(?:[.,\s][0-9]{3}){1,5})(?:[.,]0{1,2})?")
 COLUMNS = frozenset({*ID_KEYS, *TEXT_KEYS, *_OPTIONAL_KEYS, "form", "index", "instance_id", PATCH_KEY})
 # Reads only the id of the commonest kind of line, and refuses every line that may be numbered in another way.
@@ -160,11 +161,11 @@ def texts_key(record: Record, source: Source) -> str | None:
     if LIST_FORMATS.keys().isdisjoint(data):
         return None
     plain = [key for key in ("completion", "solution") if data.get(key) is not None][:1]
-    found = [key for key in LIST_FORMATS if data.get(key) is not None]
-    if len(plain + found) > 1:
-        listed = " and ".join(map(quote, plain + found))
+    list_keys = [key for key in LIST_FORMATS if data.get(key) is not None]
+    if len(plain + list_keys) > 1:
+        listed = " and ".join(map(quote, plain + list_keys))
         raise source.bad(f"both {listed}, which are of different formats; keep the one that holds the code", record)
-    return found[0] if found else None
+    return list_keys[0] if list_keys else None
 
 
 def _described(key: str | None) -> str:
@@ -245,9 +246,7 @@ def _first(data: JSONObject, keys: tuple[str, ...]) -> str | None:
 
 def _problem(key: str, record: Record, source: Source) -> str:
     """The id of the problem that a record names under `key`; integers are converted."""
-    value = whole_number(record.data[key])
-    if isinstance(value, int) and not isinstance(value, bool):
-        return str(value)
+    value = number_as_text(whole_number(record.data[key]))
     if not isinstance(value, str):
         raise source.bad(f"{key!r} must be a string or a whole number, not {json_type(value)}", record)
     return value
@@ -263,8 +262,8 @@ def _form(record: Record, source: Source) -> SampleForm:
 
 def _count(value: object) -> int | None:
     """A number or a numeric string as an integer of at least 0, otherwise ``None``. ``True`` is not accepted."""
-    if isinstance(value, str) and (found := _WHOLE_NUMBER.fullmatch(value.strip())):
-        return int(re.sub(r"\D", "", found[1]))
+    if isinstance(value, str) and (match := _WHOLE_NUMBER.fullmatch(value.strip())):
+        return int(re.sub(r"\D", "", match[1]))
     value = whole_number(value)
     return value if isinstance(value, int) and not isinstance(value, bool) and value >= 0 else None
 
@@ -275,7 +274,7 @@ class ProblemIds:
     def __init__(self, problem_set: ProblemSet) -> None:
         self._set = problem_set
         ids = {problem.id for problem in problem_set.problems} | problem_set.left_out
-        self._spellings = Spellings(ids, problem_set.earlier_ids)
+        self._spellings = IdIndex(ids, problem_set.earlier_ids)
 
     def find(self, answer: GivenSample) -> str:
         """The id of the problem that an answer names. An unknown name is kept if the set was only partly read."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from halo_forge.data.from_repo.commits.change import Change, Edit
-from halo_forge.data.from_repo.commits.messages import told_about
+from halo_forge.data.from_repo.commits.messages import commit_description
 from halo_forge.data.from_repo.commits.mocks import mocking_tests
 from halo_forge.types.project import Roles, Tree
 
@@ -80,7 +80,7 @@ FIX = 're.sub(r"[^a-z0-9]+", "-", s.lower()).strip("-")'
 )
 def test_a_message_loses_the_quoted_change_and_the_template_of_its_pull_request(body: str, kept: str) -> None:
     change = change_of({"a.py": ("def slug(s):\n    return s\n", f"def slug(s):\n    return {FIX}\n")})
-    assert told_about(f"Slugs have no punctuation\n\n{body}", [], change) == f"Slugs have no punctuation{kept}"
+    assert commit_description(f"Slugs have no punctuation\n\n{body}", [], change) == f"Slugs have no punctuation{kept}"
 
 
 @pytest.mark.parametrize(

@@ -6,12 +6,12 @@ import pytest
 
 from halo_forge.data.from_repo.commits.change import Change
 from halo_forge.data.from_repo.commits.definitions import definitions
-from halo_forge.data.from_repo.commits.disclosure import Knowledge, knowledge_of
+from halo_forge.data.from_repo.commits.disclosure import Disclosure, disclosure_for
 from halo_forge.data.from_repo.commits.messages import (
+    commit_description,
     denies_a_change,
     leaves_it_to_an_issue,
     says_too_little,
-    told_about,
 )
 from halo_forge.types.project import Roles, Tree, comes_with_tests
 
@@ -105,31 +105,31 @@ def test_definitions_have_signatures_without_bodies_values_or_local_names(path: 
     assert [signature for signature, is_public in found if not is_public] == private
 
 
-def knowledge(before: dict[str, str], changed: dict[str, str], message: str = "Improve the thing") -> Knowledge:
+def disclosure(before: dict[str, str], changed: dict[str, str], message: str = "Improve the thing") -> Disclosure:
     old, new = (Tree({path: text.encode() for path, text in files.items()}) for files in (before, before | changed))
-    return knowledge_of(Change.of(old, new, list(changed), Roles()), message, "run")
+    return disclosure_for(Change.of(old, new, list(changed), Roles()), message, "run")
 
 
 def test_only_the_new_names_that_the_tests_use_are_shown() -> None:
     old = "func Old() {}\n"
     new = old + "func Used() {}\nfunc Unused() {}\ntype oops struct{}\nfunc (e *oops) Error() string {}\n"
-    found = knowledge({"a.go": old}, {"a.go": new, "a_test.go": "Old(); Used().Error()"}, "Return an Error")
+    found = disclosure({"a.go": old}, {"a.go": new, "a_test.go": "Old(); Used().Error()"}, "Return an Error")
     assert "a.go\n```go\nfunc Used()\n```" in found.prompt
     assert found.unknown == ()
 
 
 def test_a_new_type_in_a_signature_is_shown_with_its_members() -> None:
     new = "enum class Mode { Replace, Append };\nenum class Other { One };\nvoid f(Mode mode);\n"
-    found = knowledge({"a.hpp": "void f();\n"}, {"a.hpp": new, "test/a.cpp": "f({});"})
+    found = disclosure({"a.hpp": "void f();\n"}, {"a.hpp": new, "test/a.cpp": "f({});"})
     assert "\nenum class Mode\n    Replace\n    Append\nvoid f(Mode mode)\n" in found.prompt
 
 
 def test_a_private_function_with_a_new_signature_is_renamed_everywhere_unless_the_message_names_it() -> None:
     before = {"a.go": "func cut(a int) {}\n", "b.go": "func F() { cut(1) }\n"}
     changed = {"a.go": "func cut(a ...int) {}\n", "a_test.go": "cut(1, 2)"}
-    found = knowledge(before, changed)
+    found = disclosure(before, changed)
     assert (found.unknown, sorted(found.variant)) == (("cut",), ["a.go", "b.go"])
-    named = knowledge(before, changed, "Let cut take several numbers")
+    named = disclosure(before, changed, "Let cut take several numbers")
     assert (named.unknown, "func cut(a ...int)" in named.prompt) == ((), True)
 
 
@@ -146,7 +146,7 @@ def test_a_text_is_unknown_unless_the_message_or_the_tree_has_it(
     message: str, readme: str, unknown: tuple[str, ...]
 ) -> None:
     changed = {"a.py": 'fail(f"{n} is far too wide for %s")\n', "test_a.py": 'check("3 is far too wide")\n'}
-    found = knowledge({"a.py": "fail(n)\n", "README.md": readme}, changed, message)
+    found = disclosure({"a.py": "fail(n)\n", "README.md": readme}, changed, message)
     assert found.unknown == unknown
     assert found.variant == ({"a.py": 'fail(f"{n} vf sne gbb jvqr for %s")\n'} if unknown else {})
 
@@ -164,7 +164,7 @@ def test_the_new_punctuation_of_an_old_message_is_unknown(
     old: str, new: str, message: str, unknown: tuple[str, ...]
 ) -> None:
     changed = {"a.go": f'fail("{new}")\n', "a_test.go": 'check(`"3" is too wide: 3.`)\n'}
-    assert knowledge({"a.go": f'fail("{old}")\n'}, changed, message).unknown == unknown
+    assert disclosure({"a.go": f'fail("{old}")\n'}, changed, message).unknown == unknown
 
 
 @pytest.mark.parametrize(
@@ -179,7 +179,7 @@ def test_the_new_punctuation_of_an_old_message_is_unknown(
     ],
 )
 def test_the_names_of_a_language_and_its_library_are_known(path: str, test_path: str, code: str) -> None:
-    assert knowledge({path: "import from\nf(x)\n"}, {path: code, test_path: code}).unknown == ("odd",)
+    assert disclosure({path: "import from\nf(x)\n"}, {path: code, test_path: code}).unknown == ("odd",)
 
 
 def test_a_message_needs_three_words_besides_its_prefix_and_its_links() -> None:
@@ -202,8 +202,10 @@ def test_a_branch_is_described_by_its_messages_and_its_changelog_without_repetit
     of_branch = ["Round every price", "initial commit", "Merge branch 'main' into round", "Round the sum as well"]
     change = Change.of(before, after, list(after.files), Roles())
     one = "Round every price\n\nTo whole cents."
-    assert told_about("Merge pull request #7 from a/round\n\nRound every price", [one], change).count("every") == 1
-    assert told_about("Merge pull request #7 from a/round\n\nRound every price", of_branch, change) == (
+    assert (
+        commit_description("Merge pull request #7 from a/round\n\nRound every price", [one], change).count("every") == 1
+    )
+    assert commit_description("Merge pull request #7 from a/round\n\nRound every price", of_branch, change) == (
         "Round every price\n\nRound the sum as well\n\nFrom the changelog:\nRounds half to even.\n- Prices are rounded."
     )
 

@@ -14,41 +14,43 @@ from halo_forge.tasks.dependencies.installed.python import normalised
 from halo_forge.types import JSONObject
 from halo_forge.types.project import Tree, is_test_file
 
+# option(BUILD_TESTS "Help" OFF)
 _OPTION = re.compile(r"""(?i:option)\s*\(\s*([\w${}]+)\s+"(?:[^"\\]|\\.)*"\s*([^\s)]*)""")
-_PROJECT = re.compile(r"^\s*project\s*\(\s*\"?([\w-]+)", re.I | re.M)
-_FOR_TESTS = re.compile(r"(?:^|_)(?:UNIT_?)?TEST(?:S|ING)?$", re.I)
-_NOT_THE_USUAL_TESTS = re.compile(r"(?:^|_)(?:NO|DISABLE|SKIP|USE|FUZZ\w*|CUDA|PERF\w*|SLOW|INSTALL|PACKAGE)_", re.I)
-_NOT_NEEDED = re.compile(r"(?:^|_)(?:EXAMPLES?|SAMPLES|BENCH(?:MARKS?)?|DOCS?|DOCUMENTATION)$", re.I)
-_TRUTH = {"ON": "ON", "TRUE": "ON", "YES": "ON", "1": "ON", "OFF": "OFF", "FALSE": "OFF", "NO": "OFF", "0": "OFF"}
+_PROJECT = re.compile(r"^\s*project\s*\(\s*\"?([\w-]+)", re.I | re.M)  # project(fmt CXX)
+_TEST_OPTION = re.compile(r"(?:^|_)(?:UNIT_?)?TEST(?:S|ING)?$", re.I)  # FMT_TEST, BUILD_TESTING
+# NO_TESTS
+_SPECIAL_OPTION = re.compile(r"(?:^|_)(?:NO|DISABLE|SKIP|USE|FUZZ\w*|CUDA|PERF\w*|SLOW|INSTALL|PACKAGE)_", re.I)
+_EXTRAS_OPTION = re.compile(r"(?:^|_)(?:EXAMPLES?|SAMPLES|BENCH(?:MARKS?)?|DOCS?|DOCUMENTATION)$", re.I)  # BUILD_DOCS
+_ON_OFF = {"ON": "ON", "TRUE": "ON", "YES": "ON", "1": "ON", "OFF": "OFF", "FALSE": "OFF", "NO": "OFF", "0": "OFF"}
 _STANDARDS = ("CMAKE_CXX_STANDARD", "CMAKE_C_STANDARD")
 
 _HAS_EXTENSIONS = re.compile(r"\b(?:ext[_-]modules|rust_extensions|cffi_modules)\b")
 _COMPILING_BACKENDS = ("maturin", "mesonpy", "scikit_build_core.build")
-_WITHOUT_HISTORY = "SETUPTOOLS_SCM_PRETEND_VERSION=0.0.0"
-_FROM_A_WHEEL = (
+_PRETEND_VERSION = "SETUPTOOLS_SCM_PRETEND_VERSION=0.0.0"  # setuptools-scm needs git's history, which a task lacks
+_BUILD_VIA_WHEEL = (  # builds a wheel, and copies its .so files into the source tree
     "(wheel=$(mktemp -d) top=$PWD && {version} python -c 'import sys, {backend} as b; b.build_wheel(sys.argv[1])'"
     " $wheel && cd $wheel && python -m zipfile -e *.whl ."
     " && find . -name '*.so' -exec cp --parents -t $top/{root} {{}} +)"
 )
 
 
-def cmake_build(tree: Tree, configured: Mapping[str, str]) -> str:
-    """The command for a CMake project. `configured` is the cache of the user's own build, if there is one."""
+def cmake_build(tree: Tree, user_cache: Mapping[str, str]) -> str:
+    """The command that builds a CMake project with its tests. `user_cache` is the user's CMake cache, if any."""
     files = [path for path in tree.files if path.endswith(("CMakeLists.txt", ".cmake")) and not is_test_file(path)]
     text = "\n".join(text_of(tree, path) for path in files if path.count("/") <= 1)
     project = _PROJECT.search(text_of(tree, "CMakeLists.txt"))
     text = text.replace("${PROJECT_NAME}", project[1] if project else "")
-    defaults = {name: _TRUTH.get(value.upper()) for name, value in _OPTION.findall(text) if "$" not in name}
+    defaults = {name: _ON_OFF.get(value.upper()) for name, value in _OPTION.findall(text) if "$" not in name}
 
-    options = {name: configured[name] for name in _STANDARDS if configured.get(name, "").isdigit()}
-    used = {name for name in configured if name in defaults or (_FOR_TESTS.search(name) and name in text)}
-    for name in sorted(used):
-        if (value := _TRUTH.get(configured[name].upper())) not in (None, defaults.get(name)):
+    options = {name: user_cache[name] for name in _STANDARDS if user_cache.get(name, "").isdigit()}
+    user_options = {name for name in user_cache if name in defaults or (_TEST_OPTION.search(name) and name in text)}
+    for name in sorted(user_options):
+        if (value := _ON_OFF.get(user_cache[name].upper())) not in (None, defaults.get(name)):
             options[name] = str(value)
-    for_tests = [name for name in defaults if _FOR_TESTS.search(name) and not _NOT_THE_USUAL_TESTS.search(name)]
-    if for_tests:
-        options[min(for_tests, key=len)] = "ON"  # the longer names are for special tests
-    options |= {name: "OFF" for name in defaults if _NOT_NEEDED.search(name) and not _NOT_THE_USUAL_TESTS.search(name)}
+    test_options = [name for name in defaults if _TEST_OPTION.search(name) and not _SPECIAL_OPTION.search(name)]
+    if test_options:
+        options[min(test_options, key=len)] = "ON"  # the longer names are for special tests
+    options |= {name: "OFF" for name in defaults if _EXTRAS_OPTION.search(name) and not _SPECIAL_OPTION.search(name)}
     settings = "".join(f" -D{name}={value}" for name, value in options.items() if value != defaults.get(name))
     return f"cmake -C ~/installed.cmake -B {BUILD_DIRECTORY}{settings} && cmake --build {BUILD_DIRECTORY}"
 
@@ -57,26 +59,26 @@ def extension_build(tree: Tree, root: str) -> str | None:
     """The command that compiles a Python project's extensions into its directory `root`; ``None`` if it has none."""
     backend = _build_system(tree).get("build-backend")
     if backend in _COMPILING_BACKENDS:
-        return _FROM_A_WHEEL.format(version=_WITHOUT_HISTORY, backend=backend, root=shlex.quote(root))
+        return _BUILD_VIA_WHEEL.format(version=_PRETEND_VERSION, backend=backend, root=shlex.quote(root))
     if not _HAS_EXTENSIONS.search(text_of(tree, "setup.py") + text_of(tree, "pyproject.toml")):
         return None
     setup = "setup.py" if "setup.py" in tree.files else "-c 'import setuptools; setuptools.setup()'"
-    return f"{_WITHOUT_HISTORY} python {setup} --quiet build_ext --inplace --force"
+    return f"{_PRETEND_VERSION} python {setup} --quiet build_ext --inplace --force"
 
 
 def missing_build_requirements(tree: Tree, installed: Mapping[str, str]) -> list[str]:
-    """What building a Python project needs, and the `installed` versions lack. pip builds in another environment."""
+    """The build requirements that are not `installed`, or too old. That is common, as pip builds in isolation."""
     missing = []
     for requirement in map(str, _build_system(tree).get("requires", ["setuptools"])):
         name = normalised(re.split(r"[^\w.-]", requirement)[0])
         lowest = re.search(r"[>~=]=\s*([\d.]+)", requirement)
-        is_too_old = lowest is not None and _numbers(installed.get(name, "")) < _numbers(lowest[1])
+        is_too_old = lowest is not None and _version_key(installed.get(name, "")) < _version_key(lowest[1])
         if (name not in installed or is_too_old) and name != "wheel" and ";" not in requirement:
             missing.append(requirement)
     return missing
 
 
-def _numbers(version: str) -> list[int]:
+def _version_key(version: str) -> list[int]:
     return list(map(int, re.findall(r"\d+", re.sub(r"(?:\.0)+$", "", version))))
 
 

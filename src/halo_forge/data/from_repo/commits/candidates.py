@@ -6,11 +6,11 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from halo_forge.data.from_repo.commits.change import is_source
-from halo_forge.data.from_repo.commits.log import Entry, Log
+from halo_forge.data.from_repo.commits.log import Log, LogEntry
 from halo_forge.errors import pluralise
 from halo_forge.types.project import Roles, is_test_file
 
-_MOST_READ = 2000  # commits, which takes git a second or two
+_MAX_COMMITS_READ = 2000  # commits, which takes git a second or two
 _USUAL_SHARES = (0.2, 0.5)  # of the candidates that become tasks; benchmarks/RESULTS.md has examples
 _RUNS_PER_TASK = (2, 8)  # of the whole suite, with the candidates that are rejected on the way
 
@@ -34,29 +34,30 @@ class Candidates(NamedTuple):
         return int(low), max(1, round(high))
 
     def note(self) -> str:
-        """How many there are, and how many tasks to expect."""
+        """A note for the user on how many candidates there are, and how many tasks to expect."""
         commits = f"{'' if self.is_complete else 'the newest '}{pluralise(self.read, 'commit')}"
         if not self.test_files:
             return f"by the names of their files, none of {commits} changes both source and tests"
         low, high = self.expected_tasks
-        found = f"{len(self.test_files)} of {commits} change both source and tests"
-        return f"{found}; expect roughly {low} to {pluralise(high, 'task')}, and fewer from an old history"
+        counted = f"{len(self.test_files)} of {commits} change both source and tests"
+        return f"{counted}; expect roughly {low} to {pluralise(high, 'task')}, and fewer from an old history"
 
     def time_note(self, run_cpu_s: float, limit: int | None) -> str:
-        """How long making the tasks takes, if the whole suite takes `run_cpu_s`."""
+        """A note for the user on how long making the tasks takes, if one run of the whole suite takes `run_cpu_s`."""
         tasks = min(self.expected_tasks[1], limit or self.expected_tasks[1])
         low, high = (max(1, round(tasks * runs * run_cpu_s / 60)) for runs in _RUNS_PER_TASK)
         minutes = pluralise(high, "CPU minute") if low == high else f"{low} to {high} CPU minutes"
         return f"{pluralise(tasks, 'task')} may take roughly {minutes}; Ctrl-C keeps those that are made"
 
 
-def find_candidates(log: Log, entries: Sequence[Entry]) -> Candidates:
+def find_candidates(log: Log, entries: Sequence[LogEntry]) -> Candidates:
     """The candidates among `entries`. A merge stands for the commits of its branch."""
-    in_branches = {one.hash for branch in log.branches.values() for one in branch}
-    read = entries[:_MOST_READ]
-    whole = [one for one in read if one.hash not in in_branches and (len(one.parents) == 1 or one.hash in log.branches)]
+    in_branches = {commit.hash for branch in log.branches.values() for commit in branch}
+    read = entries[:_MAX_COMMITS_READ]
+    on_main_line = [entry for entry in read if entry.hash not in in_branches]
+    eligible = [entry for entry in on_main_line if len(entry.parents) == 1 or entry.hash in log.branches]
     test_files = []
-    for paths in log.changed_by_each(whole).values():
+    for paths in log.changed_by_each(eligible).values():
         # Rust has its tests in the source files.
         tests = [path for path in paths if is_test_file(path) or path.endswith(".rs")]
         if tests and any(is_source(path, Roles()) for path in paths):

@@ -16,13 +16,13 @@ from halo_forge.types.languages import NAMES, Language
 from halo_forge.types.project import Roles, Tree, comes_with_tests, is_test_file
 from halo_forge.verifiers.joining import braces
 
-_NO_SOURCE = re.compile(r"(?:^|/)\.|^docs?/|\.(?:md|mdx|rst|adoc)$|(?:^|/)[A-Z-]+(?:\.txt)?$")
+_DOCUMENTATION = re.compile(r"(?:^|/)\.|^docs?/|\.(?:md|mdx|rst|adoc)$|(?:^|/)[A-Z-]+(?:\.txt)?$")  # .github/, LICENSE
 _EXTENSIONS = NAMES | {
     **dict.fromkeys(("cjs", "mjs", "jsx"), Language.JAVASCRIPT),
     **dict.fromkeys(("mts", "cts"), Language.TYPESCRIPT),
     **dict.fromkeys(("hh", "ipp", "inl"), Language.CPP),
 }
-_DECLARES = re.compile(r"(?:^|/)(?:pom\.xml|CMakeLists\.txt|\.[^/]*)$|\.(?:cmake|gradle|gradle\.kts)$")
+_BUILD_SETTINGS = re.compile(r"(?:^|/)(?:pom\.xml|CMakeLists\.txt|\.[^/]*)$|\.(?:cmake|gradle|gradle\.kts)$")
 _PYTHON_STRINGS = (r"#[^\n]*", r'"""(?:[^\\]|\\.)*?"""', r"'''(?:[^\\]|\\.)*?'''", r'"(?:[^"\\\n]|\\.)*"')
 LEXERS: Mapping[Language | None, braces.Lexer] = {
     Language.PYTHON: braces.Lexer(*_PYTHON_STRINGS, r"'(?:[^'\\\n]|\\.)*'"),
@@ -35,10 +35,11 @@ LEXERS: Mapping[Language | None, braces.Lexer] = {
 _COMMENT = re.compile(r"/\*|//(?!go:)")  # go:embed and go:build are code
 _COPYRIGHT = re.compile(r"copyright|©", re.IGNORECASE)
 _NAMES_A_VERSION = re.compile(r"version", re.IGNORECASE)
-_TAG_OF_AN_IMAGE = re.compile(r"^(\s*(?:FROM(?: +--\S+)*|image:) +[^\s:@]+)[:@][\w.:@-]+(?=(?: +AS +\S+)?$)", re.I)
+# "FROM python:3.12", or "image: redis:7" in a compose file. The group is the part before the tag.
+_DOCKER_TAG = re.compile(r"^(\s*(?:FROM(?: +--\S+)*|image:) +[^\s:@]+)[:@][\w.:@-]+(?=(?: +AS +\S+)?$)", re.I)
 _ONLY_SETS_A_VERSION = re.compile(r"""[^<>()]*[=: ]\s*["']?v?\d+(?:\.\d+)+[\w.+-]*["']?[,;]?\s*""")  # VERSION = "1.2"
 _LONGEST_LINE = 200  # characters; a longer one may be a whole minified program
-_NUMBERS = re.compile(r"\d+(?:[.-]\d+)*")
+_NUMBERS = re.compile(r"\d+(?:[.-]\d+)*")  # 1.2.3, 2019-2024
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,7 +57,7 @@ class Edit:
 
     def changes_behaviour(self) -> bool:
         """Whether it changes more than comments, the years of a copyright, and lines that set a version."""
-        return _essence(self.path, self.before) != _essence(self.path, self.after)
+        return _significant_lines(self.path, self.before) != _significant_lines(self.path, self.after)
 
     def patch(self) -> str:
         """The edit as a patch, for a file that exists before and after it."""
@@ -71,7 +72,8 @@ class Change:
     """A commit, as three trees and as edits.
 
     Attributes:
-        tested: the source of `before` with the files of `after` that come with the tests.
+        before, after: the files before and after the commit.
+        tested: the old source with the new tests, their data and their configuration. The new tests fail on it.
         source: the edits to everything but tests, their configuration and documentation.
         tests: the edits to test files, and to the tests inside source files.
     """
@@ -85,7 +87,7 @@ class Change:
 
     @classmethod
     def of(cls, before: Tree, committed: Tree, paths: Sequence[str], roles: Roles) -> Change:
-        """The change that takes the files `paths` from the tree `committed`."""
+        """The change that a commit makes to the files `paths`. `committed` is the commit's own tree."""
         tested = _with_files(before, committed, filter(roles.comes_with_tests, paths))
         after = _with_files(before, committed, paths)
         source, tests = [], []
@@ -113,13 +115,13 @@ class Change:
         return all(own_tests.defines_tests(edit.after) for edit in self.tests)
 
     def with_manifests_of(self, other: Tree, manifests: Iterable[str]) -> Change:
-        """The change in whose trees these files are as `other` has them."""
+        """A copy in whose three trees the files `manifests`, such as ``Cargo.lock``, are taken from `other`."""
         paths = list(manifests)
         before, tested, after = (_with_files(tree, other, paths) for tree in (self.before, self.tested, self.after))
         return replace(self, before=before, tested=tested, after=after)
 
     def with_inline_tests(self) -> Change:
-        """The change in which `tested` also has the new tests that stand in source files."""
+        """A copy in which `tested` also has the new tests that are inside source files, as in Rust."""
         files = dict(self.tested.files)
         for edit in self.tests:
             if is_source(edit.path, self.roles) and edit.path in files:
@@ -135,14 +137,14 @@ def is_source(path: str, roles: Roles) -> bool:
 
 def is_documentation(path: str) -> bool:
     """Whether a file is documentation, or has settings of other tools than the tests."""
-    return _NO_SOURCE.search(path) is not None
+    return _DOCUMENTATION.search(path) is not None
 
 
 def _is_test(path: str, roles: Roles) -> bool:
     """Whether a file is a test, a helper or data, as opposed to a declaration of tests or dependencies."""
     if not roles.comes_with_tests(path):
         return False
-    return is_test_file(path) or not (comes_with_tests(path) or _DECLARES.search(path) or is_documentation(path))
+    return is_test_file(path) or not (comes_with_tests(path) or _BUILD_SETTINGS.search(path) or is_documentation(path))
 
 
 def language_of(path: str) -> Language | None:
@@ -161,21 +163,21 @@ def with_texts(tree: Tree, texts: Mapping[str, str], deleted: Collection[str]) -
     return Tree({path: content for path, content in files.items() if path not in deleted}, tree.executable)
 
 
-def _essence(path: str, text: str) -> list[str]:
+def _significant_lines(path: str, text: str) -> list[str]:
     """The lines of a file that can change what it does."""
     language = language_of(path)
     if (lexer := LEXERS.get(language)) is not None:
         code, position = [], 0
-        for found in lexer.literals(text):
-            if _COMMENT.match(found[0]) or (language is Language.PYTHON and found[0].startswith("#")):
-                code.append(text[position : found.start()])
-                position = found.end()
+        for literal in lexer.literals(text):
+            if _COMMENT.match(literal[0]) or (language is Language.PYTHON and literal[0].startswith("#")):
+                code.append(text[position : literal.start()])
+                position = literal.end()
         text = "".join([*code, text[position:]])
-    lines = [_TAG_OF_AN_IMAGE.sub(r"\1", line.rstrip()) for line in text.split("\n") if line.strip()]
-    return [_NUMBERS.sub("", line) if _has_only_dated_numbers(line) else line for line in lines]
+    lines = [_DOCKER_TAG.sub(r"\1", line.rstrip()) for line in text.split("\n") if line.strip()]
+    return [_NUMBERS.sub("", line) if _is_copyright_or_version(line) else line for line in lines]
 
 
-def _has_only_dated_numbers(line: str) -> bool:
+def _is_copyright_or_version(line: str) -> bool:
     if len(line) > _LONGEST_LINE:
         return False
     return bool(_COPYRIGHT.search(line) or (_NAMES_A_VERSION.search(line) and _ONLY_SETS_A_VERSION.fullmatch(line)))

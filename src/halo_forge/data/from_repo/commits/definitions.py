@@ -1,4 +1,7 @@
-"""Finds the definitions in a source file with tree-sitter, with their signatures and without their bodies."""
+"""Lists the definitions in a source file with tree-sitter, with their signatures and without their bodies.
+
+`disclosure` uses them to tell an agent about the new functions and types that the hidden tests need.
+"""
 
 from __future__ import annotations
 
@@ -18,20 +21,21 @@ if TYPE_CHECKING:
     from tree_sitter import Node
 
 WORD = re.compile(r"[^\W\d]\w*")
-_NOTHING = "(?!)"
+_NEVER_MATCHES = "(?!)"
 _FUNCTION_VALUES = ("arrow_function", "function_expression", "function", "generator_function")
-_VALUES = ("body", "value", "right", "default_value", "accessors")
-_NO_SIGNATURE = ("field_initializer_list", "initializer_list", "block")
+_VALUE_FIELDS = ("body", "value", "right", "default_value", "accessors")
+_ENDS_A_SIGNATURE = ("field_initializer_list", "initializer_list", "block")
 _DECORATORS = ("decorator", "attribute_item")
+# LIB_API in "class LIB_API Parser" and in "LIB_API int parse();"
 _MACRO_BEFORE_A_DEFINITION = re.compile(rb"(?:(?<=^class )|(?<=^struct )|^[ \t]*)[A-Z]+_[A-Z_]+(?=\s+[A-Za-z])", re.M)
 _HAS_A_NAME = re.compile(r"declarator$|^variable_(?:declaration|name)$|^(?:property|const)_element$|^name$")
-_COMMENT_AT_END = re.compile(r"(?:\n\s*(?:#|//) .*)+\Z")
-_DEEPEST = 100  # nodes; generated code can nest without limit
+_COMMENT_AT_END = re.compile(r"(?:\n\s*(?:#|//) .*)+\Z")  # whole lines of comment at the end of a text
+_MAX_DEPTH = 100  # nodes; generated code can nest without limit
 
 
 @dataclass(frozen=True, slots=True)
 class Definition:
-    """A name that a file defines or passes on.
+    """A name that a file defines or re-exports.
 
     Attributes:
         signature: its text up to its body or its value.
@@ -72,9 +76,9 @@ class Grammar:
     definitions: str
     types: str
     private: str
-    wrappers: str = _NOTHING
-    attribute: str = _NOTHING
-    imports: str = _NOTHING
+    wrappers: str = _NEVER_MATCHES
+    attribute: str = _NEVER_MATCHES
+    imports: str = _NEVER_MATCHES
 
 
 def _javascript(package: str, function: str) -> Grammar:
@@ -91,7 +95,7 @@ def _javascript(package: str, function: str) -> Grammar:
     )
 
 
-def _with_classes(package: str, function: str = "language") -> Grammar:
+def _java_like(package: str, function: str = "language") -> Grammar:
     return Grammar(
         (package, function),
         definitions=r"(?:method|constructor|field|constant|const|property|enum_member|annotation_type_element)_declaration"
@@ -137,9 +141,9 @@ GRAMMARS: Mapping[Language | None, Grammar] = {
     Language.TYPESCRIPT: _javascript("tree_sitter_typescript", "language_typescript"),
     Language.C: _CPP,
     Language.CPP: _CPP,
-    Language.JAVA: _with_classes("tree_sitter_java"),
-    Language.CSHARP: _with_classes("tree_sitter_c_sharp"),
-    Language.PHP: _with_classes("tree_sitter_php", "language_php"),
+    Language.JAVA: _java_like("tree_sitter_java"),
+    Language.CSHARP: _java_like("tree_sitter_c_sharp"),
+    Language.PHP: _java_like("tree_sitter_php", "language_php"),
 }
 _TSX = _javascript("tree_sitter_typescript", "language_tsx")
 
@@ -148,13 +152,14 @@ def definitions(path: str, text: str) -> list[Definition]:
     """The definitions of a file, apart from local ones. There are none if its language is unknown."""
     from tree_sitter import Parser
 
-    if (grammar := _TSX if path.endswith(".tsx") else GRAMMARS.get(language_of(path))) is None:
+    grammar = _TSX if path.endswith(".tsx") else GRAMMARS.get(language_of(path))
+    if grammar is None:
         return []
     source = text.encode(errors="replace")
     # The parser does not know macros such as LIBRARY_EXPORT, and takes them for types.
     parsed = _MACRO_BEFORE_A_DEFINITION.sub(lambda macro: b" " * len(macro[0]), source) if grammar is _CPP else source
     root = Parser(_language(*grammar.package)).parse(parsed).root_node
-    return list(_Reader(grammar, source).members(root, (), 0))
+    return list(_DefinitionReader(grammar, source).members(root, (), 0))
 
 
 @functools.cache
@@ -165,18 +170,22 @@ def _language(package: str, function: str) -> tree_sitter.Language:
 
 
 @dataclass(frozen=True, slots=True)
-class _Reader:
+class _DefinitionReader:
     grammar: Grammar
     source: bytes
 
     def members(self, parent: Node, owners: tuple[Definition, ...], depth: int) -> Iterator[Definition]:
         """The definitions below a node. Whatever is no definition is searched too, such as an ``#if``."""
-        is_open = not (self.grammar is _CPP and parent.parent is not None and parent.parent.type == "class_specifier")
-        for node in parent.named_children if depth < _DEEPEST else ():
+        in_cpp_class = self.grammar is _CPP and parent.parent is not None and parent.parent.type == "class_specifier"
+        is_accessible = not in_cpp_class  # there, members are private by default
+        for node in parent.named_children if depth < _MAX_DEPTH else ():
             if node.type == "access_specifier":
-                is_open = self._text(node) != "private"
-            for found in self._read(node, owners, depth + 1):
-                yield found if is_open else Definition(found.name, found.signature, found.owners, is_public=False)
+                is_accessible = self._text(node) != "private"
+            for definition in self._read(node, owners, depth + 1):
+                if is_accessible:
+                    yield definition
+                else:
+                    yield Definition(definition.name, definition.signature, definition.owners, is_public=False)
 
     def _read(self, node: Node, owners: tuple[Definition, ...], depth: int) -> Iterator[Definition]:
         grammar, text = self.grammar, self._text(node)
@@ -203,20 +212,20 @@ class _Reader:
             return node if any(child.type == "object_type" for child in node.children) else None
         return node if re.fullmatch(self.grammar.types, node.type) else None
 
-    def _type(self, node: Node, whole: Node, owners: tuple[Definition, ...], depth: int) -> Iterator[Definition]:
+    def _type(self, node: Node, declaration: Node, owners: tuple[Definition, ...], depth: int) -> Iterator[Definition]:
         body = node.child_by_field_name("body") or node.child_by_field_name("value")
         if node.type == "type_spec":  # Go's
             kind = node.child_by_field_name("type")
             has_members = kind is not None and kind.type in ("struct_type", "interface_type")
             body = kind if has_members else None
-        name = self._name(whole) or self._name(node) or ""
+        name = self._name(declaration) or self._name(node) or ""
         if body is not None and node.type == "type_spec":
             signature = f"{self._signature(node, body)} {body.type.removesuffix('_type')}"
         elif body is not None and body.type == "ordered_field_declaration_list":  # a tuple struct of Rust
             signature = self._signature(node, None)
         else:
-            signature = self._signature(whole, body)
-        if whole.type == "type_definition":
+            signature = self._signature(declaration, body)
+        if declaration.type == "type_definition":
             signature += f" {{ … }} {name}"
         definition = self._definition(name, signature, owners, is_type=not signature.startswith("namespace"))
         if node.type != "impl_item" or node.child_by_field_name("trait") is not None:  # or it only groups methods
@@ -232,9 +241,9 @@ class _Reader:
         return Definition(name, signature, owners, not is_private, is_type)
 
     def _name(self, node: Node) -> str | None:
-        if node.type == "assignment_expression":
-            found = re.match(r"(?:(?:module\.)?exports|\w+(?:\.prototype)?)\.(\w+)\s*=", self._text(node))
-            return None if found is None or found[1] == "exports" else found[1]
+        if node.type == "assignment_expression":  # exports.name = …, Type.prototype.name = …
+            match = re.match(r"(?:(?:module\.)?exports|\w+(?:\.prototype)?)\.(\w+)\s*=", self._text(node))
+            return None if match is None or match[1] == "exports" else match[1]
         while node.named_children and node.type not in ("destructor_name", "operator_name"):
             fields = ["declarator", "name", "left", "property"]
             if node.type.startswith(("impl", "gen")):  # impl_item, generic_type
@@ -243,11 +252,11 @@ class _Reader:
                 return None
             inner = next(filter(None, map(node.child_by_field_name, fields)), None)
             # Some grammars give no name to the child that has the name.
-            inner = inner or next((one for one in node.named_children if _HAS_A_NAME.search(one.type)), None)
+            inner = inner or next((child for child in node.named_children if _HAS_A_NAME.search(child.type)), None)
             if inner is None:
                 return None
             node = inner
-        return found[0] if (found := WORD.search(self._text(node))) else None
+        return match[0] if (match := WORD.search(self._text(node))) else None
 
     def _signature(self, node: Node, value: Node | None) -> str:
         """The text of a node up to its value, with the keywords and decorators before it."""
@@ -279,10 +288,11 @@ def _value(node: Node) -> Node | None:
         return node.child_by_field_name("value") if node.type == "enum_variant" else None
     if node.type == "macro_definition":
         return node.children[2]
-    early = next((child for child in node.children if child.type in _NO_SIGNATURE), None)
-    value = early or next(filter(None, map(node.child_by_field_name, _VALUES)), None)
+    early = next((child for child in node.children if child.type in _ENDS_A_SIGNATURE), None)
+    value = early or next(filter(None, map(node.child_by_field_name, _VALUE_FIELDS)), None)
     if value is not None:
-        return value.child_by_field_name("body") or value if value.type in _FUNCTION_VALUES else value
+        body = value.child_by_field_name("body") if value.type in _FUNCTION_VALUES else None
+        return body or value
     inner = next((child for child in node.children if _HAS_A_NAME.search(child.type)), None)
     if inner is not None and inner.type != "function_declarator" and (value := _value(inner)) is not None:
         return value

@@ -1,4 +1,4 @@
-"""Has the user's model write a task's description from the change and its tests: ``--describe``."""
+"""Implements ``--describe``: asks the user's model to write a task's description from the change and its tests."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from collections.abc import Iterable, Sequence
 from typing import cast
 
 from halo_forge.data.from_repo.commits.change import Change, Edit
-from halo_forge.data.from_repo.commits.quoting import Quotes
+from halo_forge.data.from_repo.commits.quoting import QuoteFinder
 from halo_forge.data.from_repo.screening import LeftOut, Reason
 from halo_forge.errors import Cancelled, ModelError, quote
 from halo_forge.models.base import Engine, SamplingSettings
@@ -36,16 +36,16 @@ Reject the task if no such text can make it fair: for example, if the tests chec
 implementation, or if stating what they need would give the whole solution away.
 
 Reply with the text between <task> and </task>, or with the reason between <reject> and </reject>."""
-_QUOTES = "Your text quotes this line of the change: {line}\nWrite it again, and describe only the behaviour."
-_ANSWER = re.compile(r"<(task|reject)>((?:(?!<\1>).)*?)</\1>", re.S)
+_REWRITE_REQUEST = "Your text quotes this line of the change: {line}\nWrite it again, and describe only the behaviour."
+_ANSWER = re.compile(r"<(task|reject)>((?:(?!<\1>).)*?)</\1>", re.S)  # <task>…</task> or <reject>…</reject>
 _SETTINGS = SamplingSettings(max_tokens=8192, needs_chat="--describe")  # with room for thinking
 _LONGEST_PROMPT = 60_000  # characters
-_MOST_NAMED, _LONGEST_NAME = 40, 150  # of the failing tests
+_MAX_TEST_NAMES, _LONGEST_NAME = 40, 150  # of the failing tests
 _CONTEXT_LINES = 8
 
 
 class Describer:
-    """Asks one model. Safe to use from several threads, which wait for each other."""
+    """Gets descriptions from one model. Safe to use from several threads, which wait for each other."""
 
     def __init__(self, source: ModelSource, listener: Listener, cancel: threading.Event) -> None:
         """Raises `ModelError` if the model cannot be used."""
@@ -67,19 +67,21 @@ class Describer:
             ModelError: the model or its server failed, which says nothing about the task.
         """
         messages = [Message("user", encodable(describing_prompt(change, message, failing)))]
-        quotes = Quotes(change)
+        quotes = QuoteFinder(change)
         for _ in range(2):
             reply = self._ask(name, messages)
             if reply.finish_reason is FinishReason.CONTEXT or Anomaly.PROMPT_CUT in (reply.anomalies or ()):
                 return LeftOut(id=name, reason=Reason.NOT_DESCRIBED, detail="the prompt does not fit into its context")
-            kind, text = [("", ""), *_ANSWER.findall(reply.text)][-1]
+            answers = _ANSWER.findall(reply.text)
+            kind, text = answers[-1] if answers else ("", "")
             if not text.strip():
                 return LeftOut(id=name, reason=Reason.NOT_DESCRIBED, detail=f"it replied {quote(reply.text)}")
             if kind == "reject":
                 return LeftOut(id=name, reason=Reason.REJECTED, detail=text.strip())
             if (line := quotes.first_in(text)) is None:
                 return str(text).strip()
-            messages += [Message("assistant", reply.text), Message("user", encodable(_QUOTES.format(line=line)))]
+            request = encodable(_REWRITE_REQUEST.format(line=line))
+            messages += [Message("assistant", reply.text), Message("user", request)]
         return LeftOut(id=name, reason=Reason.NOT_DESCRIBED, detail=f"it quotes the change: {line}")
 
     def _ask(self, name: str, messages: Sequence[Message]) -> Reply:
@@ -88,13 +90,13 @@ class Describer:
         if self._cancel.is_set():
             raise Cancelled("stopped")
         if replies[0].finish_reason in (FinishReason.ERROR, FinishReason.REFUSED):
-            words = replies[0].error or replies[0].refusal
-            raise ModelError(f"{self.name} gave no description of {name}: {words}; run the same command to resume")
+            reason = replies[0].error or replies[0].refusal
+            raise ModelError(f"{self.name} gave no description of {name}: {reason}; run the same command to resume")
         return replies[0]
 
 
 def destination(source: ModelSource) -> str:
-    """A sentence that says where the code goes."""
+    """A note for the user on where the repository's code is sent."""
     addresses = [] if source.address is None else [source.address, *source.further_addresses]
     if not addresses:
         return f"{source.name} describes the tasks on this machine, and no code leaves it"
@@ -102,18 +104,18 @@ def destination(source: ModelSource) -> str:
 
 
 def can_be_described(change: Change, message: str) -> bool:
-    """Whether the question about a change is short enough, whichever tests fail."""
-    return len(describing_prompt(change, message, ())) <= _LONGEST_PROMPT - _MOST_NAMED * _LONGEST_NAME
+    """Whether `describing_prompt` is short enough for a change, whichever tests fail."""
+    return len(describing_prompt(change, message, ())) <= _LONGEST_PROMPT - _MAX_TEST_NAMES * _LONGEST_NAME
 
 
 def describing_prompt(change: Change, message: str, failing: Sequence[str]) -> str:
-    """The question about a change. The tests `failing` fail without it."""
-    more = [f"and {len(failing) - _MOST_NAMED} more"] if len(failing) > _MOST_NAMED else []
+    """The prompt that asks for the description of a change. The tests `failing` fail without the change."""
+    more = [f"and {len(failing) - _MAX_TEST_NAMES} more"] if len(failing) > _MAX_TEST_NAMES else []
     parts = {
         "message": message,
         "change": _diff(change.source),
         "tests": _diff(change.tests),
-        "failing_tests": "\n".join([*(name[:_LONGEST_NAME] for name in failing[:_MOST_NAMED]), *more]),
+        "failing_tests": "\n".join([*(name[:_LONGEST_NAME] for name in failing[:_MAX_TEST_NAMES]), *more]),
     }
     return "\n\n".join([*(f"<{tag}>\n{text}\n</{tag}>" for tag, text in parts.items()), _INSTRUCTIONS])
 

@@ -1,7 +1,8 @@
-"""Decides what an agent is told about a commit, and finds the names and texts of the change that it still cannot know.
+"""Writes the prompt of a commit's task, and finds the names and texts that its tests need and an agent cannot know.
 
-Nothing is run here. The result is a variant of the change with other names and texts in their place. A test that the
-variant fails needs one of them, and `screening` drops it. So a false alarm costs one run, and at worst a task.
+For example, a new test may expect the message "no such user", which an agent cannot guess. To find such tests, this
+module makes a variant of the change with those names and texts altered. `screening` runs it, and drops the tests that
+fail. So a false alarm costs one run, and at worst a task.
 
 Limits: a test can also need behaviour that the message does not mention, which nothing here can see.
 """
@@ -29,19 +30,20 @@ DECLARED = "The hidden tests use these new or changed declarations. Their bodies
 _DECLARE_ALL_NAMES = (Language.C, Language.CPP, Language.CSHARP, Language.JAVA)
 _CONSTRUCTORS = frozenset({"__init__", "__new__", "constructor"})
 _IMPORT_KEYWORDS = frozenset({"as", "crate", "from", "self", "type"})
-_PLACEHOLDER = re.compile(r"\\.|%(?:\(\w+\))?[-+#\d.]*[a-zA-Z]|\$?\{[^{}]*\}")
-_NO_TEXT = re.compile(r"\s*(?:/[/*]|#)")  # a comment
+_PLACEHOLDER = re.compile(r"\\.|%(?:\(\w+\))?[-+#\d.]*[a-zA-Z]|\$?\{[^{}]*\}")  # \n, %s, {name}, ${name}
+_COMMENT = re.compile(r"\s*(?:/[/*]|#)")
+# A line whose string is an import's path or a docstring
 _IMPORT = re.compile(r"""\s*(?:import\b|(?:[\w.]+ )?"[\w./-]+"\s*$|.*\b(?:from |require\()["']|[rR]?"{3})""")
-_MESSAGE = re.compile(r"""["'`].*\w\w +\w\w""", re.S)
+_MESSAGE = re.compile(r"""["'`].*\w\w +\w\w""", re.S)  # a string with at least two words
 _SHORTEST_TEXT = 3  # characters
-_MOST_NAMED = 10  # files
+_MAX_LISTED_FILES = 10
 
 Span = tuple[int, int]
 
 
 @dataclass(frozen=True, slots=True)
-class Knowledge:
-    """What an agent knows of a commit.
+class Disclosure:
+    """What an agent is told about a commit, and what it cannot know.
 
     Attributes:
         prompt: the task.
@@ -54,58 +56,58 @@ class Knowledge:
     variant: Mapping[str, str]
 
 
-def knowledge_of(change: Change, message: str, usage: str) -> Knowledge:
-    """What an agent knows of a change that has this message. `usage` is the command that runs the tests."""
+def disclosure_for(change: Change, message: str, usage: str) -> Disclosure:
+    """The disclosure for a change with this commit message. `usage` is the command that runs the tests."""
     new_tests = "\n".join(line for edit in change.tests for line in edit.added_lines())
     in_new_tests = set(WORD.findall(new_tests))
     shown, private = _interface(change, message, in_new_tests)
     listings = whole_files({path: _listing(group) for path, group in shown.items()})
-    ending = (
+    closing = (
         f"Run the existing tests with {_command(usage)}. They have to keep passing, unless they contradict the "
         "description. Hidden tests will check your change."
     )
-    prompt = _prompt(change, message, [DECLARED, listings, ending] if shown else [ending])
+    prompt = _prompt(change, message, [DECLARED, listings, closing] if shown else [closing])
 
-    known = _Known(prompt, change.before)
-    shared = {word for edit in change.source for word in _new_words(edit, change.after)} & in_new_tests
-    names = private | {word for word in shared if not known.has_name(word)}
-    spans = {edit.path: list(_unknown_texts(edit, new_tests, known)) for edit in change.source}
+    visible = _VisibleText(prompt, change.before)
+    shared = {word for edit in change.source for word in _new_identifiers(edit, change.after)} & in_new_tests
+    names = private | {word for word in shared if not visible.contains_name(word)}
+    spans = {edit.path: list(_unknown_texts(edit, new_tests, visible)) for edit in change.source}
     texts = {edit.after[start:end] for edit in change.source for start, end in spans[edit.path]}
-    return Knowledge(prompt, tuple(sorted(names | texts)), _variant(change, names, spans))
+    return Disclosure(prompt, tuple(sorted(names | texts)), _variant(change, names, spans))
 
 
-def with_visible_tests(change: Change, message: str, usage: str) -> Knowledge:
-    """Like `knowledge_of`, for an agent that can read the tests, so that they need nothing that it cannot know."""
+def with_visible_tests(change: Change, message: str, usage: str) -> Disclosure:
+    """Like `disclosure_for`, for an agent that can read the tests, so that they need nothing that it cannot know."""
     paths = [edit.path for edit in change.tests if edit.path in change.tested.files]
-    named = _code_list(paths[:_MOST_NAMED]) + (", …" if len(paths) > _MOST_NAMED else "")
-    ending = (
+    named = _code_list(paths[:_MAX_LISTED_FILES]) + (", …" if len(paths) > _MAX_LISTED_FILES else "")
+    closing = (
         f"The repository already has the tests for this change, in {named}. Run the tests with {_command(usage)}. "
         "Make the new ones pass, and keep the others passing."
     )
-    return Knowledge(_prompt(change, message, [ending]), (), {})
+    return Disclosure(_prompt(change, message, [closing]), (), {})
 
 
 def _interface(change: Change, message: str, in_new_tests: Set[str]) -> tuple[dict[str, list[Definition]], set[str]]:
     """The new definitions that the agent is told, by path, and the private names that the new tests use."""
     in_tests = {word for edit in change.tests for word in WORD.findall(edit.after)}
     in_message = set(WORD.findall(message))
-    new = [(edit.path, definition) for edit in change.source for definition in _new_definitions(edit)]
-    is_told = {one: one.is_public or one.name in in_message for _, one in new}
+    new = [(edit.path, item) for edit in change.source for item in _new_definitions(edit)]
+    may_disclose = {item: item.is_public or item.name in in_message for _, item in new}
     # The members of a private type that the tests do not use would only give the implementation away.
-    internal = {one.name for _, one in new if not one.is_public} - in_tests
-    offered = [(path, one) for path, one in new if is_told[one] and internal.isdisjoint(_owners(one))]
-    told = {one for _, one in offered if _is_used(one, in_tests)}
+    internal = {item.name for _, item in new if not item.is_public} - in_tests
+    eligible = [(path, item) for path, item in new if may_disclose[item] and internal.isdisjoint(_owners(item))]
+    stated = {item for _, item in eligible if _is_used(item, in_tests)}
     # A new type that a test or a signature names comes with all its members.
-    in_signatures = {word for one in told for word in WORD.findall(one.signature)}
-    told |= {one for _, one in offered if one.is_type and one.name in in_signatures}
-    told |= {one for _, one in offered if one.owners and one.owners[-1].is_type and one.owners[-1] in told}
+    in_signatures = {word for item in stated for word in WORD.findall(item.signature)}
+    stated |= {item for _, item in eligible if item.is_type and item.name in in_signatures}
+    stated |= {item for _, item in eligible if item.owners and item.owners[-1].is_type and item.owners[-1] in stated}
 
     shown: dict[str, list[Definition]] = {}
-    for path, one in offered:
-        if one in told:
-            shown.setdefault(path, []).append(one)
-    private = {one.name for _, one in new if not is_told[one]} & in_new_tests
-    return shown, private - {one.name for one in told}
+    for path, item in eligible:
+        if item in stated:
+            shown.setdefault(path, []).append(item)
+    private = {item.name for _, item in new if not may_disclose[item]} & in_new_tests
+    return shown, private - {item.name for item in stated}
 
 
 def _new_definitions(edit: Edit) -> Iterator[Definition]:
@@ -130,18 +132,18 @@ def _is_used(definition: Definition, words: Set[str]) -> bool:
     return definition.name in words and not (definition.is_import and definition.name in _IMPORT_KEYWORDS)
 
 
-def _prompt(change: Change, message: str, ending: Sequence[str]) -> str:
+def _prompt(change: Change, message: str, closing: Sequence[str]) -> str:
     """The task, with what the agent has to know of the build files that it cannot change."""
     parts = ["Make the following change to this repository.", message] if message else []
-    fixed = [path for path in change.roles.supplied if is_build_file(path)]
-    if fixed:
-        parts.append(f"Your changes to {_code_list(fixed)} are not kept, because it defines tests.")
+    read_only = [path for path in change.roles.supplied if is_build_file(path)]
+    if read_only:
+        parts.append(f"Your changes to {_code_list(read_only)} are not kept, because it defines tests.")
     build_files = [path for path in change.after.files if is_build_file(path) and change.roles.comes_with_tests(path)]
     listed = "\n".join(text_of(change.after, path) for path in build_files)
     created = (edit.path for edit in change.source if edit.path not in change.before.files)
     if expected := [path for path in created if posixpath.basename(path) in listed]:
         parts.append(f"The build will expect these new files: {_code_list(expected)}.")
-    return "\n\n".join([*parts, *ending])
+    return "\n\n".join([*parts, *closing])
 
 
 def _code_list(paths: Iterable[str]) -> str:
@@ -156,13 +158,13 @@ def _listing(group: Iterable[Definition]) -> str:
     """The signatures, each member indented below that of its owner."""
     lines: dict[tuple[str, ...], str] = {}
     for definition in group:
-        signatures = [one.signature for one in (*definition.owners, definition)]
+        signatures = [level.signature for level in (*definition.owners, definition)]
         for depth, signature in enumerate(signatures):
             lines.setdefault(tuple(signatures[: depth + 1]), textwrap.indent(signature, "    " * depth))
     return "\n".join(lines.values())
 
 
-class _Known:
+class _VisibleText:
     """Everything that an agent can read: its prompt and its tree."""
 
     def __init__(self, prompt: str, tree: Tree) -> None:
@@ -171,25 +173,25 @@ class _Known:
 
     def is_stated(self, text: str) -> bool:
         """Whether the prompt has the text as whole words. Their case counts, as it does for a test."""
-        return _has_words(self._prompt, " ".join(text.split()))
+        return _has_phrase(self._prompt, " ".join(text.split()))
 
-    def has_name(self, name: str) -> bool:
+    def contains_name(self, name: str) -> bool:
         """Whether a name is known. The prompt may have it in any case, because the project's style decides that."""
-        return _has_words(self._prompt.lower(), name.lower()) or self.has(name)
+        return _has_phrase(self._prompt.lower(), name.lower()) or self.contains(name)
 
-    def has(self, text: str) -> bool:
+    def contains(self, text: str) -> bool:
         """Whether the text occurs in the prompt or in the tree as whole words."""
         if self.is_stated(text):
             return True
-        wanted = text.encode(errors="surrogateescape")
-        return any(_has_words(file.decode(errors="surrogateescape"), text) for file in self._files if wanted in file)
+        encoded = text.encode(errors="surrogateescape")
+        return any(_has_phrase(file.decode(errors="surrogateescape"), text) for file in self._files if encoded in file)
 
 
-def _has_words(text: str, words: str) -> bool:
-    return words in text and re.search(rf"(?<!\w){re.escape(words)}(?!\w)", text) is not None
+def _has_phrase(text: str, phrase: str) -> bool:
+    return phrase in text and re.search(rf"(?<!\w){re.escape(phrase)}(?!\w)", text) is not None
 
 
-def _new_words(edit: Edit, tree: Tree) -> set[str]:
+def _new_identifiers(edit: Edit, tree: Tree) -> set[str]:
     """The identifiers that the code of a file did not have before, apart from those of its language and libraries."""
     language = language_of(edit.path)
     if (lexer := LEXERS.get(language)) is None:
@@ -201,20 +203,20 @@ def _new_words(edit: Edit, tree: Tree) -> set[str]:
     return after - before - standard_names(language, edit.after, own)
 
 
-def _unknown_texts(edit: Edit, tests: str, known: _Known) -> Iterator[Span]:
+def _unknown_texts(edit: Edit, tests: str, visible: _VisibleText) -> Iterator[Span]:
     """The longest runs of words in a file's new strings that the tests repeat, and that are not known."""
     undone = Edit(edit.path, before=edit.after, after=edit.before)
     removed = {_wording(edit.before[start:end]) for start, end in _new_strings(undone)} - {()}
     for start, end in _new_strings(edit):
         # If only the punctuation or the placeholders of a message change, the tree has its words, but not its new form.
-        is_known = known.is_stated if _wording(edit.after[start:end]) in removed else known.has
+        is_known = visible.is_stated if _wording(edit.after[start:end]) in removed else visible.contains
         # A placeholder or an escape ends a run, because the tests have its value there.
-        fixed = _PLACEHOLDER.sub(lambda found: "\0" * len(found[0]), edit.after[start:end])
+        fixed = _PLACEHOLDER.sub(lambda match: "\0" * len(match[0]), edit.after[start:end])
         words = list(WORD.finditer(fixed))
         first = 0
         while first < len(words):
             last = first
-            while last < len(words) and _has_words(tests, fixed[words[first].start() : words[last].end()]):
+            while last < len(words) and _has_phrase(tests, fixed[words[first].start() : words[last].end()]):
                 last += 1
             if last > first:
                 span = start + words[first].start(), start + words[last - 1].end()
@@ -233,10 +235,10 @@ def _new_strings(edit: Edit) -> Iterator[Span]:
     """The string literals that a file did not have before. In a file of another kind, each new line is one."""
     lexer = LEXERS.get(language_of(edit.path))
     strings = re.finditer(r".+", edit.after) if lexer is None else lexer.literals(edit.after)
-    for found in strings:
-        line = edit.after[edit.after.rfind("\n", 0, found.start()) + 1 : found.end()]
-        if not (_NO_TEXT.match(found[0]) or _IMPORT.match(line) or found[0] in edit.before):
-            yield found.span()
+    for string in strings:
+        line = edit.after[edit.after.rfind("\n", 0, string.start()) + 1 : string.end()]
+        if not (_COMMENT.match(string[0]) or _IMPORT.match(line) or string[0] in edit.before):
+            yield string.span()
 
 
 def _variant(change: Change, names: Set[str], spans: Mapping[str, list[Span]]) -> dict[str, str]:

@@ -1,4 +1,4 @@
-"""Runs the tests of the newest commit. If none passes, it says why, with the help of `lacks`."""
+"""Runs the tests of HEAD before any commit is tried. If none passes, `missing_requirements` helps to say why."""
 
 from __future__ import annotations
 
@@ -13,11 +13,11 @@ import psutil
 
 from halo_forge._util.cache import cache_path
 from halo_forge.data.from_repo.commits.change import is_source
-from halo_forge.data.from_repo.commits.missing_requirements import build_advice, what_lacks, withheld
-from halo_forge.data.from_repo.commits.projects import Projects
-from halo_forge.data.from_repo.commits.suites import Commands
+from halo_forge.data.from_repo.commits.missing_requirements import build_advice, missing_requirements, withheld
+from halo_forge.data.from_repo.commits.projects import ProjectFactory
+from halo_forge.data.from_repo.commits.suites import CommandSet
 from halo_forge.data.from_repo.commits.trees import CommitFiles
-from halo_forge.data.from_repo.commits.trials import Trial, best_trial
+from halo_forge.data.from_repo.commits.trials import RepeatedRun, best_run
 from halo_forge.errors import UserError, pluralise, quote_path
 from halo_forge.store.files import atomic_write, store_errors
 from halo_forge.tasks.project.reports import Status
@@ -26,9 +26,9 @@ from halo_forge.types.events import Listener, Note, Waiting
 from halo_forge.types.languages import Language
 from halo_forge.types.project import Roles
 
-_MOST_SUITES = 3  # that are tried until one works
+_MAX_SUITES = 3  # that are tried until one works
 _SHOWN_LINES = 12
-_WAITING_S, _WAITING_SHARE = 40, 0.25  # tests that use less of a CPU for so long mostly wait
+_IDLE_AFTER_S, _IDLE_CPU_SHARE = 40, 0.25  # tests that use less of a CPU for so long mostly wait
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,65 +36,67 @@ class HeadTestRun:
     """What the tests of the newest commit showed.
 
     Attributes:
-        commands: the way in which most of them passed.
+        commands: the commands with which the most tests passed.
         passing, failing: the names of the tests.
         cpu_s: the CPU time of building and running them.
     """
 
-    commands: Commands
+    commands: CommandSet
     passing: frozenset[str]
     failing: frozenset[str]
     cpu_s: float
 
 
-def try_newest(projects: Projects, files: CommitFiles, listener: Listener) -> HeadTestRun:
+def run_head_tests(factory: ProjectFactory, files: CommitFiles, listener: Listener) -> HeadTestRun:
     """Compile the dependencies, and run the tests of the largest suite that works.
 
     Raises:
         UserError: no test passes, so that no older commit is likely to work either.
     """
-    tree, suites = projects.with_generated(files.tree), projects.suites
-    language = projects.language(path for path in files.own.files if is_source(path, Roles()))
-    tried: list[tuple[Commands, Trial]] = []
-    for paths in suites.largest(files.own)[:_MOST_SUITES] or [[]]:
-        if not (ways := suites.ways(files.own, paths, projects.roots(tree))):
+    tree, suites = factory.with_generated(files.tree), factory.suites
+    language = factory.language(path for path in files.own.files if is_source(path, Roles()))
+    tried: list[tuple[CommandSet, RepeatedRun]] = []
+    for paths in suites.largest(files.own)[:_MAX_SUITES] or [[]]:
+        if not (command_sets := suites.command_sets(files.own, paths, factory.roots(tree))):
             continue
-        problems = [Problem("HEAD", "", language, project=projects.of(tree, tree, tree, way, Roles())) for way in ways]
+        projects = [factory.of(tree, tree, tree, commands, Roles()) for commands in command_sets]
+        problems = [Problem("HEAD", "", language, project=project) for project in projects]
         listener(Waiting("preparing the dependencies"))
-        projects.prepare(problems[0])
+        factory.prepare(problems[0])
         listener(Waiting(f"running the tests with {suites.runner.name}"))
-        run = partial(projects.quick_verifier.run_tests, changed={})
-        with _noting_a_wait(listener):
-            tried += zip(ways, best_trial(run, [(one, None) for one in problems], 0, set())[1], strict=False)
-        if any(trial.names(Status.PASSED) for _, trial in tried):
+        run = partial(factory.quick_verifier.run_tests, changed={})
+        with _warning_if_idle(listener):
+            _, results = best_run(run, [(problem, None) for problem in problems], repeats=0, may_fail=set())
+        tried += zip(command_sets, results, strict=False)
+        if any(result.names(Status.PASSED) for _, result in tried):
             break
     if not tried:
         raise UserError(f"--tests selects no tests of {suites.runner.name}; name a directory that has some")
 
-    commands, trial = max(tried, key=lambda pair: len(pair[1].names(Status.PASSED)))
-    log = _keep_output((projects.key, suites.runner.name), tried)
-    if not (passing := trial.names(Status.PASSED)):
-        # The last way builds the most, but Python's last way is that without its build.
-        trial = tried[0 if suites.runner.language is Language.PYTHON else -1][1]
-        raise _failure(projects, files, trial, log, listener)
-    trial = replace(trial, cpu_s=trial.cpu_s + projects.reused_build_s)
-    for line in _notes(projects, files, commands, trial, log):
+    commands, result = max(tried, key=lambda pair: len(pair[1].names(Status.PASSED)))
+    log = _write_log((factory.key, suites.runner.name), tried)
+    if not (passing := result.names(Status.PASSED)):
+        # Report on the commands that build the most. Those are the last ones, but for Python the first.
+        result = tried[0 if suites.runner.language is Language.PYTHON else -1][1]
+        raise _failure(factory, files, result, log, listener)
+    result = replace(result, cpu_s=result.cpu_s + factory.reused_build_s)
+    for line in _notes(factory, files, commands, result, log):
         listener(Note(f"note: {line}"))
-    return HeadTestRun(commands, passing, trial.names(Status.FAILED), trial.cpu_s)
+    return HeadTestRun(commands, passing, result.names(Status.FAILED), result.cpu_s)
 
 
 @contextmanager
-def _noting_a_wait(listener: Listener) -> Iterator[None]:
+def _warning_if_idle(listener: Listener) -> Iterator[None]:
     """Tell the user if the tests mostly wait. They are not stopped, because some suites sleep on purpose."""
     before_s = _cpu_s_of_children()
 
-    def look() -> None:
-        if _cpu_s_of_children() - before_s < _WAITING_SHARE * _WAITING_S and not _a_child_wants_a_cpu():
+    def warn_if_idle() -> None:
+        if _cpu_s_of_children() - before_s < _IDLE_CPU_SHARE * _IDLE_AFTER_S and not _has_runnable_child():
             advice = "if they wait for one of those, press Ctrl-C, and choose other tests with --tests"
-            lacks = "the sandbox has no network, and halo-forge starts no database or other server"
-            listener(Note(f"note: the tests have hardly used a CPU for {_WAITING_S} s; {lacks}; {advice}"))
+            limits = "the sandbox has no network, and halo-forge starts no database or other server"
+            listener(Note(f"note: the tests have hardly used a CPU for {_IDLE_AFTER_S} s; {limits}; {advice}"))
 
-    timer = threading.Timer(_WAITING_S, look)
+    timer = threading.Timer(_IDLE_AFTER_S, warn_if_idle)
     timer.start()
     try:
         yield
@@ -105,14 +107,14 @@ def _noting_a_wait(listener: Listener) -> Iterator[None]:
 def _cpu_s_of_children() -> float:
     """The CPU time of all that this process has started, also of what has ended."""
     own = psutil.Process()
-    total_s = sum(own.cpu_times()[2:4])
+    total_s = sum(own.cpu_times()[2:4])  # user and system time of the children that have ended
     for process in own.children(recursive=True):
         with suppress(psutil.Error):
             total_s += sum(process.cpu_times()[:4])
     return total_s
 
 
-def _a_child_wants_a_cpu() -> bool:
+def _has_runnable_child() -> bool:
     """On a busy machine, tests that compute get little CPU time too."""
     for process in psutil.Process().children(recursive=True):
         with suppress(psutil.Error):
@@ -121,41 +123,46 @@ def _a_child_wants_a_cpu() -> bool:
     return False
 
 
-def _notes(projects: Projects, files: CommitFiles, commands: Commands, trial: Trial, log: Path) -> Iterator[str]:
-    tests = trial.first.tests
+def _notes(
+    factory: ProjectFactory, files: CommitFiles, commands: CommandSet, run: RepeatedRun, log: Path
+) -> Iterator[str]:
+    tests = run.first.tests
     passed = sum(test.status is Status.PASSED for test in tests)
     where = "".join(f" in {quote_path(directory)}" for directory in commands.directories if directory)
     counts = f"{passed} of {pluralise(len(tests), 'test')}{where}"
-    runner = projects.suites.runner.name
-    yield f"{counts} of the newest commit passed in the sandbox, with {runner}, in {trial.cpu_s:.1f} CPU seconds"
-    if trial.names(Status.FAILED):
-        yield "; ".join(
-            [f"no task uses the failing ones, whose output is in {log}", *what_lacks(projects, files, trial)][:2]
-        )
-        yield withheld(projects, files)
-    if commands.build is None and (advice := build_advice(projects, files.own)):
+    runner = factory.suites.runner.name
+    yield f"{counts} of the newest commit passed in the sandbox, with {runner}, in {run.cpu_s:.1f} CPU seconds"
+    if run.names(Status.FAILED):
+        first_cause = list(missing_requirements(factory, files, run))[:1]
+        yield "; ".join([f"no task uses the failing ones, whose output is in {log}", *first_cause])
+        yield withheld(factory, files)
+    if commands.build is None and (advice := build_advice(factory, files.own)):
         yield f"the compiled extensions are not built, so commits that change them make no tasks; {advice}"
 
 
-def _failure(projects: Projects, files: CommitFiles, trial: Trial, log: Path, listener: Listener) -> UserError:
-    if lines := [line[:200] for line in trial.output().split("\n") if line.strip()][-_SHOWN_LINES:]:
-        listener(Note("\n".join([f"{projects.suites.runner.name} ended with:", *(f"  {line}" for line in lines)])))
-    listener(Note(f"note: {withheld(projects, files)}"))
-    cause = trial.why_no_test_passes().partition("\n")[0].rstrip(".")
-    advice = "choose a part of the tests with --tests" if trial.is_cut or trial.first.execution.killed_by else None
-    advice = advice or next(
-        what_lacks(projects, files, trial), "if they pass in your shell, give that command with --test"
-    )
+def _failure(
+    factory: ProjectFactory, files: CommitFiles, result: RepeatedRun, log: Path, listener: Listener
+) -> UserError:
+    if lines := [line[:200] for line in result.output().split("\n") if line.strip()][-_SHOWN_LINES:]:
+        listener(Note("\n".join([f"{factory.suites.runner.name} ended with:", *(f"  {line}" for line in lines)])))
+    listener(Note(f"note: {withheld(factory, files)}"))
+    cause = result.why_no_test_passes().partition("\n")[0].rstrip(".")
+    if result.is_truncated or result.first.execution.killed_by:
+        advice = "choose a part of the tests with --tests"
+    else:
+        fallback = "if they pass in your shell, give that command with --test"
+        advice = next(missing_requirements(factory, files, result), fallback)
     return UserError(f"no test of the newest commit passes in the sandbox: {cause}; {advice} (whole output: {log})")
 
 
-def _keep_output(key: object, tried: Sequence[tuple[Commands, Trial]]) -> Path:
+def _write_log(key: object, tried: Sequence[tuple[CommandSet, RepeatedRun]]) -> Path:
     """Write the commands and their output to a file in the cache, because the set's folder may not exist."""
     file = cache_path("repositories", ("output", key)).with_suffix(".log")
     parts = []
-    for commands, trial in tried:
-        failed = (f"{test.name}\n{test.message}" for test in trial.first.tests if test.status is Status.FAILED)
-        parts += [f"$ {commands.usage}", trial.first.output, *failed, "" if trial.first.tests else trial.first.report]
+    for commands, result in tried:
+        run = result.first
+        failed = (f"{test.name}\n{test.message}" for test in run.tests if test.status is Status.FAILED)
+        parts += [f"$ {commands.usage}", run.output, *failed, "" if run.tests else run.report]
     with store_errors(file):
         file.parent.mkdir(parents=True, exist_ok=True)
         atomic_write(file, ["\n\n".join(parts).encode(errors="replace")])

@@ -21,13 +21,13 @@ from halo_forge.tasks.project.verifier import project_of
 from halo_forge.types import Problem
 from halo_forge.types.project import Tree
 
-_ARCHIVE = "built.tar"  # beside the project's directory
+_ARCHIVE = "built.tar"  # next to the project's directory
 _MAX_ARCHIVE_MB = 512
 _BUILT, _FAILED = 0, 1  # the statuses of incremental.sh with which there is an archive
 
 
 @dataclass(frozen=True, slots=True)
-class _Built:
+class _CachedBuild:
     """The sources that were built, and the project's directory afterwards."""
 
     files: Mapping[str, bytes]
@@ -37,27 +37,27 @@ class _Built:
 
 
 class IncrementalVerifier(CommitVerifier):
-    """Runs tests like its base, but compiles only what has changed. Only the strict sandbox has a fixed path for that.
+    """A `CommitVerifier` that compiles only what has changed. That needs the fixed paths of the strict sandbox.
 
     Attributes:
         clean_build_s: the CPU time of the first build, which an answer's build takes too.
     """
 
     clean_build_s = 0.0
-    _latest: _Built | None = None
+    _latest: _CachedBuild | None = None
     _is_possible = True
 
     def run_tests(self, problem: Problem, changed: Mapping[str, str], patched: Patched | None = None) -> TestRun:
         project = project_of(problem)
         tree = with_texts(project.tree, changed, deleted=() if patched is None else patched.deleted)
-        if (built := self._built(problem, tree)) is None:
+        if (built := self._build(problem, tree)) is None:
             return super().run_tests(problem, changed, patched)
         # A build that has failed is repeated for its messages, and ends at once.
         build = f"tar -xof ../{_ARCHIVE}" + ("" if built.has_succeeded else f" && {project.build}")
         command = self._command(replace(problem, project=replace(project, build=build)), changed, patched)
         return self._run(problem, _with_archive(command, built.archive))
 
-    def _built(self, problem: Problem, tree: Tree) -> _Built | None:
+    def _build(self, problem: Problem, tree: Tree) -> _CachedBuild | None:
         project, latest = project_of(problem), self._latest
         if not self._is_possible or project.build is None:
             return None
@@ -65,23 +65,23 @@ class IncrementalVerifier(CommitVerifier):
             return latest
         old = {} if latest is None else latest.files
         removed = [path for path in old if path not in tree.files]
-        newer = Tree({path: data for path, data in tree.files.items() if old.get(path) != data}, tree.executable)
+        updated = Tree({path: data for path, data in tree.files.items() if old.get(path) != data}, tree.executable)
         dependencies = self.dependencies(problem)
         build = f"{self.surroundings.of(project, dependencies).linking}\n{project.build}"
         script = shell_script(__package__, "incremental.sh")
         remove_command = shlex.join(["rm", "-f", "--", *removed])
         argv = ("/bin/sh", "-c", script, "build", RESULT_PATH, _ARCHIVE, remove_command, build)
         limits = replace(self._limits(problem), file_mb=_MAX_ARCHIVE_MB)
-        command = Command(argv, limits, stdin=tree_archive(newer), wants_result=True)
+        command = Command(argv, limits, stdin=tree_archive(updated), wants_result=True)
         if latest is not None:
             command = _with_archive(command, latest.archive)
-        done = self.surroundings.run(project, dependencies, command)
-        if done.exit_code not in (_BUILT, _FAILED) or len(done.result) >= _MAX_ARCHIVE_MB * MEBIBYTE:
+        execution = self.surroundings.run(project, dependencies, command)
+        if execution.exit_code not in (_BUILT, _FAILED) or len(execution.result) >= _MAX_ARCHIVE_MB * MEBIBYTE:
             self._is_possible = False  # the build is too large, or has reached a limit that a clean one will report
             return None
         if latest is None:
-            self.clean_build_s = done.cpu_s
-        built = self._latest = _Built(tree.files, project.build, done.result, done.exit_code == _BUILT)
+            self.clean_build_s = execution.cpu_s
+        built = self._latest = _CachedBuild(tree.files, project.build, execution.result, execution.exit_code == _BUILT)
         return built
 
 

@@ -16,14 +16,14 @@ from halo_forge.errors import UserError, last_line, quote_path
 from halo_forge.problems.projects.tree import LEFT_OUT
 from halo_forge.types.project import is_inside
 
-_PLAIN_MODES = frozenset({"000000", "100644", "100755"})  # the first stands for a missing file
-_DEEPEST_BRANCH = 20  # people who pull from each other can nest branches to any depth
+_REGULAR_FILE_MODES = frozenset({"000000", "100644", "100755"})  # the first stands for a missing file
+_MAX_BRANCH_DEPTH = 20  # people who pull from each other can nest branches to any depth
 # A partial clone would download missing files, and store them in the repository.
 _NO_DOWNLOADS = {"GIT_NO_LAZY_FETCH": "1", "GIT_ALLOW_PROTOCOL": "none"}
 
 
 @dataclass(frozen=True, slots=True)
-class Entry:
+class LogEntry:
     """A commit in the history.
 
     Attributes:
@@ -50,33 +50,33 @@ class Log:
     """
 
     def __init__(self, root: Path, kept: Collection[str] = ()) -> None:
-        """The files `kept` count although they may be secret."""
+        """`kept` has the paths of ``--keep-file``, which are included although they may be secret."""
         self._root = root
         self._kept = kept
-        self._by_hash: dict[str, Entry] = {}
+        self._by_hash: dict[str, LogEntry] = {}
         for line in git(root, "rev-list", "--topo-order", "--reverse", "--timestamp", "--parents", "HEAD").splitlines():
-            time, name, *parents = line.decode().split()
+            time, commit_hash, *parents = line.decode().split()
             order = max([int(time), *(self._by_hash[parent].order + 1 for parent in parents)])
-            self._by_hash[name] = Entry(name, tuple(parents), datetime.fromtimestamp(int(time), UTC).date(), order)
+            day = datetime.fromtimestamp(int(time), UTC).date()
+            self._by_hash[commit_hash] = LogEntry(commit_hash, tuple(parents), day, order)
         self.entries = sorted(self._by_hash.values(), key=lambda entry: (entry.order, entry.hash), reverse=True)
-        self.branches: dict[str, list[Entry]] = {}
+        self.branches: dict[str, list[LogEntry]] = {}
         self._follow(self.entries[0].hash, set())
         directory = git(root, "rev-parse", "--show-prefix")
         self.key = hashlib.sha256(self.entries[-1].hash.encode() + directory).hexdigest()[:32]
 
-    def message(self, entry: Entry) -> str:
-        """The whole message of a commit."""
+    def message(self, entry: LogEntry) -> str:
         output = git(self._root, "rev-list", "--max-count=1", "--encoding=UTF-8", "--format=%B", entry.hash)
         return output.decode(errors="replace").partition("\n")[2].strip()
 
-    def changed_paths(self, entry: Entry) -> list[str]:
+    def changed_paths(self, entry: LogEntry) -> list[str]:
         """The plain files that a commit adds, changes or deletes, compared with its first parent."""
         fields = self._compare(entry, ["--raw", "-z"]).decode(errors="surrogateescape").split("\0")
-        changes = zip(fields[::2], fields[1::2], strict=False)
-        plain = (path for modes, path in changes if _PLAIN_MODES.issuperset(modes[1:].split()[:2]))
+        changes = zip(fields[::2], fields[1::2], strict=False)  # (":100644 100755 HASH HASH M", path)
+        plain = (path for modes, path in changes if _REGULAR_FILE_MODES.issuperset(modes[1:].split()[:2]))
         return [path for path in plain if is_kept(path) or path in self._kept]
 
-    def changed_by_each(self, entries: Sequence[Entry]) -> dict[str, list[str]]:
+    def changed_by_each(self, entries: Sequence[LogEntry]) -> dict[str, list[str]]:
         """The paths that each of many commits changes, by its hash. One call of git is far quicker than one each."""
         pairs = "".join(f"{entry.hash} {entry.parents[0]}\n" for entry in entries).encode()
         output = git(self._root, "diff-tree", "--stdin", "-r", "--relative", "--name-only", "-z", stdin=pairs)
@@ -89,29 +89,30 @@ class Log:
                 paths.append(field)
         return changed
 
-    def patch(self, entry: Entry, paths: Sequence[str]) -> bytes:
+    def patch(self, entry: LogEntry, paths: Sequence[str]) -> bytes:
         """What a commit does to these files, as a patch."""
         options = ["--patch", "--binary", "--no-ext-diff", "--no-textconv"]
         return self._compare(entry, options, paths) if paths else b""
 
-    def _follow(self, tip: str, seen: set[str], depth: int = 0) -> list[Entry]:
-        """The commits up to `tip` that are not `seen`, oldest first. The branches among them are noted."""
-        line = []
-        name: str | None = tip
-        while name is not None and name not in seen:
-            seen.add(name)
-            line.append(self._by_hash[name])
-            name = next(iter(line[-1].parents), None)
+    def _follow(self, tip: str, seen: set[str], depth: int = 0) -> list[LogEntry]:
+        """The commits up to `tip` that are not `seen`, oldest first. Adds the merges among them to `branches`."""
+        first_parents = []
+        commit_hash: str | None = tip
+        while commit_hash is not None and commit_hash not in seen:
+            seen.add(commit_hash)
+            first_parents.append(self._by_hash[commit_hash])
+            commit_hash = next(iter(first_parents[-1].parents), None)
         commits = []
-        for entry in reversed(line):
-            if len(entry.parents) == 2 and depth < _DEEPEST_BRANCH:
+        for entry in reversed(first_parents):
+            if len(entry.parents) == 2 and depth < _MAX_BRANCH_DEPTH:
                 branch = self._follow(entry.parents[1], seen, depth + 1)
-                self.branches |= {entry.hash: branch} if branch else {}
+                if branch:
+                    self.branches[entry.hash] = branch
                 commits += branch
             commits.append(entry)
         return commits
 
-    def _compare(self, entry: Entry, options: Sequence[str], paths: Sequence[str] = ()) -> bytes:
+    def _compare(self, entry: LogEntry, options: Sequence[str], paths: Sequence[str] = ()) -> bytes:
         commits = (entry.parents[0], entry.hash)
         return git(self._root, "--literal-pathspecs", "diff-tree", "-r", "--relative", *options, *commits, "--", *paths)
 

@@ -1,4 +1,4 @@
-"""Says what the sandbox lacks for a project's tests, as far as their output shows it. It decides no verdict."""
+"""Turns the output of failed tests into advice on what the sandbox lacks, such as a package. It decides no verdict."""
 
 from __future__ import annotations
 
@@ -13,9 +13,9 @@ from pathlib import Path
 
 from halo_forge._util.text import NO_NETWORK
 from halo_forge.data.from_repo.commits import builds
-from halo_forge.data.from_repo.commits.projects import Projects
+from halo_forge.data.from_repo.commits.projects import ProjectFactory
 from halo_forge.data.from_repo.commits.trees import MAY_BE_SECRET, NOT_CHECKED_OUT, CommitFiles
-from halo_forge.data.from_repo.commits.trials import Trial
+from halo_forge.data.from_repo.commits.trials import RepeatedRun
 from halo_forge.data.from_repo.screening import LeftOut, Reason
 from halo_forge.errors import quote, quote_path
 from halo_forge.tasks.dependencies.installed import ECOSYSTEMS
@@ -25,8 +25,8 @@ from halo_forge.types.project import Tree
 
 _NOT_IN_CACHE = re.compile(r"disabled by GOPROXY=off|in offline mode|--offline was specified|FULLY_DISCONNECTED")
 _DENIED = re.compile(r"Permission denied|EACCES")
-_PATH = re.compile(r"[\w.@+-]+(?:/[\w.@+-]+)*\.\w+")
-_MOST_READ = 200_000  # characters of an output
+_PATH = re.compile(r"[\w.@+-]+(?:/[\w.@+-]+)*\.\w+")  # "config/local.yml"
+_MAX_OUTPUT_CHARS = 200_000
 _NO_SERVER = re.compile(
     r"(?i:connection refused)|ECONNREFUSED|connection to server (?:at|on socket)|could not translate host name"
     r"|Can't connect to (?:local )?(?:MySQL )?server|Error \d+ connecting to|ServerSelectionTimeoutError"
@@ -38,7 +38,7 @@ _UNSET_VARIABLE = re.compile(
     r"|define the environment variable ([A-Z][A-Z0-9_]+)"
 )
 _COMMITS_BEFORE_A_NOTE = 3
-_OF_ANY_SHELL = re.compile(r"(?:LC|XDG|SSH|LS|CONDA|VIRTUAL|PYTEST)_")
+_ORDINARY_VARIABLE = re.compile(r"(?:LC|XDG|SSH|LS|CONDA|VIRTUAL|PYTEST)_")  # any shell has these
 
 
 def lacks_a_package(output: str) -> bool:
@@ -46,7 +46,7 @@ def lacks_a_package(output: str) -> bool:
     return _NOT_IN_CACHE.search(output) is not None
 
 
-class LostPackages:
+class MissingPackages:
     """Counts the commits whose tests need a package that is not installed, such as one that the project has dropped."""
 
     def __init__(self) -> None:
@@ -56,52 +56,53 @@ class LostPackages:
         """A note for the user, once for each package, when it has cost several commits."""
         names = missing_names(left_out.detail) if left_out.reason is Reason.TESTS_DO_NOT_RUN else set()
         self._counts.update(names)
-        if not (lost := sorted(name for name in names if self._counts[name] == _COMMITS_BEFORE_A_NOTE)):
+        if not (common := sorted(name for name in names if self._counts[name] == _COMMITS_BEFORE_A_NOTE)):
             return None
         advice = "install it and repeat the command, or leave the older commits out with --since"
-        return f"note: the tests of {_COMMITS_BEFORE_A_NOTE} commits need {quote(lost[0])}, which is missing; {advice}"
+        name = quote(common[0])
+        return f"note: the tests of {_COMMITS_BEFORE_A_NOTE} commits need {name}, which is missing; {advice}"
 
 
-def withheld(projects: Projects, files: CommitFiles) -> str:
-    """What the tests have in the user's shell, and don't get in the sandbox."""
-    other = "other " if projects.request.variables else ""
+def withheld(factory: ProjectFactory, files: CommitFiles) -> str:
+    """A sentence on what the tests have in the user's shell, and don't get in the sandbox."""
+    other = "other " if factory.request.variables else ""
     parts = [f"the {other}variables of your shell (--env NAME passes one)"]
-    if tracked := [path for path, why in files.lacking.items() if why == MAY_BE_SECRET]:
+    if tracked := [path for path, why in files.omitted.items() if why == MAY_BE_SECRET]:
         parts.append(f"{', '.join(map(quote_path, tracked))} (--keep-file PATH puts one into the set)")
-    root, history = projects.request.root, projects.request.history
+    root, history = factory.request.root, factory.request.history
     settings = (file.name for file in sorted(root.glob(".env*")) if file.is_file())
     if untracked := [name for name in settings if name not in history.tracked]:
         parts.append(f"{', '.join(map(quote_path, untracked))}, which git does not track")
     return f"the tests don't get {', or '.join(parts)}"
 
 
-def _unpassed_variables(projects: Projects, output: str) -> list[str]:
-    """The variables that the output misses, and those of the user's shell that it names."""
-    unset = ["".join(found) for found in _UNSET_VARIABLE.findall(output)]
-    of_shell = [name for name in _VARIABLE.findall(output) if name in os.environ and not _OF_ANY_SHELL.match(name)]
-    return [name for name in dict.fromkeys([*unset, *of_shell]) if name not in projects.request.variables]
+def _unpassed_variables(factory: ProjectFactory, output: str) -> list[str]:
+    """The environment variables that the output reports as unset, and those of the user's shell that it names."""
+    unset = ["".join(groups) for groups in _UNSET_VARIABLE.findall(output)]
+    in_shell = [name for name in _VARIABLE.findall(output) if name in os.environ and not _ORDINARY_VARIABLE.match(name)]
+    return [name for name in dict.fromkeys([*unset, *in_shell]) if name not in factory.request.variables]
 
 
-def what_lacks(projects: Projects, files: CommitFiles, trial: Trial) -> Iterator[str]:
-    """What the sandbox lacks, as far as the output of a failure names it, each with its remedy."""
-    output, root = f"{trial.output()}\n{trial.first.report}"[:_MOST_READ], projects.request.root
+def missing_requirements(factory: ProjectFactory, files: CommitFiles, result: RepeatedRun) -> Iterator[str]:
+    """Yield a sentence with a remedy for each missing thing that the output of a failed run points to."""
+    output, root = f"{result.output()}\n{result.first.report}"[:_MAX_OUTPUT_CHARS], factory.request.root
     missing = sorted(missing_names(output))
     if _NO_SERVER.search(output):
         yield (
             "the tests need a database or another server, and the sandbox can reach none, not even on this machine; "
             "choose other tests with --tests, or pass a variable that selects SQLite with --env"
         )
-    for path, why in files.lacking.items():
+    for path, why in files.omitted.items():
         if re.search(rf"(?<![\w-]){re.escape(Path(path).name)}(?![\w-])", output):
             yield f"{quote_path(path)} {why}"
-    if not trial.first.built and (advice := build_advice(projects, files.own)):
+    if not result.first.built and (advice := build_advice(factory, files.own)):
         yield advice
-    own = {name for one in projects.suites.runner.ecosystems for name in ECOSYSTEMS[one].own_names(files.own)}
+    own = {name for key in factory.suites.runner.ecosystems for name in ECOSYSTEMS[key].own_names(files.own)}
     if not own.isdisjoint(missing):
         yield "the tests need a built or installed copy of this project, which is hidden because it has the fixes"
     for path in dict.fromkeys(map(os.path.normpath, _PATH.findall(output))):
         is_installed = not {"node_modules", "site-packages", ".."}.isdisjoint(path.split("/"))
-        if path not in files.tree.files and not is_installed and os.path.isfile(root / path) and trial.first.built:
+        if path not in files.tree.files and not is_installed and os.path.isfile(root / path) and result.first.built:
             yield f"git does not track {quote_path(path)}, so no task has it; make it in a command of --test"
     if os.geteuid() == 0 and (denied := _DENIED.search(output)):
         yield f"the sandbox of root runs as another user, and it says {denied[0]!r}; make the packages readable for all"
@@ -109,24 +110,24 @@ def what_lacks(projects: Projects, files: CommitFiles, trial: Trial) -> Iterator
         yield "the package manager's cache lacks a package, and nothing is downloaded; run the tests once in the clone"
     if NO_NETWORK.search(output):
         yield "the tests use a network, and the sandbox has none; choose tests without one with --tests"
-    for name in _unpassed_variables(projects, output):
+    for name in _unpassed_variables(factory, output):
         yield f"the tests name the variable {name}, which they don't get; pass it with --env {name}"
     for name in missing:
         if "/" not in name and (program := shutil.which(name)) is not None and f"{name}: " in output:
             yield f"the sandbox does not show {quote_path(program)}; install {name} below /usr"
         else:
             yield f"{quote(name)} is missing; install the dependencies of the tests"
-    yield from (f"{quote_path(path)} {why}" for path, why in files.lacking.items() if why == NOT_CHECKED_OUT)
+    yield from (f"{quote_path(path)} {why}" for path, why in files.omitted.items() if why == NOT_CHECKED_OUT)
 
 
-def build_advice(projects: Projects, tree: Tree) -> str | None:
+def build_advice(factory: ProjectFactory, tree: Tree) -> str | None:
     """How to install what building the extensions of a Python project lacks; ``None`` if it lacks nothing."""
-    python = projects.judge.context.python
-    is_python_project = projects.suites.runner.language is Language.PYTHON
+    python = factory.judge.context.python
+    is_python_project = factory.suites.runner.language is Language.PYTHON
     if python is None or not is_python_project or builds.extension_build(tree, ".") is None:
         return None
-    # `packages` leaves out the installers.
-    tools = {one.name: one.version for one in distributions(name="setuptools", path=list(python.directories))}
+    # `python.packages` does not list setuptools.
+    tools = {tool.name: tool.version for tool in distributions(name="setuptools", path=list(python.directories))}
     if not (missing := builds.missing_build_requirements(tree, {**tools, **(python.packages or {})})):
         return None
     return f"building the project needs more in its environment, so run there: pip install {shlex.join(missing)}"

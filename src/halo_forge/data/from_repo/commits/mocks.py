@@ -34,9 +34,7 @@ _MOCK = re.compile(
     )
 )
 _CHECKS_ARGUMENTS = re.compile(r"\bwith_args\b|assert_\w+_with\b|assert_(?:any_call|has_calls)|CalledWith\b")
-_CALLEE = re.compile(
-    r"\b(?P<keyword>(?:def|class|func|function|fn) +)?(?P<chain>\w++(?:\.\w++)*+)\("
-)  # "os.path.exists("
+_CALLEE = re.compile(r"\b(?P<keyword>(?:def|class|func|function|fn) +)?(?P<chain>\w++(?:\.\w++)*+)\(")  # "os.getcwd("
 _BRACKET = re.compile(r"[()]")
 # A description can have these words without meaning a call.
 _PLAIN_WORDS = frozenset(
@@ -59,22 +57,22 @@ def mocking_tests(change: Change, tests: Iterable[str], description: str) -> dic
     """
     calls = _introduced_calls(change.source, description)
     by_definition: dict[str, str] = {}
-    for_all: str | None = None
+    in_shared_file: str | None = None
     for edit in change.tests:
         old_tests, old_rest = split_tests(edit.before)
         new_tests, new_rest = split_tests(edit.after)
         shared = _mocked_call(old_rest, new_rest, calls)  # in a fixture, or in setUp
-        for_all = for_all or (None if new_tests else shared)
+        in_shared_file = in_shared_file or (None if new_tests else shared)
         for name, source in new_tests.items():
             old = old_tests.get(name, "")
             if call := (_mocked_call(old, source, calls) if source != old else None) or shared:
                 by_definition[name] = call
-    found = {}
+    mocking = {}
     for test in tests:
-        of_test = (call for name, call in by_definition.items() if is_defined_as(test, name))
-        if call := next(of_test, for_all):
-            found[test] = call
-    return found
+        own_calls = (call for name, call in by_definition.items() if is_defined_as(test, name))
+        if call := next(own_calls, in_shared_file):
+            mocking[test] = call
+    return mocking
 
 
 def _mocked_call(before: str, after: str, calls: _Calls) -> str | None:
@@ -87,17 +85,18 @@ def _mocked_call(before: str, after: str, calls: _Calls) -> str | None:
 
 
 def _mocked_names(source: str) -> Counter[str]:
-    return Counter(found[found.lastindex or 0] for found in _MOCK.finditer(source))
+    return Counter(mock[mock.lastindex or 0] for mock in _MOCK.finditer(source))
 
 
 def _with_new_expectation(before: str, after: str) -> set[str]:
     """The mocked names whose expected arguments are new. An expectation reaches up to the next mock."""
     old, mocks = without_spaces(before), list(_MOCK.finditer(after))
     names = set()
-    for found, end in zip(mocks, [*(following.start() for following in mocks[1:]), len(after)], strict=False):
-        for check in _CHECKS_ARGUMENTS.finditer(after, found.start(), end):
+    ends = [mock.start() for mock in mocks[1:]] + [len(after)]
+    for mock, end in zip(mocks, ends, strict=False):
+        for check in _CHECKS_ARGUMENTS.finditer(after, mock.start(), end):
             if without_spaces(after[check.start() : _end_of_call(after, check.end())]) not in old:
-                names.add(found[found.lastindex or 0])
+                names.add(mock[mock.lastindex or 0])
     return names
 
 
@@ -106,7 +105,7 @@ def _introduced_calls(source: Iterable[Edit], description: str) -> _Calls:
     before = Counter(call for edit in edits for call in _calls(edit.path, edit.before))
     after = Counter(call for edit in edits for call in _calls(edit.path, edit.after))
     new, removed = (Counter(name for name, _ in calls.elements()) for calls in (after - before, before - after))
-    unnamed = {name for name in new if not _is_named(name, description)}
+    unnamed = {name for name in new if not _is_mentioned(name, description)}
     added = {name for name in unnamed if new[name] > removed[name]}
     return _Calls(added, unnamed - added)
 
@@ -116,12 +115,12 @@ def _calls(path: str, text: str) -> Iterator[tuple[str, str]]:
     if (lexer := LEXERS.get(language_of(path))) is None:
         return
     code = lexer.mask_literals(text)
-    for found in _CALLEE.finditer(code):
-        if not found["keyword"]:
-            call = without_spaces(text[found.start() : _end_of_call(code, found.end() - 1)]).replace(",)", ")")
+    for callee in _CALLEE.finditer(code):
+        if not callee["keyword"]:
+            call = without_spaces(text[callee.start() : _end_of_call(code, callee.end() - 1)]).replace(",)", ")")
             # With another indentation, a call is made under other conditions.
-            call = indent_of(text[text.rfind("\n", 0, found.start()) + 1 : found.end()]) + call
-            yield from ((name, call) for name in found["chain"].split("."))
+            call = indent_of(text[text.rfind("\n", 0, callee.start()) + 1 : callee.end()]) + call
+            yield from ((name, call) for name in callee["chain"].split("."))
 
 
 def _end_of_call(code: str, start: int) -> int:
@@ -134,6 +133,6 @@ def _end_of_call(code: str, start: int) -> int:
     return len(code)
 
 
-def _is_named(name: str, description: str) -> bool:
+def _is_mentioned(name: str, description: str) -> bool:
     as_code = re.search(rf"[`.]{name}\b|\b{name}[(`]", description)
     return bool(as_code or (name.lower() not in _PLAIN_WORDS and re.search(rf"\b{name}\b", description)))

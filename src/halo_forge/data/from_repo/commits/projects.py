@@ -1,4 +1,4 @@
-"""Makes the projects of one repository's commits, and prepares the judge for them."""
+"""Wraps a commit's trees and test commands in a `Project`, which the judge can run, and prepares the judge for it."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 
 from halo_forge.data.from_repo.commits.change import language_of
 from halo_forge.data.from_repo.commits.incremental import IncrementalVerifier
-from halo_forge.data.from_repo.commits.suites import Commands, Suites
+from halo_forge.data.from_repo.commits.suites import CommandSet, Suites
 from halo_forge.data.from_repo.files import import_roots
 from halo_forge.data.from_repo.request import SetRequest
 from halo_forge.errors import Cancelled, ToolchainError, UserError
@@ -22,17 +22,17 @@ from halo_forge.types import Problem
 from halo_forge.types.languages import Language
 from halo_forge.types.project import Commit, Project, Roles, Tree
 
-_GENERATED = ("_version.py", "version.py", "__version__.py")
+_VERSION_FILES = ("_version.py", "version.py", "__version__.py")
 # Only usual names are taken, because others may be private, or belong to a build.
-_FOR_DATA = ("cache", "data", "db", "instance", "log", "logs", "media", "run", "storage", "tmp", "uploads", "var")
+_DATA_FOLDERS = ("cache", "data", "db", "instance", "log", "logs", "media", "run", "storage", "tmp", "uploads", "var")
 
 
 @dataclass(frozen=True, slots=True)
-class Projects:
-    """The projects of the commits that one runner tests. Safe to use from several threads at once.
+class ProjectFactory:
+    """Makes the projects of the commits that one runner tests. Safe to use from several threads at once.
 
     Attributes:
-        key: that of `Commit.origin`.
+        key: identifies the repository; it becomes `Commit.origin`.
         verifier: runs tests as they are run for an answer.
         quick_verifier: gives the same results for the real trees, but may reuse an earlier build.
     """
@@ -50,7 +50,7 @@ class Projects:
         """The CPU time that a run of `quick_verifier` saves, and that an answer needs."""
         return self.quick_verifier.clean_build_s if isinstance(self.quick_verifier, IncrementalVerifier) else 0.0
 
-    def of(self, before: Tree, tested: Tree, after: Tree, commands: Commands, roles: Roles) -> Project:
+    def of(self, before: Tree, tested: Tree, after: Tree, commands: CommandSet, roles: Roles) -> Project:
         """The project with these trees, without expected tests."""
         commit = Commit(self.key, self.suites.runner.ecosystems, self.roots(after), roles=roles)
         commit = replace(commit, variables=tuple(sorted(self.request.variables)))
@@ -66,23 +66,22 @@ class Projects:
 
     def language(self, paths: Iterable[str]) -> Language:
         """The language of most of these files, if the runner can test it. A run needs the tools of this language."""
-        usual = self.suites.runner.language
+        default = self.suites.runner.language
         counts = Counter(filter(None, map(language_of, paths)))
-        language = counts.most_common(1)[0][0] if counts else usual
+        language = counts.most_common(1)[0][0] if counts else default
         if language is Language.TYPESCRIPT and shutil.which("tsc") is None:  # the project has its own
             language = Language.JAVASCRIPT
-        is_typescript = usual is Language.JAVASCRIPT and language is Language.TYPESCRIPT
-        return language if is_typescript or self.request.spec.test is not None else usual
+        is_typescript = default is Language.JAVASCRIPT and language is Language.TYPESCRIPT
+        return language if is_typescript or self.request.spec.test is not None else default
 
     def with_generated(self, tree: Tree) -> Tree:
-        """The tree with what setting the project up has made: Python's version files, and directories for data."""
+        """The tree plus what setting up the user's clone has generated: ``_version.py``, and empty data directories."""
         packages = [path.removesuffix("__init__.py") for path in tree.files if path.endswith("/__init__.py")]
-        wanted = {package + name for package in packages for name in _GENERATED}
-        missing = wanted - tree.files.keys() - self.request.history.tracked
+        version_files = {package + name for package in packages for name in _VERSION_FILES}
+        missing = version_files - tree.files.keys() - self.request.history.tracked
         files = {path: self.request.root / path for path in sorted(missing)}
-        generated = {
-            path: file.read_bytes() for path, file in files.items() if file.is_file() and not file.is_symlink()
-        }
+        regular = {path: file for path, file in files.items() if file.is_file() and not file.is_symlink()}
+        generated = {path: file.read_bytes() for path, file in regular.items()}
         markers = {f"{path}/.gitkeep": b"" for path in self._data_directories(tree)}
         return Tree({**tree.files, **generated, **markers}, tree.executable)
 
@@ -90,9 +89,9 @@ class Projects:
         """The directories such as ``data`` that the clone has and git does not. Their content stays out."""
         root = self.request.root
         known = {*tree.files, *self.request.history.tracked}
-        tops = {path.partition("/")[0] for path in tree.files if "/" in path}
-        named = (posixpath.join(parent, name) for parent in ("", *sorted(tops)) for name in _FOR_DATA)
-        present = [path for path in named if (root / path).is_dir() and path not in known]
+        top_level = {path.partition("/")[0] for path in tree.files if "/" in path}
+        candidates = (posixpath.join(parent, name) for parent in ("", *sorted(top_level)) for name in _DATA_FOLDERS)
+        present = [path for path in candidates if (root / path).is_dir() and path not in known]
         return [path for path in present if not any(file.startswith(f"{path}/") for file in known)]
 
     def prepare(self, problem: Problem) -> None:

@@ -18,9 +18,9 @@ _SETTINGS = (*PYTEST_CONFIG_FILES, "conftest.py")
 _MARKS_A_PROJECT = (*PYTEST_CONFIG_FILES, "setup.py", "requirements.txt", "Pipfile", "manage.py")
 _CONFIGURES_PYTEST = re.compile(r"^\[(?:tool[.:])?pytest", re.MULTILINE)  # "[tool.pytest.ini_options]"
 _CONFIGURES_DJANGO = re.compile(r"DJANGO_SETTINGS_MODULE|--ds[= ]|settings\.configure\(|django\.setup\(")
-_TEST_SETTINGS = re.compile(r"(?:\w+/)?(?:settings[/_]test(?:s|ing)?|test_settings)\.py")
+_TEST_SETTINGS = re.compile(r"(?:\w+/)?(?:settings[/_]test(?:s|ing)?|test_settings)\.py")  # shop/settings/test.py
 _NEEDS_PYTEST = re.compile(r"^(?:(?:import|from) pytest\b|(?:async )?def test)", re.MULTILINE)
-_NO_APPLICATION = re.compile(r"(?:^|/)(?:examples?|demos?|samples?|docs?|templates?)(?:[_-][^/]*)?/")
+_EXAMPLE_DIRECTORY = re.compile(r"(?:^|/)(?:examples?|demos?|samples?|docs?|templates?)(?:[_-][^/]*)?/")
 
 
 def python_runner(tree: Tree, packages: Collection[str]) -> Runner:
@@ -33,7 +33,7 @@ def python_runner(tree: Tree, packages: Collection[str]) -> Runner:
         return replace(runner, command=runner.command + _django_settings(tree, manage))
     needs_pytest = any(_NEEDS_PYTEST.search(text_of(tree, path)) for path in tests)
     if "pytest" not in packages and not needs_pytest:
-        return replace(UNITTEST, directory=directory, everything=_without_packages(tree, tests, directory))
+        return replace(UNITTEST, directory=directory, everything=_unittest_arguments(tree, tests, directory))
     # Tracing slows the tests down, and a project's settings may fail a run for too little coverage.
     reporting = f"--no-cov {PYTEST.reporting}" if "pytest-cov" in packages else PYTEST.reporting
     return replace(PYTEST, directory=directory, reporting=reporting)
@@ -42,8 +42,8 @@ def python_runner(tree: Tree, packages: Collection[str]) -> Runner:
 def _manage_py(tree: Tree) -> str | None:
     """The outermost ``manage.py`` of Django, apart from those of examples."""
     named = (path for path in tree.files if posixpath.basename(path) == "manage.py" and not is_test_file(path))
-    found = [path for path in named if b"django" in tree.files[path] and not _NO_APPLICATION.search(path)]
-    return min(found, key=lambda path: (path.count("/"), path), default=None)
+    candidates = [path for path in named if b"django" in tree.files[path] and not _EXAMPLE_DIRECTORY.search(path)]
+    return min(candidates, key=lambda path: (path.count("/"), path), default=None)
 
 
 def _is_django_set_up_for_pytest(tree: Tree, packages: Collection[str], manage: str) -> bool:
@@ -65,11 +65,11 @@ def _django(manage: str, tests: Collection[str]) -> Runner:
 
 def _django_settings(tree: Tree, manage: str) -> str:
     """The option that names the project's settings for tests, if ``manage.py`` leaves the settings to the shell."""
-    below = (posixpath.relpath(path, posixpath.dirname(manage) or ".") for path in tree.files if path.endswith(".py"))
-    found = [path for path in below if _TEST_SETTINGS.fullmatch(path)]
-    if b"DJANGO_SETTINGS_MODULE" in tree.files[manage] or not found:
+    paths = (posixpath.relpath(path, posixpath.dirname(manage) or ".") for path in tree.files if path.endswith(".py"))
+    candidates = [path for path in paths if _TEST_SETTINGS.fullmatch(path)]
+    if b"DJANGO_SETTINGS_MODULE" in tree.files[manage] or not candidates:
         return ""
-    module = min(found, key=lambda path: ("settings/" not in path, len(path), path)).removesuffix(".py")
+    module = min(candidates, key=lambda path: ("settings/" not in path, len(path), path)).removesuffix(".py")
     return f' --settings="${{DJANGO_SETTINGS_MODULE:-{module.replace("/", ".")}}}"'
 
 
@@ -78,13 +78,13 @@ def _project_directory(tree: Tree, tests: Collection[str]) -> str:
     if any(_CONFIGURES_PYTEST.search(text_of(tree, name)) for name in _SETTINGS):
         return ""
     counts = Counter(str(parent) for path in tests for parent in PurePosixPath(path).parents[:-1])
-    with_most = [name for name, count in counts.items() if 2 * count > len(tests) and not is_test_file(f"{name}/")]
-    projects = [name for name in with_most if any(f"{name}/{file}" in tree.files for file in _MARKS_A_PROJECT)]
+    majority = [name for name, count in counts.items() if 2 * count > len(tests) and not is_test_file(f"{name}/")]
+    projects = [name for name in majority if any(f"{name}/{file}" in tree.files for file in _MARKS_A_PROJECT)]
     # A package is no project, although that of a Flask application may have a manage.py.
     return min((name for name in projects if f"{name}/__init__.py" not in tree.files), key=len, default="")
 
 
-def _without_packages(tree: Tree, tests: Collection[str], directory: str) -> str:
+def _unittest_arguments(tree: Tree, tests: Collection[str], directory: str) -> str:
     """The arguments that make unittest find all tests. By itself, it enters only packages."""
     relative = {posixpath.relpath(path, directory or ".") for path in tests}
     tops = sorted({path.partition("/")[0] for path in relative if "/" in path and not path.startswith("../")})

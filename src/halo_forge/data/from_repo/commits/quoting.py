@@ -1,4 +1,4 @@
-"""Finds where a description quotes the change, which would give the answer away, and removes that."""
+"""Finds and removes quotes of the commit's code in a task's description, because they would give the answer away."""
 
 from __future__ import annotations
 
@@ -10,24 +10,24 @@ from halo_forge.data.from_repo.commits.change import Change
 from halo_forge.data.from_repo.commits.definitions import definitions
 
 _SHORTEST_QUOTE = 24  # characters without white space; a shorter line may occur by chance
-_NO_CODE = re.compile(r"""\s*(?:[#*"'`]|/[/*])|[\w\s,.;:'`/-]*$""")  # a comment, a text, a path or prose
+_NOT_CODE = re.compile(r"""\s*(?:[#*"'`]|/[/*])|[\w\s,.;:'`/-]*$""")  # a comment, a text, a path or prose
 _BLOCK = re.compile(r"^[ \t]*(`{3,}|~{3,}).*\n(?P<code>(?s:.*?))^[ \t]*\1[ \t]*$\n?", re.MULTILINE)
-_SPAN = re.compile(r"`(?P<code>[^`\n]+)`")
+_SPAN = re.compile(r"`(?P<code>[^`\n]+)`")  # inline code in Markdown; `_BLOCK` is a fenced block
 
 
-class Quotes:
-    """The code of one change that no description may repeat. Signatures, texts and what the tests have may be."""
+class QuoteFinder:
+    """Finds quotes of one change's new code. A description may repeat signatures, strings, old code and test code."""
 
     def __init__(self, change: Change) -> None:
         self._allowed = [without_spaces("".join(edit.after for edit in change.tests))]
         self._allowed += [without_spaces(edit.before) for edit in change.source]
         for edit in change.source:
-            self._allowed += [without_spaces(one.signature) for one in definitions(edit.path, edit.after)]
-        self._lines = [line for edit in change.source for line in edit.added_lines() if not _NO_CODE.match(line)]
+            self._allowed += [without_spaces(definition.signature) for definition in definitions(edit.path, edit.after)]
+        self._lines = [line for edit in change.source for line in edit.added_lines() if not _NOT_CODE.match(line)]
         self._new_code = without_spaces("".join(self._lines))
 
     def first_in(self, text: str) -> str | None:
-        """A line of the change that a text has, or a piece of the change that it marks as code."""
+        """The first quote in a text: a whole line of the change, or a piece of it that the text marks as code."""
         return next(self._quoted(text), None)
 
     def removed_from(self, text: str) -> str:
@@ -39,14 +39,14 @@ class Quotes:
         return "\n\n".join(part for part in lines.split("\n\n") if not self.first_in(part))
 
     def _quoted(self, text: str) -> Iterator[str]:
-        told = without_spaces(text)
+        compact = without_spaces(text)
         for line in self._lines:
-            if (code := without_spaces(line).rstrip("{:;,")) in told and self._is_secret(code):
+            if (code := without_spaces(line).rstrip("{:;,")) in compact and self._gives_answer_away(code):
                 yield line.strip()
-        for found in (*_BLOCK.finditer(text), *_SPAN.finditer(text)):
-            code = without_spaces(found["code"]).rstrip("{:;,")
-            if not _NO_CODE.match(found["code"]) and code in self._new_code and self._is_secret(code):
-                yield found["code"].strip().partition("\n")[0]
+        for marked in (*_BLOCK.finditer(text), *_SPAN.finditer(text)):
+            code = without_spaces(marked["code"]).rstrip("{:;,")
+            if not _NOT_CODE.match(marked["code"]) and code in self._new_code and self._gives_answer_away(code):
+                yield marked["code"].strip().partition("\n")[0]
 
-    def _is_secret(self, code: str) -> bool:
+    def _gives_answer_away(self, code: str) -> bool:
         return len(code) >= _SHORTEST_QUOTE and not any(code in allowed for allowed in self._allowed)

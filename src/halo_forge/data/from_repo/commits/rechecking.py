@@ -1,4 +1,4 @@
-"""Checks a stored set again, as far as a change of the installed packages requires. No task is ever removed."""
+"""Reruns the tasks of a resumed set if the installed packages have changed, and warns of failures. None is removed."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ import re
 from collections.abc import Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 
-from halo_forge.data.from_repo.commits.projects import Projects
+from halo_forge.data.from_repo.commits.projects import ProjectFactory
 from halo_forge.data.from_repo.folder import SetFolder
 from halo_forge.data.from_repo.screening import Reason
 from halo_forge.errors import JudgeError, pluralise
@@ -17,23 +17,23 @@ from halo_forge.types import Problem
 from halo_forge.types.events import Counted, Listener, Note
 from halo_forge.types.project import Tree
 
-_PINS_VERSIONS = re.compile(r"(?:^|/)(?:package-lock\.json|pnpm-lock\.yaml|yarn\.lock|go\.sum|Cargo\.lock|pom\.xml)$")
-_MOST_NAMED = 5  # tasks
+_LOCK_FILE = re.compile(r"(?:^|/)(?:package-lock\.json|pnpm-lock\.yaml|yarn\.lock|go\.sum|Cargo\.lock|pom\.xml)$")
+_MAX_LISTED_TASKS = 5
 
 
-def installed_versions(projects: Projects, newest: Tree) -> dict[str, str]:
-    """The versions of Python's packages. For other languages, the hash of each file that pins them stands for them."""
-    versions = projects.judge.packages
-    if projects.suites.runner.ecosystems:
-        for path in filter(_PINS_VERSIONS.search, newest.files):
-            versions[path] = hashlib.sha256(newest.files[path]).hexdigest()[:16]
+def installed_versions(factory: ProjectFactory, head: Tree) -> dict[str, str]:
+    """The versions of the Python packages, by name. For other languages, the hash of each lock file, by its path."""
+    versions = factory.judge.packages
+    if factory.suites.runner.ecosystems:
+        for path in filter(_LOCK_FILE.search, head.files):
+            versions[path] = hashlib.sha256(head.files[path]).hexdigest()[:16]
     return versions
 
 
-def check_again(
-    folder: SetFolder, projects: Projects, earlier: Mapping[str, str], now: Mapping[str, str], listener: Listener
+def recheck_tasks(
+    folder: SetFolder, factory: ProjectFactory, earlier: Mapping[str, str], now: Mapping[str, str], listener: Listener
 ) -> None:
-    """Let the commits be tried again that may have lacked a package, and test the tasks that may have lost one."""
+    """If the package versions differ, retry the commits whose tests did not run, and rerun the stored tasks."""
     if earlier == now:
         return
     folder.forget(Reason.TESTS_DO_NOT_RUN)
@@ -42,23 +42,23 @@ def check_again(
         return
     others = f" and {pluralise(len(changed) - 1, 'other')}" if len(changed) > 1 else ""
     listener(Note(f"note: {changed[0]}{others} changed since the set was made, so its tasks are tested again"))
-    if failing := list(_failing(folder, projects, listener)):
-        named = ", ".join(failing[:_MOST_NAMED]) + (", …" if len(failing) > _MOST_NAMED else "")
+    if failing := list(_failing(folder, factory, listener)):
+        named = ", ".join(failing[:_MAX_LISTED_TASKS]) + (", …" if len(failing) > _MAX_LISTED_TASKS else "")
         what = f"the real change of {pluralise(len(failing), 'task')} no longer passes ({named})"
         listener(Note(f"warning: {what}; they stay in the set, but get no verdict with these packages"))
 
 
-def _failing(folder: SetFolder, projects: Projects, listener: Listener) -> Iterator[str]:
+def _failing(folder: SetFolder, factory: ProjectFactory, listener: Listener) -> Iterator[str]:
     def fails(problem: Problem) -> bool:
-        projects.prepare(problem)
+        factory.prepare(problem)
         try:
-            projects.verifier.check_reference(problem)
+            factory.verifier.check_reference(problem)
         except JudgeError:
             return True
         return False
 
     problems = load_problems(os.path.abspath(folder.path)).problems
-    pool = ThreadPoolExecutor(projects.request.spec.worker_count, "checking")
+    pool = ThreadPoolExecutor(factory.request.spec.worker_count, "checking")
     try:
         for done, (problem, has_failed) in enumerate(zip(problems, pool.map(fails, problems), strict=True), 1):
             listener(Counted("stored tasks", done, len(problems)))

@@ -20,12 +20,12 @@ from halo_forge.verifiers.python.interpreter import find_interpreter
 
 
 @dataclass(slots=True)
-class Recognised:
+class RecognisedRunners:
     """The runners of a repository.
 
     Attributes:
-        usable: the suites of each, first those with the most test files.
-        unusable: each other one, with why it can't be run.
+        usable: the suites of each runner that can be used, those with the most test files first.
+        unusable: the other runners, each with the error that says why.
         python: the path of the Python environment in which tests run; ``None`` if none needs one.
     """
 
@@ -34,32 +34,32 @@ class Recognised:
     python: str | None = None
 
 
-def recognise(request: SetRequest, tree: Tree) -> Recognised:
+def recognise(request: SetRequest, tree: Tree) -> RecognisedRunners:
     """The runners of the newest commit's `tree`. Raises `UserError` if none can be used."""
-    found = Recognised(python=None if request.spec.python is None else os.path.abspath(request.spec.python))
+    runners = RecognisedRunners(python=None if request.spec.python is None else os.path.abspath(request.spec.python))
     if request.spec.test is not None:
-        found.usable.append(Suites(request, tree, _of_user(request.spec.test, tree)))
+        runners.usable.append(Suites(request, tree, _custom_runner(request.spec.test, tree)))
         if count_test_files(PYTEST, tree) and (request.python or request.other_python):
-            found.python = os.path.abspath(request.required_python())
-        return found
+            runners.python = os.path.abspath(request.required_python())
+        return runners
     if "package.json" in tree.files:
         _refuse_runner_above(request)
     for runner in _runners(request, tree):
         try:
             if runner is PYTEST:
-                found.usable.append(_python_suites(request, tree))
-                found.python = os.path.abspath(request.required_python())
+                runners.usable.append(_python_suites(request, tree))
+                runners.python = os.path.abspath(request.required_python())
             else:
-                found.usable.append(_other_suites(request, tree, runner))
+                runners.usable.append(_other_suites(request, tree, runner))
         except UserError as error:
-            found.unusable.append((runner, error))
-    if not found.usable:
-        raise found.unusable[0][1]
-    return found
+            runners.unusable.append((runner, error))
+    if not runners.usable:
+        raise runners.unusable[0][1]
+    return runners
 
 
 def not_run_note(runner: Runner, tree: Tree, why: object) -> str:
-    """Names a suite whose commits make no tasks."""
+    """A note for the user that a runner's tests are not run, so that their commits make no tasks."""
     name = "Python" if runner is PYTEST else runner.name
     return f"the tests of {name} ({pluralise(count_test_files(runner, tree), 'file')}) are not run: {why}"
 
@@ -68,18 +68,18 @@ def _runners(request: SetRequest, tree: Tree) -> list[Runner]:
     """One runner for each language that has tests, as far as ``--tests`` selects some. The most test files first."""
     counts = {runner: count_test_files(runner, tree) for runner in RUNNERS.values()}
     by_language: dict[Language, Runner] = {}
-    for runner in sorted(counts, key=lambda one: -counts[one]):
+    for runner in sorted(counts, key=lambda runner: -counts[runner]):
         if counts[runner]:
             by_language.setdefault(runner.language, runner)
     runners = list(by_language.values())
     if not runners:
-        known = ", ".join(one.name for one in RUNNERS.values())
+        known = ", ".join(runner.name for runner in RUNNERS.values())
         raise UserError(f"{request.typed} has no tests of {known}; give the command that runs them with --test")
     if PYTEST in runners and builds.extension_build(tree, ".") is not None and request.python is not None:
         runners.sort(key=lambda runner: runner is not PYTEST)  # the other tests are those of its library
     chosen = tuple(f"{os.path.normpath(path)}/" for path in request.tests)
     selected = [path for path in tree.files if f"{path}/".startswith(chosen)]
-    return [one for one in runners if any(re.search(one.test_files, path) for path in selected)] or runners
+    return [runner for runner in runners if any(re.search(runner.test_files, path) for path in selected)] or runners
 
 
 def _python_suites(request: SetRequest, tree: Tree) -> Suites:
@@ -97,7 +97,7 @@ def _other_suites(request: SetRequest, tree: Tree, runner: Runner) -> Suites:
     return Suites(request, tree, runner)
 
 
-def _of_user(command: str, tree: Tree) -> Runner:
+def _custom_runner(command: str, tree: Tree) -> Runner:
     """The runner of ``--test``. It gets the packages of every package manager that the tree has a manifest for."""
     ecosystems = tuple(name for name, ecosystem in ECOSYSTEMS.items() if ecosystem.manifest in tree.files)
     writes_report = "REPORT" in command
@@ -108,7 +108,8 @@ def _refuse_runner_above(request: SetRequest) -> None:
     """Refuse a package of a workspace whose test runner is installed further up, where a task's tree does not reach."""
     programs = [f"node_modules/.bin/{name}" for name in ("vitest", "jest", "mocha")]
     directories = (request.root, *request.history.directories_above())
-    top = next((one for one in directories if any((one / program).exists() for program in programs)), request.root)
+    with_runner = (path for path in directories if any((path / program).exists() for program in programs))
+    top = next(with_runner, request.root)
     if top != request.root and request.python is None:
         advice = f"name that directory, and add --tests {quote_path(str(request.root.relative_to(top)))}"
         raise UserError(f"the test runner of {request.typed} is installed in {quote_path(str(top))}; {advice}")

@@ -1,4 +1,7 @@
-"""Applies the rules for fair tasks to a stored one, which an earlier version may have made. Nothing is run here."""
+"""Checks for ``data check`` that a stored task from a commit is fair by today's rules. Nothing is run here.
+
+An earlier version of halo-forge, with fewer rules, may have made the task.
+"""
 
 from __future__ import annotations
 
@@ -7,7 +10,7 @@ from collections.abc import Iterator
 from halo_forge.data.from_repo.commits.change import Change, is_source, language_of, with_texts
 from halo_forge.data.from_repo.commits.disclosure import DECLARED
 from halo_forge.data.from_repo.commits.mocks import mocking_tests
-from halo_forge.data.from_repo.commits.quoting import Quotes
+from halo_forge.data.from_repo.commits.quoting import QuoteFinder
 from halo_forge.data.from_repo.commits.roles import roles_of
 from halo_forge.errors import quote
 from halo_forge.problems.projects.commits import SHOWS_TESTS, differing
@@ -19,23 +22,24 @@ def why_unfair(problem: Problem) -> Iterator[str]:
     """The reasons for which a task from a commit would not be made like this today; none for any other problem."""
     if not isinstance(project := problem.work, Project) or project.commit is None:
         return
-    change = _change(project)
+    change = _rebuilt_change(project)
     description = problem.prompt.partition(DECLARED)[0]
     if not problem.metadata.get(SHOWS_TESTS):
-        for test, call in sorted(mocking_tests(change, project.expected_tests, description).items())[:1]:
+        mocking = mocking_tests(change, project.expected_tests, description)
+        if mocking:
+            test, call = min(mocking.items())
             yield f"a test mocks a call of {quote(call)} that the change introduces: {test[:300]}"
-    if (line := Quotes(change).first_in(description)) is not None:
+    if (line := QuoteFinder(change).first_in(description)) is not None:
         yield f"the prompt quotes the change: {line}"
     supplied = [path for path in project.hidden or () if path in change.after.files and not language_of(path)]
-    today = roles_of(change.after, {*supplied, *project.reference}) if supplied else change.roles
-    own = (path for path in supplied if is_source(path, today))
-    for path in sorted(own)[:1]:
-        yield f"the project ships {quote(path)}, but an answer's change to it is not kept"
+    current_roles = roles_of(change.after, {*supplied, *project.reference}) if supplied else change.roles
+    if shipped := [path for path in supplied if is_source(path, current_roles)]:
+        yield f"the project ships {quote(min(shipped))}, but an answer's change to it is not kept"
     if change.source and not any(edit.changes_behaviour() for edit in change.source):
         yield "it changes only comments or versions"
 
 
-def _change(project: Project) -> Change:
+def _rebuilt_change(project: Project) -> Change:
     assert project.commit is not None
     tested, hidden = project.tree.files, set(project.hidden or ())
     before = {path: content for path, content in tested.items() if path not in hidden}

@@ -1,8 +1,9 @@
-"""Tells the files that belong to a project from those that come with its tests, where their names would mislead.
+"""Decides which files are the project's source and which come with its tests, where their names would mislead.
 
-The evidence is what the project's code imports or names, what its tests name, and which files define tests. In doubt,
-a file that a commit changes is supplied. But what the project ships never is, because a right answer may need its own
-version of it.
+For example, ``app/testing.py`` is source if the project imports it. The evidence is what the code and the tests import
+or name, and which files define tests. A file that comes with the tests is *supplied*: the task provides it, and an
+answer's version is not kept. In doubt, a changed file is supplied. A file that the project ships never is, because a
+right answer may need its own version of it.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ from halo_forge.tasks.commit import inline_tests
 from halo_forge.types.languages import Language
 from halo_forge.types.project import Roles, Tree, comes_with_tests, is_below, is_test_file
 
-_DEFINES_TESTS = re.compile(
+_DEFINES_TESTS = re.compile(  # def test_a(, func TestA(t *testing.T, @Test, it(", TEST_F(
     rb"^[ \t]*(?:(?:async )?def test_\w*\(|func Test\w*\(\w+ \*testing\.|@(?:Parameterized)?Test\b"
     rb"|(?:describe|it|test)(?:\.\w+)?\(\s*['\"`]|(?:TEST(?:_[FP]|_CASE\w*)?|SCENARIO|BOOST_AUTO_TEST_CASE)\s*\()",
     re.M,
@@ -28,13 +29,13 @@ _IMPORTS_RUNNER = re.compile(rb"^(?:import|from) (?:pytest|unittest)\b", re.M)
 _CONFIGURES_TESTS = re.compile(
     r"(?:^|/)(?:pom\.xml|\.mvn/.*|\w+\.gradle(?:\.kts)?|\.mocharc\.\w+|mocha\.opts|CMakePresets\.json)$"
 )
-_REGISTERS_TESTS = re.compile(rb"^\s*(?:add_test|\w+_(?:discover|add)_tests)\s*\(", re.I | re.M)
+_REGISTERS_TESTS = re.compile(rb"^\s*(?:add_test|\w+_(?:discover|add)_tests)\s*\(", re.I | re.M)  # in CMake
 _CMAKE_FILE = re.compile(r"(?:^|/)CMakeLists\.txt$|\.cmake$")
 _BUILD_FILE = re.compile(
     r"(?:^|/)(?:CMakeLists\.txt|(?:GNU)?[Mm]akefile|meson\.build|setup\.py|build\.rs|build\.config\.\w+"
     r"|(?:tsup|tsdown|rollup|webpack)\.config\.\w+)$|\.cmake$"
 )
-_DATA = re.compile(
+_DATA = re.compile(  # by its extension, or by a directory such as testdata/
     r"\.(?:json[l5c]?|ya?ml|toml|xml|[ct]sv|txt|ini|html?|svg|png|jpe?g|gif|pdf|bin|dat|gz|zip|log|pem|npy"
     r"|golden|out|output|input|expected|std(?:err|out))$|(?i:(?:^|/)(?:test[-_]?(?:data|cases|files)|golden|snapshots)/)"
 )
@@ -43,12 +44,13 @@ _SHIPPED = re.compile(r"(?:^|/)(?:templates|jinja2|views|layouts|partials|static
 _FOR_TESTS = re.compile(r"(?i:(?:^|/)(?:test[^/]*|golden|snapshots|expected|examples?)/)|\.(?:golden|expected)$")
 _INCLUDES = re.compile(r"\.(?:html?|xml|txt|svg)$")  # a template that may include others
 _GO_EMBED = re.compile(rb"^\s*//go:embed (.+)", re.M)  # "//go:embed pages/*.html static"
+# mock_db.py
 _MAY_HELP_TESTS = re.compile(r"(?i:(?:^|[/_.-])(?:(?:unit)?test|spec(?:/|s/)|mock|fake|stub))|^(?:examples?|docs\w*)/")
 _NAMED_LIKE_A_SPEC = re.compile(r"_spec\.(?:py|go|rs|java|[ch](?:c|pp)?)$")  # no runner of these languages collects it
-_NAME_IN_A_PATH = re.compile(rb"""(?:["'`/]|go:embed )([\w.@+-]+)(?=["'`/\n])""")
+_NAME_IN_A_PATH = re.compile(rb"""(?:["'`/]|go:embed )([\w.@+-]+)(?=["'`/\n])""")  # data and a.json in "data/a.json"
 _MANIFESTS = ("package.json", "pyproject.toml", "setup.py", "go.mod", "Cargo.toml")
 _PYTHON_IMPORT = re.compile(r"^[ \t]*(?:from (\.*)([\w.]*) import (\([^)]*|.*)|import (.*))", re.M)
-_PATH_IMPORT = re.compile(r"""(?:\bfrom|\bimport|\brequire|#\s*include)[\s(]*["'<]([^"'>\n]+)""")
+_PATH_IMPORT = re.compile(r"""(?:\bfrom|\bimport|\brequire|#\s*include)[\s(]*["'<]([^"'>\n]+)""")  # JavaScript, C
 _GO_IMPORT = re.compile(r'^(?:import)?\s+(?:[\w.]+ )?"([\w.~/-]+)"\s*$', re.M)
 _RUST_MODULE = re.compile(r"\bmod (\w+);")
 
@@ -56,13 +58,12 @@ _RUST_MODULE = re.compile(r"\bmod (\w+);")
 def roles_of(tree: Tree, changed: Collection[str], supplied: Iterable[str] = ()) -> Roles:
     """The roles in a commit that changes some files. `tree` has those before and after it, without submodules.
 
-    Args:
-        supplied: directories that no answer may write in any case.
+    No answer may write to the directories `supplied` in any case.
     """
     setup = {path for path, content in tree.files.items() if configures_tests(path, content)}
-    plain = [path for path in tree.files if not comes_with_tests(path) and path not in setup]
-    unnamed_tests = {path for path in plain if not is_documentation(path) and _defines_tests(path, tree.files[path])}
-    code = {path for path in plain if not is_documentation(path) and not _is_data(path)} - unnamed_tests
+    rest = [path for path in tree.files if not comes_with_tests(path) and path not in setup]
+    unnamed_tests = {path for path in rest if not is_documentation(path) and _defines_tests(path, tree.files[path])}
+    code = {path for path in rest if not is_documentation(path) and not _is_data(path)} - unnamed_tests
     with_own_tests = _imported_by(tree, code, unnamed_tests)  # some frameworks keep tests in the source
     code, unnamed_tests = code | with_own_tests, unnamed_tests - with_own_tests
     sources = _sources(tree, code)
@@ -73,10 +74,10 @@ def roles_of(tree: Tree, changed: Collection[str], supplied: Iterable[str] = ())
     helpers -= _imported_by(tree, code - helpers, helpers)
     if helpers == code.intersection(changed):
         helpers = set()
-    others = set(plain) - code - unnamed_tests
+    others = set(rest) - code - unnamed_tests
     data = _test_data(tree, others, (code - helpers) | sources, tests | helpers, changed)
-    found = {path for path in setup | unnamed_tests | helpers | data if not comes_with_tests(path)}
-    return Roles(tuple(sorted(sources)), tuple(sorted({*_shortened(found, tree, sources), *supplied})))
+    with_tests = {path for path in setup | unnamed_tests | helpers | data if not comes_with_tests(path)}
+    return Roles(tuple(sorted(sources)), tuple(sorted({*_collapsed(with_tests, tree, sources), *supplied})))
 
 
 def configures_tests(path: str, content: bytes) -> bool:
@@ -150,7 +151,7 @@ def _shipped_data(tree: Tree, others: Set[str], code: Set[str], in_code: Set[str
         for pattern in line.decode(errors="replace").split()
     )
     candidates = {path for path in others if not is_documentation(path) and not _FOR_TESTS.search(path)}
-    shipped = {path for path in candidates if _SHIPPED.search(path) or any(is_below(path, one) for one in embedded)}
+    shipped = {path for path in candidates if _SHIPPED.search(path) or any(is_below(path, glob) for glob in embedded)}
     including = [path for path in candidates if path in shipped or posixpath.basename(path) in in_code]
     while including:
         names = set[str]().union(*(_names_in(tree.files[path]) for path in including if _INCLUDES.search(path)))
@@ -165,8 +166,8 @@ def _names_in(content: bytes) -> frozenset[str]:
     return frozenset(name.decode() for name in _NAME_IN_A_PATH.findall(content) if not name.isdigit())
 
 
-def _shortened(supplied: Set[str], tree: Tree, sources: Set[str]) -> Iterator[str]:
-    """The paths, or the outermost directory of each in which nothing is the project's own."""
+def _collapsed(supplied: Set[str], tree: Tree, sources: Set[str]) -> Iterator[str]:
+    """Yield each supplied path, or instead its outermost directory that has only supplied files and tests."""
     own = (path for path in tree.files if path in sources or not (path in supplied or is_test_file(path)))
     with_own = {".", *(str(parent) for path in own for parent in PurePosixPath(path).parents)}
     for path in supplied:
@@ -185,7 +186,7 @@ def _imported_by(tree: Tree, importers: Iterable[str], targets: Set[str]) -> set
         importer = waiting.pop()
         for module in _imported(importer, tree.files[importer]):
             for path in by_name.get(posixpath.basename(module), ()):
-                if path not in reached and _is_meant(module, path) and _are_in_one_package(tree, importer, path):
+                if path not in reached and _refers_to(module, path) and _are_in_one_package(tree, importer, path):
                     reached.add(path)
                     waiting.append(path)
     return reached
@@ -205,10 +206,10 @@ def _module(path: str) -> str:
     return posixpath.dirname(path) if is_directory else stem
 
 
-def _is_meant(imported: str, path: str) -> bool:
+def _refers_to(module: str, path: str) -> bool:
     if path.endswith(".go"):
-        return imported.endswith(f"/{_module(path)}")
-    return language_of(path) is not None and f"/{_module(path)}".endswith(f"/{imported}")
+        return module.endswith(f"/{_module(path)}")
+    return language_of(path) is not None and f"/{_module(path)}".endswith(f"/{module}")
 
 
 @functools.lru_cache(maxsize=65536)

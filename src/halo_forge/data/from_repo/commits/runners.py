@@ -1,4 +1,4 @@
-"""The test runners that are recognised. To add one, add an entry to `RUNNERS`."""
+"""The test runners that ``data from-repo --commits`` knows, such as pytest. To add one, add an entry to `RUNNERS`."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from halo_forge.tasks.project.command import WITH_REPORT
 from halo_forge.tasks.project.own_tests import split_tests
 from halo_forge.types.languages import Language
 
-_MOST_NAMED = 100  # tests on a command line; for more, their files are named
+_MAX_NAMED_TESTS = 100  # tests on a command line; for more, their files are named
 _GOOGLETEST_SUITE = re.compile(r"^TEST(?:_[FP])?\(\s*(\w+)", re.MULTILINE)  # "TEST_F(Parser, Empty)"
 
 
@@ -23,7 +23,7 @@ class Runner:
     """How a project's tests are recognised and run.
 
     Attributes:
-        language: that of a task whose changed files show none.
+        language: the language of a task whose changed files have no known extension.
         command: runs the tests. An agent is told it.
         reporting: the further arguments with which it runs all tests, and writes a report to ``$REPORT``. If
             `writes_report` is false, a report is made from what the command does.
@@ -35,8 +35,8 @@ class Runner:
         everything: the arguments that select all tests.
         directory: where a runner without a manifest is run.
         is_compiled: whether its tests are repeated in the sandbox that has built them, because building takes long.
-        of_edits: gives further arguments that select only the tests which some edits change, as far as they show them.
-        by_name: gives the arguments that select some reported tests, given also the files of its directory.
+        select_edited: gives extra arguments that select only the tests which some edits change, if it can tell.
+        by_name: takes test names from a report and the test files, and gives the arguments that select those tests.
     """
 
     name: str
@@ -52,24 +52,24 @@ class Runner:
     directory: str = ""
     writes_report: bool = True
     is_compiled: bool = False
-    of_edits: Callable[[Sequence[Edit]], str] | None = None
+    select_edited: Callable[[Sequence[Edit]], str] | None = None
     by_name: Callable[[Collection[str], Collection[str]], list[str]] | None = None
 
     def usage(self, paths: Sequence[str]) -> str:
-        """The command for the tests in these files or directories, or for all."""
+        """The command, as an agent is told it, for the tests in these files or directories; if none, for all tests."""
         chosen = self.selection(paths) if paths and self.selection is not None else self.everything
         return f"{self.command} {chosen}".strip()
 
     def test(self, paths: Sequence[str]) -> str:
-        """Like `usage`, with a report."""
-        if self.name == NODE_TEST:  # it takes whatever follows a path for another one
+        """Like `usage`, but the command also writes a report to ``$REPORT``."""
+        if self.name == NODE_TEST:  # Node reads an option after a path as another path
             return f"{self.command} {self.reporting}{self.usage(paths).removeprefix(self.command)}"
         return self._with_report(self.usage(paths))
 
-    def test_of_edits(self, paths: Sequence[str], edits: Sequence[Edit]) -> str:
-        """Like `test`, for as few tests as have all that the `edits` change in the files `paths`."""
-        further = self.of_edits(edits) if self.of_edits is not None else ""
-        return self._with_report(f"{self.usage(paths)} {further}") if further else self.test(paths)
+    def test_edited(self, paths: Sequence[str], edits: Sequence[Edit]) -> str:
+        """Like `test`, but limited, where possible, to the tests that `edits` change in the files `paths`."""
+        extra = self.select_edited(edits) if self.select_edited is not None else ""
+        return self._with_report(f"{self.usage(paths)} {extra}") if extra else self.test(paths)
 
     def test_by_name(self, names: Collection[str], files: Collection[str]) -> str | None:
         """Like `test`, for some reported tests; ``None`` if they can't be selected."""
@@ -87,7 +87,8 @@ def in_directory(directory: str, command: str) -> str:
 
 
 def _go_packages(paths: Sequence[str]) -> str:
-    return shlex.join(dict.fromkeys(posixpath.dirname(one) if one.endswith(".go") else f"{one}/..." for one in paths))
+    packages = (posixpath.dirname(path) if path.endswith(".go") else f"{path}/..." for path in paths)
+    return shlex.join(dict.fromkeys(packages))
 
 
 def changed_tests(edits: Sequence[Edit]) -> list[str]:
@@ -124,15 +125,15 @@ def _pytest_ids(names: Collection[str], files: Collection[str]) -> list[str]:
         for end in range(len(parts) - 1, 0, -1):
             if (file := f"{'/'.join(parts[:end])}.py") in files:
                 # pytest refuses all ids if it does not know one, and odd parameters are changed in a report.
-                own = bracket + parameters if re.fullmatch(r"[\w./ -]*\]", parameters) else ""
-                ids["::".join([file, *parts[end:]]) + own] = file
+                suffix = bracket + parameters if re.fullmatch(r"[\w./ -]*\]", parameters) else ""
+                ids["::".join([file, *parts[end:]]) + suffix] = file
                 break
-    return list(ids if len(ids) <= _MOST_NAMED else dict.fromkeys(ids.values()))
+    return list(ids if len(ids) <= _MAX_NAMED_TESTS else dict.fromkeys(ids.values()))
 
 
 def _unittest_names(names: Collection[str], files: Collection[str]) -> list[str]:
-    own = sorted(name for name in names if re.fullmatch(r"[\w.]+", name) and not name.startswith("unittest."))
-    return own if len(own) <= _MOST_NAMED else list(dict.fromkeys(name.rsplit(".", 2)[0] for name in own))
+    usable = sorted(name for name in names if re.fullmatch(r"[\w.]+", name) and not name.startswith("unittest."))
+    return usable if len(usable) <= _MAX_NAMED_TESTS else list(dict.fromkeys(name.rsplit(".", 2)[0] for name in usable))
 
 
 def _module(path: str) -> str:
@@ -147,12 +148,12 @@ def _unittest_modules(paths: Sequence[str]) -> str:
     """unittest's own discovery takes one directory, and names the tests otherwise if that is no package."""
     modules = [shlex.quote(_module(path)) for path in paths if path.endswith(".py")]
     directories = [posixpath.normpath(path) for path in paths if not path.endswith(".py")]
-    return " ".join([*modules, *(f"$(find {shlex.quote(one)} -name 'test*.py' | sort)" for one in directories)])
+    return " ".join([*modules, *(f"$(find {shlex.quote(path)} -name 'test*.py' | sort)" for path in directories)])
 
 
 def _maven_tests(paths: Sequence[str]) -> str:
-    inside = [found[1] for path in paths if (found := re.search(r"src/test/java/(.+)", path))]
-    classes = [name.removesuffix(".java") if name.endswith(".java") else f"{name}/**/*Test*" for name in inside]
+    test_paths = [match[1] for path in paths if (match := re.search(r"src/test/java/(.+)", path))]
+    classes = [name.removesuffix(".java") if name.endswith(".java") else f"{name}/**/*Test*" for name in test_paths]
     modules = [path.partition("/src")[0] for path in paths if "src/test/java/" not in path]
     arguments = [f"-Dtest={','.join(classes)}", "-Dsurefire.failIfNoSpecifiedTests=false"] if classes else []
     return shlex.join([*arguments, *(["--also-make", "--projects", ",".join(modules)] if modules else [])])
@@ -197,7 +198,7 @@ RUNNERS: Mapping[str, Runner] = {
         selection=_go_packages,
         everything="./...",
         is_compiled=True,
-        of_edits=_go_tests,
+        select_edited=_go_tests,
     ),
     "cargo": Runner(
         "cargo test",
@@ -221,7 +222,7 @@ RUNNERS: Mapping[str, Runner] = {
         ecosystems=("cmake",),
         selection=None,
         is_compiled=True,
-        of_edits=_ctest_tests,
+        select_edited=_ctest_tests,
     ),
     "maven": Runner(
         "Maven",

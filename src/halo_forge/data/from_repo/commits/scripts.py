@@ -1,6 +1,6 @@
 """Reads how the packages of a JavaScript project are tested and built, from the scripts in their ``package.json``.
 
-A script that calls others is written out, so that no package manager has to run in the sandbox. Nothing is run here.
+A script that calls others is expanded, so that no package manager has to run in the sandbox. Nothing is run here.
 """
 
 from __future__ import annotations
@@ -9,9 +9,10 @@ import fnmatch
 import json
 import posixpath
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from itertools import takewhile
 
 from halo_forge.data.from_repo.commits.runners import RUNNERS, Runner, in_directory
 from halo_forge.tasks.dependencies.installed.base import named
@@ -19,19 +20,19 @@ from halo_forge.types import JSONObject
 from halo_forge.types.project import Tree
 
 _QUOTED = r""""(?:[^"\\]|\\.)*"|'[^']*'"""
-_STEP = re.compile(rf"(?:{_QUOTED}|[^&;]|(?<!&)&(?!&))+")
+_STEP = re.compile(rf"(?:{_QUOTED}|[^&;]|(?<!&)&(?!&))+")  # one command of "a && b; c"
 _WORD = re.compile(rf"(?:{_QUOTED}|\S)+")
 _ASSIGNMENT = re.compile(r"[A-Za-z_]\w*=")
-_CALL = re.compile(
+_CALL = re.compile(  # npm run lint -- --fix
     r"(?P<before>.*?)\b(?:npm(?: run(?:-script)?)?|pnpm(?: run)?|yarn(?: run)?|node --run)(?: -s| --silent)? "
     r"(?P<name>[\w:.-]+)(?: --(?= |$))?(?P<arguments>.*)"
 )
-_CALL_OF_SEVERAL = re.compile(r"(?:run-[sp]|npm-run-all2?) (.*)")
-_EXECUTES = re.compile(r"^(?:npx(?: --no-install)?|pnpm exec|yarn exec) (?!-)")
-_PROGRAM = re.compile(r"(?:.*/)?_?(vitest|jest|mocha)(?:\.[cm]?js)?")
+_CALL_OF_SEVERAL = re.compile(r"(?:run-[sp]|npm-run-all2?) (.*)")  # run-s lint test:*
+_NPX_PREFIX = re.compile(r"^(?:npx(?: --no-install)?|pnpm exec|yarn exec) (?!-)")
+_PROGRAM = re.compile(r"(?:.*/)?_?(vitest|jest|mocha)(?:\.[cm]?js)?")  # node_modules/.bin/_mocha
 _CHECKS_STYLE = re.compile(r"lint|prettier|biome|standard|\bxo\b|--noEmit|\btsd\b|attw|knip|size-limit|format", re.I)
 # Options for reports, coverage and watching, which would conflict with those of `Runner.reporting`.
-_DROPPED = re.compile(
+_DROPPED_OPTION = re.compile(
     r"--(?:(?:test-)?reporters?(?:-[\w-]+)?|outputFile\S*|(?:collect|experimental-test-|test-)?[cC]overage[\w.-]*"
     r"|watch(?:All)?|ui|bail|runInBand|maxWorkers|json|run)(?:=.*)?|-[ROwbi]"
 )
@@ -42,11 +43,11 @@ _TAKES_A_VALUE = re.compile(
     r"|test-(?:timeout|concurrency|name-pattern)|testPathIgnorePatterns)|-[ROrtusgcnC]"
 )
 _DEPENDENCIES = ("dependencies", "devDependencies", "peerDependencies")
-_DEEPEST_CALL = 5
+_MAX_CALL_DEPTH = 5
 
 
 @dataclass(frozen=True, slots=True)
-class Package:
+class NpmPackage:
     """A directory with a ``package.json``. `directory` is empty for the top."""
 
     directory: str
@@ -64,7 +65,7 @@ class Package:
         """The commands of a script, with those of the scripts that it calls and of its ``pre`` script."""
         scripts = self.scripts
         text = " && ".join(scripts[name] for name in (f"pre{script}", script) if name in scripts)
-        for step in map(str.strip, _STEP.findall(text) if depth < _DEEPEST_CALL else ()):
+        for step in map(str.strip, _STEP.findall(text) if depth < _MAX_CALL_DEPTH else ()):
             if (call := _CALL.fullmatch(step)) and call["name"] in scripts:
                 *first, last = [*self.steps(call["name"], depth + 1)] or [":"]
                 yield from (*first, call["before"] + last + call["arguments"])
@@ -72,7 +73,7 @@ class Package:
                 names = (name for word in several[1].split() for name in fnmatch.filter(scripts, word.strip("'\"")))
                 yield from (inner for name in names for inner in self.steps(name, depth + 1))
             elif step:
-                yield _EXECUTES.sub("", step)
+                yield _NPX_PREFIX.sub("", step)
 
     def own_runner(self) -> tuple[Runner, list[str]] | None:
         """The runner with the command of the package's test script, and the earlier steps, which may build."""
@@ -82,7 +83,8 @@ class Package:
             for step in self.steps(name):
                 if (runner := _runner_of(step)) is not None:
                     return runner, before
-                before += [] if _CHECKS_STYLE.search(step) else [step]
+                if not _CHECKS_STYLE.search(step):
+                    before.append(step)
         return None
 
     def installed_runner(self) -> Runner | None:
@@ -104,16 +106,16 @@ class Package:
         return table if isinstance(table, dict) else {}
 
 
-def packages_in(tree: Tree) -> dict[str, Package]:
+def packages_in(tree: Tree) -> dict[str, NpmPackage]:
     """The packages of a tree, by directory."""
     packages = {}
     for path in named(tree, "package.json"):
         with suppress(ValueError, TypeError):
-            packages[posixpath.dirname(path)] = Package(posixpath.dirname(path), dict(json.loads(tree.files[path])))
+            packages[posixpath.dirname(path)] = NpmPackage(posixpath.dirname(path), dict(json.loads(tree.files[path])))
     return packages
 
 
-def runner_for(directory: str, packages: Mapping[str, Package]) -> Runner | None:
+def runner_for(directory: str, packages: Mapping[str, NpmPackage]) -> Runner | None:
     """The runner that is started in a directory; ``None`` if the tests there are run from further up, or not at all."""
     if (package := packages.get(directory)) is None:
         return None
@@ -124,13 +126,13 @@ def runner_for(directory: str, packages: Mapping[str, Package]) -> Runner | None
 
 
 def builds_for(directories: Sequence[str], tree: Tree) -> list[str]:
-    """The commands that the tests of some packages may need first. Each builds more than the one before it."""
+    """The alternative builds before some packages are tested: none, their dependencies, and also themselves."""
     packages = packages_in(tree)
     by_name = {package.manifest.get("name"): package for package in packages.values() if package.directory}
     tested = [packages[directory] for directory in directories if directory in packages]
-    ordered: dict[str, Package] = {}
+    ordered: dict[str, NpmPackage] = {}
 
-    def add_dependencies(package: Package, seen: set[str]) -> None:
+    def add_dependencies(package: NpmPackage, seen: set[str]) -> None:
         for other in filter(None, map(by_name.get, package.dependencies)):
             if other.directory not in seen and other.directory not in ordered:
                 add_dependencies(other, seen | {other.directory})
@@ -141,28 +143,31 @@ def builds_for(directories: Sequence[str], tree: Tree) -> list[str]:
         for member in [package] if package.directory else packages.values():
             add_dependencies(member, {member.directory})
     unbuilt = [package for package in ordered.values() if not package.is_built(tree)]
-    needed = [in_directory(package.directory, " && ".join(package.build_steps())) for package in unbuilt]
-    own = []
+    dependency_builds = [in_directory(package.directory, " && ".join(package.build_steps())) for package in unbuilt]
+    own_builds = []
     for package in tested:
-        before = (package.own_runner() or (None, []))[1]
+        _, before = package.own_runner() or (None, [])
         steps = before or ([] if package.is_built(tree) else package.build_steps())
-        own.append(in_directory(package.directory, " && ".join(steps)))
-    return list(dict.fromkeys(" && ".join(filter(None, steps)) for steps in ([], needed, dict.fromkeys(needed + own))))
+        own_builds.append(in_directory(package.directory, " && ".join(steps)))
+    alternatives: tuple[Iterable[str], ...] = ([], dependency_builds, dict.fromkeys(dependency_builds + own_builds))
+    return list(dict.fromkeys(" && ".join(filter(None, steps)) for steps in alternatives))
 
 
 def _runner_of(step: str) -> Runner | None:
     """The runner that a command starts, with the command's settings and without its wrappers, such as c8."""
     words = _WORD.findall(step)
-    words = words[: next((at for at, word in enumerate(words) if re.match(r"\d?[|<>]", word)), len(words))]
-    for at, word in enumerate(words):
-        is_node = word in ("node", "tsx") and "--test" in words[at:]
-        name = "node" if is_node else program[1] if (program := _PROGRAM.fullmatch(word)) else None
-        if name is None:
+    words = list(takewhile(lambda word: not re.match(r"\d?[|<>]", word), words))  # up to a pipe or a redirection
+    for index, word in enumerate(words):
+        if word in ("node", "tsx") and "--test" in words[index:]:
+            name = "node"
+        elif program := _PROGRAM.fullmatch(word):
+            name = program[1]
+        else:
             continue
-        variables = list(filter(_ASSIGNMENT.match, words[:at]))
+        variables = list(filter(_ASSIGNMENT.match, words[:index]))
         # As in: node --experimental-vm-modules node_modules/jest/bin/jest.js
-        start = words[words.index("node") : at + 1] if "node" in words[:at] else [word]
-        options, paths = _options_and_paths(words[at + 1 :])
+        start = words[words.index("node") : index + 1] if "node" in words[:index] else [word]
+        options, paths = _options_and_paths(words[index + 1 :])
         if name == "vitest":
             start, paths = [*start, "run"], [path for path in paths if path not in ("run", "watch", "dev")]
         return replace(RUNNERS[name], command=" ".join([*variables, *start, *options]), everything=" ".join(paths))
@@ -178,6 +183,6 @@ def _options_and_paths(words: Sequence[str]) -> tuple[list[str], list[str]]:
         value = [rest.pop(0)] if has_value else []
         if not word.startswith("-"):
             paths.append(word)
-        elif word != "--" and (not _DROPPED.fullmatch(word) or (word == "--ui" and value)):  # mocha's --ui tdd
+        elif word != "--" and (not _DROPPED_OPTION.fullmatch(word) or (word == "--ui" and value)):  # mocha's --ui tdd
             options += [word, *value]
     return options, paths

@@ -1,6 +1,7 @@
 """The names that every programmer of a language knows, even if a repository has never used them.
 
-The lists need not be complete: most repositories have the common names anyway, and a missing one costs at worst a task.
+`disclosure` does not count them among the names that an agent cannot know. The lists need not be complete: most
+repositories have the common names anyway, and a missing one costs at worst a task.
 """
 
 from __future__ import annotations
@@ -39,22 +40,21 @@ _GO_IMPORT = re.compile(r'^(?:import |\t)"(?:\w+/)*(\w+)"\s*$', re.M)  # other p
 _JAVASCRIPT_IMPORT = re.compile(r"""^import ([^;'"]+) from ['"](?:node:|@[\w-]+/)?([\w-]+)""", re.M)
 
 
-def standard_names(language: Language | None, source: str, own: Set[str]) -> set[str]:
+def standard_names(language: Language | None, source: str, project_names: Set[str]) -> set[str]:
     """The keywords and built-in names of a language, and the names that `source` takes from libraries.
 
-    Args:
-        own: the names of the project's own files and directories. A module of such a name is no library.
+    A module is not a library if it is named like one of the project's files or directories (`project_names`).
     """
     names = set(_BUILT_IN.get(language, ()))
-    owners = {name for name in names if name[0].isupper()}  # as in Math.floor
+    namespaces = {name for name in names if name[0].isupper()}  # as in Math.floor
     if language is Language.GO:
-        owners.update(_GO_IMPORT.findall(source))
+        namespaces.update(_GO_IMPORT.findall(source))
     if language is Language.PYTHON:
         for module, imported in _PYTHON_IMPORT.findall(source):
-            if module in sys.stdlib_module_names or module not in own:
-                owners.update([module, *re.findall(r"\w+", imported)])
+            if module in sys.stdlib_module_names or module not in project_names:
+                namespaces.update([module, *re.findall(r"\w+", imported)])
     if language in (Language.JAVASCRIPT, Language.TYPESCRIPT):
         for imported, module in _JAVASCRIPT_IMPORT.findall(source):
-            owners.update(() if module in own else re.findall(r"\w+", imported))
-    members = (member for owner, member in re.findall(r"\b(\w+)(?:\.|::)(\w+)", source) if owner in owners)
-    return names.union(owners, members)
+            namespaces.update(() if module in project_names else re.findall(r"\w+", imported))
+    members = (member for namespace, member in re.findall(r"\b(\w+)(?:\.|::)(\w+)", source) if namespace in namespaces)
+    return names.union(namespaces, members)

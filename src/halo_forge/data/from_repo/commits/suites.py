@@ -28,8 +28,8 @@ _CTEST, _CARGO = RUNNERS["ctest"], RUNNERS["cargo"]
 
 
 @dataclass(frozen=True, slots=True)
-class Commands:
-    """One way to test a tree.
+class CommandSet:
+    """The shell commands that build and test a tree. There may be alternatives, such as with and without a build.
 
     Attributes:
         directories: those of its suites; an empty one is the top.
@@ -37,7 +37,7 @@ class Commands:
         usage: builds and runs the tests, for an agent.
         test: runs the tests, and writes their reports to ``$REPORT``.
         changed_tests: like `test`, without the tests that need no repetition; ``None`` if none can be left out.
-        by_name: gives the command for some reported tests, or ``None``; ``None`` if the runner can't select by name.
+        by_name: gives the command for some tests by their reported names, if the runner can select by name.
         is_slow_to_start: whether each new sandbox has to build, so that tests are better repeated in the first one.
     """
 
@@ -57,13 +57,13 @@ class Suites:
         runner: that runner. A JavaScript package may have another one.
     """
 
-    def __init__(self, request: SetRequest, newest: Tree, runner: Runner) -> None:
+    def __init__(self, request: SetRequest, head: Tree, runner: Runner) -> None:
         """Raises `UserError` if the runner cannot select the tests of ``--tests``."""
         self._selected = [posixpath.normpath(path) for path in request.tests]
         self.runner = runner
         configured = configured_build(request.root) if self.runner is _CTEST else None
         self._configured = {} if configured is None else configured[1]
-        are_crates = self.runner is _CARGO and all(f"{path}/Cargo.toml" in newest.files for path in self._selected)
+        are_crates = self.runner is _CARGO and all(f"{path}/Cargo.toml" in head.files for path in self._selected)
         if self._selected and self.runner.selection is None and not are_crates:
             what = "only the directories of crates" if self.runner is _CARGO else f"no tests of {self.runner.name}"
             raise UserError(f"--tests can select {what}; give the whole command with --test")
@@ -80,7 +80,7 @@ class Suites:
     def count_own(self, tree: Tree, paths: Iterable[str]) -> int:
         """How many of the paths are test files in one of these suites of a tree."""
         runners = self._runners(tree)
-        return sum(_nearest(path, runners) is not None for path in self.test_files(paths))
+        return sum(_suite_of(path, runners) is not None for path in self.test_files(paths))
 
     def is_selected(self, path: str) -> bool:
         """Whether ``--tests`` allows this file."""
@@ -91,42 +91,41 @@ class Suites:
         runners = self._runners(tree)
         by_suite: dict[str | None, list[str]] = {}
         for path in self.test_files(tree.files):
-            by_suite.setdefault(_nearest(path, runners), []).append(path)
+            by_suite.setdefault(_suite_of(path, runners), []).append(path)
         return sorted((paths for suite, paths in by_suite.items() if suite is not None), key=len, reverse=True)
 
-    def ways(
+    def command_sets(
         self, tree: Tree, changed: Sequence[str], roots: Sequence[str], tests: Sequence[Edit] = ()
-    ) -> list[Commands]:
-        """The ways to test a tree in which some files have `changed`, best first; none if they are in no suite.
+    ) -> list[CommandSet]:
+        """The alternative commands for a tree with the files `changed`, best first; none if those are in no suite.
 
         Args:
             roots: the directories from which Python imports the project.
             tests: the changes to the tests.
         """
         runners = self._runners(tree)
-        directories = {_nearest(path, runners) for path in changed} if self.runner.has_packages else set(runners)
+        directories = {_suite_of(path, runners) for path in changed} if self.runner.has_packages else set(runners)
         suites = {name: runners[name] for name in sorted(runners.keys() & directories) if self._has_selected(name)}
         if not suites:
             return []
-        usage, test, of_changed = [], [], []
+        test_edits = [edit for edit in tests if self.test_files([edit.path])]
+        usage, test, edited = [], [], []  # each has pairs of a directory and a command
         for directory, runner in suites.items():
             selected = _relative([path for path in self._selected if path != directory], directory)
-            edits = [
-                edit for edit in tests if self.test_files([edit.path]) and _nearest(edit.path, runners) == directory
-            ]
+            edits = [edit for edit in test_edits if _suite_of(edit.path, runners) == directory]
             usage.append((directory, runner.usage(selected)))
             test.append((directory, runner.test(selected)))
             if edits or runner.selection is None:
                 paths = _relative([edit.path for edit in edits], directory)
-                of_changed.append((directory, runner.test_of_edits(paths, edits)))
+                edited.append((directory, runner.test_edited(paths, edits)))
         joined = "; ".join(in_directory(directory, command) for directory, command in usage)
         return [
-            Commands(
+            CommandSet(
                 tuple(suites),
                 build or None,
                 f"{build} && {joined}" if build else joined,
-                _reporting(test, roots),
-                _reporting(of_changed, roots) if of_changed not in ([], test) else None,
+                _joined_command(test, roots),
+                _joined_command(edited, roots) if edited not in ([], test) else None,
                 partial(self._test_by_name, tree, roots) if self.runner.by_name is not None else None,
                 is_slow_to_start=bool(build) or self.runner.is_compiled or self.runner.selection is None,
             )
@@ -137,7 +136,7 @@ class Suites:
         directory = self.runner.directory
         files = {path.removeprefix("./") for path in _relative(self.test_files(tree.files), directory)}
         command = self.runner.test_by_name(names, files)
-        return command and _reporting([(directory, command)], roots)
+        return command and _joined_command([(directory, command)], roots)
 
     def _runners(self, tree: Tree) -> dict[str, Runner]:
         """The runner of each suite, by its directory."""
@@ -159,8 +158,8 @@ class Suites:
 def count_test_files(runner: Runner, tree: Tree) -> int:
     """How many files of a tree may have tests that a runner runs."""
     runners = _runners_in(tree, runner)
-    directories = (_nearest(path, runners) for path in tree.files if re.search(runner.test_files, path))
-    return sum(one is not None and runners[one].name == runner.name for one in directories)
+    directories = (_suite_of(path, runners) for path in tree.files if re.search(runner.test_files, path))
+    return sum(directory is not None and runners[directory].name == runner.name for directory in directories)
 
 
 def _is_javascript(runner: Runner) -> bool:
@@ -170,13 +169,14 @@ def _is_javascript(runner: Runner) -> bool:
 def _runners_in(tree: Tree, runner: Runner) -> dict[str, Runner]:
     if _is_javascript(runner):
         packages = scripts.packages_in(tree)
-        return {directory: found for directory in packages if (found := scripts.runner_for(directory, packages))}
+        runners = {directory: scripts.runner_for(directory, packages) for directory in packages}
+        return {directory: runner for directory, runner in runners.items() if runner is not None}
     if runner.manifest is not None and runner.has_packages:
         return dict.fromkeys(map(posixpath.dirname, named(tree, runner.manifest)), runner)
     return {runner.directory: runner} if runner.manifest is None or runner.manifest in tree.files else {}
 
 
-def _nearest(path: str, directories: Collection[str]) -> str | None:
+def _suite_of(path: str, directories: Collection[str]) -> str | None:
     """The innermost of the directories that has this file."""
     parents = ("" if parent.name == "" else str(parent) for parent in PurePosixPath(path).parents)
     return next((parent for parent in parents if parent in directories), None)
@@ -187,11 +187,11 @@ def _is_in(path: str, directory: str) -> bool:
 
 
 def _relative(paths: Iterable[str], directory: str) -> list[str]:
-    """Those of the paths that are in a directory, as they are written there."""
+    """The paths that are inside `directory`, relative to it, such as ``./test_a.py``."""
     return [f"./{posixpath.relpath(path, directory or '.')}" for path in paths if _is_in(path, directory)]
 
 
-def _reporting(commands: Sequence[tuple[str, str]], roots: Sequence[str]) -> str:
+def _joined_command(commands: Sequence[tuple[str, str]], roots: Sequence[str]) -> str:
     """One command for several suites, each of which is given as its directory and its command."""
     path = ":".join(f'"$PWD"/{shlex.quote(root)}' for root in roots)
     start = f"export PYTHONPATH={path}; " if roots else ""

@@ -21,7 +21,7 @@ from halo_forge.types.project import Tree, is_inside
 
 NOT_CHECKED_OUT = "is a submodule that is not checked out; run git submodule update --init --recursive"
 MAY_BE_SECRET = "may hold credentials, so no task has it; if it holds none, name it with --keep-file"
-_EXECUTABLE, _LINK = "100755", "120000"
+_EXECUTABLE, _LINK = "100755", "120000"  # git's file modes
 _LFS_POINTER = re.compile(rb"version https://git-lfs\S+\noid sha256:([0-9a-f]{64})\nsize (\d+)\n")
 _TOO_LARGE = f"has more than {MAX_FILE_MB} MB, so no task has it"
 _LIMITS = f"more than {MAX_FILES} files or {MAX_MB} MB"
@@ -33,68 +33,70 @@ class CommitFiles:
 
     Attributes:
         submodules: the directories whose files come from other repositories.
-        lacking: the tracked paths that `tree` does not have, each with the end of a sentence that says why.
+        omitted: the tracked paths that `tree` does not have, each with the end of a sentence that says why.
     """
 
     tree: Tree
     submodules: tuple[str, ...] = ()
-    lacking: dict[str, str] = field(default_factory=dict)
+    omitted: dict[str, str] = field(default_factory=dict)
 
     @cached_property
     def own(self) -> Tree:
         """The tree without its submodules."""
-        foreign = tuple(f"{directory}/" for directory in self.submodules)
-        return Tree({path: content for path, content in self.tree.files.items() if not path.startswith(foreign)})
+        prefixes = tuple(f"{directory}/" for directory in self.submodules)
+        return Tree({path: content for path, content in self.tree.files.items() if not path.startswith(prefixes)})
 
 
-class Trees:
-    """The trees of one repository, which share their files in memory. Paths are relative to `root`."""
+class TreeReader:
+    """Reads the trees of one repository, and keeps equal files in memory once. Paths are relative to `root`."""
 
     def __init__(self, root: Path, kept: Collection[str] = ()) -> None:
-        """The files `kept` are read although they may be secret."""
+        """`kept` has the paths of ``--keep-file``, which are read although they may be secret."""
         self._root = root
         self._kept = kept
         self._blobs: dict[str, bytes] = {}
-        self._submodules: dict[str, Trees] = {}
+        self._submodules: dict[str, TreeReader] = {}
 
     def of(self, commit: str) -> CommitFiles:
-        """The files of a commit. A link to some of them becomes a copy. Raises `UserError` if git fails."""
+        """The files of a commit. A symbolic link within the tree becomes a copy. Raises `UserError` if git fails."""
         listed: dict[str, tuple[str, str]] = {}
-        pinned: dict[str, str] = {}
-        lacking: dict[str, str] = {}
+        submodules: dict[str, str] = {}
+        omitted: dict[str, str] = {}
         total = 0
         listing = git(self._root, "ls-tree", "-r", "-z", "--long", commit).decode(errors="surrogateescape")
         for line in listing.split("\0")[:-1]:
-            about, _, path = line.partition("\t")
-            mode, kind, name, size = about.split()
+            metadata, _, path = line.partition("\t")
+            mode, kind, object_id, size = metadata.split()
             if not is_kept(path) and path not in self._kept:
-                lacking |= {path: MAY_BE_SECRET} if is_secret(Path(path).name) else {}
+                if is_secret(Path(path).name):
+                    omitted[path] = MAY_BE_SECRET
             elif kind == "commit":
-                pinned[path] = name
+                submodules[path] = object_id
             elif not size.isdigit():
                 raise unreadable(self._root, "it lacks some files of its history")
             elif int(size) > MAX_FILE_MB * MEBIBYTE:
-                lacking[path] = _TOO_LARGE
+                omitted[path] = _TOO_LARGE
             else:
-                listed[path] = mode, name
+                listed[path] = mode, object_id
                 total += int(size)
         if len(listed) > MAX_FILES or total > MAX_MB * MEBIBYTE:
             raise UserError(f"{quote_path(str(self._root))} has {_LIMITS}; name the directory of one project")
         self._load(blob for _, blob in listed.values())
 
-        found = _Collected({path: self._blobs[blob] for path, (mode, blob) in listed.items() if mode != _LINK}, lacking)
-        found.executable.update(path for path, (mode, _) in listed.items() if mode == _EXECUTABLE)
-        self._add_lfs_files(found)
-        for path, pinned_commit in pinned.items():
-            self._add_submodule(found, path, pinned_commit)
+        regular = {path: self._blobs[blob] for path, (mode, blob) in listed.items() if mode != _LINK}
+        builder = _TreeBuilder(regular, omitted)
+        builder.executable.update(path for path, (mode, _) in listed.items() if mode == _EXECUTABLE)
+        self._add_lfs_files(builder)
+        for path, submodule_commit in submodules.items():
+            self._add_submodule(builder, path, submodule_commit)
         for path, (mode, blob) in listed.items():
             if mode == _LINK:
-                _add_link(found, path, os.fsdecode(self._blobs[blob]))
-        return CommitFiles(Tree(found.files, frozenset(found.executable)), tuple(pinned), lacking)
+                _add_link(builder, path, os.fsdecode(self._blobs[blob]))
+        return CommitFiles(Tree(builder.files, frozenset(builder.executable)), tuple(submodules), omitted)
 
     def _load(self, blobs: Iterable[str]) -> None:
         missing = sorted(set(blobs) - self._blobs.keys())
-        names = "".join(f"{one}\n" for one in missing).encode()
+        names = "".join(f"{blob}\n" for blob in missing).encode()
         output = git(self._root, "cat-file", "--batch=%(objectsize)", stdin=names) if missing else b""
         position = 0
         for blob in missing:
@@ -103,16 +105,16 @@ class Trees:
             self._blobs[blob] = output[start:end]
             position = end + 1
 
-    def _add_lfs_files(self, found: _Collected) -> None:
-        for path, pointer in [(path, _LFS_POINTER.match(content)) for path, content in found.files.items()]:
+    def _add_lfs_files(self, builder: _TreeBuilder) -> None:
+        for path, pointer in [(path, _LFS_POINTER.match(content)) for path, content in builder.files.items()]:
             if pointer is None:
                 continue
             if int(pointer[2]) > MAX_FILE_MB * MEBIBYTE:
-                found.lacking[path] = _TOO_LARGE
+                builder.omitted[path] = _TOO_LARGE
             elif (content := self._lfs_content(path, pointer[1].decode())) is None:
-                found.lacking[path] = "is an LFS file that the clone lacks; run git lfs fetch --all"
+                builder.omitted[path] = "is an LFS file that the clone lacks; run git lfs fetch --all"
             else:
-                found.add(path, {path: content})
+                builder.add(path, {path: content})
 
     def _lfs_content(self, path: str, digest: str) -> bytes | None:
         if digest not in self._blobs:
@@ -124,44 +126,45 @@ class Trees:
                         self._blobs[digest] = content
         return self._blobs.get(digest)
 
-    def _add_submodule(self, found: _Collected, path: str, commit: str) -> None:
+    def _add_submodule(self, builder: _TreeBuilder, path: str, commit: str) -> None:
         directory = self._root / path
         if Path(os.path.realpath(directory)) != directory or not (directory / ".git").exists():
-            found.lacking[path] = NOT_CHECKED_OUT
+            builder.omitted[path] = NOT_CHECKED_OUT
             return
-        trees = self._submodules.setdefault(path, Trees(directory))
-        found.lacking[path] = f"is a submodule that git cannot read, or that has {_LIMITS}"
+        trees = self._submodules.setdefault(path, TreeReader(directory))
+        builder.omitted[path] = f"is a submodule that git cannot read, or that has {_LIMITS}"
         for version in (commit, "HEAD"):  # a shallow submodule has only the newest version
             with suppress(UserError):
                 inner = trees.of(version)
-                del found.lacking[path]
-                found.add(path, {f"{path}/{name}": content for name, content in inner.tree.files.items()})
-                found.executable.update(f"{path}/{name}" for name in inner.tree.executable if path not in found.lacking)
-                found.lacking |= {f"{path}/{name}": why for name, why in inner.lacking.items()}
+                del builder.omitted[path]
+                builder.add(path, {f"{path}/{name}": content for name, content in inner.tree.files.items()})
+                if path not in builder.omitted:
+                    builder.executable.update(f"{path}/{name}" for name in inner.tree.executable)
+                builder.omitted |= {f"{path}/{name}": why for name, why in inner.omitted.items()}
                 return
 
 
 @dataclass(slots=True)
-class _Collected:
+class _TreeBuilder:
     """The files of a commit while they are read."""
 
     files: dict[str, bytes]
-    lacking: dict[str, str]
+    omitted: dict[str, str]
     executable: set[str] = field(default_factory=set)
 
     def add(self, path: str, files: dict[str, bytes]) -> None:
-        """Add the files that stand for the tracked `path`, if the tree has room for them."""
+        """Add the files that stand for the tracked `path`, unless the tree would get too large."""
         size = sum(map(len, self.files.values())) + sum(map(len, files.values()))
         if len(self.files) + len(files) > MAX_FILES or size > MAX_MB * MEBIBYTE:
-            self.lacking[path] = f"would give a task {_LIMITS}"
+            self.omitted[path] = f"would give a task {_LIMITS}"
         else:
             self.files |= files
 
 
-def _add_link(found: _Collected, path: str, link: str) -> None:
+def _add_link(builder: _TreeBuilder, path: str, link: str) -> None:
     target = posixpath.normpath(posixpath.join(posixpath.dirname(path), link))
-    below = (name for name in found.files if name == target or name.startswith(f"{target}/"))
+    below = (name for name in builder.files if name == target or name.startswith(f"{target}/"))
     if is_inside(target) and not path.startswith(f"{target}/") and (names := list(below)):
-        found.add(path, {path + name.removeprefix(target): found.files[name] for name in names})
+        builder.add(path, {path + name.removeprefix(target): builder.files[name] for name in names})
     else:
-        found.lacking[path] = "is a link to something that no task has"
+        builder.omitted[path] = "is a link to something that no task has"
