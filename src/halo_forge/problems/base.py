@@ -77,11 +77,7 @@ class ProblemSet:
         return self.selected(Selection(limit))
 
     def selected(self, selection: Selection) -> ProblemSet:
-        """A set with only the problems that `selection` chooses, for sets that were not read from records with dates.
-
-        Raises:
-            ProblemFileError: the selection is by date.
-        """
+        """The problems that `selection` chooses. A loaded set has no dates, so a selection by date is an error."""
         if selection == ALL:
             return self
         selector = Selector(selection, Source(self.name, ProblemFileError))

@@ -17,7 +17,7 @@ from pathlib import Path, PurePosixPath
 
 from halo_forge.data.from_repo.history import History
 from halo_forge.errors import UserError, quote_path
-from halo_forge.problems.projects.tree import LEFT_OUT, MAX_FILES, MAX_MB
+from halo_forge.problems.projects.tree import LEFT_OUT, MAX_FILES, MAX_MB, parent_directories
 from halo_forge.sandbox.environment import MEBIBYTE
 from halo_forge.tasks.dependencies.installed.python import mapped_directories
 from halo_forge.tasks.function.jobs import is_test
@@ -100,8 +100,8 @@ def import_roots(root: Path, tree: Tree, python: Interpreter) -> tuple[str, ...]
 class _FileWalker:
     def __init__(self, root: Path, history: History) -> None:
         self._root, self._history = root, history
-        self._with_tracked = _directories(history.tracked)
-        self._with_untracked = _directories(history.untracked)
+        self._with_tracked = parent_directories(history.tracked)
+        self._with_untracked = parent_directories(history.untracked)
 
     def files(self, directory: Path, *, is_in_package: bool) -> Iterator[str]:
         """The paths of the files that the tests may need."""
@@ -132,10 +132,6 @@ class _FileWalker:
         if path in self._history.untracked:
             return is_in_package or is_test(path) or entry.suffix == ".py" or path in PYTEST_CONFIG_FILES
         return (is_in_package and entry.suffix in _GENERATED) or entry.name == "_version.py"
-
-
-def _directories(paths: frozenset[str]) -> set[str]:
-    return {str(parent) for path in paths for parent in PurePosixPath(path).parents}
 
 
 def _why_withheld(root: Path, path: str, history: History) -> str | None:

@@ -1,4 +1,4 @@
-"""Reads the key ``project`` of halo-forge's own format (docs/reference/projects.md).
+"""Reads the key ``project`` of halo-forge's own format (docs/reference/projects.md), and writes its prompt.
 
 A record may be untrusted: it can come from the hub, or in a request to the server. So a ``tree`` that is given as text
 must be inside the folder of the problem file. Only a Python caller can name any other directory, with a `pathlib.Path`.
@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import os
 from dataclasses import replace
-from pathlib import Path, PurePosixPath
+from pathlib import Path
 from typing import Annotated
 
 from pydantic import BeforeValidator, Field, WrapValidator
@@ -17,12 +17,25 @@ from halo_forge._util.records import Source
 from halo_forge.answers.code_blocks import whole_files
 from halo_forge.errors import closest, quote, quote_path
 from halo_forge.problems.fields import Characters, ClosedRecord, Text
-from halo_forge.problems.projects.prompt import project_prompt
-from halo_forge.problems.projects.tree import read_tree
+from halo_forge.problems.projects.tree import parent_directories, read_tree
 from halo_forge.tasks.dependencies import packages_of
 from halo_forge.tasks.dependencies.store import DependencyError
 from halo_forge.types import Problem
 from halo_forge.types.project import Dependencies, Project, Tree, is_below, is_inside, matches
+
+_WHOLE = (
+    "For each file that you change, write its path on a line, and below it the whole new file in a code block, or its "
+    "edits."
+)
+# `halo_forge.answers.edits` parses this form.
+# It comes before the task, because small models copy it into their answer if the prompt ends with it.
+_EDITS = """You will work on the files of a project. An edit to a part of a file has this form:
+
+<<<<<<< SEARCH
+the lines as they are
+=======
+the new lines
+>>>>>>> REPLACE"""
 
 _Texts = Annotated[list[Text], BeforeValidator(lambda value: [value] if isinstance(value, str) else value)]
 TextOrPath = Annotated[Text, WrapValidator(lambda value, check: value if isinstance(value, Path) else check(value))]
@@ -56,9 +69,22 @@ class ProjectRecord(ClosedRecord):
 def with_project(problem: Problem, project: Project, shown: tuple[str, ...] = ()) -> Problem:
     """Attach a project to a problem, and add the project's files to the prompt, which had only the task."""
     solution = problem.solution or whole_files(project.reference) or None
-    prompt = project_prompt(problem.prompt, project, shown)
+    prompt = _prompt(problem.prompt, project, shown)
     project = replace(project, task=problem.prompt, shown=(*shown, *project.shown))
     return replace(problem, project=project, prompt=prompt, solution=solution)
+
+
+def _prompt(task: str, project: Project, shown: tuple[str, ...]) -> str:
+    """The whole prompt. It has the editable files, and the other files that fit a path or pattern of `shown`."""
+    paths = project.paths()
+    editable = [path for path in paths if project.is_editable(path)]
+    others = [path for path in paths if path not in editable and any(matches(path, glob) for glob in shown)]
+    parts = [_EDITS, task.strip()]
+    for heading, group in (("These files are only for you to read:", others), ("The files to work on:", editable)):
+        if group:
+            parts += [heading, whole_files({path: str(project.text(path)) for path in group})]
+    allowed = f"You may change or create only {', '.join(project.editable)}."
+    return "\n\n".join([*parts, f"{allowed} {_WHOLE}"])
 
 
 def read_project(problem: Problem, fields: ProjectRecord, source: Source) -> Problem:
@@ -129,7 +155,7 @@ def _check(project: Project, shown: tuple[str, ...]) -> None:
     if (path := next((path for path in project.editable if "\\" in path), None)) is not None:  # no answer can name it
         raise ValueError(f"{quote(path)} in 'project.editable' has a backslash; write / between the names")
     paths = project.paths()
-    directories = {str(parent) for path in (*paths, *project.reference) for parent in PurePosixPath(path).parents}
+    directories = parent_directories([*paths, *project.reference])
     for key, group in named.items():
         if (path := next((path for path in group if path in directories), None)) is not None:
             raise ValueError(f"{quote(path)} in 'project.{key}' is a directory; name files, such as {path}/*")

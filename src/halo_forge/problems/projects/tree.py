@@ -7,8 +7,8 @@ file inside it. Empty directories are not kept.
 from __future__ import annotations
 
 import os
-from collections.abc import Collection, Iterator
-from pathlib import Path
+from collections.abc import Collection, Iterable, Iterator
+from pathlib import Path, PurePosixPath
 
 from halo_forge.errors import quote_path
 from halo_forge.types.project import Tree, is_inside
@@ -29,6 +29,11 @@ def read_tree(directory: Path, left_out: Collection[str] = LEFT_OUT) -> Tree:
         return _read(Path(os.path.realpath(directory)), left_out)
     except OSError as error:
         raise ValueError(f"{quote_path(str(error.filename))} cannot be read: {error.strerror}; check it") from None
+
+
+def parent_directories(paths: Iterable[str]) -> set[str]:
+    """All directories that contain one of these relative paths, at any depth: ``a/b`` gives ``a`` and ``.``."""
+    return {str(parent) for path in paths for parent in PurePosixPath(path).parents}
 
 
 def directories_with(marker: str, directory: Path, depth: int, skipped: Collection[str] = ()) -> Iterator[Path]:

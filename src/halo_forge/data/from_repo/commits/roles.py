@@ -16,6 +16,7 @@ from collections.abc import Collection, Iterable, Iterator, Set
 from pathlib import PurePosixPath
 
 from halo_forge.data.from_repo.commits.change import is_documentation, language_of
+from halo_forge.problems.projects.tree import parent_directories
 from halo_forge.tasks.commit import inline_tests
 from halo_forge.types.languages import Language
 from halo_forge.types.project import Roles, Tree, comes_with_tests, is_below, is_test_file
@@ -123,7 +124,7 @@ def _test_data(tree: Tree, others: Set[str], code: Set[str], tests: Set[str], ch
     """Those of the `others`, which are data and documentation, that the tests read and the project does not."""
     in_code = set[str]().union(*(_names_in(tree.files[path]) for path in code if not is_build_file(path)))
     in_tests = set[str]().union(*(_names_in(tree.files[path]) for path in tests if language_of(path)))
-    with_code = {str(parent) for path in code for parent in PurePosixPath(path).parents}
+    with_code = parent_directories(code)
     data = set()
     for file in map(PurePosixPath, others - _shipped_data(tree, others, code, in_code)):
         directories = {parent.name for parent in file.parents if str(parent) not in with_code}
@@ -169,7 +170,7 @@ def _names_in(content: bytes) -> frozenset[str]:
 def _collapsed(supplied: Set[str], tree: Tree, sources: Set[str]) -> Iterator[str]:
     """Yield each supplied path, or instead its outermost directory that has only supplied files and tests."""
     own = (path for path in tree.files if path in sources or not (path in supplied or is_test_file(path)))
-    with_own = {".", *(str(parent) for path in own for parent in PurePosixPath(path).parents)}
+    with_own = {".", *parent_directories(own)}
     for path in supplied:
         outermost_first = map(str, reversed(PurePosixPath(path).parents))
         yield next((directory for directory in outermost_first if directory not in with_own), path)
