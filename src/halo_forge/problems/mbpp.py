@@ -21,6 +21,7 @@ from pydantic import Field
 
 from halo_forge._util.files import Record, Source
 from halo_forge.problems.base import Format
+from halo_forge.problems.code_prompts import parse_python
 from halo_forge.problems.fields import Code, StrictRecord, TaskId, checked
 from halo_forge.types import Language, Problem
 
@@ -82,10 +83,7 @@ def _defined(code: str) -> frozenset[str]:
 
 def _parsed(code: str) -> ast.Module:
     """The syntax tree of `code`, which is empty if Python cannot parse it."""
-    try:
-        return ast.parse(code)
-    except (SyntaxError, ValueError, RecursionError, MemoryError):
-        return ast.Module(body=[], type_ignores=[])
+    return parse_python(code) or ast.Module(body=[], type_ignores=[])
 
 
 FORMAT = Format(frozenset(MbppRecord.model_fields) | IGNORED, frozenset({"test_list"}).issubset, to_problem, REMARKS)

@@ -68,6 +68,11 @@ def test_hashes_have_not_changed(file: str, found: str) -> None:
 
 
 class TestMbpp:
+    def test_an_invalid_escape_gives_no_warning(self, tmp_path: Path, recwarn: pytest.WarningsRecorder) -> None:
+        record = {**MBPP, "code": "def f(n):\n    return '\\d'"}
+        assert load_one(tmp_path, record).entry_point == "f"
+        assert not recwarn
+
     def test_the_prompt_says_what_has_to_pass(self) -> None:
         problem = by_id("mbpp.jsonl")["Mbpp/901"]
         assert problem.prompt == (
