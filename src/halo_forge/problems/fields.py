@@ -86,11 +86,7 @@ MESSAGES: Mapping[str, str] = {
 
 
 def checked(model: type[Model], record: Record, source: Source) -> Model:
-    """The record as an instance of `model`.
-
-    Raises:
-        UserError: of the source's type, about the first invalid field.
-    """
+    """The record as an instance of `model`. Raises the source's error about the first invalid field."""
     try:
         return model.model_validate(record.data)
     except ValidationError as error:

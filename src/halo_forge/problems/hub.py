@@ -43,7 +43,6 @@ class HubSet:
     """The files of a data set at one commit that make up a problem set.
 
     Attributes:
-        revision: the commit.
         form: the format of the records; ``None`` if it has to be recognised.
         licence: as the hub names it.
         count: number of problems.

@@ -101,9 +101,6 @@ def _make_from_functions(
     def note(text: str) -> None:
         listener(Note(f"note: {text}"))
 
-    def count_tests(done: int, total: int) -> None:
-        listener(Counted("tests", done, total))
-
     spec, root, output, history = request.spec, request.root, request.output, request.history
     since, name = spec.selection().since, request.typed
     folder = SetFolder(Path(spec.output))
@@ -131,7 +128,9 @@ def _make_from_functions(
         earlier = None if manifest is None else manifest.survey
         for line in (*filter(None, [opened.sandbox.notice]), *_notes(snapshot)):
             note(line)
-        surveyed = earlier or survey(checkout, functions, tests, count_tests)
+        surveyed = earlier or survey(
+            checkout, functions, tests, lambda done, total: listener(Counted("tests", done, total))
+        )
         for line in surveyed.notes:
             note(line)
         with folder.opened(Manifest(inputs=inputs, survey=surveyed), tree, is_new=earlier is None):

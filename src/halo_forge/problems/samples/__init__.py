@@ -1,7 +1,6 @@
 """Reads existing samples, which ``benchmark score`` judges.
 
-Several formats are supported, and detected by content: JSONL or a JSON list in one of `formats`, and the folders of
-EvalPlus and MultiPL-E (`folder`).
+`formats` reads files of JSONL or JSON, and `folder` reads the folders of EvalPlus and MultiPL-E.
 
 Any file may be compressed with gzip. A sample names its problem by id, or by a different spelling of the id (`ids`). If
 an id occurs several times, each occurrence is a separate sample of the problem. The samples of a problem are numbered

@@ -18,9 +18,7 @@
   limit, in the same order.
 
 Other keys are ignored, even if they repeat the problem, because samples are judged by the problem set that the user
-chose.
-
-A sample names its problem by an id, whose spelling (`halo_forge.problems.ids`) must match only one problem.
+chose. The spelling of an id (`halo_forge.problems.ids`) must match only one problem.
 """
 
 from __future__ import annotations

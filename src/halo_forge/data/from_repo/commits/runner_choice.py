@@ -77,9 +77,9 @@ class RunnerChooser:
     def note_untried(self) -> None:
         """Name the suites that no commit has needed."""
         for runner in (factory.suites.runner for factory in self.factories):
-            if runner.name in self._tried:
-                continue
-            self._listener(Note(f"note: {not_run_note(runner, self._head.own, 'no commit has needed them so far')}"))
+            if runner.name not in self._tried:
+                note = not_run_note(runner, self._head.own, "no commit has needed them so far")
+                self._listener(Note(f"note: {note}"))
 
     def _choose(self, change: Change, tree: Tree) -> ProjectFactory | None:
         tests = [edit.path for edit in change.tests]
