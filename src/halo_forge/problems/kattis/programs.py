@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import ast
 import re
-import warnings
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from halo_forge.errors import quote
-from halo_forge.problems.kattis.package import Package, PackageError, mapping, number, words
+from halo_forge.problems.code_prompts import parse_python
+from halo_forge.problems.kattis.package import Package, PackageError, as_words, mapping, number
 from halo_forge.types import Checker, Convention, JSONObject, Match, Outcome, OutputComparison, Submission
 from halo_forge.types.languages import ENDINGS, Language
 
@@ -34,9 +34,9 @@ _LEGACY_FOLDERS: dict[str, JSONObject] = {  # other cases may fail in a milder w
     "run_time_error": {"permitted": ["AC", "WA", "TLE", "RTE"], "required": ["RTE"]},
 }
 _TOLERANCES = ("float_tolerance", "float_absolute_tolerance", "float_relative_tolerance")
-_STARTS = re.compile(r"\b[Mm]ain[ \t]*\(|__main__")
+_HAS_MAIN = re.compile(r"\b[Mm]ain[ \t]*\(|__main__")
 _PYTHON_2 = re.compile(r"#![^\n]*(?:python2|pypy2?\b)")
-_PYTHON_2_SYNTAX = re.compile(r"(?:^|:)[ \t]*print[ \t]+[^\s(=]|^[ \t]*except [\w.]+, *\w+:", re.MULTILINE)
+_PYTHON_2_SYNTAX = re.compile(r"(?:^|:)[ \t]*print[ \t]+[^\s(=]|^[ \t]*except [\w.]+, *\w+:", re.MULTILINE)  # print x
 _PYTHON_2_NAMES = frozenset({"raw_input", "xrange"})
 _NO_PROGRAM = (".disabled", ".md", ".txt", ".out", ".yaml", ".pdf", ".class", ".pyc", ".o")
 
@@ -49,7 +49,7 @@ def read_validator(package: Package) -> Checker | None:
     if package.files(folder):
         programs = [folder]
     else:
-        programs = [path for path in _members(package.path / "output_validators") if _sources(package, path)]
+        programs = [path for path in _members(package.path / "output_validators") if _has_source(package, path)]
     if not programs and not package.is_legacy:
         return None
     if len(programs) != 1:
@@ -65,12 +65,9 @@ def read_validator(package: Package) -> Checker | None:
 
 def _needs_python_2(source: str) -> bool:
     """Whether a program fails in Python 3. In a legacy package, ``.py`` without a shebang means Python 2."""
-    try:
-        with warnings.catch_warnings(action="ignore"):  # about invalid escape sequences
-            names = [node for node in ast.walk(ast.parse(source)) if isinstance(node, ast.Name)]
-    except (SyntaxError, ValueError, RecursionError):
+    if (tree := parse_python(source)) is None:
         return _PYTHON_2_SYNTAX.search(source) is not None
-    used = {name.id for name in names} & _PYTHON_2_NAMES
+    used = {node.id for node in ast.walk(tree) if isinstance(node, ast.Name)} & _PYTHON_2_NAMES
     supports_both = re.search(r"NameError|version_info|\bsix\b|\b(raw_input|xrange) *=|def (raw_input|xrange)", source)
     return bool(used) and not supports_both
 
@@ -79,16 +76,18 @@ def _members(folder: Path) -> list[Path]:
     return sorted(folder.glob("[!.]*")) if folder.is_dir() else []
 
 
-def _sources(package: Package, program: Path) -> list[Path]:
-    paths = package.files(program) if program.is_dir() else [program]
-    return [path for path in paths if _language(path.name) is not None or path.name in ("build", "run")]
+def _paths(package: Package, program: Path) -> list[Path]:
+    """The files of a program, which is one file or a directory."""
+    return package.files(program) if program.is_dir() else [program]
+
+
+def _has_source(package: Package, program: Path) -> bool:
+    return any(_language(path.name) is not None or path.name in ("build", "run") for path in _paths(package, program))
 
 
 def _files(package: Package, program: Path) -> dict[str, str]:
     """The text files of a program, by their paths in it. Compiled files that were left there are skipped."""
-    paths = [
-        path for path in (package.files(program) if program.is_dir() else [program]) if b"\0" not in package.read(path)
-    ]
+    paths = [path for path in _paths(package, program) if b"\0" not in package.read(path)]
     root = program if program.is_dir() else program.parent
     if len(members := _members(root)) == 1 and members[0].is_dir():  # a draft of the format had one more level
         root = members[0]
@@ -103,13 +102,13 @@ def _language(name: str) -> Language | None:
 def _main(files: dict[str, str]) -> str | None:
     sources = [name for name in files if Path(name).suffix[1:] in ENDINGS]
     named = (name for name in sources if Path(name).stem.lower() in ("main", "__main__"))
-    starting = (name for name in sources if _STARTS.search(files[name]))
+    starting = (name for name in sources if _HAS_MAIN.search(files[name]))
     return next(named, None) or next(starting, None) or next(iter(sources), None)
 
 
-def default_comparison(given: Sequence[str]) -> OutputComparison:
+def default_comparison(arguments: Sequence[str]) -> OutputComparison:
     """The comparison that the default output validator makes with these flags."""
-    flags, tolerances = iter(given), {}
+    flags, tolerances = iter(arguments), {}
     switches = set()
     for flag in flags:
         if flag in ("case_sensitive", "space_change_sensitive"):
@@ -133,13 +132,13 @@ def read_submissions(package: Package) -> tuple[Submission, ...]:
     stated = {str(glob): mapping(rule) for glob, rule in package.yaml(root / "submissions.yaml").items()}
     folders = _LEGACY_FOLDERS if package.is_legacy else _FOLDERS
     rules = {**stated, **{folder: rule | stated.get(folder, {}) for folder, rule in folders.items()}}
-    found = []
+    submissions = []
     for path in (path for folder in _members(root) for path in _members(folder) if path.suffix not in _NO_PROGRAM):
         name = path.relative_to(root).as_posix()
         applying = [rule for glob, rule in rules.items() if _matches(glob, name)]
         if expected := tuple(dict.fromkeys(_expected(applying))):
-            found.append(_submission(package, name, path, expected))
-    return tuple(found)
+            submissions.append(_submission(package, name, path, expected))
+    return tuple(submissions)
 
 
 def _matches(glob: str, name: str) -> bool:
@@ -147,7 +146,7 @@ def _matches(glob: str, name: str) -> bool:
 
     def pattern(part: re.Match[str]) -> str:
         if part["choices"] is not None:
-            return f"(?:{'|'.join(re.escape(one.strip()) for one in part['choices'].split(','))})"
+            return f"(?:{'|'.join(re.escape(choice.strip()) for choice in part['choices'].split(','))})"
         return "[^/]*" if part[0] == "*" else re.escape(part[0])
 
     return re.match(re.sub(r"\{(?P<choices>[^{}]*)\}|.", pattern, glob.rstrip("/")) + r"(?:/|\Z)", name) is not None
@@ -158,13 +157,13 @@ def _expected(rules: list[JSONObject]) -> Iterator[Outcome]:
     rules = [rule for rule in rules if "permitted" in rule or "required" in rule]
     for verdict, outcomes in _OUTCOMES.items() if rules else ():
         keys = ("permitted", "required") if verdict == "AC" else ("permitted",)
-        if all(verdict in words(rule[key]) for rule in rules for key in keys if key in rule):
+        if all(verdict in as_words(rule[key]) for rule in rules for key in keys if key in rule):
             yield from outcomes
 
 
 def _submission(package: Package, name: str, path: Path, expected: tuple[Outcome, ...]) -> Submission:
     """Read a submission. If it has several files, it gets no language and is not run, as an answer is one file."""
-    paths = package.files(path) if path.is_dir() else [path]
+    paths = _paths(package, path)
     if len(paths) != 1 or (language := _language(paths[0].name)) is None:
         return Submission(name, None, "", expected)
     source = package.plain_text(paths[0])  # as in BAPCtools; {{n}} is valid C++ and Python

@@ -1,4 +1,4 @@
-"""Reads the key ``project`` of halo-forge's own format (docs/reference/projects.md).
+"""Reads the key ``project`` of halo-forge's own format (docs/reference/projects.md), and writes its prompt.
 
 A record may be untrusted: it can come from the hub, or in a request to the server. So a ``tree`` that is given as text
 must be inside the folder of the problem file. Only a Python caller can name any other directory, with a `pathlib.Path`.
@@ -8,30 +8,41 @@ from __future__ import annotations
 
 import os
 from dataclasses import replace
-from pathlib import Path, PurePosixPath
+from pathlib import Path
 from typing import Annotated
 
-from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, WrapValidator
+from pydantic import BeforeValidator, Field, WrapValidator
 
 from halo_forge._util.records import Source
 from halo_forge.answers.code_blocks import whole_files
 from halo_forge.errors import closest, quote, quote_path
-from halo_forge.problems.fields import Characters, Text
-from halo_forge.problems.projects.prompt import project_prompt
-from halo_forge.problems.projects.tree import read_tree
+from halo_forge.problems.fields import Characters, ClosedRecord, Text
+from halo_forge.problems.projects.tree import parent_directories, read_tree
 from halo_forge.tasks.dependencies import packages_of
 from halo_forge.tasks.dependencies.store import DependencyError
 from halo_forge.types import Problem
 from halo_forge.types.project import Dependencies, Project, Tree, is_below, is_inside, matches
 
+_WHOLE = (
+    "For each file that you change, write its path on a line, and below it the whole new file in a code block, or its "
+    "edits."
+)
+# `halo_forge.answers.edits` parses this form.
+# It comes before the task, because small models copy it into their answer if the prompt ends with it.
+_EDITS = """You will work on the files of a project. An edit to a part of a file has this form:
+
+<<<<<<< SEARCH
+the lines as they are
+=======
+the new lines
+>>>>>>> REPLACE"""
+
 _Texts = Annotated[list[Text], BeforeValidator(lambda value: [value] if isinstance(value, str) else value)]
 TextOrPath = Annotated[Text, WrapValidator(lambda value, check: value if isinstance(value, Path) else check(value))]
 
 
-class DependenciesRecord(BaseModel):
+class DependenciesRecord(ClosedRecord):
     """The key ``dependencies`` of a project (docs/reference/dependencies.md)."""
-
-    model_config = ConfigDict(strict=True, extra="forbid", frozen=True, defer_build=True)
 
     npm: Text | None = None
     maven: _Texts | None = None
@@ -40,10 +51,8 @@ class DependenciesRecord(BaseModel):
     setup_files: _Texts | None = None
 
 
-class ProjectRecord(BaseModel):
-    """A project. Unknown keys are an error, because ignoring one would give wrong verdicts."""
-
-    model_config = ConfigDict(strict=True, extra="forbid", frozen=True, defer_build=True)
+class ProjectRecord(ClosedRecord):
+    """The key ``project``."""
 
     editable: Annotated[_Texts, Field(min_length=1)]
     test: Text
@@ -60,9 +69,22 @@ class ProjectRecord(BaseModel):
 def with_project(problem: Problem, project: Project, shown: tuple[str, ...] = ()) -> Problem:
     """Attach a project to a problem, and add the project's files to the prompt, which had only the task."""
     solution = problem.solution or whole_files(project.reference) or None
-    prompt = project_prompt(problem.prompt, project, shown)
+    prompt = _prompt(problem.prompt, project, shown)
     project = replace(project, task=problem.prompt, shown=(*shown, *project.shown))
     return replace(problem, project=project, prompt=prompt, solution=solution)
+
+
+def _prompt(task: str, project: Project, shown: tuple[str, ...]) -> str:
+    """The whole prompt. It has the editable files, and the other files that fit a path or pattern of `shown`."""
+    paths = project.paths()
+    editable = [path for path in paths if project.is_editable(path)]
+    others = [path for path in paths if path not in editable and any(matches(path, glob) for glob in shown)]
+    parts = [_EDITS, task.strip()]
+    for heading, group in (("These files are only for you to read:", others), ("The files to work on:", editable)):
+        if group:
+            parts += [heading, whole_files({path: str(project.text(path)) for path in group})]
+    allowed = f"You may change or create only {', '.join(project.editable)}."
+    return "\n\n".join([*parts, f"{allowed} {_WHOLE}"])
 
 
 def read_project(problem: Problem, fields: ProjectRecord, source: Source) -> Problem:
@@ -73,17 +95,17 @@ def read_project(problem: Problem, fields: ProjectRecord, source: Source) -> Pro
     """
     project = Project(
         tree=Tree() if fields.tree is None else named_tree(fields.tree, source),
-        editable=_plain(fields.editable),
+        editable=_normalised(fields.editable),
         test=fields.test,
         build=fields.build,
         files=fields.files or {},
         expected_tests=tuple(dict.fromkeys(fields.expected_tests or ())),
         reference=fields.reference or {},
     )
-    shown = _plain(fields.show or [])
+    shown = _normalised(fields.show or [])
     _check(project, shown)
     if fields.hidden is not None:
-        project = replace(project, hidden=tuple(path.rstrip("/") for path in _plain(fields.hidden)))
+        project = replace(project, hidden=tuple(path.rstrip("/") for path in _normalised(fields.hidden)))
         _check_hidden(project, shown)
     if fields.dependencies is not None:
         project = _with_dependencies(project, fields.dependencies)
@@ -92,7 +114,7 @@ def read_project(problem: Problem, fields: ProjectRecord, source: Source) -> Pro
 
 def _with_dependencies(project: Project, fields: DependenciesRecord) -> Project:
     npm, cargo = (path and path.removeprefix("./") for path in (fields.npm, fields.cargo))
-    declared = Dependencies(npm, tuple(fields.maven or ()), cargo, fields.setup, _plain(fields.setup_files or []))
+    declared = Dependencies(npm, tuple(fields.maven or ()), cargo, fields.setup, _normalised(fields.setup_files or []))
     for path in filter(None, (npm, cargo, *declared.setup_files)):
         if project.text(path) is None:
             raise ValueError(f"{quote(path)} in 'project.dependencies' is no file of the project; check the path")
@@ -104,7 +126,7 @@ def _with_dependencies(project: Project, fields: DependenciesRecord) -> Project:
     return project
 
 
-def _plain(paths: list[str]) -> tuple[str, ...]:
+def _normalised(paths: list[str]) -> tuple[str, ...]:
     return tuple(path.removeprefix("./") for path in paths)
 
 
@@ -133,7 +155,7 @@ def _check(project: Project, shown: tuple[str, ...]) -> None:
     if (path := next((path for path in project.editable if "\\" in path), None)) is not None:  # no answer can name it
         raise ValueError(f"{quote(path)} in 'project.editable' has a backslash; write / between the names")
     paths = project.paths()
-    directories = {str(parent) for path in (*paths, *project.reference) for parent in PurePosixPath(path).parents}
+    directories = parent_directories([*paths, *project.reference])
     for key, group in named.items():
         if (path := next((path for path in group if path in directories), None)) is not None:
             raise ValueError(f"{quote(path)} in 'project.{key}' is a directory; name files, such as {path}/*")
@@ -155,5 +177,5 @@ def _check_hidden(project: Project, shown: tuple[str, ...]) -> None:
             advice = "check the path" if meant is None else f"did you mean {quote(meant)}?"
             raise ValueError(f"the project has no file or directory {quote(pattern)} to hide; {advice}")
     for path in paths:
-        if not project.is_visible(path) and (project.is_editable(path) or any(matches(path, one) for one in shown)):
+        if not project.is_visible(path) and (project.is_editable(path) or any(matches(path, glob) for glob in shown)):
             raise ValueError(f"{quote(path)} is in 'project.hidden' and also in 'editable' or 'show'; choose one")

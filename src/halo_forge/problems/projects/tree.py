@@ -7,8 +7,8 @@ file inside it. Empty directories are not kept.
 from __future__ import annotations
 
 import os
-from collections.abc import Collection, Iterator
-from pathlib import Path
+from collections.abc import Collection, Iterable, Iterator
+from pathlib import Path, PurePosixPath
 
 from halo_forge.errors import quote_path
 from halo_forge.types.project import Tree, is_inside
@@ -31,20 +31,35 @@ def read_tree(directory: Path, left_out: Collection[str] = LEFT_OUT) -> Tree:
         raise ValueError(f"{quote_path(str(error.filename))} cannot be read: {error.strerror}; check it") from None
 
 
+def parent_directories(paths: Iterable[str]) -> set[str]:
+    """All directories that contain one of these relative paths, at any depth: ``a/b`` gives ``a`` and ``.``."""
+    return {str(parent) for path in paths for parent in PurePosixPath(path).parents}
+
+
+def directories_with(marker: str, directory: Path, depth: int, skipped: Collection[str] = ()) -> Iterator[Path]:
+    """Yield the outermost directories that have the file `marker`, down to `depth` levels below `directory`."""
+    if os.path.isfile(directory / marker):
+        yield directory
+    elif depth:
+        for below in sorted(filter(os.path.isdir, directory.glob("[!.]*"))):
+            if below.name not in skipped:
+                yield from directories_with(marker, below, depth - 1, skipped)
+
+
 def _read(root: Path, left_out: Collection[str]) -> Tree:
-    found: dict[str, Path] = {}
+    files: dict[str, Path] = {}
     size = 0
     for file in _files(root, root, left_out):
         path = file.relative_to(root).as_posix()
         if not is_inside(path):
             raise ValueError(f"the name of {quote_path(path)} has a character that is no text; rename it")
-        found[path] = file
+        files[path] = file
         size += file.stat().st_size
-        if len(found) > MAX_FILES or size > MAX_MB * 1024 * 1024:
-            limit = f"{MAX_FILES} files" if len(found) > MAX_FILES else f"{MAX_MB} MB"
+        if len(files) > MAX_FILES or size > MAX_MB * 1024 * 1024:
+            limit = f"{MAX_FILES} files" if len(files) > MAX_FILES else f"{MAX_MB} MB"
             raise ValueError(f"{quote_path(str(root))} has more than {limit}; remove what the tests do not need")
-    executable = frozenset(path for path, file in found.items() if file.stat().st_mode & 0o100)
-    return Tree({path: file.read_bytes() for path, file in found.items()}, executable)
+    executable = frozenset(path for path, file in files.items() if file.stat().st_mode & 0o100)
+    return Tree({path: file.read_bytes() for path, file in files.items()}, executable)
 
 
 def _files(directory: Path, root: Path, left_out: Collection[str]) -> Iterator[Path]:

@@ -1,8 +1,9 @@
-"""Tells the files that belong to a project from those that come with its tests, where their names would mislead.
+"""Decides which files are the project's source and which come with its tests, where their names would mislead.
 
-The evidence is what the project's code imports or names, what its tests name, and which files define tests. In doubt,
-a file that a commit changes is supplied. But what the project ships never is, because a right answer may need its own
-version of it.
+For example, ``app/testing.py`` is source if the project imports it. The evidence is what the code and the tests import
+or name, and which files define tests. A file that comes with the tests is *supplied*: the task provides it, and an
+answer's version is not kept. In doubt, a changed file is supplied. A file that the project ships never is, because a
+right answer may need its own version of it.
 """
 
 from __future__ import annotations
@@ -15,11 +16,12 @@ from collections.abc import Collection, Iterable, Iterator, Set
 from pathlib import PurePosixPath
 
 from halo_forge.data.from_repo.commits.change import is_documentation, language_of
+from halo_forge.problems.projects.tree import parent_directories
 from halo_forge.tasks.commit import inline_tests
 from halo_forge.types.languages import Language
 from halo_forge.types.project import Roles, Tree, comes_with_tests, is_below, is_test_file
 
-_DEFINES_TESTS = re.compile(
+_DEFINES_TESTS = re.compile(  # def test_a(, func TestA(t *testing.T, @Test, it(", TEST_F(
     rb"^[ \t]*(?:(?:async )?def test_\w*\(|func Test\w*\(\w+ \*testing\.|@(?:Parameterized)?Test\b"
     rb"|(?:describe|it|test)(?:\.\w+)?\(\s*['\"`]|(?:TEST(?:_[FP]|_CASE\w*)?|SCENARIO|BOOST_AUTO_TEST_CASE)\s*\()",
     re.M,
@@ -28,13 +30,13 @@ _IMPORTS_RUNNER = re.compile(rb"^(?:import|from) (?:pytest|unittest)\b", re.M)
 _CONFIGURES_TESTS = re.compile(
     r"(?:^|/)(?:pom\.xml|\.mvn/.*|\w+\.gradle(?:\.kts)?|\.mocharc\.\w+|mocha\.opts|CMakePresets\.json)$"
 )
-_REGISTERS_TESTS = re.compile(rb"^\s*(?:add_test|\w+_(?:discover|add)_tests)\s*\(", re.I | re.M)
+_REGISTERS_TESTS = re.compile(rb"^\s*(?:add_test|\w+_(?:discover|add)_tests)\s*\(", re.I | re.M)  # in CMake
 _CMAKE_FILE = re.compile(r"(?:^|/)CMakeLists\.txt$|\.cmake$")
 _BUILD_FILE = re.compile(
     r"(?:^|/)(?:CMakeLists\.txt|(?:GNU)?[Mm]akefile|meson\.build|setup\.py|build\.rs|build\.config\.\w+"
     r"|(?:tsup|tsdown|rollup|webpack)\.config\.\w+)$|\.cmake$"
 )
-_DATA = re.compile(
+_DATA = re.compile(  # by its extension, or by a directory such as testdata/
     r"\.(?:json[l5c]?|ya?ml|toml|xml|[ct]sv|txt|ini|html?|svg|png|jpe?g|gif|pdf|bin|dat|gz|zip|log|pem|npy"
     r"|golden|out|output|input|expected|std(?:err|out))$|(?i:(?:^|/)(?:test[-_]?(?:data|cases|files)|golden|snapshots)/)"
 )
@@ -43,12 +45,13 @@ _SHIPPED = re.compile(r"(?:^|/)(?:templates|jinja2|views|layouts|partials|static
 _FOR_TESTS = re.compile(r"(?i:(?:^|/)(?:test[^/]*|golden|snapshots|expected|examples?)/)|\.(?:golden|expected)$")
 _INCLUDES = re.compile(r"\.(?:html?|xml|txt|svg)$")  # a template that may include others
 _GO_EMBED = re.compile(rb"^\s*//go:embed (.+)", re.M)  # "//go:embed pages/*.html static"
+# mock_db.py
 _MAY_HELP_TESTS = re.compile(r"(?i:(?:^|[/_.-])(?:(?:unit)?test|spec(?:/|s/)|mock|fake|stub))|^(?:examples?|docs\w*)/")
 _NAMED_LIKE_A_SPEC = re.compile(r"_spec\.(?:py|go|rs|java|[ch](?:c|pp)?)$")  # no runner of these languages collects it
-_NAME_IN_A_PATH = re.compile(rb"""(?:["'`/]|go:embed )([\w.@+-]+)(?=["'`/\n])""")
+_NAME_IN_A_PATH = re.compile(rb"""(?:["'`/]|go:embed )([\w.@+-]+)(?=["'`/\n])""")  # data and a.json in "data/a.json"
 _MANIFESTS = ("package.json", "pyproject.toml", "setup.py", "go.mod", "Cargo.toml")
 _PYTHON_IMPORT = re.compile(r"^[ \t]*(?:from (\.*)([\w.]*) import (\([^)]*|.*)|import (.*))", re.M)
-_PATH_IMPORT = re.compile(r"""(?:\bfrom|\bimport|\brequire|#\s*include)[\s(]*["'<]([^"'>\n]+)""")
+_PATH_IMPORT = re.compile(r"""(?:\bfrom|\bimport|\brequire|#\s*include)[\s(]*["'<]([^"'>\n]+)""")  # JavaScript, C
 _GO_IMPORT = re.compile(r'^(?:import)?\s+(?:[\w.]+ )?"([\w.~/-]+)"\s*$', re.M)
 _RUST_MODULE = re.compile(r"\bmod (\w+);")
 
@@ -56,28 +59,26 @@ _RUST_MODULE = re.compile(r"\bmod (\w+);")
 def roles_of(tree: Tree, changed: Collection[str], supplied: Iterable[str] = ()) -> Roles:
     """The roles in a commit that changes some files. `tree` has those before and after it, without submodules.
 
-    Args:
-        supplied: directories that no answer may write in any case.
+    No answer may write to the directories `supplied` in any case.
     """
     setup = {path for path, content in tree.files.items() if configures_tests(path, content)}
-    plain = [path for path in tree.files if not comes_with_tests(path) and path not in setup]
-    unnamed_tests = {path for path in plain if not is_documentation(path) and _defines_tests(path, tree.files[path])}
-    code = {path for path in plain if not is_documentation(path) and not _is_data(path)} - unnamed_tests
-    imports = _Imports(tree)
-    with_own_tests = imports.reached_from(code, unnamed_tests)  # some frameworks keep tests in the source
+    rest = [path for path in tree.files if not comes_with_tests(path) and path not in setup]
+    unnamed_tests = {path for path in rest if not is_documentation(path) and _defines_tests(path, tree.files[path])}
+    code = {path for path in rest if not is_documentation(path) and not _is_data(path)} - unnamed_tests
+    with_own_tests = _imported_by(tree, code, unnamed_tests)  # some frameworks keep tests in the source
     code, unnamed_tests = code | with_own_tests, unnamed_tests - with_own_tests
-    sources = _sources(tree, code, imports)
+    sources = _sources(tree, code)
     tests = {path for path in tree.files if is_test_file(path)}.difference(sources) | unnamed_tests
 
     # Only tests import a helper. A commit that changes nothing else is about the helper itself.
     helpers = set(filter(_MAY_HELP_TESTS.search, code.intersection(changed)))
-    helpers -= imports.reached_from(code - helpers, helpers)
+    helpers -= _imported_by(tree, code - helpers, helpers)
     if helpers == code.intersection(changed):
         helpers = set()
-    others = set(plain) - code - unnamed_tests
+    others = set(rest) - code - unnamed_tests
     data = _test_data(tree, others, (code - helpers) | sources, tests | helpers, changed)
-    found = {path for path in setup | unnamed_tests | helpers | data if not comes_with_tests(path)}
-    return Roles(tuple(sorted(sources)), tuple(sorted({*_shortened(found, tree, sources), *supplied})))
+    with_tests = {path for path in setup | unnamed_tests | helpers | data if not comes_with_tests(path)}
+    return Roles(tuple(sorted(sources)), tuple(sorted({*_collapsed(with_tests, tree, sources), *supplied})))
 
 
 def configures_tests(path: str, content: bytes) -> bool:
@@ -105,12 +106,12 @@ def _defines_tests(path: str, content: bytes) -> bool:
     return language not in (None, Language.RUST) and _DEFINES_TESTS.search(content) is not None
 
 
-def _sources(tree: Tree, code: Set[str], imports: _Imports) -> set[str]:
+def _sources(tree: Tree, code: Set[str]) -> set[str]:
     """The files that are named like tests, but that the project imports or ships."""
     named = {path for path in tree.files if is_test_file(path) and language_of(path) and not path.endswith("_test.go")}
     named = {path for path in named if not _defines_tests(path, tree.files[path])}
     shipped = {path for path in named if _is_shipped(path)}
-    return shipped | imports.reached_from(code | shipped, named)
+    return shipped | _imported_by(tree, code | shipped, named)
 
 
 def _is_shipped(path: str) -> bool:
@@ -123,7 +124,7 @@ def _test_data(tree: Tree, others: Set[str], code: Set[str], tests: Set[str], ch
     """Those of the `others`, which are data and documentation, that the tests read and the project does not."""
     in_code = set[str]().union(*(_names_in(tree.files[path]) for path in code if not is_build_file(path)))
     in_tests = set[str]().union(*(_names_in(tree.files[path]) for path in tests if language_of(path)))
-    with_code = {str(parent) for path in code for parent in PurePosixPath(path).parents}
+    with_code = parent_directories(code)
     data = set()
     for file in map(PurePosixPath, others - _shipped_data(tree, others, code, in_code)):
         directories = {parent.name for parent in file.parents if str(parent) not in with_code}
@@ -151,7 +152,7 @@ def _shipped_data(tree: Tree, others: Set[str], code: Set[str], in_code: Set[str
         for pattern in line.decode(errors="replace").split()
     )
     candidates = {path for path in others if not is_documentation(path) and not _FOR_TESTS.search(path)}
-    shipped = {path for path in candidates if _SHIPPED.search(path) or any(is_below(path, one) for one in embedded)}
+    shipped = {path for path in candidates if _SHIPPED.search(path) or any(is_below(path, glob) for glob in embedded)}
     including = [path for path in candidates if path in shipped or posixpath.basename(path) in in_code]
     while including:
         names = set[str]().union(*(_names_in(tree.files[path]) for path in including if _INCLUDES.search(path)))
@@ -166,43 +167,37 @@ def _names_in(content: bytes) -> frozenset[str]:
     return frozenset(name.decode() for name in _NAME_IN_A_PATH.findall(content) if not name.isdigit())
 
 
-def _shortened(supplied: Set[str], tree: Tree, sources: Set[str]) -> Iterator[str]:
-    """The paths, or the outermost directory of each in which nothing is the project's own."""
+def _collapsed(supplied: Set[str], tree: Tree, sources: Set[str]) -> Iterator[str]:
+    """Yield each supplied path, or instead its outermost directory that has only supplied files and tests."""
     own = (path for path in tree.files if path in sources or not (path in supplied or is_test_file(path)))
-    with_own = {".", *(str(parent) for path in own for parent in PurePosixPath(path).parents)}
+    with_own = {".", *parent_directories(own)}
     for path in supplied:
-        yield next(
-            (str(parent) for parent in reversed(PurePosixPath(path).parents) if str(parent) not in with_own), path
-        )
+        outermost_first = map(str, reversed(PurePosixPath(path).parents))
+        yield next((directory for directory in outermost_first if directory not in with_own), path)
 
 
-class _Imports:
-    """Which files of a tree import which, as far as their import statements show."""
+def _imported_by(tree: Tree, importers: Iterable[str], targets: Set[str]) -> set[str]:
+    """Those of the files `targets` that the `importers` import, directly or through each other."""
+    by_name = defaultdict[str, list[str]](list)
+    for path in targets:
+        by_name[posixpath.basename(_module(path))].append(path)
+    reached: set[str] = set()
+    waiting = list(importers) if targets else []
+    while waiting:
+        importer = waiting.pop()
+        for module in _imported(importer, tree.files[importer]):
+            for path in by_name.get(posixpath.basename(module), ()):
+                if path not in reached and _refers_to(module, path) and _are_in_one_package(tree, importer, path):
+                    reached.add(path)
+                    waiting.append(path)
+    return reached
 
-    def __init__(self, tree: Tree) -> None:
-        self._tree = tree
 
-    def reached_from(self, importers: Iterable[str], wanted: Set[str]) -> set[str]:
-        """Those of the `wanted` files that the `importers` import, directly or through each other."""
-        by_name = defaultdict[str, list[str]](list)
-        for path in wanted:
-            by_name[posixpath.basename(_module(path))].append(path)
-        reached: set[str] = set()
-        waiting = list(importers) if wanted else []
-        while waiting:
-            importer = waiting.pop()
-            for module in _imported(importer, self._tree.files[importer]):
-                for path in by_name.get(posixpath.basename(module), ()):
-                    if path not in reached and _is_meant(module, path) and self._are_in_one_package(importer, path):
-                        reached.add(path)
-                        waiting.append(path)
-        return reached
-
-    def _are_in_one_package(self, importer: str, path: str) -> bool:
-        """Whether a project can ship both. A script or a benchmark beside the tests may import those too."""
-        shared = posixpath.commonpath([posixpath.dirname(importer), posixpath.dirname(path)])
-        is_top = not shared or any(f"{shared}/{manifest}" in self._tree.files for manifest in _MANIFESTS)
-        return not is_top or posixpath.dirname(importer) == posixpath.dirname(path) or path.endswith(".go")
+def _are_in_one_package(tree: Tree, importer: str, path: str) -> bool:
+    """Whether a project can ship both files. A script or a benchmark next to the tests may import those too."""
+    shared = posixpath.commonpath([posixpath.dirname(importer), posixpath.dirname(path)])
+    is_top = not shared or any(f"{shared}/{manifest}" in tree.files for manifest in _MANIFESTS)
+    return not is_top or posixpath.dirname(importer) == posixpath.dirname(path) or path.endswith(".go")
 
 
 def _module(path: str) -> str:
@@ -212,10 +207,10 @@ def _module(path: str) -> str:
     return posixpath.dirname(path) if is_directory else stem
 
 
-def _is_meant(imported: str, path: str) -> bool:
+def _refers_to(module: str, path: str) -> bool:
     if path.endswith(".go"):
-        return imported.endswith(f"/{_module(path)}")
-    return language_of(path) is not None and f"/{_module(path)}".endswith(f"/{imported}")
+        return module.endswith(f"/{_module(path)}")
+    return language_of(path) is not None and f"/{_module(path)}".endswith(f"/{module}")
 
 
 @functools.lru_cache(maxsize=65536)
