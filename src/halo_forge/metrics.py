@@ -75,8 +75,8 @@ def pass_at_k(n: int, c: int, k: int) -> float:
         return 1.0
     if few > _EXACT_TERMS:
         return -math.expm1(_log_miss(n, few, many))
-    every = math.comb(n, few)
-    return (every - math.comb(n - many, few)) / every
+    subsets = math.comb(n, few)
+    return (subsets - math.comb(n - many, few)) / subsets
 
 
 def pass_hat_k(n: int, c: int, k: int) -> float:
@@ -191,7 +191,7 @@ def mean_of(
     max_size = problems * min(n for n, _ in pairs)
     if groups is not None:
         parts = [(1, values[n, c]) for n, c in counts]
-        return _of_groups(Estimate(mean, None, None, problems, samples), parts, groups, max_size)
+        return _with_group_interval(Estimate(mean, None, None, problems, samples), parts, groups, max_size)
     if problems == 1:
         return Estimate(mean, None, None, problems, samples)
     if len(set(values.values())) == 1:
@@ -253,7 +253,7 @@ def mean_rate(counts: Sequence[tuple[int, int]], groups: Groups | None = None) -
     hits = sum(c * times for (_, c), times in pairs.items())
     rate = hits / samples
     if groups is not None:
-        return _of_groups(Estimate(rate, None, None, problems, samples), counts, groups, samples)
+        return _with_group_interval(Estimate(rate, None, None, problems, samples), counts, groups, samples)
     if problems == 1:
         return Estimate(rate, None, None, problems, samples)
     # Exact integers until the last step: sum((c_i - p*n_i)**2) times samples**2.
@@ -281,15 +281,15 @@ def wilson_interval(rate: float, size: float, quantile: float) -> tuple[float, f
     if not 0 <= rate <= 1 or not size > 0 or not quantile >= 0:
         raise ValueError(f"need 0 <= rate <= 1, size > 0 and quantile >= 0, got {rate=}, {size=}, {quantile=}")
     half = quantile * quantile / (2 * size)
-    reach = quantile * math.sqrt(rate * (1 - rate) / size + half / (2 * size))
-    low, high = (rate + half - reach) / (1 + 2 * half), (rate + half + reach) / (1 + 2 * half)
+    half_width = quantile * math.sqrt(rate * (1 - rate) / size + half / (2 * size))
+    low, high = (rate + half - half_width) / (1 + 2 * half), (rate + half + half_width) / (1 + 2 * half)
     return min(max(low, 0.0), rate), max(min(high, 1.0), rate)
 
 
 # Helpers
 
 
-def _of_groups(mean: Estimate, parts: Sequence[tuple[int, float]], groups: Groups, max_size: int) -> Estimate:
+def _with_group_interval(mean: Estimate, parts: Sequence[tuple[int, float]], groups: Groups, max_size: int) -> Estimate:
     """`mean` with the interval for new groups. `parts` has each problem's weight, and its share of the weighted sum."""
     assert mean.value is not None
     deviations: dict[Hashable, float] = defaultdict(float)
@@ -409,8 +409,8 @@ class Metric:
             ValueError: there is no such metric.
         """
         for pattern, make in _BY_PATTERN.items():
-            if found := re.fullmatch(pattern, text.strip(), re.I):
-                return make(*found.groups())
+            if match := re.fullmatch(pattern, text.strip(), re.I):
+                return make(*match.groups())
         raise ValueError(f"{text!r} is not a metric")
 
     def mean(self, counts: Sequence[tuple[int, int]], groups: Groups | None = None) -> Estimate:
@@ -439,7 +439,7 @@ def _same(k: str) -> Metric:
     return Metric(f"same@{k}", int(k), meaning, lambda n, c, k: pass_hat_k(n, c, k) + pass_hat_k(n, n - c, k))
 
 
-_K, _SHARE = r"([1-9]\d{0,8})", r"([01]|[01]?\.\d{1,9})"
+_K, _SHARE = r"([1-9]\d{0,8})", r"([01]|[01]?\.\d{1,9})"  # 8 and 0.5 in g-pass@8_0.5
 _BY_PATTERN: Mapping[str, Callable[..., Metric]] = {
     rf"pass\^{_K}": _pass_hat,
     rf"g-pass@{_K}_{_SHARE}": _g_pass,

@@ -11,12 +11,11 @@ from halo_forge.types.languages import NAMES
 
 def whole_files(files: Mapping[str, str]) -> str:
     """Format each file as its path and a code block. Prompts use this format, and it is also a valid answer."""
-    return "\n\n".join(_fenced(path, text) for path, text in files.items())
-
-
-def _fenced(path: str, text: str) -> str:
-    language = NAMES.get(PurePosixPath(path).suffix.removeprefix("."))
-    return f"{path}\n{code_block(text, language or '')}"
+    blocks = []
+    for path, text in files.items():
+        language = NAMES.get(PurePosixPath(path).suffix.removeprefix("."), "")
+        blocks.append(f"{path}\n{code_block(text, language)}")
+    return "\n\n".join(blocks)
 
 
 def code_block(text: str, language: str) -> str:

@@ -1,6 +1,7 @@
-"""Selects the samples that a model is trained on: rewards, normalised programs, and the rules of selection.
+"""Selects the samples that RAFT trains a model on: the good ones, without duplicates, and a few for each problem.
 
-Each dropped sample is counted under one reason.
+`select` is the entry point. `reward` grades a verdict, and `normalised_program` makes programs equal that differ only
+in comments and formatting. Each dropped sample is counted under one reason.
 
 Sources: best of K for each prompt, and fresh samples in every cycle (RAFT, arXiv:2304.06767); a cap for each problem,
 and training from the base again (ReST-EM, arXiv:2312.06585); *distinct* correct solutions are what helps (RFT,
@@ -25,11 +26,12 @@ from halo_forge.training.enums import Keep
 from halo_forge.training.episodes import ended_by_itself, episode_length
 from halo_forge.types import FinishReason, Language, Outcome, Problem, Sample, SampleForm, Turn, Verdict
 
-NOTHING = 0.0  # does not compile
-WARNED = 0.3  # compiles with warnings
-CLEAN = 0.5  # compiles without warnings
-RAN = 0.7  # runs to the end
-RIGHT = 1.0
+# The rewards
+_NOT_COMPILED = 0.0
+_COMPILED_WITH_WARNINGS = 0.3
+_COMPILED = 0.5
+_WRONG_ANSWER = 0.7  # it has run to the end
+_ACCEPTED = 1.0
 
 
 def reward(verdict: Verdict) -> float:
@@ -45,18 +47,18 @@ def reward(verdict: Verdict) -> float:
         case Outcome.JUDGE_ERROR:
             raise JudgeError(f"sample {verdict.index} of {verdict.problem_id} was not judged")
         case Outcome.ACCEPTED:
-            return RIGHT
+            return _ACCEPTED
         case Outcome.WRONG_ANSWER:
-            return RAN
+            return _WRONG_ANSWER
         case Outcome.COMPILE_ERROR | Outcome.NO_CODE | Outcome.BAD_EDIT:
-            return NOTHING
+            return _NOT_COMPILED
         case _:
-            return WARNED if verdict.warned else CLEAN
+            return _COMPILED_WITH_WARNINGS if verdict.warned else _COMPILED
 
 
 _C_COMMENT = re.compile(r"//[^\n]*|/\*.*?\*/", re.DOTALL)
 _WITH_DOCSTRING = (ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef, ast.Module)
-_HASH_COMMENT = re.compile(r"(?m)^\s*#(?!include|define|if|endif|else|pragma)[^\n]*")
+_HASH_COMMENT = re.compile(r"(?m)^\s*#(?!include|define|if|endif|else|pragma)[^\n]*")  # a line that is only a comment
 
 
 def normalised_program(problem: Problem, sample: Sample) -> str | None:
@@ -77,10 +79,11 @@ def normalised_program(problem: Problem, sample: Sample) -> str | None:
 
 
 def _normalised(code: str, language: Language) -> str:
-    return _python(code) if language is Language.PYTHON else _without_comments(code, language)
+    return _syntax_tree(code) if language is Language.PYTHON else _without_comments(code, language)
 
 
-def _python(code: str) -> str:
+def _syntax_tree(code: str) -> str:
+    """Python code as the dump of its syntax tree without docstrings; as text if it does not parse."""
     try:
         with warnings.catch_warnings():
             warnings.simplefilter("ignore")  # about invalid escape sequences
@@ -135,15 +138,11 @@ class TrainingCandidate:
 Candidate = TrainingCandidate  # the released name
 
 
-Program = Callable[[TrainingCandidate], str | None]
+ProgramOf = Callable[[TrainingCandidate], str | None]
 """Returns a candidate's program, normalised so that formatting does not matter; ``None`` if it has no code."""
 
 Unfit = Callable[[TrainingCandidate], Dropped | None]
 """Why the model that is trained cannot learn a candidate, for example because it is too long; ``None`` if it can."""
-
-
-def _never(_candidate: TrainingCandidate) -> None:
-    return None
 
 
 @dataclass(frozen=True, slots=True)
@@ -180,7 +179,7 @@ class DuplicateFilter:
 
 
 def select(
-    candidates: Iterable[TrainingCandidate], program: Program, rules: Rules, unfit: Unfit = _never
+    candidates: Iterable[TrainingCandidate], program: ProgramOf, rules: Rules, unfit: Unfit = lambda _: None
 ) -> TrainingSelection:
     """Select the samples to train on from those of all cycles so far, whose order does not matter.
 
@@ -189,7 +188,7 @@ def select(
     """
     candidates = list(candidates)
     judged = [c for c in candidates if c.verdict.outcome is not Outcome.JUDGE_ERROR]
-    usable = [c for c in judged if _stopped(c) and not _is_failed_repair(c)]
+    usable = [c for c in judged if _has_regular_end(c) and not _is_failed_repair(c)]
     required = _required_rewards(usable, rules.keep)
     finished = _with_finished_sample(c for c in usable if reward(c.verdict) >= required[c.sample.problem_id])
     solved = _solved(judged, rules.solved_above)
@@ -200,7 +199,7 @@ def select(
         name = candidate.sample.problem_id
         if candidate.verdict.outcome is Outcome.JUDGE_ERROR:
             dropped[Dropped.NOT_JUDGED] += 1
-        elif reward(candidate.verdict) < required.get(name, RIGHT) or _is_failed_repair(candidate):
+        elif reward(candidate.verdict) < required.get(name, _ACCEPTED) or _is_failed_repair(candidate):
             dropped[Dropped.NOT_GOOD_ENOUGH] += 1
         elif _is_cut_off(candidate, finished):
             dropped[Dropped.CUT_OFF] += 1
@@ -217,7 +216,7 @@ def select(
 
 
 def select_randomly(
-    candidates: Iterable[TrainingCandidate], count: int, seed: int, unfit: Unfit = _never
+    candidates: Iterable[TrainingCandidate], count: int, seed: int, unfit: Unfit = lambda _: None
 ) -> TrainingSelection:
     """Select `count` random samples, whatever their verdicts, to train the control model (the sham).
 
@@ -237,7 +236,7 @@ def select_randomly(
     return TrainingSelection(tuple(usable[:count]), {**dropped, Dropped.OVER_CAP: max(0, len(usable) - count)})
 
 
-def _stopped(candidate: TrainingCandidate) -> bool:
+def _has_regular_end(candidate: TrainingCandidate) -> bool:
     """Whether a sample has a regular end. For an episode, the step limit is one too."""
     return candidate.sample.finish_reason is FinishReason.STOP
 
@@ -250,7 +249,7 @@ def _with_finished_sample(candidates: Iterable[TrainingCandidate]) -> set[str]:
 def _is_cut_off(candidate: TrainingCandidate, finished: set[str]) -> bool:
     """Whether a limit ended a sample. An episode's steps can still be learned, unless its problem has a better one."""
     sample = candidate.sample
-    return not _stopped(candidate) or (sample.problem_id in finished and not ended_by_itself(sample))
+    return not _has_regular_end(candidate) or (sample.problem_id in finished and not ended_by_itself(sample))
 
 
 def _length(candidate: TrainingCandidate) -> tuple[int, ...]:
@@ -268,8 +267,8 @@ def _required_rewards(candidates: Sequence[TrainingCandidate], keep: Keep) -> di
     required: dict[str, float] = {}
     for candidate in candidates:
         name = candidate.sample.problem_id
-        earned = RIGHT if keep is Keep.ACCEPTED else reward(candidate.verdict)
-        required[name] = max(required.get(name, CLEAN), earned)
+        earned = _ACCEPTED if keep is Keep.ACCEPTED else reward(candidate.verdict)
+        required[name] = max(required.get(name, _COMPILED), earned)
     return required
 
 

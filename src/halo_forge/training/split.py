@@ -26,8 +26,8 @@ from halo_forge.types import Problem
 
 DEV_SHARE, TEST_SHARE = 0.1, 0.3
 _BLOCK_QUOTE = re.compile(r"\"{3}|'{3}|`{3}")  # text between these is part of the problem, not of its wording
-_QUOTED = re.compile(r"`[^`\n]*`|\"[^\"\n]*\"|(?<!\w)'[^'\n]*'(?!\w)")  # an apostrophe is not a quotation mark
-_VARYING = re.compile(r"[\W\d_]+")
+_QUOTED = re.compile(r"`[^`\n]*`|\"[^\"\n]*\"|(?<!\w)'[^'\n]*'(?!\w)")  # `a`, "a" or 'a', but no apostrophes
+_NOT_LETTERS = re.compile(r"[\W\d_]+")
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,7 +47,7 @@ def normalised(problem: Problem) -> str:
     text = _QUOTED.sub(" ", _BLOCK_QUOTE.sub(" ", problem.prompt.lower()))
     if problem.entry_point is not None:
         text = re.sub(rf"(?<!\w){re.escape(problem.entry_point.lower())}(?!\w)", " ", text)
-    return _VARYING.sub(" ", text).strip() or problem.prompt
+    return _NOT_LETTERS.sub(" ", text).strip() or problem.prompt
 
 
 def is_commit(problem: Problem) -> bool:
@@ -86,10 +86,10 @@ def split(problems: Sequence[Problem], seed: int, *, dev: float = DEV_SHARE, tes
 def _by_concept(problems: Sequence[Problem], seed: int, dev: float, test: float) -> dict[str, str]:
     """The part of each concept."""
     sizes = Counter(map(concept, problems))
-    drawn = sorted(sizes, key=lambda name: hashlib.sha256(f"{seed}\0{name}".encode()).digest())
+    shuffled = sorted(sizes, key=lambda name: hashlib.sha256(f"{seed}\0{name}".encode()).digest())
     remaining = {"test": round(test * len(problems)), "dev": round(dev * len(problems))}
     part_of: dict[str, str] = {}
-    for name in drawn:
+    for name in shuffled:
         part = next((part for part, size in remaining.items() if sizes[name] <= size), "train")
         if part != "train":
             remaining[part] -= sizes[name]
@@ -113,29 +113,30 @@ def overlap(train: Iterable[Problem], test: Iterable[Problem]) -> list[tuple[str
     """Pairs of ids (training problem, test problem) that are the same problem, exactly or after normalising."""
     tested: dict[str, str] = {}
     for problem in test:
-        for key in _keys(problem):
+        for key in _identities(problem):
             tested.setdefault(key, problem.id)
-    found = []
+    pairs = []
     for problem in train:
-        hit = next((tested[key] for key in _keys(problem) if key in tested), None)
+        hit = next((tested[key] for key in _identities(problem) if key in tested), None)
         if hit is not None:
-            found.append((problem.id, hit))
-    return found
+            pairs.append((problem.id, hit))
+    return pairs
 
 
 def refuse_overlap(train: Iterable[Problem], test: Iterable[Problem], *, is_one_set: bool = False) -> None:
     """Raise `ProblemFileError` if a training problem is also a test problem. They may be parts of one split set."""
-    if found := overlap(train, test):
-        ours, theirs = found[0]
+    if pairs := overlap(train, test):
+        train_id, test_id = pairs[0]
         advice = "give such problems the same 'concept'" if is_one_set else "take it out of one of the two sets"
         raise ProblemFileError(
-            f"problem {quote(ours)} to train on is {quote(theirs)} to test with, except for numbers and names "
-            f"({len(found)} such problems); {advice}"
+            f"problem {quote(train_id)} to train on is {quote(test_id)} to test with, except for numbers and names "
+            f"({len(pairs)} such problems); {advice}"
         )
 
 
-def _keys(problem: Problem) -> list[str]:
+def _identities(problem: Problem) -> list[str]:
     # A commit's message says little, but a cherry-pick repeats its change.
+    """Keys of which any one, if two problems share it, makes them the same problem."""
     content = f"change {problem.solution or problem.hash}" if is_commit(problem) else f"prompt {normalised(problem)}"
     return [f"hash {problem.hash}", content, f"concept {concept(problem)}"]
 
@@ -147,11 +148,11 @@ def refuse_trained_on(base: Path, plan: Plan) -> None:
     """Raise `ProblemFileError` if an earlier RAFT run trained `base` on test or dev problems of `plan`."""
     for directory in list(base.resolve().parents)[:_MAX_PARENT_LEVELS]:
         trained_ids = _trained_on(directory / PLAN)
-        for prompts, held_back in ((plan.prompts, plan.test), (plan.trained_on, plan.dev)):
-            found = sorted(trained_ids.get(prompts, frozenset()).intersection(held_back))
-            if found:
+        for prompts, held_out in ((plan.prompts, plan.test), (plan.trained_on, plan.dev)):
+            seen = sorted(trained_ids.get(prompts, frozenset()).intersection(held_out))
+            if seen:
                 raise ProblemFileError(
-                    f"{base} was trained on {len(found)} of the problems that would test it, such as {quote(found[0])} "
+                    f"{base} was trained on {len(seen)} of the problems that would test it, such as {quote(seen[0])} "
                     f"({directory / PLAN}); give the --seed and the shares of that run, or other --prompts"
                 )
 

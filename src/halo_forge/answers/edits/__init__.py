@@ -1,5 +1,8 @@
 """Applies an answer to the files of a project, in memory. An answer is applied whole or not at all.
 
+The answer may give whole files, search-and-replace blocks or diffs. `finding` reads them, `replacements` and `patching`
+apply them, and `recaps` recognises those that only repeat a change. The entry point is `edited_files`.
+
 It is lenient where the meaning is clear: a file may be named without its directory, the only editable file needs no
 name, and a change that is shown twice is made once. Changed files have LF line ends.
 """
@@ -25,6 +28,7 @@ from halo_forge.types import Outcome, Problem, Sample, SampleForm
 from halo_forge.types.project import Project, is_inside
 
 _MAX_GUESSES = 20  # blocks that are compared with the edits of an answer
+_FILE_NAME = re.compile(r"^[^ ]+\.\w++$")  # one word with an extension, such as src/new.py
 
 Files = dict[str, str]
 """The texts of the files that differ from the project's, by path."""
@@ -49,7 +53,7 @@ def _apply(problem: Problem, before: Files, text: str, form: SampleForm) -> File
     editor = _Editor(problem.project, before)
     try:
         if form is SampleForm.SOLUTION:
-            changes = _chosen(problem, without_special_tokens(answer, problem.language), editor)
+            changes = _changes_to_apply(problem, without_special_tokens(answer, problem.language), editor)
         else:
             changes = [WholeFile(None, text)] if text.strip() else []
         if not changes:
@@ -60,17 +64,17 @@ def _apply(problem: Problem, before: Files, text: str, form: SampleForm) -> File
     return editor.files
 
 
-def _chosen(problem: Problem, answer: str, editor: _Editor) -> list[Change]:
+def _changes_to_apply(problem: Problem, answer: str, editor: _Editor) -> list[Change]:
     """Select the changes to apply. A block without a clear file name counts only if no other changes that file."""
-    found = find_changes(answer, editor.knows, problem.language)
-    guesses = [change for change in found if isinstance(change, WholeFile) and change.is_guess]
-    named = [change for change in found if not (isinstance(change, WholeFile) and change.is_guess)]
+    changes = find_changes(answer, editor.is_editable_name, problem.language)
+    guesses = [change for change in changes if isinstance(change, WholeFile) and change.is_guess]
+    named = [change for change in changes if not (isinstance(change, WholeFile) and change.is_guess)]
     if edits := [change for change in named if not isinstance(change, WholeFile)]:
-        return [*_beside_edits(guesses, edits, editor), *named]
+        return [*_whole_files_among_edits(guesses, edits, editor), *named]
     written = {editor.resolve(change.name) for change in named if change.name is not None}
     if editor.only_file in written:
         return named
-    if editor.only_file is not None and not any(editor.knows(str(change.name)) for change in named):
+    if editor.only_file is not None and not any(editor.is_editable_name(str(change.name)) for change in named):
         if named and not guesses:
             return named
         defined = recaps.DEFINITION.search(editor.text(editor.only_file) or "")
@@ -78,10 +82,11 @@ def _chosen(problem: Problem, answer: str, editor: _Editor) -> list[Change]:
         return named if code is None else [*named, WholeFile(None, code.rstrip("\n") + "\n")]
     by_length = sorted(guesses, key=lambda change: len(change.text))
     longest = {editor.resolve(change.name): change for change in by_length if change.name is not None}
-    return [*named, *(change for path, change in longest.items() if path not in written)] or [*guesses]
+    for_other_files = [change for path, change in longest.items() if path not in written]
+    return [*named, *for_other_files] or [*guesses]
 
 
-def _beside_edits(guesses: list[WholeFile], edits: list[Edit], editor: _Editor) -> list[WholeFile]:
+def _whole_files_among_edits(guesses: list[WholeFile], edits: list[Edit], editor: _Editor) -> list[WholeFile]:
     """In an answer that has edits, select the blocks without a clear file name that are meant as whole files.
 
     These are the blocks for files that the edits leave alone, or whose change the edits only repeat.
@@ -89,10 +94,10 @@ def _beside_edits(guesses: list[WholeFile], edits: list[Edit], editor: _Editor) 
     whole = {}
     for guess in sorted(guesses, key=lambda guess: len(guess.text))[-_MAX_GUESSES:]:
         path = editor.only_file if guess.name is None else editor.resolve(guess.name)
-        if path is None or not recaps.is_complete(guess.text, present := editor.text(path) or ""):
+        if path is None or not recaps.is_complete(guess.text, current := editor.text(path) or ""):
             continue
-        own = [edit for edit in edits if edit.name is None or editor.resolve(edit.name) == path]
-        if all(recaps.is_recap(edit, present, guess.text) for edit in own):
+        edits_of_file = [edit for edit in edits if edit.name is None or editor.resolve(edit.name) == path]
+        if all(recaps.is_recap(edit, current, guess.text) for edit in edits_of_file):
             whole[path] = replace(guess, name=path)
     return list(whole.values())
 
@@ -104,7 +109,7 @@ class _Editor:
         self.files = dict(files)
         self._project = project
         self._before: dict[str, str] = {}  # the earlier text of each file that this answer has changed
-        self._given_whole: set[str] = set()
+        self._written_whole: set[str] = set()
         self._applied: list[tuple[str, Edit]] = []
         self._paths = {*project.paths(), *files}
         named = (pattern for pattern in project.editable if "*" not in pattern)
@@ -119,29 +124,28 @@ class _Editor:
         text = self.files[path] if path in self.files else self._project.text(path)
         return None if text is None else normalize(text)
 
-    def knows(self, name: str) -> bool:
+    def is_editable_name(self, name: str) -> bool:
         """Whether a name stands for a file that may be edited. Any word fits a pattern such as ``src/*``."""
         path = self.resolve(name)
-        return self._project.is_editable(path) and (
-            path in self._project.editable or path in self._paths or re.search(r"^[^ ]+\.\w++$", name) is not None
-        )
+        is_known = path in self._project.editable or path in self._paths
+        return self._project.is_editable(path) and (is_known or _FILE_NAME.search(name) is not None)
 
     def resolve(self, name: str) -> str:
         """The path that a name stands for; the name itself if that is not clear."""
         name = name.replace("\\", "/").removeprefix("./")
         if name in self._paths or not is_inside(name) or self._project.is_editable(name):
             return name
-        alike = self._by_name.get(name.rpartition("/")[2], ())
-        fitting = [path for path in alike if path.endswith(f"/{name}") or name.endswith(f"/{path}")]
-        beside = {posixpath.join(posixpath.dirname(pattern), name) for pattern in self._project.editable}
-        fitting = fitting or [path for path in beside if "*" not in path and self._project.is_editable(path)]
-        return fitting[0] if len(fitting) == 1 else name
+        same_name = self._by_name.get(name.rpartition("/")[2], ())
+        matches = [path for path in same_name if path.endswith(f"/{name}") or name.endswith(f"/{path}")]
+        siblings = {posixpath.join(posixpath.dirname(pattern), name) for pattern in self._project.editable}
+        matches = matches or [path for path in siblings if "*" not in path and self._project.is_editable(path)]
+        return matches[0] if len(matches) == 1 else name
 
     def apply(self, changes: list[Change]) -> None:
         """Apply changes in their order. A new file that is not editable is left out, since it is usually an example."""
         path, unwritten = None, []
         failed: dict[str, BadEdit] = {}
-        remaining = Counter(map(_searched, changes))
+        remaining = Counter(map(_search_key, changes))
         for change in changes:
             path = self._path_of(change, path)
             if isinstance(change, Patch) and change.unsupported:
@@ -152,12 +156,12 @@ class _Editor:
                 continue
             try:
                 if not isinstance(change, WholeFile):
-                    self._edit(path, change, remaining[_searched(change)])
+                    self._edit(path, change, remaining[_search_key(change)])
                 elif self._replace(path, change.text):
                     failed.pop(path, None)  # the whole file makes up for what came before it
             except BadEdit as error:
                 failed.setdefault(path, BadEdit(f"{quote(path)}: {error}"))
-            remaining[_searched(change)] -= 1
+            remaining[_search_key(change)] -= 1
         if failed:
             raise next(iter(failed.values()))
         if len(unwritten) == len(changes):
@@ -165,11 +169,11 @@ class _Editor:
 
     def _check_harmless(self, path: str, change: Change) -> None:
         """Raise `BadEdit` for a change to a file that is not editable, unless it creates it or changes nothing."""
-        present = self.text(path)
+        current = self.text(path)
         if isinstance(change, WholeFile):
-            is_harmless = present is None or present.split() == change.text.split()
+            is_harmless = current is None or current.split() == change.text.split()
         else:
-            is_harmless = present is None and isinstance(change, Patch) and change.creates
+            is_harmless = current is None and isinstance(change, Patch) and change.creates
         if not (is_harmless and is_inside(path)):
             raise BadEdit(f"the answer changes {quote(path)}, but {self._allowed}")
 
@@ -179,36 +183,36 @@ class _Editor:
         It is not done if `text` is only an excerpt of a file that the answer has already changed, or is a diff
         without headers, which is applied instead.
         """
-        present = self.text(path) or ""
-        if path in self._before and recaps.is_excerpt(text, self._before[path], present):
+        current = self.text(path) or ""
+        if path in self._before and recaps.is_excerpt(text, self._before[path], current):
             return False
-        if (diff := without_headers(text)) is not None and _fits(present, diff):
+        if (diff := without_headers(text)) is not None and _can_apply(current, diff):
             self._edit(path, diff, repeats=1)
             return False
-        if recaps.starts_in_the_middle(text, present):
+        if recaps.starts_in_the_middle(text, current):
             raise BadEdit("the block is only a part of the file; write the whole file, or edits")
-        if note := recaps.omission(text, present):
+        if note := recaps.omission(text, current):
             raise BadEdit(f"the block leaves out a part of the file ({note}); write the whole file, or edits")
         self._write(path, text)
-        self._given_whole.add(path)
+        self._written_whole.add(path)
         return True
 
     def _edit(self, path: str, edit: Edit, repeats: int) -> None:
-        present = self.text(path)
+        current = self.text(path)
         if self._is_recap(path, edit) or self._repeats_insertion(path, edit):
             return
         try:
-            self._write(path, _edited(present or "", edit, repeats))
+            self._write(path, _edited(current or "", edit, repeats))
             self._applied.append((path, edit))
         except BadEdit:
-            if present is None:
+            if current is None:
                 raise BadEdit("there is no such file to edit") from None
-            is_repeated = path in self._before and recaps.is_recap(edit, self._before[path], present)
-            if not (is_repeated or (path in self._given_whole and recaps.adds_nothing(edit, present))):
+            is_repeated = path in self._before and recaps.is_recap(edit, self._before[path], current)
+            if not (is_repeated or (path in self._written_whole and recaps.adds_nothing(edit, current))):
                 raise
 
     def _is_recap(self, path: str, edit: Edit) -> bool:
-        return path in self._given_whole and recaps.is_recap(edit, self._before[path], self.files[path])
+        return path in self._written_whole and recaps.is_recap(edit, self._before[path], self.files[path])
 
     def _repeats_insertion(self, path: str, edit: Edit) -> bool:
         if isinstance(edit, Patch) and not any(hunk.old for hunk in edit.hunks):
@@ -221,13 +225,13 @@ class _Editor:
         if self.only_file is not None:
             return self.only_file
         if not isinstance(change, WholeFile):
-            if described := [path for path in sorted(self._given_whole) if self._is_recap(path, change)]:
+            if described := [path for path in sorted(self._written_whole) if self._is_recap(path, change)]:
                 return described[0]
-            having = [path for path in self._editable if _fits(self.text(path) or "", change)]
-            if previous is not None and (previous in having or not having):
+            matching = [path for path in self._editable if _can_apply(self.text(path) or "", change)]
+            if previous is not None and (previous in matching or not matching):
                 return previous
-            if len(having) == 1:
-                return having[0]
+            if len(matching) == 1:
+                return matching[0]
         raise BadEdit(
             f"a block does not say which file it is; write one of these above it: {', '.join(self._editable)}"
         )
@@ -245,14 +249,14 @@ class _Editor:
 def _edited(text: str, edit: Edit, repeats: int) -> str:
     if isinstance(edit, Patch):
         return apply_patch(text, edit)
-    if not "".join(_searched(edit)).strip():  # such a block appends, unless it holds the whole new file
+    if not "".join(_search_key(edit)).strip():  # such a block appends, unless it holds the whole new file
         alone = apply_replacement("", edit)
         if recaps.DEFINITION.search(text) and recaps.is_complete(alone, text):
             return alone
     return apply_replacement(text, edit, repeats)
 
 
-def _fits(text: str, edit: Edit) -> bool:
+def _can_apply(text: str, edit: Edit) -> bool:
     """Whether the lines that an edit searches for occur in a text, once or more often."""
     try:
         _edited(text, edit, repeats=len(text))
@@ -261,6 +265,6 @@ def _fits(text: str, edit: Edit) -> bool:
     return True
 
 
-def _searched(change: Change) -> tuple[str, ...]:
+def _search_key(change: Change) -> tuple[str, ...]:
     """A key that is equal for edits that search for the same lines."""
     return change.lines[: change.dividers[0]] if isinstance(change, Replacement) else ()

@@ -15,12 +15,12 @@ from halo_forge.answers.edits.changes import Hunk, Patch
 
 _NO_FILE = "/dev/null"
 # The header of a hunk: "@@ -line,old +7,new @@ heading", where old and new count lines and may be left out.
-_NUMBERS = re.compile(
+_HUNK_NUMBERS = re.compile(
     r"@@+ *-(?P<line>\d{1,9})(?:,(?P<old>\d{1,9}))?"  # before the change
     r" +\+\d{1,9}(?:,(?P<new>\d{1,9}))?"  # after it
 )
-_HEADING = re.compile(r"@@+(?:[^@]*+@@+)?(.*)")
-_HUNK = re.compile(r"@@(?:\s|$|-\d)")  # not a class variable of Ruby
+_HEADING = re.compile(r"@@+(?:[^@]*+@@+)?(.*)")  # "def f():" in "@@ -1 +1 @@ def f():" or "@@ def f():"
+_HUNK_START = re.compile(r"@@(?:\s|$|-\d)")  # not a class variable of Ruby
 # "diff --git a/old b/new", whose paths may have spaces and quotes, or "diff --git old new"
 _GIT = re.compile(r'diff --git (?:"?a/.*? (?P<prefixed>"?b/.*)|\S+ (?P<plain>\S+))')
 # The lines that git writes between that one and the first hunk
@@ -49,7 +49,7 @@ _END = "*** End Patch"
 _END_OF_FILE = "*** End of File"
 _FENCES = ("```", "~~~")
 _LOOKS_LIKE_PATH = re.compile(r"\w[./]\w")
-_CHANGED = re.compile(r"\+|-(?! \S|--|$)")  # not an item of a list, or a rule
+_CHANGED_LINE = re.compile(r"\+|-(?! \S|--|$)")  # not an item of a list, or a rule
 _LOOKAHEAD = 20  # lines
 _LONGEST_HEADER = 1000  # characters
 
@@ -57,8 +57,8 @@ _LONGEST_HEADER = 1000  # characters
 def starts_diff(lines: Sequence[str], at: int) -> bool:
     """Whether this line is the header of a diff, of one of its files or of a hunk."""
     line = lines[at]
-    is_header = line.startswith(("diff --git ", _BEGIN)) or _HUNK.match(line) or _PATCH_FILE.match(line)
-    return bool(is_header) or _names_files(lines, at)
+    is_header = line.startswith(("diff --git ", _BEGIN)) or _HUNK_START.match(line) or _PATCH_FILE.match(line)
+    return bool(is_header) or _is_file_header(lines, at)
 
 
 def end_of_diff(lines: Sequence[str], start: int) -> int:
@@ -83,7 +83,7 @@ def _continues_at(lines: Sequence[str], start: int) -> bool:
     """Whether the next line that is not blank is a header or a changed line."""
     for at in range(start, len(lines)):
         if lines[at].strip():
-            return starts_diff(lines, at) or _CHANGED.match(lines[at]) is not None
+            return starts_diff(lines, at) or _CHANGED_LINE.match(lines[at]) is not None
     return False
 
 
@@ -101,7 +101,7 @@ def _is_hunk_line(line: str) -> bool:
 
 def _counted_end(lines: Sequence[str], header: int) -> int | None:
     """The index after the hunk with this header, according to its line counts; ``None`` if they are wrong."""
-    if (numbers := _NUMBERS.match(lines[header])) is None:
+    if (numbers := _HUNK_NUMBERS.match(lines[header])) is None:
         return None
     old_left = int(numbers["old"] or 1)
     new_left = int(numbers["new"] or 1)
@@ -115,7 +115,7 @@ def _counted_end(lines: Sequence[str], header: int) -> int | None:
         if sign in " +":
             new_left -= 1
         at += 1
-    if at < len(lines) and lines[at].startswith((" ", "+", "-")) and not _names_files(lines, at):
+    if at < len(lines) and lines[at].startswith((" ", "+", "-")) and not _is_file_header(lines, at):
         return None  # the hunk is longer than its header says
     return at if old_left == new_left == 0 else None
 
@@ -124,19 +124,19 @@ def _is_followed_by_change(lines: Sequence[str], at: int) -> bool:
     for index in range(at + 1, min(at + _LOOKAHEAD, len(lines))):
         if not lines[index] or lines[index].startswith(_FENCES) or starts_diff(lines, index):
             return False
-        if _CHANGED.match(lines[index]):
+        if _CHANGED_LINE.match(lines[index]):
             return True
     return False
 
 
-def _names_files(lines: Sequence[str], at: int) -> bool:
+def _is_file_header(lines: Sequence[str], at: int) -> bool:
     """Whether two lines are the ``---`` and ``+++`` headers of a file, and not removed and added text."""
     if not (lines[at].startswith("--- ") and at + 2 < len(lines) and lines[at + 1].startswith("+++ ")):
         return False
     old, new = _header_paths(lines, at)
     if _NO_FILE in (old, new) or old.removeprefix("a/") == new.removeprefix("b/"):
         return True
-    return _HUNK.match(lines[at + 2]) is not None and _LOOKS_LIKE_PATH.search(new) is not None
+    return _HUNK_START.match(lines[at + 2]) is not None and _LOOKS_LIKE_PATH.search(new) is not None
 
 
 def _header_paths(lines: Sequence[str], at: int) -> tuple[str, str]:
@@ -160,7 +160,7 @@ def unquoted(path: str) -> str:
 
 
 def without_headers(text: str) -> Patch | None:
-    """The diff that a block would be if each of its lines starts with a space, ``+`` or ``-``; otherwise ``None``."""
+    """Read a block as a diff without headers, if each line starts with a space, ``+`` or ``-``; else ``None``."""
     lines = [line for line in text.split("\n") if line]
     if not all(line[0] in " +-" for line in lines):
         return None
@@ -172,10 +172,10 @@ def without_headers(text: str) -> Patch | None:
 
 def read_diff(lines: Sequence[str], name: str | None) -> list[Patch]:
     """The patches of a diff. `name` is the file of the hunks that come before any header of a file."""
-    reader = _Reader(name)
+    reader = _DiffReader(name)
     at = 0
     while at < len(lines):
-        if _names_files(lines, at):
+        if _is_file_header(lines, at):
             reader.read_names(*_header_paths(lines, at))
             at += 2
         else:
@@ -191,7 +191,7 @@ def _without_undone_deletions(patches: list[Patch]) -> list[Patch]:
     return [patch for patch in patches if not (patch.unsupported == "deletes" and last[patch.name].creates)]
 
 
-class _Reader:
+class _DiffReader:
     """Collects the patches of a diff, line by line."""
 
     def __init__(self, name: str | None) -> None:
@@ -229,7 +229,7 @@ class _Reader:
             creates = file["action"] == "Add"
             unsupported = "deletes" if file["action"] == "Delete" else None
             self.start_file(Patch(file["name"].strip(), creates=creates, unsupported=unsupported))
-        elif _HUNK.match(line):
+        elif _HUNK_START.match(line):
             self._end_hunk()
             self._headers.append(line)
             self._is_in_git_header = False
@@ -274,7 +274,7 @@ def _hunk(headers: Sequence[str], raw: list[str], *, is_at_end: bool) -> Hunk:
     start = _start_index(headers)
     if start is not None and start <= 0:  # the first line of a file may have a byte order mark
         lines = [line[0] + line[1:].removeprefix("\ufeff") for line in lines]
-    headings = (found[1].strip() for found in map(_HEADING.match, headers) if found)
+    headings = (match[1].strip() for match in map(_HEADING.match, headers) if match)
     return Hunk(
         lines=tuple(lines),
         start=start,
@@ -286,7 +286,7 @@ def _hunk(headers: Sequence[str], raw: list[str], *, is_at_end: bool) -> Hunk:
 
 def _start_index(headers: Sequence[str]) -> int | None:
     """The index of the file's line at which a hunk starts, if its last header has numbers."""
-    numbers = _NUMBERS.match(headers[-1]) if headers else None
+    numbers = _HUNK_NUMBERS.match(headers[-1]) if headers else None
     if numbers is None:
         return None
     line = int(numbers["line"])

@@ -24,14 +24,14 @@ _LONGEST_LABEL = 500  # characters
 _MAX_INFO_WORDS = 4  # after an opening fence, among which a file name is looked for
 _DIFF_STARTS_WITHIN = 5  # lines of a block
 _DIFF_TAGS = ("diff", "patch", "udiff")
-_DIFF_FENCE = re.compile(rf"[ \t]*+(?:`{{3,}}+|~{{3,}}+) ?(?:{'|'.join(_DIFF_TAGS)})\b")
+_DIFF_FENCE = re.compile(rf"[ \t]*+(?:`{{3,}}+|~{{3,}}+) ?(?:{'|'.join(_DIFF_TAGS)})\b")  # ```diff
 _BEFORE_DIFF = re.compile(
     r"\s*+$"  # a blank line
     r"|(?:#|//)? ?\S+$"  # one word, such as a path
     r"|Index: |diff |index |====="  # a header of the tool that made the diff
     r"|.*\b(?:apply_patch|git apply|patch -p\d)"  # a command that applies it
 )
-_SAYS_NOTHING = re.compile(r"\s*+(?:</?\w++>\w*+\s*+)?")  # blank, or a tag in place of a fence: <source>python
+_BLANK_OR_TAG = re.compile(r"\s*+(?:</?\w++>\w*+\s*+)?")  # blank, or a tag in place of a fence: <source>python
 _PATH = r"[\w./\\@+\[\]-]+"
 # A path alone on its line, with what models put around it: "### 1. **File: `src/a.c`** (updated):" or "// a.c"
 _LABEL = re.compile(
@@ -44,11 +44,11 @@ _HAS_EXTENSION = re.compile(r"\w\.[A-Za-z]\w{0,9}$")
 _LETTER = re.compile(r"[^\W\d]")
 _NOT_A_FILE = frozenset({"bash", "sh", "shell", "console", "text", "txt", "plaintext", "output"})  # tags of fences
 
-Knows = Callable[[str], bool]
+IsEditable = Callable[[str], bool]
 """Whether a name stands for a file that may be edited."""
 
 
-def find_changes(answer: str, knows: Knows, language: Language) -> list[Change]:
+def find_changes(answer: str, is_editable: IsEditable, language: Language) -> list[Change]:
     """The changes in an answer without its thinking, in their order.
 
     Args:
@@ -63,23 +63,23 @@ def find_changes(answer: str, knows: Knows, language: Language) -> list[Change]:
     hunks = answer.count("\n@@")
     if len(lines) > MAX_LINES or max(fenced_blocks, replacements, hunks) > MAX_BLOCKS:
         raise BadEdit(f"the answer has more than {MAX_LINES} lines or more than {MAX_BLOCKS} blocks")
-    return _Scanner(answer, lines, knows, language).changes()
+    return _Scanner(answer, lines, is_editable, language).changes()
 
 
 class _Scanner:
     """Reads an answer from top to bottom, and remembers the prose that may name the file of the next change."""
 
-    def __init__(self, answer: str, lines: list[str], knows: Knows, language: Language) -> None:
+    def __init__(self, answer: str, lines: list[str], is_editable: IsEditable, language: Language) -> None:
         self._answer = answer
         self._lines = lines
-        self._knows = knows
+        self._is_editable = is_editable
         self._language = language
         self._offsets = [0, *accumulate(len(line) + 1 for line in lines)]  # of each line in the answer
         self._masked = _without_edits(lines)
         self._fences = find_fences(self._masked)
         self._at = 0  # the next line to read
         self._prose = ""  # the last line of prose
-        self._topic: str | None = None  # the file that the last heading names, until a block has followed it
+        self._in_heading: str | None = None  # the file that the last heading names, until a block has followed it
 
     def changes(self) -> list[Change]:
         opening = {fence.start(): index for index, fence in enumerate(self._fences) if _opens_block(fence)}
@@ -103,15 +103,15 @@ class _Scanner:
         info = fence["info"].strip()[:_LONGEST_LABEL]
         words = re.split(r"[\s:=\"']+", info)[:_MAX_INFO_WORDS]
         tag = words[0]
-        names = (_name(text, self._knows) for text in (*words, self._prose))
+        names = (_label_path(text, self._is_editable) for text in (*words, self._prose))
         name = next(filter(None, names), None)
 
         body = self._read_body(index, _language_of(name, tag, self._language))
-        mentioned = _mentioned(self._prose, self._knows)
-        found = list(_of_block(body, tag, name, mentioned, self._topic, self._knows))
-        self._prose = "" if found else "".join(body)  # a path may have a fence of its own
-        self._topic = None
-        return found
+        mentioned = _mentioned_path(self._prose, self._is_editable)
+        changes = list(_changes_in_block(body, tag, name, mentioned, self._in_heading, self._is_editable))
+        self._prose = "" if changes else "".join(body)  # a path may have a fence of its own
+        self._in_heading = None
+        return changes
 
     def _read_body(self, index: int, language: Language | None) -> list[str]:
         """The lines of the block that the fence with this index opens."""
@@ -122,7 +122,7 @@ class _Scanner:
         self._at = bisect_left(self._offsets, extent.after)
 
         is_unclosed = extent.end == extent.after < len(self._answer)
-        if is_unclosed and len(body) > 1 and self._knows(_name(body[-1], self._knows) or ""):
+        if is_unclosed and len(body) > 1 and self._is_editable(_label_path(body[-1], self._is_editable) or ""):
             self._at -= 1  # its last line names the next block
             return body[:-1]
         return body
@@ -138,16 +138,16 @@ class _Scanner:
 
     def _take_name(self) -> str | None:
         """The file that the prose names for an edit without a fence. That prose says nothing of later changes."""
-        name = _name(self._prose, self._knows) or _mentioned(self._prose, self._knows)
+        name = _label_path(self._prose, self._is_editable) or _mentioned_path(self._prose, self._is_editable)
         self._prose = ""
-        self._topic = None
+        self._in_heading = None
         return name
 
     def _read_prose(self) -> None:
         line = self._lines[self._at]
-        if line.startswith(("#", "**")) or _name(line, self._knows):
-            self._topic = _mentioned(line, self._knows)
-        if not _SAYS_NOTHING.fullmatch(line):
+        if line.startswith(("#", "**")) or _label_path(line, self._is_editable):
+            self._in_heading = _mentioned_path(line, self._is_editable)
+        if not _BLANK_OR_TAG.fullmatch(line):
             self._prose = line
         self._at += 1
 
@@ -198,34 +198,34 @@ def _language_of(name: str | None, tag: str, default: Language) -> Language | No
     return NAMES.get(tag.lower()) if tag else default
 
 
-def _of_block(
-    body: list[str], tag: str, name: str | None, mentioned: str | None, topic: str | None, knows: Knows
+def _changes_in_block(
+    body: list[str], tag: str, name: str | None, mentioned: str | None, in_heading: str | None, is_editable: IsEditable
 ) -> Iterator[Change]:
     """The changes in the `body` of a fenced block.
 
     Args:
         name: the file that the fence or the line above it gives as a label.
-        mentioned, topic: weaker hints, from the sentence and from the heading above the block.
+        mentioned, in_heading: weaker hints, from the sentence and from the heading above the block.
     """
-    is_diff_file = name is not None and name.endswith((".diff", ".patch")) and knows(name)
+    is_diff_file = name is not None and name.endswith((".diff", ".patch")) and is_editable(name)
     if any(map(SEARCH.fullmatch, body)):
-        yield from _replacements(body, name or mentioned, knows)
+        yield from _replacements(body, name or mentioned, is_editable)
     elif not is_diff_file and (start := _start_of_diff(body)) is not None:
-        above = _name(body[start - 1], knows) if start else None
+        above = _label_path(body[start - 1], is_editable) if start else None
         is_here_document = start > 0 and "<<" in body[start - 1]  # then more shell commands may follow
         end = end_of_diff(body, start) if is_here_document else len(body)
         yield from read_diff(body[start:end], above or name or mentioned)
     elif not is_diff_file and tag in _DIFF_TAGS:
-        above = _name(body[0], knows) if body and knows(body[0]) else None
+        above = _label_path(body[0], is_editable) if body and is_editable(body[0]) else None
         yield from read_diff(body[1:] if above else body, above or name or mentioned)
-    elif len(body) == 1 and name is None and _name(body[0], knows):
+    elif len(body) == 1 and name is None and _label_path(body[0], is_editable):
         return  # only the label of the next block
-    elif body and (inside := _name(body[0], knows)) and knows(inside):
-        yield from _commented_files(body, knows)
+    elif body and (inside := _label_path(body[0], is_editable)) and is_editable(inside):
+        yield from _commented_files(body, is_editable)
     elif name is not None:
         yield WholeFile(name, joined(body))
     elif tag.lower() not in _NOT_A_FILE:
-        yield WholeFile(mentioned or topic, joined(body), is_guess=True)
+        yield WholeFile(mentioned or in_heading, joined(body), is_guess=True)
 
 
 def _start_of_diff(body: list[str]) -> int | None:
@@ -239,12 +239,12 @@ def _start_of_diff(body: list[str]) -> int | None:
     return None
 
 
-def _commented_files(body: list[str], knows: Knows) -> Iterator[Change]:
+def _commented_files(body: list[str], is_editable: IsEditable) -> Iterator[Change]:
     """Split a block that holds several files, each of which starts with its path, alone or in a comment."""
     starts: dict[str, int] = {}
     for at, line in enumerate(body):
         may_be_label = "." in line and (at == 0 or line.startswith(("//", "#")))
-        if may_be_label and (name := _name(line, knows)) and knows(name):
+        if may_be_label and (name := _label_path(line, is_editable)) and is_editable(name):
             starts.setdefault(name, at)
     ends = [*list(starts.values())[1:], len(body)]
     for (name, start), end in zip(starts.items(), ends, strict=True):
@@ -254,33 +254,33 @@ def _commented_files(body: list[str], knows: Knows) -> Iterator[Change]:
         yield WholeFile(name, joined(body[first:end]))
 
 
-def _replacements(body: list[str], name: str | None, knows: Knows) -> Iterator[Change]:
+def _replacements(body: list[str], name: str | None, is_editable: IsEditable) -> Iterator[Change]:
     at = 0
     while at < len(body):
         if SEARCH.fullmatch(body[at]):
             change, at = read_replacement(body, at, name)
             yield change
         else:
-            name = _name(body[at], knows) or name
+            name = _label_path(body[at], is_editable) or name
             at += 1
 
 
-def _name(line: str, knows: Knows) -> str | None:
+def _label_path(line: str, is_editable: IsEditable) -> str | None:
     """The file name that a line consists of; ``None`` if the line contains anything else."""
     if len(line) > _LONGEST_LABEL:
         return None
     bare = line.strip(" \t#*`:")
-    if knows(bare):  # it may have spaces in it, which _LABEL does not allow
+    if is_editable(bare):  # it may have spaces in it, which _LABEL does not allow
         return bare
     label = _LABEL.fullmatch(line)
     if label is None:
         return None
     path = label["path"]
-    return path if knows(path) or _HAS_EXTENSION.search(path) else None
+    return path if is_editable(path) or _HAS_EXTENSION.search(path) else None
 
 
-def _mentioned(sentence: str, knows: Knows) -> str | None:
+def _mentioned_path(sentence: str, is_editable: IsEditable) -> str | None:
     """The one editable file that a sentence names."""
     words = (word.rstrip(".") for word in re.findall(_PATH, sentence[-_LONGEST_LABEL:]))
-    names = set(filter(knows, words))
+    names = set(filter(is_editable, words))
     return names.pop() if len(names) == 1 else None

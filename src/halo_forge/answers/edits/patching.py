@@ -1,7 +1,7 @@
 """Applies the hunks of a diff to the text of a file.
 
 A hunk goes where its old lines are. If they occur more than once, its header decides: first the function that it names,
-then its line number. A hunk whose place stays in doubt is not applied.
+then its line number. If that leaves several places, the diff is refused.
 """
 
 from __future__ import annotations
@@ -12,8 +12,9 @@ from collections.abc import Sequence
 from functools import lru_cache, partial
 
 from halo_forge.answers.edits.changes import BadEdit, Hunk, Patch, joined, lines_of
-from halo_forge.answers.edits.places import Lines, indent_of
+from halo_forge.answers.edits.places import SearchableLines, indent_of
 
+# A line that starts a definition: "def f", "type T struct {" or "int f("
 _DEFINITION = re.compile(
     r"(?:def|class|func|fn|function|impl|pub|async|sub)\b|[A-Za-z_].*\{\s*$|\w++ [\w *&:]++\(", re.A
 )
@@ -30,26 +31,26 @@ def apply_patch(text: str, patch: Patch) -> str:
     """
     text = "" if patch.creates else text
     has_final_newline = text.endswith("\n") or not text
-    draft = _Draft(lines_of(text))
+    patched = _PatchedFile(lines_of(text))
     remaining = Counter(tuple(hunk.old) for hunk in patch.hunks)
     for hunk in patch.hunks:
-        places = draft.free_places(hunk)
+        places = patched.free_places(hunk)
         if hunk.old and not places:  # it may change what an earlier hunk wrote
-            draft = _Draft(draft.result())
-            places = draft.free_places(hunk)
-        draft.add(hunk, places, remaining[tuple(hunk.old)])
+            patched = _PatchedFile(patched.result())
+            places = patched.free_places(hunk)
+        patched.add(hunk, places, remaining[tuple(hunk.old)])
         remaining[tuple(hunk.old)] -= 1
         if hunk.final_newline is not None:
             has_final_newline = hunk.final_newline
-    changed = joined(draft.result())
+    changed = joined(patched.result())
     return changed if has_final_newline else changed.removesuffix("\n")
 
 
-class _Draft:
+class _PatchedFile:
     """The old lines of a file and the changes to them. They are kept apart, because headers refer to the old lines."""
 
     def __init__(self, lines: Sequence[str]) -> None:
-        self._file = Lines(lines)
+        self._file = SearchableLines(lines)
         self._sections = lru_cache(partial(_sections, lines))
         self._removed: set[int] = set()
         self._added = defaultdict[int, list[str]](list)  # by the index of the old line that follows them
@@ -67,8 +68,9 @@ class _Draft:
         """The indexes at which a hunk's old lines occur, except where an earlier hunk removed the same lines."""
         signs = [line[0] for line in hunk.lines if line[0] != "+"]
         places = self._file.places(hunk.old)
-        for offset in (offset for offset, sign in enumerate(signs) if sign == "-" and self._removed):
-            places = [at for at in places if at + offset not in self._removed]
+        for offset, sign in enumerate(signs):
+            if sign == "-" and self._removed:
+                places = [at for at in places if at + offset not in self._removed]
         return places
 
     def add(self, hunk: Hunk, places: list[int], repeats: int) -> None:
@@ -93,6 +95,7 @@ class _Draft:
         raise BadEdit(f"it is not clear where these lines of a diff go; add lines around them:\n{joined(hunk.new)}")
 
     def _place(self, hunk: Hunk, places: list[int], repeats: int) -> int:
+        """Choose among the `places` at which a hunk's old lines occur."""
         if not places:
             raise BadEdit(f"the file does not have these lines of a diff:\n{joined(hunk.old)}")
         count, last = len(places), len(self._file.lines) - len(hunk.old)

@@ -1,4 +1,8 @@
-"""Finds the lines that an edit quotes in a file, and corrects the edit's indentation."""
+"""Finds the lines that an edit quotes in a file, and corrects the edit's indentation.
+
+A "place" is the index of the file's line at which the quoted lines start. Models often indent their quote differently
+from the file, so the new lines get the same correction that makes the quote match.
+"""
 
 from __future__ import annotations
 
@@ -11,10 +15,10 @@ _TAB_WIDTHS: tuple[int, ...] = (4, 2, 8)
 _MAX_COMPARED = 100  # places whose indentation is compared
 
 _Reindent = Callable[[str], str | None]
-"""The file's indentation for one of the edit; ``None`` if there is none."""
+"""Maps an indentation in the edit to the one in the file; ``None`` if it has no counterpart."""
 
 
-class Lines:
+class SearchableLines:
     """The lines of a file, to be searched."""
 
     def __init__(self, lines: Sequence[str]) -> None:
@@ -48,23 +52,24 @@ class Lines:
         The correction is the one that turns the edit's quoted lines into the file's lines at index `at`.
 
         Raises:
-            BadEdit: there is no such way.
+            BadEdit: there is no such correction.
         """
         pairs = self._indents(at, quoted)
-        if all(own == real for own, real in pairs):
+        if all(in_edit == in_file for in_edit, in_file in pairs):
             return list(new)
-        ways = list(_shifts(pairs))
+        corrections = list(_shifts(pairs))
         if len(dict(pairs)) == len(set(pairs)):  # uneven, but each depth of the edit stands for one of the file
-            ways.append(dict(pairs).get)
-        for way in ways:
-            indents = [way(indent_of(line)) if line.strip() else (line and way(line)) or "" for line in new]
+            corrections.append(dict(pairs).get)
+        for correct in corrections:
+            indents = [_new_indent(line, correct) for line in new]
             if None not in indents:
                 return [f"{indent}{line.lstrip()}" for indent, line in zip(indents, new, strict=True)]
         raise BadEdit(f"these lines are indented differently in the file:\n{joined(quoted)}")
 
     def _indents(self, at: int, quoted: Sequence[str]) -> list[tuple[str, str]]:
+        """For each quoted line that is not blank: its indentation in the edit, and in the file."""
         pairs = zip(quoted, self.lines[at : at + len(quoted)], strict=True)
-        return [(indent_of(own), indent_of(real)) for own, real in pairs if own.strip()]
+        return [(indent_of(in_edit), indent_of(in_file)) for in_edit, in_file in pairs if in_edit.strip()]
 
 
 def indent_of(line: str) -> str:
@@ -72,28 +77,34 @@ def indent_of(line: str) -> str:
     return line[: len(line) - len(line.lstrip())]
 
 
+def _new_indent(line: str, correct: _Reindent) -> str | None:
+    if line.strip():
+        return correct(indent_of(line))
+    return (correct(line) or "") if line else ""  # a blank line never makes a correction fail
+
+
 def _find(text: str, quoted: Sequence[str]) -> Iterator[int]:
-    wanted, position, index = f"\n{joined(quoted)}", 0, 0
-    at = text.find(wanted) if quoted else -1
+    needle, position, index = f"\n{joined(quoted)}", 0, 0
+    at = text.find(needle) if quoted else -1
     while at >= 0:
         index += text.count("\n", position, at)
         yield index
-        position, at = at, text.find(wanted, at + 1)
+        position, at = at, text.find(needle, at + 1)
 
 
 def _shifts(pairs: Sequence[tuple[str, str]]) -> Iterator[_Reindent]:
     """The changes of indentation that, applied to all quoted lines, make them match the file's lines."""
     if not pairs:
         return
-    first, first_real = pairs[0]
-    has_tabs = any("\t" in real for _, real in pairs)
+    first, first_in_file = pairs[0]
+    has_tabs = any("\t" in in_file for _, in_file in pairs)
     widths = _TAB_WIDTHS
     if has_tabs:  # a width that needs no shift is the likeliest
-        widths = tuple(sorted(widths, key=lambda width: first.expandtabs(width) != first_real.expandtabs(width)))
+        widths = tuple(sorted(widths, key=lambda width: first.expandtabs(width) != first_in_file.expandtabs(width)))
     for width in widths:
-        columns = len(first_real.expandtabs(width)) - len(first.expandtabs(width))
+        columns = len(first_in_file.expandtabs(width)) - len(first.expandtabs(width))
         shift = partial(_shifted, columns=columns, tab_width=width, with_tabs=has_tabs)
-        if all(shift(own) == real for own, real in pairs):
+        if all(shift(in_edit) == in_file for in_edit, in_file in pairs):
             yield shift
 
 

@@ -1,4 +1,8 @@
-"""Tells a whole file from an excerpt, and a new change from one that the answer only shows again."""
+"""Tells a whole file from an excerpt, and a new change from a "recap": one that the answer only shows again.
+
+Models often write a whole file and then repeat the changed part, or the reverse. Applying both would damage the file.
+Below, `text` is a block of the answer, and `current` the file as it is now.
+"""
 
 from __future__ import annotations
 
@@ -6,7 +10,7 @@ import re
 from functools import lru_cache
 
 from halo_forge.answers.edits.changes import Edit, Patch, lines_of
-from halo_forge.answers.edits.places import Lines
+from halo_forge.answers.edits.places import SearchableLines
 from halo_forge.answers.edits.replacements import sides
 
 DEFINITION = re.compile(
@@ -15,7 +19,7 @@ DEFINITION = re.compile(
     re.M,
 )
 _COMMENT = re.compile(r"#(?!include|define|\[)|//|/\*|<!--")  # not C's directives or Rust's attributes
-_DOTS = re.compile(r"\W{0,6}(?:\.\.\.|…)\W{0,6}")
+_DOTS = re.compile(r"\W{0,6}(?:\.\.\.|…)\W{0,6}")  # "...", "// ...", "/* … */"
 # A note on left-out code has to match both of these: it names a part of the file, and says that this part stays.
 _OMITS = re.compile(
     r"(?i)\b(?:rest of (?:the |your )?(?:file|code|class|module|function|method|implementation)"
@@ -26,25 +30,25 @@ _STAYS = re.compile(r"(?i)\.\.\.|…|\b(?:unchanged|the same|as before|omitted|h
 _LONGEST_NOTE = 120  # characters
 
 
-def omission(text: str, present: str) -> str | None:
+def omission(text: str, current: str) -> str | None:
     """A comment such as ``# rest unchanged`` with which a new text leaves out a part of the file, or ``None``."""
-    notes = (line for line in map(str.strip, lines_of(text)) if _is_note(line) and line not in present)
+    notes = (line for line in map(str.strip, lines_of(text)) if _is_omission_note(line) and line not in current)
     if (note := next(notes, None)) is None:
         return None
-    is_shorter = len(_code(text)) < len(_code(present))
-    return note if is_shorter or dropped_definitions(text, present) else None
+    is_shorter = len(_code_lines(text)) < len(_code_lines(current))
+    return note if is_shorter or dropped_definitions(text, current) else None
 
 
-def is_complete(text: str, present: str) -> bool:
+def is_complete(text: str, current: str) -> bool:
     """Whether a block that may be an excerpt is a new version of the whole file."""
-    lines = _code(text)
-    before = _code(present)
+    lines = _code_lines(text)
+    before = _code_lines(current)
     if not before:
         return True
-    if omission(text, present) or Lines(before).exact_places(lines):
+    if omission(text, current) or SearchableLines(before).exact_places(lines):
         return False
     has_first_line = before[0] in lines
-    if names := _definitions(present):
+    if names := _definitions(current):
         starts_with_definition = DEFINITION.match(before[0]) is not None  # whose signature may have changed
         return names <= _definitions(text) and (has_first_line or starts_with_definition)
     keeps_half = 2 * len(set(before) & set(lines)) >= len(set(before))
@@ -57,8 +61,8 @@ def is_excerpt(text: str, before: str, after: str) -> bool:
     lines = [line for part in parts for line in part]
     if not lines:
         return False
-    old = _code(before)
-    new = _code(after)
+    old = _code_lines(before)
+    new = _code_lines(after)
 
     # A second version may just drop the end of the first, such as an example of use.
     is_start_of_new = len(parts) == 1 and new[: len(lines)] == lines
@@ -66,7 +70,7 @@ def is_excerpt(text: str, before: str, after: str) -> bool:
     if is_start_of_new and has_all_kept_lines and _definitions(before):
         return False
 
-    longer = [Lines(version) for version in (new, old) if len(lines) < len(version)]
+    longer = [SearchableLines(version) for version in (new, old) if len(lines) < len(version)]
     return any(all(version.exact_places(part) for part in parts if part) for version in longer)
 
 
@@ -74,7 +78,7 @@ def _code_between_gaps(text: str) -> list[list[str]]:
     """The lines of code in a text, split wherever dots or a note say that something is left out."""
     parts: list[list[str]] = [[]]
     for line in map(str.strip, lines_of(text)):
-        if _is_note(line) or _DOTS.fullmatch(line):
+        if _is_omission_note(line) or _DOTS.fullmatch(line):
             parts.append([])
         elif line and not _COMMENT.match(line):
             parts[-1].append(line)
@@ -83,9 +87,9 @@ def _code_between_gaps(text: str) -> list[list[str]]:
 
 def is_recap(edit: Edit, before: str, after: str) -> bool:
     """Whether an edit describes a change that the answer has already made, from `before` to `after`."""
-    old_file = Lines(_code(before))
-    new_file = Lines(_code(after))
-    for old, new in _sides(edit, before):
+    old_file = SearchableLines(_code_lines(before))
+    new_file = SearchableLines(_code_lines(after))
+    for old, new in _code_sides(edit, before):
         if new and not new_file.exact_places(new):
             return False
         old_places_before = len(old_file.exact_places(old))
@@ -101,68 +105,68 @@ def is_recap(edit: Edit, before: str, after: str) -> bool:
 
 
 def repeats_insertion(edit: Edit, before: str, after: str) -> bool:
-    """Whether an edit only adds lines beside a unique place, and an earlier edit has added them there already.
+    """Whether an edit only adds lines next to a unique place, and an earlier edit has added them there already.
 
     Unlike other edits, such an insertion would still apply a second time.
     """
-    old_file = Lines(lines_of(before))
-    new_file = Lines(lines_of(after))
+    old_file = SearchableLines(lines_of(before))
+    new_file = SearchableLines(lines_of(after))
     for old, new in _raw_sides(edit, before):
         is_appended = not old and not isinstance(edit, Patch)
-        is_beside_one_place = len(old_file.loose_places(old)) == 1 and bool(Lines(new).loose_places(old))
+        has_unique_anchor = len(old_file.loose_places(old)) == 1 and bool(SearchableLines(new).loose_places(old))
         is_there = len(new_file.loose_places(new)) > len(old_file.loose_places(new))
-        if not (is_there and (is_appended or is_beside_one_place)):
+        if not (is_there and (is_appended or has_unique_anchor)):
             return False
     return True
 
 
-def starts_in_the_middle(text: str, present: str) -> bool:
+def starts_in_the_middle(text: str, current: str) -> bool:
     """Whether a block is a fragment from inside the file: it starts with indented code, and the file does not."""
     block_is_indented = _first_code_line(text)[:1].isspace()
-    file_starts_at_margin = _first_code_line(present)[:1].strip() != ""
-    return block_is_indented and file_starts_at_margin and not is_complete(text, present)
+    file_starts_at_margin = _first_code_line(current)[:1].strip() != ""
+    return block_is_indented and file_starts_at_margin and not is_complete(text, current)
 
 
 def _first_code_line(text: str) -> str:
     return next((line for line in lines_of(text) if _is_code(line.strip())), "")
 
 
-def dropped_definitions(text: str, present: str) -> list[str]:
+def dropped_definitions(text: str, current: str) -> list[str]:
     """The names of the file's functions and classes that its new text lacks."""
-    return sorted(_definitions(present) - _definitions(text))
+    return sorted(_definitions(current) - _definitions(text))
 
 
-def adds_nothing(edit: Edit, text: str) -> bool:
+def adds_nothing(edit: Edit, current: str) -> bool:
     """Whether a file already has all lines that an edit adds. Such an edit is only a recap of a change."""
-    added = {line for old, new in _sides(edit, text) for line in set(new) - set(old)}
-    return bool(added) and added <= set(_code(text))
+    added = {line for old, new in _code_sides(edit, current) for line in set(new) - set(old)}
+    return bool(added) and added <= set(_code_lines(current))
 
 
-def _raw_sides(edit: Edit, text: str) -> list[tuple[list[str], list[str]]]:
+def _raw_sides(edit: Edit, current: str) -> list[tuple[list[str], list[str]]]:
     if isinstance(edit, Patch):
         return [(hunk.old, hunk.new) for hunk in edit.hunks]
-    return [sides(edit, Lines(lines_of(text)))]
+    return [sides(edit, SearchableLines(lines_of(current)))]
 
 
-def _sides(edit: Edit, text: str) -> list[tuple[list[str], list[str]]]:
+def _code_sides(edit: Edit, current: str) -> list[tuple[list[str], list[str]]]:
     """The old and the new lines of each part of an edit, without comments and indentation."""
     pairs = []
-    for old, new in _raw_sides(edit, text):
-        old_code = _code("\n".join(old))
-        new_code = _code("\n".join(new))
+    for old, new in _raw_sides(edit, current):
+        old_code = _code_lines("\n".join(old))
+        new_code = _code_lines("\n".join(new))
         # An edit of only comments or indentation would look like no change at all.
         pairs.append((old, new) if old_code == new_code else (old_code, new_code))
     return pairs
 
 
-def _is_note(line: str) -> bool:
+def _is_omission_note(line: str) -> bool:
     if len(line) > _LONGEST_NOTE or not (_COMMENT.match(line) or line.startswith(("...", "…"))):
         return False
     return _OMITS.search(line) is not None and _STAYS.search(line) is not None
 
 
 @lru_cache(maxsize=8)  # each block of an answer is compared with the same few texts
-def _code(text: str) -> list[str]:
+def _code_lines(text: str) -> list[str]:
     """The stripped lines of a text, without blank lines and comments."""
     return [line for line in map(str.strip, lines_of(text)) if _is_code(line)]
 

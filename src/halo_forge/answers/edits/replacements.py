@@ -1,4 +1,7 @@
-"""Reads and applies search-and-replace blocks."""
+"""Reads and applies search-and-replace blocks, the edit format of Aider and Cline.
+
+A block is a line ``<<<<<<< SEARCH``, the old lines, the divider ``=======``, the new lines, and ``>>>>>>> REPLACE``.
+"""
 
 from __future__ import annotations
 
@@ -6,13 +9,13 @@ import re
 from collections.abc import Sequence
 
 from halo_forge.answers.edits.changes import BadEdit, Replacement, joined, lines_of
-from halo_forge.answers.edits.places import Lines, indent_of
+from halo_forge.answers.edits.places import SearchableLines, indent_of
 
 SEARCH = re.compile(r"\s*+(?:<{5,9} ?(?:(?i:SEARCH)|ORIGINAL)|-{5,9} ?SEARCH)>?\s*")
 _DIVIDER = re.compile(r"={5,9}\s*")
 _REPLACE = re.compile(r"\s*+(?:>{5,9}|\+{5,9}) ?(?:(?i:REPLACE)|UPDATED)\s*")
 _USUAL_DIVIDER = "======="
-_MAX_DIVIDERS = 20
+_MAX_DIVIDERS = 20  # limits the time, because the file is searched for each
 
 
 def read_replacement(lines: Sequence[str], start: int, name: str | None) -> tuple[Replacement, int]:
@@ -28,8 +31,8 @@ def read_replacement(lines: Sequence[str], start: int, name: str | None) -> tupl
     dividers = [at for at in range(first, end) if _DIVIDER.fullmatch(lines[at].removeprefix(indent))]
     if not dividers:
         raise BadEdit(f"a SEARCH block has no line {_USUAL_DIVIDER}")
-    own = "=" * sum(map(lines[start].count, "<-"))
-    dividers = [at for at in dividers if lines[at].strip() in (own, _USUAL_DIVIDER)] or dividers
+    matching_divider = "=" * sum(map(lines[start].count, "<-"))  # as long as the opening mark
+    dividers = [at for at in dividers if lines[at].strip() in (matching_divider, _USUAL_DIVIDER)] or dividers
     # Models also end a block with a second divider, in place of the last line or before it.
     closing = [at for at in dividers[1:] if not _is_underline(lines[at], lines[at - 1])]
     after = end + 1
@@ -44,11 +47,12 @@ def read_replacement(lines: Sequence[str], start: int, name: str | None) -> tupl
 
 
 def _is_underline(line: str, above: str) -> bool:
+    """Whether a line of ``=`` underlines a heading in the line above, as in Markdown."""
     title = above.removeprefix(indent_of(line))
     return title[:1].isalnum() and len(title.rstrip()) <= len(line.strip()) and "=" not in title
 
 
-def sides(block: Replacement, file: Lines) -> tuple[list[str], list[str]]:
+def sides(block: Replacement, file: SearchableLines) -> tuple[list[str], list[str]]:
     """Split a search-and-replace block into the lines to search for and the new lines.
 
     If several lines look like its divider, the last one above which all lines occur in the file is taken.
@@ -69,7 +73,7 @@ def apply_replacement(text: str, block: Replacement, repeats: int = 1) -> str:
         BadEdit: the lines are not there, or it is not clear which place is meant.
     """
     lines = lines_of(text)
-    file = Lines(lines)
+    file = SearchableLines(lines)
     search, new = sides(block, file)
     if not "".join(search).strip():
         return joined([*lines, *new])

@@ -15,8 +15,8 @@ from dataclasses import dataclass, field, replace
 from halo_forge.errors import UserError
 from halo_forge.types import JSONObject, Language, Limits, Problem, PromptStyle, Sample, SampleForm
 
-# Any other setting of sampling departs from a protocol that does not have it.
-_NO_DEPARTURE = ("top_p", "seed", "prompt_revision", "from_model", "left_to_server")
+# A sampling setting that a protocol does not have counts as a change to the protocol, except for these.
+_NEVER_A_CHANGE = ("top_p", "seed", "prompt_revision", "from_model", "left_to_server")
 
 
 def continues_code(problem: Problem) -> bool:
@@ -73,7 +73,8 @@ class HarnessProtocol:
 
     def check(self, problems: tuple[Problem, ...]) -> None:
         """Raise `UserError` if the protocol does not cover one of the problems."""
-        if (other := next((problem.id for problem in problems if not self.covers(problem)), None)) is not None:
+        other = next((problem.id for problem in problems if not self.covers(problem)), None)
+        if other is not None:
             raise UserError(
                 f"--protocol {self.name} is for {self.covered}, and problem '{other}' is of another kind; leave it out"
             )
@@ -100,7 +101,7 @@ class HarnessProtocol:
             run: the settings as in a result's section ``run``. A run on a samples file has no sampling settings.
         """
         sampling: Mapping[str, object] = run.get("sampling") or {}
-        own: dict[str, object] = {
+        defaults: dict[str, object] = {
             "temperature": self.temperature,
             "top_p": self.top_p,
             "max_tokens": self.max_tokens,
@@ -110,9 +111,9 @@ class HarnessProtocol:
             "think_budget": None,
         }
         if self.temperature == sampling.get("temperature") == 0:
-            del own["top_p"]  # changes nothing about greedy sampling
-        changed = {name: sampling[name] for name in own if name in sampling and sampling[name] != own[name]}
-        others = (name for name in sampling if name not in (*own, *_NO_DEPARTURE))
+            del defaults["top_p"]  # changes nothing about greedy sampling
+        changed = {name: sampling[name] for name in defaults if name in sampling and sampling[name] != defaults[name]}
+        others = (name for name in sampling if name not in (*defaults, *_NEVER_A_CHANGE))
         changed |= {name: sampling[name] for name in others if sampling[name] is not None}
         if "samples" in run and run["samples"] != self.samples:
             changed["samples"] = run["samples"]

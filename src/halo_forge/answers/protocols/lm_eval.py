@@ -32,6 +32,5 @@ PROTOCOL = HarnessProtocol(
     ),
     answer_start="Here is the completed function:\n```python\n{prompt}\n",
     chat_stop=_STOP,
-    completion="{prompt}",
     completion_stop=_STOP,
 )

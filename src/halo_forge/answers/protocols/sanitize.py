@@ -40,18 +40,18 @@ def _longest_program(lines: list[str]) -> str:
 
     Empty lines do not count.
     """
-    filled = [0, *accumulate(bool(line.strip()) for line in lines)]
+    nonblank_before = [0, *accumulate(bool(line.strip()) for line in lines)]
     start, end, longest = 0, 1, 0
     for first in range(len(lines)):
         stop = len(lines)
-        while stop > first + 1 and filled[stop] - filled[first] > longest:
+        while stop > first + 1 and nonblank_before[stop] - nonblank_before[first] > longest:
             error_line = _first_error("\n".join(lines[first:stop]))
             if error_line is None:
                 while stop > first + 2 and not lines[stop - 1].strip():
                     stop -= 1
-                start, end, longest = first, stop, filled[stop] - filled[first]
+                start, end, longest = first, stop, nonblank_before[stop] - nonblank_before[first]
                 break
-            # A shorter run that still has this line has the same error.
+            # A shorter range that still has this line has the same error.
             stop = min(stop - 1, first + error_line - 1)
     return "\n".join(lines[start:end])
 
@@ -79,12 +79,12 @@ def _needed(code: str, entry_point: str | None) -> str:
         if _is_definition(node):
             definitions.setdefault(_name(node), node)
     needed: set[str | None] = {entry_point}
-    waiting = [entry_point]
-    while waiting:
-        if (found := definitions.get(waiting.pop())) is not None:
-            new = set(_identifiers(found)) - needed
+    to_visit = [entry_point]
+    while to_visit:
+        if (definition := definitions.get(to_visit.pop())) is not None:
+            new = set(_identifiers(definition)) - needed
             needed |= new
-            waiting += new
+            to_visit += new
     kept = (node for name, node in definitions.items() if entry_point is None or name in needed)
     return "\n".join(ast.get_source_segment(code, node) or "" for node in (*imports, *kept))
 

@@ -1,5 +1,7 @@
 """Refuses to train an agent in workspaces that contain the answers to held-out problems.
 
+For example, the tree of a later commit contains the change that an earlier commit's task asks for.
+
 Limits: between problems of different kinds or repositories, only an answer's exact text at the same path is found.
 """
 
@@ -38,7 +40,7 @@ def _shows_answer(trained: Problem, tested: Problem) -> bool:
     workspace, project = trained.project, tested.project
     if workspace is None or project is None:
         return False
-    if tested.blank is not None:
+    if tested.blank is not None:  # the answer is one function, which was masked in its file
         (path,) = project.editable
         return tested.blank.original.rstrip() in (_shown_text(trained, workspace, path) or "").replace("\r\n", "\n")
     changes = {path: text for path, text in project.reference.items() if text != project.text(path)}
