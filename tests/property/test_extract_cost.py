@@ -14,7 +14,7 @@ import pytest
 from halo_forge.answers import extract
 from halo_forge.answers.extract import MAX_CHARACTERS, blocks, choice, code, extract_code, literals, turn
 from halo_forge.answers.extract.literals import LITERAL
-from halo_forge.answers.extract.syntax import NAMES, PROSE, START, WEAK
+from halo_forge.answers.extract.syntax import CERTAIN_CODE, LIKELY_CODE, NAMES, PROSE
 
 # One unit each; n of them in a row. Quadratic work shows as four times the cost for twice the text.
 PATHOLOGICAL = {
@@ -82,7 +82,7 @@ def cost(text: str, language: str, monkeypatch: pytest.MonkeyPatch) -> tuple[int
     """Calls made, and characters that searches went over."""
     travelled, calls = [0], [0]
     with monkeypatch.context() as patch:
-        for table in (START, WEAK, NAMES, PROSE, LITERAL):
+        for table in (CERTAIN_CODE, LIKELY_CODE, NAMES, PROSE, LITERAL):
             for key, pattern in table.items():
                 patch.setitem(table, key, cast("re.Pattern[str]", Counting(pattern, travelled)))
         for module in (extract, blocks, choice, code, literals, turn):

@@ -8,7 +8,7 @@ blank lines, and the indentation or quote marks of the fence.
 `turn` removes the text around the actual answer: reasoning before it, and special tokens with the text after them.
 `blocks` finds the code, and `choice` decides which block is the program. The patterns of all languages are in `syntax`.
 A program in a different language is the last resort, because it is what the model answered. `completions` finds where
-the continuation of a prompt ends, `middle` fills a gap, and `ending` finds where an answer could have stopped.
+the continuation of a prompt ends, `infilling` fills a gap, and `early_stop` finds where an answer can stop.
 
 Limits. This is not a parser: it uses line patterns, and a scanner that knows comments and strings. It can mistake
 unfenced prose for code, or the reverse; in doubt, text is kept. Comments alone do not count as code, nor does unfenced
@@ -28,7 +28,7 @@ import threading
 from dataclasses import dataclass, replace
 
 from halo_forge.answers.extract.blocks import labels, parse_blocks, strip_blank_lines, unfenced_blocks, unwrap
-from halo_forge.answers.extract.choice import Wanted, choose
+from halo_forge.answers.extract.choice import ExpectedProgram, Fit, choose, gives_input
 from halo_forge.answers.extract.completions import as_written, up_to_its_end
 from halo_forge.answers.extract.infilling import with_gap_filled
 from halo_forge.answers.extract.turn import strip_reasoning as strip_reasoning
@@ -51,7 +51,8 @@ def labelled_language(text: str, expected: Language | None = None) -> Language |
     named = labels(strip_reasoning(normalize(text[:MAX_CHARACTERS])) or "")
     if expected in named:
         return expected
-    return next((label for label in reversed(named) if label is not Language.BASH), named[0] if named else None)
+    candidates = [label for label in named if label is not Language.BASH] or named
+    return candidates[-1] if candidates else None
 
 
 def as_answered(problem: Problem, sample: Sample) -> Problem:
@@ -66,19 +67,19 @@ def as_answered(problem: Problem, sample: Sample) -> Problem:
 
 def extract_code(text: str, language: str, entry_point: str | None = None) -> str | None:
     """The program in a model's answer, or None if it contains no code."""
-    return _extract(text, Wanted(Language(language), entry_point))
+    return _extract(text, ExpectedProgram(Language(language), entry_point))
 
 
-def _extract(text: str, wanted: Wanted) -> str | None:
-    answer, language = strip_reasoning(normalize(text)), wanted.language
+def _extract(text: str, expected: ExpectedProgram) -> str | None:
+    answer, language = strip_reasoning(normalize(text)), expected.language
     if answer is None:
         return None
     blocks, outside = parse_blocks(strip_blank_lines(unwrap(without_special_tokens(answer, language))), language)
     return (
-        choose(blocks, wanted, worst=3)
+        choose(blocks, expected, worst=Fit.OTHER_TAG)
         # No fence contains a program in this language, so search the text between them.
-        or choose(unfenced_blocks(outside, language), wanted, worst=3)
-        or choose(blocks, wanted, worst=4)
+        or choose(unfenced_blocks(outside, language), expected, worst=Fit.OTHER_TAG)
+        or choose(blocks, expected, worst=Fit.LAST_RESORT)
     )
 
 
@@ -111,8 +112,10 @@ def extract_program(problem: Problem, sample: Sample) -> str | Refusal:
         return sample.text if sample.text.strip() else Refusal(Outcome.NO_CODE, "no code in the answer")
     if sample.form is SampleForm.COMPLETION:
         return up_to_its_end(problem, without_special_tokens(sample.text, problem.language))
-    has_input = problem.interactor is not None or any(case.stdin.strip() for case in problem.cases)
-    arguments = (sample.text, Wanted(problem.language, problem.entry_point, problem.tests, has_input))
+    arguments = (
+        sample.text,
+        ExpectedProgram(problem.language, problem.entry_point, problem.tests, gives_input(problem)),
+    )
     if getattr(_last_extraction, "arguments", None) != arguments:
         _last_extraction.arguments, _last_extraction.code = arguments, _extract(*arguments)
     code: str | None = _last_extraction.code

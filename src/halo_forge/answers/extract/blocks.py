@@ -1,14 +1,16 @@
 """Finds the blocks of code in an answer, in fences of all usual shapes or unfenced between lines of prose.
 
-It recognises comments and strings, so a fence or a line of prose inside them does not end a block.
+A fence is a line with three or more backticks or tildes (its "mark"), and its tag is the word after them, such as
+``python``. A fence or a line of prose inside a comment or string does not end a block. The entry point is
+`parse_blocks`; `choice` then picks the program among the blocks.
 """
 
 import re
-from itertools import islice
+from itertools import islice, takewhile
 from typing import NamedTuple
 
-from halo_forge.answers.extract.literals import literal_at, open_literal
-from halo_forge.answers.extract.syntax import PROSE, START, TEXT_TAGS, WEAK
+from halo_forge.answers.extract.literals import end_of_literal, literal_at, open_literal
+from halo_forge.answers.extract.syntax import CERTAIN_CODE, LIKELY_CODE, PROSE, TEXT_TAGS
 from halo_forge.types.languages import NAMES, Language
 
 _MAX_FENCES = 20_000  # limits memory use on absurd input
@@ -18,13 +20,14 @@ _MARKDOWN = ("markdown", "md")
 _INTRODUCTION = re.compile(r"\s*|.*[:*`]\s*|[#\s]*+\S+\s*")  # the line before a block: blank, a colon, or a name
 _FENCE = re.compile(r"^(?P<prefix>[^\n`~]*+)(?P<mark>`{3,}|~{3,})(?P<info>[^\n]*)$", re.M)
 Fence = re.Match[str]  # a line with a fence: the mark itself, and the text before and after it
-_QUOTED_FENCE = re.compile(r"^ {0,3}> ?(?:`{3}|~{3})", re.M)
-_WRAPPED = re.compile(
+_QUOTED_FENCE = re.compile(r"^ {0,3}> ?(?:`{3}|~{3})", re.M)  # > ```python
+# `one line of code`, or <answer>…</answer>
+_WRAPPED_ANSWER = re.compile(
     r"\s*+(?:`(?P<line>[^`\n]++)`\s*|<(?P<tag>answer|solution|response|code)>(?P<text>.*)</(?P=tag)>\s*)", re.S
 )
 # The examples of OpenCompass's prompt for MBPP have quotes around each program, and models copy that.
 _QUOTED_PROGRAM = re.compile(r"\s*+'((?:def|import|from|class) .*)'\s*", re.S)
-_LIST_ITEM = re.compile(r"[ \t]*(?:[-*+]|\d{1,3}[.)])[ \t]+")
+_LIST_ITEM = re.compile(r"[ \t]*(?:[-*+]|\d{1,3}[.)])[ \t]+")  # "- " or "1. "
 
 
 class Block(NamedTuple):
@@ -35,7 +38,7 @@ class Block(NamedTuple):
     closed: bool = True
 
 
-class Extent(NamedTuple):
+class BlockExtent(NamedTuple):
     """Where a block's content ends, where the text after it starts, and the index of the first fence there."""
 
     end: int
@@ -46,17 +49,22 @@ class Extent(NamedTuple):
 
 def strip_blank_lines(code: str) -> str:
     """The code without outer blank lines. The indentation of the first line and the end of the last one are kept."""
-    stripped = code.lstrip()
-    start = code.rfind("\n", 0, len(code) - len(stripped)) + 1
+    if not code.strip():
+        return ""
     newline = code.find("\n", len(code.rstrip()))
-    return code[start : newline + 1 if newline >= 0 else None] if stripped else ""
+    return code[first_line_start(code) : newline + 1 if newline >= 0 else None]
+
+
+def first_line_start(text: str) -> int:
+    """Where the first line starts that is not blank."""
+    return text.rfind("\n", 0, len(text) - len(text.lstrip())) + 1
 
 
 def unwrap(text: str) -> str:
     """The text without anything that encloses all of it: a tag, inline backticks, quotes or markdown quote marks."""
     if _QUOTED_FENCE.search(text):
         text = re.sub(r"^ {0,3}> ?", "", text, flags=re.M)
-    if whole := _WRAPPED.fullmatch(text):
+    if whole := _WRAPPED_ANSWER.fullmatch(text):
         text = whole["line"] or whole["text"]
     elif quoted := _QUOTED_PROGRAM.fullmatch(text):
         text = quoted[1]
@@ -70,13 +78,13 @@ def parse_blocks(text: str, language: Language) -> tuple[list[Block], str]:
     outside: list[str] = []
     position = i = 0
     outer_fence = ""  # the long fence around an answer that is shown as markdown, with fences of its own
-    code = _first_code_line(text, language)
-    if code is not None and (not fences or code < fences[0].start()):
-        end = _end_of_block(text, fences, 0, code, language, mark="")
+    code_start = _first_code_line(text, language)
+    if code_start is not None and (not fences or code_start < fences[0].start()):  # code comes before any fence
+        end = _end_of_block(text, fences, 0, code_start, language, mark="")
         if end is None:
             return unfenced_blocks(text, language), ""
         i, position = end, fences[end].start()
-        if _only_closes(fences, end):  # the prompt opened the block
+        if _closes_unfenced_code(fences, end):  # the prompt opened the block
             blocks.append(Block(strip_blank_lines(text[_code_start(text, language) : position]), language))
             i, position = end + 1, fences[end].end()
         else:
@@ -109,19 +117,20 @@ def find_fences(text: str) -> list[Fence]:
     return list(islice(_FENCE.finditer(text), _MAX_FENCES))
 
 
-def read_block(text: str, fences: list[Fence], i: int, language: Language | None) -> Extent:
+def read_block(text: str, fences: list[Fence], i: int, language: Language | None) -> BlockExtent:
     """The extent of the block that fence ``i - 1`` opens. Without a language, the block is a document or data."""
     end = _closing_fence(text, fences, i, language)
     if language is not None and (inline := _fence_after_code(text, fences, i, end, language)) is not None:
-        return Extent(fences[inline].start("mark"), fences[inline].end(), inline + 1)
+        return BlockExtent(fences[inline].start("mark"), fences[inline].end(), inline + 1)
     if end is None:
         start, mark = fences[i - 1].end(), fences[i - 1]["mark"]
         body = text[start:].rstrip()
         closed = body.endswith((mark[:3], "\n``"))  # at the end of a line of code, or too short
-        return Extent(start + len(body.rstrip(mark[0])) if closed else len(text), len(text), len(fences), closed)
+        content_end = start + len(body.rstrip(mark[0])) if closed else len(text)
+        return BlockExtent(content_end, len(text), len(fences), closed)
     if _has_known_tag(fences[end]):  # it opens the next block
-        return Extent(fences[end].start(), fences[end].start(), end)
-    return Extent(fences[end].start(), fences[end].end(), end + 1)
+        return BlockExtent(fences[end].start(), fences[end].start(), end)
+    return BlockExtent(fences[end].start(), fences[end].end(), end + 1)
 
 
 def labels(text: str) -> list[Language]:
@@ -144,6 +153,7 @@ def _has_known_tag(fence: Fence) -> bool:
 
 
 def _tag(info: str) -> str:
+    """The tag in the text after a fence mark: ``py`` for ``py``, ``{.py}``, ``language-py`` or ``main.py``."""
     words = info.split(None, 1)
     word = re.split(r"[:,({]", words[0].strip("{}.").lower(), maxsplit=1)[0] if words else ""
     word = word.removeprefix("language-").removeprefix("lang-")
@@ -153,7 +163,7 @@ def _tag(info: str) -> str:
 def _read_info(fence: Fence, language: Language) -> tuple[str | None, str]:
     """The tag of a block, and any code on the fence's own line."""
     info = fence["info"].strip()
-    start = START[language.info.syntax]
+    start = CERTAIN_CODE[language.info.syntax]
     if not info or start.match(info):
         return None, info
     tag = _tag(info)
@@ -174,15 +184,13 @@ def opening_indent(fence: Fence) -> str | None:
     return "" if opens else None
 
 
-def _only_closes(fences: list[Fence], i: int) -> bool:
+def _closes_unfenced_code(fences: list[Fence], i: int) -> bool:
     """Whether a fence after unfenced code closes that code instead of opening a block.
 
     It does if it starts an odd number of consecutive fences without a tag.
     """
-    bare = 0
-    while i + bare < len(fences) and not fences[i + bare]["info"].strip():
-        bare += 1
-    return bare % 2 == 1
+    untagged = list(takewhile(lambda fence: not fence["info"].strip(), fences[i:]))
+    return len(untagged) % 2 == 1
 
 
 def _closing_fence(text: str, fences: list[Fence], i: int, language: Language | None) -> int | None:
@@ -216,7 +224,7 @@ def _end_of_document(fences: list[Fence], i: int, mark: str) -> int | None:
         elif fence["info"].strip() or _opens_example(fences, k):
             examples.append(fence["mark"])
             has_examples = True
-        elif not (has_examples and _is_followed_by_more(fences, k, margin)):
+        elif not (has_examples and _document_continues(fences, k, margin)):
             return k
         elif _indent(fence) <= margin and k + 2 < len(fences) and not fences[k + 2]["info"].strip():
             examples.append(fence["mark"])
@@ -227,10 +235,10 @@ def _indent(fence: Fence) -> int:
     return len(fence["prefix"].expandtabs(4))
 
 
-def _is_followed_by_more(fences: list[Fence], k: int, margin: int) -> bool:
+def _document_continues(fences: list[Fence], k: int, margin: int) -> bool:
     """Whether the text after a fence without a tag still belongs to the document, because the next fence opens nothing.
 
-    Otherwise the document would lose its end without a word.
+    Otherwise the document would silently lose its end.
     """
     if k + 1 == len(fences):
         return False
@@ -287,8 +295,8 @@ def _skip_literal(
     backtick fences in it have to form pairs, unless none of them could open or close a block at this `margin`. (Tildes
     also underline titles.)
     """
-    rest = open_literal(text, start, fences[i].start(), language)
-    if rest is None:
+    opening = open_literal(text, start, fences[i].start(), language)
+    if opening is None:
         return None
     paired = True
     are_all_text = True
@@ -299,8 +307,8 @@ def _skip_literal(
             if paired and fences[k]["info"].strip() and not are_all_text:
                 return None
         stop = fences[k + 1].start() if k + 1 < len(fences) else len(text)
-        if end := rest.match(text, fences[k].end(), stop):
-            return (end.end(), k + 1) if paired or are_all_text else None
+        if end := end_of_literal(opening, language, fences[k].end(), stop):
+            return (end, k + 1) if paired or are_all_text else None
     return None
 
 
@@ -312,22 +320,22 @@ def _is_only_text(fence: Fence, margin: int) -> bool:
 
 def _first_code_line(text: str, language: Language) -> int | None:
     """Where raw code starts; None if there is none. The first line needs less evidence than the others."""
-    first_line = text.rfind("\n", 0, len(text) - len(text.lstrip())) + 1
-    code = WEAK[language.info.syntax].match(text, first_line) or START[language.info.syntax].search(text)
+    syntax = language.info.syntax
+    code = LIKELY_CODE[syntax].match(text, first_line_start(text)) or CERTAIN_CODE[syntax].search(text)
     return code.start() if code else None
 
 
 def _code_start(text: str, language: Language) -> int | None:
     """The end of the prose before the first line of raw code; None if there is no code."""
     syntax = language.info.syntax
-    code = _first_code_line(text, language)
-    if code is None:
-        weak = WEAK[syntax].search(text)
-        if weak is None:
+    code_start = _first_code_line(text, language)
+    if code_start is None:
+        likely = LIKELY_CODE[syntax].search(text)
+        if likely is None:
             return None
-        code = weak.start()
+        code_start = likely.start()
     block_start = 0
-    for prose in PROSE[syntax].finditer(text, 0, code):
+    for prose in PROSE[syntax].finditer(text, 0, code_start):
         if open_literal(text, block_start, prose.start(), language):
             break
         block_start = prose.end()
@@ -345,9 +353,8 @@ def unfenced_blocks(text: str, language: Language) -> list[Block]:
     for prose in PROSE[syntax].finditer(text, block_start):
         if prose.start() < scanned or text.startswith("\\\n", max(0, prose.start() - 2)):
             continue
-        if rest := open_literal(text, scanned, prose.start(), language):
-            end = rest.match(text, prose.start())
-            scanned = end.end() if end else len(text)
+        if opening := open_literal(text, scanned, prose.start(), language):
+            scanned = end_of_literal(opening, language, prose.start(), len(text)) or len(text)
         else:
             blocks.append(text[block_start : prose.start()])
             block_start = scanned = prose.end()
@@ -361,9 +368,9 @@ def looks_like_code(text: str, language: Language) -> bool:
     One line of a form that never occurs in prose is enough, or several lines of forms that are rare in prose.
     """
     syntax = language.info.syntax
-    if START[syntax].search(text):
+    if CERTAIN_CODE[syntax].search(text):
         return True
     comment = language.info.comment
     lines = [line for line in text.split("\n") if line.strip() and not line.lstrip().startswith(comment)]
-    weak = sum(1 for line in lines if WEAK[syntax].match(line))
-    return bool(lines) and (2 * weak >= len(lines) or all(WEAK[syntax].match(lines[i]) for i in (0, -1)))
+    likely_code = sum(1 for line in lines if LIKELY_CODE[syntax].match(line))
+    return bool(lines) and (2 * likely_code >= len(lines) or all(LIKELY_CODE[syntax].match(lines[i]) for i in (0, -1)))

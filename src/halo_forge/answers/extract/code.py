@@ -1,4 +1,7 @@
-"""Finds what a block of code defines, needs and does, with patterns instead of a parser."""
+"""`Code` tells which names a block of code defines and needs, and whether it runs, reads input or prints.
+
+`choice`, `completions` and `early_stop` decide by these facts. They come from patterns, not from a parser.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +18,7 @@ from halo_forge.types.languages import Language
 
 # A script is code in a language whose programs start at the first line, not at a main function. These patterns match
 # its lines outside functions that do more than define and assign.
-_ASSIGNS = r"[^=(;\n]*=(?!=)[^;\n]*;?[ \t]*$"
+_ASSIGNS = r"[^=(;\n]*=(?!=)[^;\n]*;?[ \t]*$"  # n = 1
 _STATEMENT = {
     "code": re.compile(
         r"^(?!(?:async[ \t]+)?(?:def|function|class|from|import|export|interface|type|enum|declare|using|namespace)\b"
@@ -32,27 +35,28 @@ _VARIABLES = re.compile(
 )
 # All places that bind names: assignments, loops, parameters.
 _BINDS = re.compile(
-    r"(?:^|[;:{,])[ \t]*+([\w$*][\w$*, \t]*+)(?::[^=\n,]*+)?=(?![=>])"
-    r"|\(([^()\n]*+)\)[ \t]*+(?:=(?!=)|[^()=\n]*+=>)|\b([\w$]++)[ \t]*+(?::=|=>)"
-    r"|\bfor\b((?:(?!\b(?:in|of|for)\b)[^\n:;=])*+)"
-    r"|\b(?:def|function|catch)\b[^(\n]*+\(([^)]*+)|\b(?:lambda|global|nonlocal)\b([^:\n]*+)"
-    r"|\b(?:as|class|read|local)[ \t]+([\w$ \t]++)",
+    r"(?:^|[;:{,])[ \t]*+([\w$*][\w$*, \t]*+)(?::[^=\n,]*+)?=(?![=>])"  # a, b =
+    r"|\(([^()\n]*+)\)[ \t]*+(?:=(?!=)|[^()=\n]*+=>)|\b([\w$]++)[ \t]*+(?::=|=>)"  # `(a, b) =`, `(a, b) =>`, `a :=`, `a =>`
+    r"|\bfor\b((?:(?!\b(?:in|of|for)\b)[^\n:;=])*+)"  # for a, b
+    r"|\b(?:def|function|catch)\b[^(\n]*+\(([^)]*+)|\b(?:lambda|global|nonlocal)\b([^:\n]*+)"  # `def f(a, b)`, `lambda a`
+    r"|\b(?:as|class|read|local)[ \t]+([\w$ \t]++)",  # `as a`, `read a b`
     re.M,
 )
-_ANNOTATION = re.compile(r":[^,\n]*")
+_ANNOTATION = re.compile(r":[^,\n]*")  # : int
 _WORD = re.compile(r"[\w$]+")
-_NO_MEMBER = r"(?<![\w.])(?<!->)(?<!::)"
-_USED = re.compile(rf"{_NO_MEMBER}[A-Za-z_]\w*+(?![ \t]*=[^=])")  # also skips names of keyword arguments
+_NOT_A_MEMBER = r"(?<![\w.])(?<!->)(?<!::)"  # not the f of a.f, a->f or a::f
+_USED = re.compile(rf"{_NOT_A_MEMBER}[A-Za-z_]\w*+(?![ \t]*=[^=])")  # also skips names of keyword arguments
 # In languages with typed declarations not all variables are found, so only calls and types count as used.
-_USED_TYPED = re.compile(rf"{_NO_MEMBER}(?:[A-Z]\w*+|[a-z_]\w*+(?=[ \t]*\())")
+_USED_TYPED = re.compile(rf"{_NOT_A_MEMBER}(?:[A-Z]\w*+|[a-z_]\w*+(?=[ \t]*\())")
 _BUILT_IN = frozenset(dir(builtins))
-_RELATIVE = re.compile(r"[^\n;]*?(?:from|require\(|import\(?)[ \t]*['\"]\.")
-_PART = re.compile(r"^(?=[^\s)\]}{])", re.M)
-_LEADS = re.compile(r"@|#\[|template\b|\s*$")  # such a line belongs to the statement after it
+_RELATIVE_IMPORT = re.compile(r"[^\n;]*?(?:from|require\(|import\(?)[ \t]*['\"]\.")  # from "./stack"
+# a line that is not indented, and starts with no closing bracket or {
+_PART_START = re.compile(r"^(?=[^\s)\]}{])", re.M)
+_DECORATOR_OR_BLANK = re.compile(r"@|#\[|template\b|\s*$")  # such a line belongs to the statement after it
 
 
 class Code:
-    """A block of code. Its properties are computed when they are first needed, and then cached."""
+    """A block of code. `rank` is its `choice.Fit`, and `closed` says whether a fence closed it."""
 
     def __init__(self, text: str, language: Language, rank: int = 0, *, closed: bool = True) -> None:
         self.text, self.language, self.rank, self.closed = text, language, rank, closed
@@ -82,14 +86,14 @@ class Code:
         if self.language is Language.PYTHON:
             module = _WORD.match(line["module"] or line["imports"])
             return module is not None and module[0] not in sys.stdlib_module_names
-        return _RELATIVE.match(self.text, line.start()) is not None
+        return _RELATIVE_IMPORT.match(self.text, line.start()) is not None
 
     @property
     def name(self) -> str | None:
         """The first name that the code defines."""
         return next(iter(self._names[0]), None)
 
-    def last(self, names: Container[str]) -> str | None:
+    def last_defined(self, names: Container[str]) -> str | None:
         """Of `names`, the one that the code defines last."""
         return next((name for name in reversed(self._names[0]) if name in names), None)
 
@@ -97,6 +101,11 @@ class Code:
     def defined(self) -> set[str]:
         """The names of the functions, types and constants that the code defines."""
         return set(self._names[0])
+
+    @cached_property
+    def provided(self) -> set[str]:
+        """All names that the code makes available to the code after it."""
+        return self.defined | self.imported | self.variables
 
     @property
     def imported(self) -> set[str]:
@@ -106,8 +115,8 @@ class Code:
     @cached_property
     def variables(self) -> set[str]:
         """The variables that a script assigns outside functions."""
-        found = _VARIABLES.finditer(self.masked) if self.is_script else ()
-        return {name for match in found for name in _WORD.findall(match[1] or match[2])} - self.imported
+        matches = _VARIABLES.finditer(self.masked) if self.is_script else ()
+        return {name for match in matches for name in _WORD.findall(match[1] or match[2])} - self.imported
 
     @cached_property
     def words(self) -> set[str]:
@@ -129,7 +138,7 @@ class Code:
         used = {*(_USED if self.is_script else _USED_TYPED).findall(self.masked), "include"}
         if self.language is Language.PYTHON:  # an earlier block may have had a variable called sum
             used -= {name for name in used & _BUILT_IN if f"{name}(" in self.masked}
-        return used - self.bound - self.defined - self.imported - self.variables
+        return used - self.bound - self.provided
 
     @cached_property
     def is_program(self) -> bool:
@@ -143,8 +152,8 @@ class Code:
         """Whether the code reads standard input, and does not replace that input with an example."""
         if self.language is Language.BASH:  # nearly every command may read
             return "RANDOM" not in self.masked or "read" in self.masked
-        named = "/dev/stdin" in self.text or "://stdin" in self.text
-        return (named or READS.search(self.masked) is not None) and not REPLACES_INPUT.search(self.masked)
+        opens_stdin = "/dev/stdin" in self.text or "://stdin" in self.text
+        return (opens_stdin or READS.search(self.masked) is not None) and not REPLACES_INPUT.search(self.masked)
 
     @cached_property
     def writes(self) -> bool:
@@ -157,32 +166,33 @@ class Code:
         return [line.rstrip() for line in self.masked.split("\n") if line.strip()]
 
     @cached_property
-    def _flat(self) -> str:
+    def _unindented(self) -> str:
         return "".join(f"\n{line.lstrip()}" for line in self.lines) + "\n"
 
-    def continues(self, excerpt: Code) -> bool:
+    def has_excerpt(self, excerpt: Code) -> bool:
         """Whether `excerpt` repeats lines of this code, but ends within a definition or was taken out of one."""
-        position = self._flat.find(excerpt._flat) if excerpt.lines else -1
+        position = self._unindented.find(excerpt._unindented) if excerpt.lines else -1
         if position < 0:
             return False
-        first = self._flat.count("\n", 0, position)
+        first = self._unindented.count("\n", 0, position)
         indentation = _indentation(self.lines[first])
         next_lines = self.lines[first + len(excerpt.lines) :][:1]
         cut = any(_indentation(line) > indentation or line.lstrip()[0] in ")]}" for line in next_lines)
         return cut or indentation > _indentation(excerpt.lines[0])
 
-    def replaces(self, other: Code | None) -> bool:
+    def can_replace(self, other: Code | None) -> bool:
         """Whether this function has as many parameters as `other`, an older function of the same name."""
-        return other is not None and self._parameters() == other._parameters()
+        return other is not None and self._parameter_count() == other._parameter_count()
 
-    def _parameters(self) -> int:
-        found = re.search(rf"\b{re.escape(self.name or '')}\b[^(\n]{{0,100}}\(([^()]*)\)", self.masked)
-        return len(found[1].split(",")) if found and found[1].strip() else 0
+    def _parameter_count(self) -> int:
+        signature = re.search(rf"\b{re.escape(self.name or '')}\b[^(\n]{{0,100}}\(([^()]*)\)", self.masked)
+        return len(signature[1].split(",")) if signature and signature[1].strip() else 0
 
     def parts(self) -> list[Code]:
         """The code split into its top-level functions, classes and statements, each with its decorators."""
-        starts = [match.start() for match in _PART.finditer(self.masked)]
-        ends = [end for start, end in pairwise([*starts, len(self.text)]) if not _LEADS.match(self.masked, start, end)]
+        starts = [match.start() for match in _PART_START.finditer(self.masked)]
+        spans = pairwise([*starts, len(self.text)])
+        ends = [end for start, end in spans if not _DECORATOR_OR_BLANK.match(self.masked, start, end)]
         return [Code(self.text[start:end], self.language) for start, end in pairwise([0, *ends[:-1], len(self.text)])]
 
 

@@ -31,15 +31,15 @@ _SENTENCE = re.compile(r"\s{0,2}(?:#+ |\*\*)?[A-Z][^\n=;{}]*+\n")
 # A bracket, a line that is continued, or the start of a line with code that is not indented.
 _STRUCTURE = re.compile(r"(?P<open>[(\[{])|(?P<close>[)\]}])|\\\r?\n|\n(?P<unindented>)(?=[^\s)\]}])")
 _IMPORT = re.compile(r"\s*(?:from[ \t]+[\w.]+[ \t]+)?import[ \t]")
-_COMPOUND = re.compile(r"\s*(?:try[ \t]*:|(?:if|for|while|with)\b[^\n]*:[ \t\r]*\n[ \t])")
+_COMPOUND = re.compile(r"\s*(?:try[ \t]*:|(?:if|for|while|with)\b[^\n]*:[ \t\r]*\n[ \t])")  # a statement with a body
 _CLAUSE = re.compile(r"(?:except|elif|else|finally)\b[^\n]*:")  # it continues a compound statement
-_NESTED_DEFINITION = re.compile(r"\b(?:def|class)[ \t]+(\w+)|\bimport[ \t]+([\w., \t]+)")
-_ATTRIBUTE = re.compile(r"(?<![\w.])\w++\.\w++")
+_NESTED_DEFINITION = re.compile(r"\b(?:def|class)[ \t]+(\w+)|\bimport[ \t]+([\w., \t]+)")  # def f, import a, b
+_ATTRIBUTE = re.compile(r"(?<![\w.])\w++\.\w++")  # fib.cache
 _SETS_ATTRIBUTE = re.compile(r"\A\s*+(\w++\.\w++)[ \t]*=(?!=)")  # such as "fib.cache = {}"
 # Statements that the function may need without naming anything that they define.
 _SET_UP = re.compile(r"\s*(?:from[ \t]+[\w.]+[ \t]+import[ \t]+\*|(?:sys\.)?setrecursionlimit\()")
 _CALLED = re.compile(r"(?<![\w$])([\w$]++)\(")  # "total" in "long total(int n) {"
-_NO_DEFINITION = r"(?:if|else|for|while|match|switch|return)\b"
+_CONTROL_KEYWORD = r"(?:if|else|for|while|match|switch|return)\b"
 
 
 def up_to_its_end(problem: Problem, completion: str) -> str:
@@ -52,7 +52,7 @@ def up_to_its_end(problem: Problem, completion: str) -> str:
 
 
 def has_ended(problem: Problem, completion: str) -> bool:
-    """Whether a completion goes on after its end, so that a higher token limit would not change its program."""
+    """Whether text follows a completion's end, so that a higher token limit would not change its program."""
     return problem.suffix is None and up_to_its_end(problem, completion) != completion
 
 
@@ -62,8 +62,8 @@ def _closing_fence(problem: Problem, completion: str) -> int | None:
         return None
     program, start = problem.program_of(completion), len(problem.prompt)
     if problem.language is Language.PYTHON:  # it has no use for a backtick, so the fence may be anywhere in a line
-        found = without_literals(program, problem.language).find(_FENCE, start)
-        return None if found < 0 else found - start
+        position = without_literals(program, problem.language).find(_FENCE, start)
+        return None if position < 0 else position - start
     for fence in islice(_FENCE_LINE.finditer(completion), _MAX_FENCES):
         if open_literal(program, 0, start + fence.start(), problem.language) is None:
             return fence.start()
@@ -80,13 +80,13 @@ def _function_end(problem: Problem, completion: str) -> int | None:
         return None
     start, depth = len(problem.prompt), 0
     masked = without_literals(problem.program_of(completion), problem.language)
-    for found in _STRUCTURE.finditer(masked):
-        if found.lastgroup == "open":
+    for match in _STRUCTURE.finditer(masked):
+        if match.lastgroup == "open":
             depth += 1
-        elif found.lastgroup == "close":
+        elif match.lastgroup == "close":
             depth -= 1
-        elif found.lastgroup == "unindented" and depth == 0 and found.end() >= start:
-            return found.end() - start if masked[start : found.end()].strip() else None
+        elif match.lastgroup == "unindented" and depth == 0 and match.end() >= start:
+            return match.end() - start if masked[start : match.end()].strip() else None
     return None
 
 
@@ -135,7 +135,7 @@ def _provided_names(statement: Code, variables: set[str], entry_point: str | Non
         return set()
     names = statement.variables | (statement.words & variables) | set(_SETS_ATTRIBUTE.findall(statement.masked))
     if is_compound:
-        nested = " ".join(found[1] or found[2] for found in _NESTED_DEFINITION.finditer(statement.masked))
+        nested = " ".join(match[1] or match[2] for match in _NESTED_DEFINITION.finditer(statement.masked))
         names |= statement.bound.union(re.findall(r"\w+", nested)).difference(keyword.kwlist)
     return names
 
@@ -184,10 +184,11 @@ def _open_function(problem: Problem) -> str | None:
 
 def _starts_function_again(masked: str, name: str) -> bool:
     """Whether code defines the function `name`, as in ``long name(int n) {``, before it has closed any open block."""
-    head = rf"^[ \t]*+(?!{_NO_DEFINITION})[^\n(]{{0,200}}\b{re.escape(name)}\b(?:[ \t]*=[ \t]*(?:function)?)?"
-    found = re.search(rf"{head}[ \t]*(?:<[^\n(]*>)?\([^;{{}}]{{0,1000}}\)[^;{{}}\n]{{0,200}}\s{{0,9}}\{{", masked, re.M)
-    if found is None:
+    head = rf"^[ \t]*+(?!{_CONTROL_KEYWORD})[^\n(]{{0,200}}\b{re.escape(name)}\b(?:[ \t]*=[ \t]*(?:function)?)?"
+    parameters = r"[ \t]*(?:<[^\n(]*>)?\([^;{}]{0,1000}\)[^;{}\n]{0,200}\s{0,9}\{"  # <T>(a: T) -> T {
+    definition = re.search(head + parameters, masked, re.M)
+    if definition is None:
         return False
-    before = masked[: found.start()]
-    is_at_top = found[0][0] not in " \t" or re.search(r"\bclass\b", before) is not None or not before.strip()
+    before = masked[: definition.start()]
+    is_at_top = definition[0][0] not in " \t" or re.search(r"\bclass\b", before) is not None or not before.strip()
     return is_at_top and before.count("{") >= before.count("}")

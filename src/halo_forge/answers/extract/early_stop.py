@@ -22,7 +22,7 @@ from itertools import islice
 from halo_forge._util.text import without_spaces
 from halo_forge.answers.extract import extract_program, normalize
 from halo_forge.answers.extract.blocks import parse_blocks
-from halo_forge.answers.extract.choice import is_finished_code
+from halo_forge.answers.extract.choice import MAX_TEST_CHARS, gives_input, is_finished_code
 from halo_forge.answers.extract.code import Code
 from halo_forge.answers.extract.literals import open_literal
 from halo_forge.answers.extract.turn import strip_reasoning
@@ -32,17 +32,16 @@ from halo_forge.types.languages import Language
 # Only the line break shows that a fence has no tag, which would make it open a block.
 FENCE_AND_LINE_BREAK = re.compile(r"(?:```|~~~)[ \t\r]*+\n")
 _MAX_FENCES = 20  # limits the time, because the answer is read again up to each of them
-_MAX_TESTS = 100_000  # characters that are searched for calls; longer tests only have more data
 _PLAIN_CALL = re.compile(r"(?<![\w$.:>])([A-Za-z_$][\w$]*+)\(")  # f(x), but not a.f(x), a::f(x) or a->f(x)
 _METHOD_CALL = re.compile(r"(?<![\w$.])([\w$]++)(?:\([^()\n]*+\))?\.([\w$]++)\(")  # stack.push(1), Stack().push(1)
-_OWN_METHOD_CALL = re.compile(r"\bself\.(\w++)\(")
+_OWN_METHOD_CALL = re.compile(r"\bself\.(\w++)\(")  # self.check(
 # #include "stack.h", import … from "./stack", require("./stack"), mod stack;
 _NEEDS_OWN_FILE = re.compile(r"""^[ \t]*+(?:#[ \t]*include[ \t]*"|mod \w+;)|(?:from |require\()['"]\.""", re.M)
 _PROTOTYPE = re.compile(r"^(?!return\b)\w[^\n=(){};]{0,200}[ *&](\w++)\([^(){};]*+\);", re.M)  # int twice(int);
 _TO_DO = re.compile(r"(?:#|//|/\*).{0,200}?(?:TODO|FIXME|(?:goes|code|logic|implementation) here)", re.I)
 # The line before a block that is only the first part of a program.
 _FIRST_STEP = re.compile(r"\bstep 1\b|^\W*+first\b|\b(?:start|begin) (?:with|by)\b|\b(?:skeleton|outline)\b", re.I)
-_OF_PYTHON = frozenset({*keyword.kwlist, *keyword.softkwlist, *dir(builtins), "__file__", "include"})
+_PREDEFINED_IN_PYTHON = frozenset({*keyword.kwlist, *keyword.softkwlist, *dir(builtins), "__file__", "include"})
 
 
 @dataclass(frozen=True)
@@ -85,27 +84,30 @@ class ProgramEnd:
         if self._is_draft(code, text) or self._needs_more(code):
             return False
         if self.problem.tests is not None:
-            return bool(self._tested) and self._tested <= code.defined and self._has_tested_methods(code)
+            return bool(self._tested_names) and self._tested_names <= code.defined and self._has_tested_methods(code)
         if language is Language.BASH and not program.startswith("#!"):  # it may only show how to create the script
             return False
-        has_input = self.problem.interactor is not None or any(case.stdin.strip() for case in self.problem.cases)
-        return code.is_program and (code.writes or not self.problem.cases) and (code.reads or not has_input)
+        lacks_output = bool(self.problem.cases) and not code.writes
+        ignores_input = gives_input(self.problem) and not code.reads
+        return code.is_program and not lacks_output and not ignores_input
 
     def _is_draft(self, code: Code, answer: str) -> bool:
         """Whether the code of an answer's last block is unfinished, or only quoted from the problem."""
-        if not is_finished_code(code, code.last(self._tested)) or _TO_DO.search(code.text):
+        if not is_finished_code(code, code.last_defined(self._tested_names)) or _TO_DO.search(code.text):
             return True
         if without_spaces(code.text) in self._prompt_without_spaces:
             return True
-        before_block = re.split("```|~~~", answer)[-3:-2]
+        before_block = re.split("```|~~~", answer)[-3:-2]  # the text before the last block, if there is one
         return any(_FIRST_STEP.search(prose.rstrip().rpartition("\n")[2]) for prose in before_block)
 
     def _needs_more(self, code: Code) -> bool:
         """Whether a program uses something that a later block or file may define."""
         if code.language is not Language.PYTHON:
             prototypes = _PROTOTYPE.findall(code.masked) if code.language in (Language.C, Language.CPP) else []
-            return _NEEDS_OWN_FILE.search(code.text) is not None or not all(_has_body(code, one) for one in prototypes)
-        missing = code.undefined - self._given - _OF_PYTHON
+            return _NEEDS_OWN_FILE.search(code.text) is not None or not all(
+                _has_body(code, name) for name in prototypes
+            )
+        missing = code.undefined - self._defined_by_problem - _PREDEFINED_IN_PYTHON
         if "typing import *" in code.masked:
             missing -= set(dir(typing))
         methods = set(_OWN_METHOD_CALL.findall(code.masked)) - code.defined
@@ -117,7 +119,7 @@ class ProgramEnd:
 
     @cached_property
     def _tests(self) -> Code:
-        return Code((self.problem.tests or "")[:_MAX_TESTS], self.problem.language)
+        return Code((self.problem.tests or "")[:MAX_TEST_CHARS], self.problem.language)
 
     @cached_property
     def _prompt_words(self) -> set[str]:
@@ -133,24 +135,24 @@ class ProgramEnd:
         return {method for owner, method in calls if owner not in self._tests.imported} & self._prompt_words
 
     @cached_property
-    def _given(self) -> set[str]:
-        """The names that the problem itself defines for an answer."""
+    def _defined_by_problem(self) -> set[str]:
         problem = self.problem
         start = problem.prompt if problem.prompt_starts_program else ""
         code = Code(f"{problem.preamble or ''}\n{start}", problem.language)
         return code.defined | code.imported
 
     @cached_property
-    def _tested(self) -> frozenset[str]:
+    def _tested_names(self) -> frozenset[str]:
         """The names that an answer has to define for the tests."""
         problem = self.problem
         named = set() if problem.entry_point is None else set(problem.entry_point.replace("()", "").split("."))
         if named and problem.prompt_starts_program:  # the prompt has all other functions
             return frozenset(named)
-        # The tests also call the standard library. What they need from the answer, the prompt has asked for.
+        # The tests also call the standard library. The answer has to define only what the prompt names.
         called = self._tests.undefined.intersection(_PLAIN_CALL.findall(self._tests.masked))
-        return frozenset(named | ((called & self._prompt_words) - set(keyword.kwlist) - self._given))
+        return frozenset(named | ((called & self._prompt_words) - set(keyword.kwlist) - self._defined_by_problem))
 
 
 def _has_body(code: Code, function: str) -> bool:
+    """Whether C or C++ code has ``function(…) {``, and not only its prototype."""
     return re.search(rf"\b{function}\([^(){{}};]*+\)[^{{}};]{{0,100}}\{{", code.masked) is not None

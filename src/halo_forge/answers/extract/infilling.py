@@ -1,4 +1,7 @@
-"""Turns an answer that fills a gap (`Problem.suffix`) into a whole program, which any verifier can judge."""
+"""Turns a fill-in-the-middle answer into a whole program, which any verifier can judge.
+
+Such a problem has code before the gap (`Problem.prompt`) and after it (`Problem.suffix`).
+"""
 
 from __future__ import annotations
 

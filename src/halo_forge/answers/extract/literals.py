@@ -1,57 +1,71 @@
-"""Finds the comments and strings in code that may be cut off or wrong."""
+"""Finds the comments and strings ("literals") in code, even if the code is cut off or invalid.
+
+The rest of the package uses this to ignore the fences, keywords and brackets inside a literal. `LITERAL` finds where
+the next literal starts. If it may span lines, `end_of_literal` then finds where it ends.
+"""
 
 import re
 
 from halo_forge.types.languages import Language, Syntax
 
-# Comments and strings. A literal with a named group may span lines; the others end with their line.
+# "text" or 'text' on one line, with escapes. The closing quote may be missing.
 # The loops are unrolled, because Python before 3.11.5 matches possessive repetitions of alternatives wrongly.
-_STRINGS = r""""[^"\\\n]*+(?:\\.[^"\\\n]*+)*"?|'[^'\\\n]*+(?:\\.[^'\\\n]*+)*'?"""
+_ONE_LINE_STRING = r""""[^"\\\n]*+(?:\\.[^"\\\n]*+)*"?|'[^'\\\n]*+(?:\\.[^'\\\n]*+)*'?"""
+# These match all of a literal that ends with its line. Of any other literal they match only the opening, and a named
+# group tells its kind: a backslash escapes the next character in a `quoted` string, but not in a `verbatim` one.
 LITERAL = {
     Syntax.BRACES: re.compile(
-        r'//[^\n]*|(?P<block>/\*)|R"(?P<raw>[^\s()\\"]{0,16})\(|(?P<same>"""|`)|@(?P<verbatim>")|' + _STRINGS
+        r"//[^\n]*|(?P<block_comment>/\*)"
+        r'|R"(?P<cpp_raw>[^\s()\\"]{0,16})\('  # R"end(text)end"
+        r'|(?P<quoted>"""|`)'  # Java's text blocks, JavaScript's templates
+        r'|@(?P<verbatim>")|' + _ONE_LINE_STRING  # C#'s @"text"
     ),
-    # A single quote can also start a lifetime, and every string may span lines.
     Language.RUST: re.compile(
-        r"//[^\n]*|(?P<block>/\*)|r(?P<hashes>#{1,8})\"|(?P<same>\")|'(?:\\[^\n']{1,10}|[^'\\\n])'"
+        r"//[^\n]*|(?P<block_comment>/\*)"
+        r"|r(?P<rust_raw>#{1,8})\"|(?P<quoted>\")"  # r#"text"# and "text"
+        r"|'(?:\\[^\n']{1,10}|[^'\\\n])'"  # 'x' and '\n', but not the lifetime 'a
     ),
-    Syntax.PYTHON: re.compile(rf"#[^\n]*|(?P<same>\"\"\"|''')|{_STRINGS}"),
-    Syntax.SHELL: re.compile(r"(?<!\S)#[^\n]*|\\.|<<-?[ \t]*[\"']?(?P<here>[A-Za-z_]\w*)|(?P<same>\")|(?P<verbatim>')"),
+    Syntax.PYTHON: re.compile(rf"#[^\n]*|(?P<quoted>\"\"\"|''')|{_ONE_LINE_STRING}"),
+    Syntax.SHELL: re.compile(
+        r"(?<!\S)#[^\n]*|\\."  # a comment (but not $#), or an escaped character
+        r"|<<-?[ \t]*[\"']?(?P<heredoc>[A-Za-z_]\w*)"  # <<EOF, <<-'EOF'
+        r"|(?P<quoted>\")|(?P<verbatim>')"
+    ),
 }
-_MASKED = re.compile(r"(?P<names>\{[^{}\n]{0,200}\})|[^{]++|\{")
-_FIRST_WORD = re.compile(r"\n[ \t]*+(\w++)")
+_PIECE_OF_LITERAL = re.compile(r"(?P<interpolation>\{[^{}\n]{0,200}\})|[^{]++|\{")  # "{total}", or any other text
+_FIRST_WORD_OF_LINE = re.compile(r"\n[ \t]*+(\w++)")
 
 
 def without_literals(code: str, language: Language) -> str:
-    """The code with comments and strings replaced by as many spaces, except for names between braces.
+    """The code with each character of a comment or string replaced by a space, so that positions stay the same.
 
-    So every line begins outside a literal, and names that a string interpolates count as used.
+    Interpolations are kept, so that their names count as used: of ``f"sum: {total}"``, ``f`` and ``{total}`` remain.
     """
     pattern = _literal_pattern(language)
     parts: list[str] = []
-    start = position = 0
-    while match := pattern.search(code, start):
-        start = match.end()
-        if kind := match.lastgroup:
-            start = _end_of_literal(code, start, len(code), kind, match[kind], language) or len(code)
-        if match[0] != '"' or language is not Language.BASH:  # in bash such a string may contain code
-            parts += code[position : match.start()], _MASKED.sub(_mask, code[match.start() : start])
-            position = start
-    return "".join(parts) + code[position:]
+    end = copied_to = 0
+    while opening := pattern.search(code, end):
+        end = end_of_literal(opening, language, opening.end(), len(code)) or len(code)
+        if opening[0] != '"' or language is not Language.BASH:  # in bash such a string may contain code
+            parts += code[copied_to : opening.start()], _PIECE_OF_LITERAL.sub(_mask, code[opening.start() : end])
+            copied_to = end
+    return "".join(parts) + code[copied_to:]
 
 
-def _mask(text: re.Match[str]) -> str:
-    return text["names"] or " " * len(text[0])
+def _mask(piece: re.Match[str]) -> str:
+    return piece["interpolation"] or " " * len(piece[0])
 
 
 def literal_at(text: str, start: int, position: int, language: Language) -> tuple[int, int] | None:
-    """The start and end of the comment or string that contains `position`; None if there is none or it never ends."""
+    """The start and end of the literal that contains `position`; None if there is none or it never ends.
+
+    The scan begins at `start`, which has to be outside any literal.
+    """
     pattern = _literal_pattern(language)
     while opening := pattern.search(text, start, position):
-        kind = opening.lastgroup
-        if kind:
-            end = _end_of_literal(text, opening.end(), len(text), kind, opening[kind], language)
-        else:  # the literal may continue after `position`
+        if opening.lastgroup:
+            end = end_of_literal(opening, language, opening.end(), len(text))
+        else:  # the search has cut a one-line literal at `position`
             whole = pattern.match(text, opening.start())
             end = whole.end() if whole else None
         if end is None:
@@ -62,51 +76,39 @@ def literal_at(text: str, start: int, position: int, language: Language) -> tupl
     return None
 
 
+def open_literal(text: str, start: int, stop: int, language: Language) -> re.Match[str] | None:
+    """The opening of the multi-line literal that is still open at the end of ``text[start:stop]``, if there is one."""
+    pattern = _literal_pattern(language)
+    while opening := pattern.search(text, start, stop):
+        end = end_of_literal(opening, language, opening.end(), stop)
+        if end is None:
+            return opening
+        start = end
+    return None
+
+
 def _literal_pattern(language: Language) -> re.Pattern[str]:
     return LITERAL[language if language in LITERAL else language.info.syntax]
 
 
-def open_literal(text: str, start: int, stop: int, language: Language) -> re.Pattern[str] | None:
-    """A pattern for the rest of the comment or string that is open at ``stop``; None if none is open."""
-    pattern = _literal_pattern(language)
-    while match := pattern.search(text, start, stop):
-        start = match.end()
-        if kind := match.lastgroup:
-            end = _end_of_literal(text, start, stop, kind, match[kind], language)
-            if end is None:
-                return _rest_of_literal(kind, match[kind], language)
-            start = end
-    return None
+def end_of_literal(opening: re.Match[str], language: Language, start: int, stop: int) -> int | None:
+    """Where the literal ends whose `opening` `LITERAL` has matched; None if not between `start` and `stop`.
 
-
-def _end_of_literal(text: str, start: int, stop: int, kind: str, delimiter: str, language: Language) -> int | None:
-    """The end of a literal that is open at ``start``; None if it does not end before ``stop``.
-
-    Literals with a custom delimiter (here-documents, raw strings) are searched without a pattern. An answer may have a
-    million different delimiters, and a pattern would have to be compiled for each.
+    Custom delimiters (here-documents, raw strings) are searched without a pattern. An answer may have a million
+    different ones, and a pattern would have to be compiled for each.
     """
-    if kind == "here":
-        lines = _FIRST_WORD.finditer(text, start, stop)
-        return next((line.end() for line in lines if line[1] == delimiter), None)
-    if kind in ("raw", "hashes"):
-        closing = f'){delimiter}"' if kind == "raw" else f'"{delimiter}'
-        at = text.find(closing, start, stop)
-        return at + len(closing) if at >= 0 else None
-    end = _rest_of_literal(kind, delimiter, language).match(text, start, stop)
-    return end.end() if end else None
-
-
-def _rest_of_literal(kind: str, delimiter: str, language: Language) -> re.Pattern[str]:
-    delimiter = re.escape(delimiter)
-    ends = {
-        "block": r"\*/",
-        "raw": rf'\){delimiter}"',
-        "hashes": f'"{delimiter}',
-        "here": rf"\n[ \t]*{delimiter}\b",
-        "verbatim": delimiter,
-    }
-    if kind in ends:
-        return re.compile(f"(?s:.*?){ends[kind]}")
-    if delimiter == "`" and language is Language.GO:
-        return re.compile(f"(?s:.*?){delimiter}")
-    return re.compile(rf"(?s:[^\\]*?(?:\\.[^\\]*?)*?{delimiter})")
+    text, kind = opening.string, opening.lastgroup
+    if kind is None:  # the match is the whole literal
+        return opening.end()
+    delimiter = opening[kind]
+    if kind == "heredoc":
+        words = _FIRST_WORD_OF_LINE.finditer(text, start, stop)
+        return next((word.end() for word in words if word[1] == delimiter), None)
+    is_go_raw_string = delimiter == "`" and language is Language.GO
+    if kind == "quoted" and not is_go_raw_string:
+        up_to_unescaped_quote = re.compile(rf"(?s:[^\\]*?(?:\\.[^\\]*?)*?{delimiter})")
+        rest = up_to_unescaped_quote.match(text, start, stop)
+        return rest.end() if rest else None
+    closing = {"block_comment": "*/", "cpp_raw": f'){delimiter}"', "rust_raw": f'"{delimiter}'}.get(kind, delimiter)
+    at = text.find(closing, start, stop)
+    return at + len(closing) if at >= 0 else None

@@ -1,7 +1,7 @@
-"""Patterns for lines of code, prose and literals in each language.
+"""Regular expressions that tell lines of code from prose, and find the names that code defines.
 
-These are patterns and a scanner, not a parser, because answers may be cut off, wrong, or in a different language than
-requested.
+`blocks`, `choice` and `code` use them instead of a parser, because answers may be cut off, wrong, or in a different
+language than requested. Most tables have a pattern for each `Syntax`: Python, the shell, and all languages with braces.
 
 Adjacent repetitions in a pattern must not be able to divide the same characters between them in more than one way. A
 long answer may be a single line, and trying every division would take quadratic time.
@@ -57,43 +57,47 @@ TEXT_TAGS = frozenset(
 )
 
 
-def line_starts(*alternatives: str, indent: str = r"[ \t]*+") -> re.Pattern[str]:
+def _line_starts(*alternatives: str, indent: str = r"[ \t]*+") -> re.Pattern[str]:
     """A pattern for the start of a line: `indent`, followed by one of the alternatives."""
     return re.compile(rf"^{indent}(?:{'|'.join(alternatives)})", re.M)
 
 
-# Line starts that practically never occur in prose. Syntax.BRACES is for all languages except Python and bash.
-PREFIX = (
+_MODIFIERS = (
     r"(?:(?:export|default|declare|public|private|protected|internal|static|final|abstract|sealed|partial"
     r"|pub(?:\([a-z]+\))?|async|unsafe|const|extern|inline|typedef)[ \t]+){0,4}"
 )
 _C_TYPE = r"(?:int|void|bool|char|double|float|long|auto|size_t|u?int\d+_t|(?:std::)?(?:string|vector|map))\b"
-START = {
-    Syntax.BRACES: line_starts(
+# Line starts that practically never occur in prose. One such line makes a text count as code.
+CERTAIN_CODE = {
+    Syntax.BRACES: _line_starts(
         r"//|/\*|#[ \t]*(?:include|define|pragma|ifn?def|if)\b|#!|#\[|template[ \t]*<|macro_rules!",
         r"(?:import|package|using|use)\b[^\n]*;[ \t]*(?://[^\n]*)?$|package[ \t]+\w+$",
-        r"import[ \t]++(?:[^\n]*[\"']|\($)|[\"']use strict|module\.exports",
-        PREFIX + r"(?:class|struct|union|namespace|enum|interface|record|trait|impl|mod)\b[ \t]*+"
+        r"import[ \t]++(?:[^\n]*[\"']|\($)|[\"']use strict|module\.exports",  # import x from "y"
+        # `struct Point {`, `impl<T> Stack<T>`
+        _MODIFIERS + r"(?:class|struct|union|namespace|enum|interface|record|trait|impl|mod)\b[ \t]*+"
         r"(?:<[ \t<]*+(?:[\w.:][\w.:<]*+)?|(?=[\w.:][^\n])[\w.:<]++)[^.;\n]*(?:[{;]|(?<=[>\w}])$)",
-        PREFIX + r"(?:fn|func|function)\b[ \t*]*+(?:\([^)\n]*\)[ \t]*+)?[\w$]*+[ \t]*+[(<\[]",
+        _MODIFIERS + r"(?:fn|func|function)\b[ \t*]*+(?:\([^)\n]*\)[ \t]*+)?[\w$]*+[ \t]*+[(<\[]",  # fn f(
+        # `let mut n: u32 =`, `const {a, b} =`
         r"(?:export[ \t]+)?(?:const|let|var)[ \t]+(?:mut[ \t]+)?(?:[\w$]+[ \t]*(?::[^=\n]*)?|[{\[(][^=\n]*)"
         r"(?:[=;]|$)",
         r"(?:export[ \t]+)?type[ \t]+\w[^=\n]*[={]|typedef\b|var[ \t]+\w+[ \t]+[\w.\[\]*]+[ \t]*(?:=|$)",
-        r"(?:public|private|protected|internal)[ \t][\w<>\[\], \t]++(?:[({;=]|$)",
+        r"(?:public|private|protected|internal)[ \t][\w<>\[\], \t]++(?:[({;=]|$)",  # public int size(
+        # `static int main(`, `vector<int> v;`
         r"(?:(?:static|inline|const|constexpr|unsigned|extern|long|short)[ \t]+){0,5}"
         + _C_TYPE
         + r"[\w:<>,*& \t]*+[(=;{\[]",
     ),
-    Syntax.PYTHON: line_starts(
+    Syntax.PYTHON: _line_starts(
         r"from[ \t]+[\w.]+[ \t]+import\b|(?:async[ \t]+)?def[ \t]+\w+[ \t]*\(|class[ \t]+\w+[ \t]*[(:]",
-        r"import[ \t]+\w[\w.]*(?:[ \t]+as[ \t]+\w+)?(?:[ \t]*,[ \t]*[\w.]+)*[ \t]*(?:[#;][^\n]*)?$",
-        r"@\w[\w.]*(?:\([^\n]*)?$|if[ \t]+__name__|#!/|[rR]?\"\"\"|[rR]?'''",
+        r"import[ \t]+\w[\w.]*(?:[ \t]+as[ \t]+\w+)?(?:[ \t]*,[ \t]*[\w.]+)*[ \t]*(?:[#;][^\n]*)?$",  # import a as b, c
+        r"@\w[\w.]*(?:\([^\n]*)?$|if[ \t]+__name__|#!/|[rR]?\"\"\"|[rR]?'''",  # a decorator, a shebang, a docstring
     ),
-    Syntax.SHELL: line_starts(
+    Syntax.SHELL: _line_starts(
+        # `set -e`, `f()`, `n=1`
         r"#!|set[ \t]+-\w|[\w-]+[ \t]*\(\)|function[ \t]+[\w-]+[ \t]*+(?:\(\)[ \t]*+)?\{|[A-Za-z_]\w*=",
-        r"for[ \t]+(?:\w+[ \t]+in\b|\(\()|(?:if|while|until)[ \t]+(?:\[|!|\(\(|read\b)",
-        r"(?:if|while|until)[ \t][^\n]*;[ \t]*(?:then|do)\b|\[\[?[ \t][^\]\n]*[ \t]\]",
-        r"[a-z][^\n]*?<<-?[ \t]*[\"']?[A-Za-z_]|case[ \t]+[^\s$]*\$\S*[ \t]+in\b",
+        r"for[ \t]+(?:\w+[ \t]+in\b|\(\()|(?:if|while|until)[ \t]+(?:\[|!|\(\(|read\b)",  # `for x in`, `if [`
+        r"(?:if|while|until)[ \t][^\n]*;[ \t]*(?:then|do)\b|\[\[?[ \t][^\]\n]*[ \t]\]",  # `if x; then`, `[ -f x ]`
+        r"[a-z][^\n]*?<<-?[ \t]*[\"']?[A-Za-z_]|case[ \t]+[^\s$]*\$\S*[ \t]+in\b",  # `cat <<EOF`, `case $x in`
     ),
 }
 # Shell commands. Some of their names can also begin a sentence ("sort the list"). These count only with shell syntax,
@@ -103,33 +107,37 @@ _COMMANDS = (
     r"|md5sum|sha\d+sum|numfmt|comm|mapfile|readarray|declare|ls|mkdir|rm|cp|mv|df|du|ps|tar|cd)(?![\w'-])"
 )
 _FILTERS = r"(?:cat|sort|head|tail|fold|factor|column|tee|date|paste)\b"
-_VERBS = (
+_ALSO_ENGLISH = (
     r"(?:cut|expand|join|split|find|read|test|yes|true|let|diff|sleep|exec|eval|source|export|local|trap|exit|return"
     r"|shift|time|while|if)\b"
 )
-_SIGNS = r"""[^\n]*?(?:[|<>$&"\\{}=*]|[ \t][-'][\w']|;[ \t]*[a-z])"""
-_NO_WORDS = r"(?:[ \t]++(?![A-Za-z']{2,}[.,:;!?]?(?:\s|$))\S++)++[ \t]*$"
+_SHELL_SYNTAX = r"""[^\n]*?(?:[|<>$&"\\{}=*]|[ \t][-'][\w']|;[ \t]*[a-z])"""  # a pipe, a variable, a flag
+_NON_WORD_ARGUMENTS = r"(?:[ \t]++(?![A-Za-z']{2,}[.,:;!?]?(?:\s|$))\S++)++[ \t]*$"  # "sleep 1", not "sleep well"
 # Forms of lines that are often code. A text counts as code if half of its lines have such a form.
-WEAK = {
-    Syntax.BRACES: line_starts(
-        r"(?!\\)[^\n]*(?:[;{}]|\}\))[ \t]*(?://[^\n]*)?$",
-        r"[A-Za-z_$][\w$.:]*(?:\([^\n]*\)$|\($|[ \t]*[-+*/:]?=[ \t]*[^\s=])|[)\]]+[ \t]*$",
+LIKELY_CODE = {
+    Syntax.BRACES: _line_starts(
+        r"(?!\\)[^\n]*(?:[;{}]|\}\))[ \t]*(?://[^\n]*)?$",  # ends with ; { } or })
+        r"[A-Za-z_$][\w$.:]*(?:\([^\n]*\)$|\($|[ \t]*[-+*/:]?=[ \t]*[^\s=])|[)\]]+[ \t]*$",  # `f(x)`, `n += 1`, `)`
         r"(?:console|process|require|Console|System)[.(]",
-        r"(?:for|while|if)[ \t]*\([^\n]*\)[ \t]*[\w$.]+\(|[\[(\"'][^\n]*(?:\.\w+\(|=>)",
+        r"(?:for|while|if)[ \t]*\([^\n]*\)[ \t]*[\w$.]+\(|[\[(\"'][^\n]*(?:\.\w+\(|=>)",  # `if (x) f(`, `[1, 2].map(`
     ),
-    Syntax.PYTHON: line_starts(
+    Syntax.PYTHON: _line_starts(
+        # "return x", but not "return the sum"
         r"(?:return|raise|yield|assert|del)\b(?![ \t]+(?:an?|the|to|from|it|this|that|values?)"
         r"(?:$|[ \t]+(?!(?:if|and|or|in|is|not)\b)[A-Za-z]))",
         r"(?:pass|break|continue|(?:else|try|finally)[ \t]*:)[ \t]*(?:#[^\n]*)?$",
-        r"(?:if|elif|for|while|with|except|match|case)\b[^\n]*:[ \t]*(?:#[^\n]*)?$",
+        r"(?:if|elif|for|while|with|except|match|case)\b[^\n]*:[ \t]*(?:#[^\n]*)?$",  # for x in xs:
+        # `a, b = f()`, `memo[n] += 1`, `n: int = 0`
         r"[A-Za-z_][\w.]*(?:\[[^\]\n]*\])?(?:[ \t]*,[ \t]*[\w.]+)*[ \t]*+(?::[\w\[\], .\t]++)?+"
         r"(?:[-+%&|^]|\*\*?|//?|>>|<<)?=[ \t]*[^\s=]",
+        # `f(x)`, `]`, `"item",`
         r"[A-Za-z_][\w.]*\([^\n]*\)[ \t]*(?:#[^\n]*)?$|[)\]}]+[,:]?[ \t]*$|[\"'(\[{\d-][^\n]*,[ \t]*$",
-        r"print[ \t]*\(|(?:for|while|if|with|try)\b[^\n]*:[ \t]*(?:[\w.]+(?:\(|[ \t]*=)|return\b)",
-        r"[\[(](?=[^\n]*[\])]$)[^\n]*?\w\(|[\w, \t]*+\*\w++,?[\w, \t]*+=",
+        r"print[ \t]*\(|(?:for|while|if|with|try)\b[^\n]*:[ \t]*(?:[\w.]+(?:\(|[ \t]*=)|return\b)",  # if x: f(
+        r"[\[(](?=[^\n]*[\])]$)[^\n]*?\w\(|[\w, \t]*+\*\w++,?[\w, \t]*+=",  # `[f(x) for x in xs]`, `n, *rest =`
     ),
-    Syntax.SHELL: line_starts(
-        rf"(?:[({{!][ \t]*)?(?:{_COMMANDS}|{_FILTERS}[ \t]*$|(?:{_FILTERS}|{_VERBS})(?:{_SIGNS}|{_NO_WORDS}))",
+    Syntax.SHELL: _line_starts(
+        rf"(?:[({{!][ \t]*)?(?:{_COMMANDS}|{_FILTERS}[ \t]*$"
+        rf"|(?:{_FILTERS}|{_ALSO_ENGLISH})(?:{_SHELL_SYNTAX}|{_NON_WORD_ARGUMENTS}))",
         r"[a-z][\w.-]*+(?:[ \t]+-{1,2}[A-Za-z0-9]|[^\n|]*+\|[ \t]*[a-z])",  # any command with a flag or a pipe
         r"(?:fi|done|esac|then|else|do|;;|\})[ \t]*(?:#[^\n]*)?$",
     ),
@@ -137,59 +145,68 @@ WEAK = {
 # Unfenced prose: line starts that are never code outside strings and comments.
 _WORD = r"(?:\*\*)?(?:[A-Za-z][\w'\u2019-]*+|`[^`\n]+`)(?:\*\*)?[,:.!?]?"
 _PROSE_LINES = (
+    # "- This function adds two numbers": four words, and the line does not end as code does
     rf"(?:[-*+>][ \t]+|\d{{1,3}}[.)][ \t]+)?(?=[A-Z`*])(?![A-Z]{{2}}){_WORD}(?:[ \t]{_WORD}){{3}}"
     r"(?![^\n]*[;{}(\\]$)[^\n]*$",
-    r"[A-Z][a-z'\u2019]*(?:[ ,]{1,2}[\w'\u2019]+){1,6}[.!?:]$|\A[A-Z][a-z]+:$",
+    r"[A-Z][a-z'\u2019]*(?:[ ,]{1,2}[\w'\u2019]+){1,6}[.!?:]$|\A[A-Z][a-z]+:$",  # "Here it is:", "Answer:"
     r"(?:Explanation|Examples?|Usage|Outputs?|Inputs?|Notes?|Sure|Certainly|Solution|Complexity)\b[^;{}=()\n]*$",
+    # **A heading**, ---, [PYTHON], <answer>
     r"\*\*[A-Z][^*\n]*\*\*:?$|(?:-{3,}|\*{3,})$|\[/?(?:PYTHON|CODE|INST)\]$|</?(?:answer|solution|response|code)>$",
-    r"[^\x00-\x7f][^=(){};\n]*$",
+    r"[^\x00-\x7f][^=(){};\n]*$",  # starts with a non-ASCII character, as Chinese prose does
 )
-_LABEL = r"(?i:c\+\+|cpp|c#|csharp|python3?|javascript|typescript|java|rust|golang)$"
+_LABEL = r"(?i:c\+\+|cpp|c#|csharp|python3?|javascript|typescript|java|rust|golang)$"  # alone on a line
 PROSE = {
     # Headings are harmless in languages in which "#" starts a comment. In bash a bare "python3" is a command.
-    Syntax.BRACES: line_starts(*_PROSE_LINES, _LABEL, r"#{1,6}[ \t]+[A-Z*][^\n]*$", indent=""),
-    Syntax.PYTHON: line_starts(*_PROSE_LINES, _LABEL, indent=""),
-    Syntax.SHELL: line_starts(*_PROSE_LINES, indent=""),
+    Syntax.BRACES: _line_starts(*_PROSE_LINES, _LABEL, r"#{1,6}[ \t]+[A-Z*][^\n]*$", indent=""),
+    Syntax.PYTHON: _line_starts(*_PROSE_LINES, _LABEL, indent=""),
+    Syntax.SHELL: _line_starts(*_PROSE_LINES, indent=""),
 }
 # The names that a block defines and, in the group "imports", those that it imports.
 NAMES = {
-    Syntax.BRACES: line_starts(
-        # a function with a type before its name, a method without one
+    Syntax.BRACES: _line_starts(
+        # int f(int n) {
         r"(?!(?:return|else|throw|new|case|delete|goto|await|yield|if|while|switch|match|defer|go|assert)\b"
         r"|[^(\n]*<<)"
         r"[A-Za-z_][\w:<>,&*?\[\]. \t]*[\s&*>:]~?([A-Za-z_]\w*)[ \t]*"
         r"\((?:(?=[^()\n]*\)[ \t]*=>)|(?![^\n]*;[ \t]*$))",
+        # push(item) {, a method without a type
         r"(?!(?:if|for|while|switch|catch)\b|[^\n]*\bfunction\b)(?:(?:async|static)[ \t]+)?"
         r"([\w$]+)[ \t]*\([^;\n\"'=]*(?:\{[ \t]*$|\)[ \t]*\n\{)",
-        PREFIX + r"(?:class|struct|union|enum(?:[ \t]+class)?|interface|record|trait|mod|type|fn|func"
+        # `class Stack`, `pub fn f`, `func (s *Stack) Push`
+        _MODIFIERS + r"(?:class|struct|union|enum(?:[ \t]+class)?|interface|record|trait|mod|type|fn|func"
         r"|function)\b[ \t*]*(?:\([^)\n]*\)[ \t]*)?([\w$]+)",
-        r"(?:const|let|var)[ \t]+(?P<required>[^=\n]*)=[ \t]*(?:await[ \t]+import|require)\b",
+        r"(?:const|let|var)[ \t]+(?P<required>[^=\n]*)=[ \t]*(?:await[ \t]+import|require)\b",  # const fs = require
+        # const N =, auto f = [
         r"(?:export[ \t]+|pub[ \t]+)?(?:const|static)[ \t]+([\w$]+)[ \t]*[:=]|auto[ \t]+(\w+)[ \t]*=[ \t]*\[",
+        # let f = x => …, exports.f =
         r"(?:let|var)[ \t]+([\w$]+)[ \t]*=[^\n]*(?:=>|\bfunction\b)|(?:module\.)?exports\.([\w$]+)[ \t]*=",
         r"(?P<imports>#[ \t]*(?:include|define[ \t]+\w+)|use[ \t][^\n;]*|import[ \t][^\n;]*)",
     ),
-    Syntax.PYTHON: line_starts(
+    Syntax.PYTHON: _line_starts(
+        # `def f`, `class C`, `LIMIT = 1`, `f = lambda`, `alias = other.name`
         r"(?:async[ \t]+)?(?:def|class)[ \t]+(\w+)|([A-Z_][A-Z0-9_]*)[ \t]*=|(\w+)[ \t]*=[ \t]*lambda\b"
         r"|(?<![ \t])(\w+)[ \t]*=[ \t]*[A-Za-z_][\w.]*[ \t]*$",
         r"(?:from[ \t]+(?P<module>[\w.]+)[ \t]+)?import[ \t]+(?P<imports>[^\n#]+)",
     ),
-    Syntax.SHELL: line_starts(r"(?:function[ \t]+)?([\w-]+)[ \t]*\(\)|function[ \t]+([\w-]+)"),
+    Syntax.SHELL: _line_starts(r"(?:function[ \t]+)?([\w-]+)[ \t]*\(\)|function[ \t]+([\w-]+)"),
 }
 # Lines of pseudo-code that no language here accepts.
 _PSEUDO = (
     r"(?i:for[ \t]+(?:each|every|all)[ \t]+(?!in\b|of\b)\w|end[ \t]*(?:if|for|while|function|procedure)[ \t]*$)",
+    # for i from 1 to n
     r"(?i:for[ \t]+\w+[ \t]+(?:from|=)[ \t][^\n;]*?[ \t](?:down)?to[ \t]|set[ \t]+\w+[ \t]+to[ \t])",
-    r"[\w.\[\]]++[ \t]*+\u2190",
+    r"[\w.\[\]]++[ \t]*+\u2190",  # x ← 1
 )
 PSEUDO_CODE = {
-    Syntax.BRACES: line_starts(*_PSEUDO),
-    Syntax.PYTHON: line_starts(*_PSEUDO, r"(?i:function|procedure|algorithm)[ \t]+\w+\(|if[ \t][^\n]*[ \t]then$"),
-    Syntax.SHELL: line_starts(*_PSEUDO),
+    Syntax.BRACES: _line_starts(*_PSEUDO),
+    Syntax.PYTHON: _line_starts(*_PSEUDO, r"(?i:function|procedure|algorithm)[ \t]+\w+\(|if[ \t][^\n]*[ \t]then$"),
+    Syntax.SHELL: _line_starts(*_PSEUDO),
 }
 # Patterns for code that reads input or prints, in any language. In doubt, they match.
 READS = re.compile(
     r"(?i:stdin)(?![ \t]*=[^=])|\b(?:raw_|file)?input\b(?![ \t]*=[^=])|\b(?:open|read\w{0,20})\([ \t]*0|\bw?cin\b"
     r"|(?i:scan[fl(])|\b(?:getchar|gets\b|(?i:readline))|\b(?:System|FileDescriptor)\.in\b|\bConsole\.(?:In|Read|Open)"
 )
+# sys.stdin = StringIO(…), System.setIn(…)
 REPLACES_INPUT = re.compile(r"\b(?:sys\.stdin|builtins\.input)[ \t]*=[ \t]*(?:(?:io\.)?StringIO|lambda)|\.setIn\(")
 WRITES = re.compile(r"(?i:print|stdout|write)|cout\b|\bput[cs]|\bconsole\.|System\.out|\becho\b|\bopen\([ \t]*1")

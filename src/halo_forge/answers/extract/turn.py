@@ -1,6 +1,7 @@
 """Finds the answer in a model's turn, by removing the thinking and the special tokens around it.
 
-The answer starts after the thinking and the opening tokens, and stops at the token that ends the turn. Marks and tokens
+A "mark" starts or ends thinking, like ``<think>`` and ``</think>``. A special token is one like ``<|im_end|>``. The
+answer starts after the thinking and the opening tokens, and stops at the token that ends the turn. Marks and tokens
 that prose quotes, or that are in a string or comment of the program, are ordinary text.
 """
 
@@ -8,17 +9,17 @@ from __future__ import annotations
 
 import re
 
-from halo_forge.answers.extract.blocks import looks_like_code
+from halo_forge.answers.extract.blocks import first_line_start, looks_like_code
 from halo_forge.answers.extract.literals import literal_at
 from halo_forge.types import thinking
 from halo_forge.types.languages import Language
 
 # Marks in plain words start thinking only at the start of a text, where `thinking.marks_of` finds them.
-_STARTS = {marks.start.lower(): marks for marks in thinking.MARKS if not marks.start[0].isalpha()}
-_ENDS = {marks.end.lower(): marks for marks in (*thinking.MARKS, *thinking.WITHOUT_TOKENS)}
-# Harmony's final channel, which may name a format
-_FINAL = r"<\|channel\|>final(?:[^<\n]{0,40}<\|constrain\|>)?[^<\n]{0,40}<\|message\|>"
-_CONTEXT = 200  # characters that are looked at on each side of a mark
+_MARKS_BY_START = {marks.start.lower(): marks for marks in thinking.MARKS if not marks.start[0].isalpha()}
+_MARKS_BY_END = {marks.end.lower(): marks for marks in (*thinking.MARKS, *thinking.WITHOUT_TOKENS)}
+# The start of the answer in gpt-oss's format: <|channel|>final<|message|>, possibly with <|constrain|>json between
+_HARMONY_FINAL = r"<\|channel\|>final(?:[^<\n]{0,40}<\|constrain\|>)?[^<\n]{0,40}<\|message\|>"
+_CONTEXT_CHARS = 200  # characters that are looked at on each side of a mark
 
 
 def _any_of(marks: list[str]) -> str:
@@ -29,16 +30,16 @@ def _any_of(marks: list[str]) -> str:
     return "|".join(f"(?i:{mark})" if re.fullmatch(r"</?\w+>", mark) else re.escape(mark) for mark in marks)
 
 
-_START_MARK = _any_of([marks.start for marks in _STARTS.values()])
-_END_MARK = _any_of([marks.end for marks in _ENDS.values()])
+_START_MARK = _any_of([marks.start for marks in _MARKS_BY_START.values()])
+_END_MARK = _any_of([marks.end for marks in _MARKS_BY_END.values()])
 _FENCE_OR_MARK = re.compile(
     r"^[ \t]*+(?P<fence>`{3,}|~{3,})"
     r"|(?=[<\[\u25c1at])"  # the first character of any mark, so that most positions fail at once
     rf"(?:(?P<start>{_START_MARK})"
-    rf"|(?!assistant to=user<)(?P<end>{_FINAL}|{_END_MARK}))",
+    rf"|(?!assistant to=user<)(?P<end>{_HARMONY_FINAL}|{_END_MARK}))",
     re.M,
 )
-_OPENS_STRING = re.compile(r"""(?:["'(\[{=,+;\\]|(?<!``)`)\Z""")
+_OPENS_STRING = re.compile(r"""(?:["'(\[{=,+;\\]|(?<!``)`)\Z""")  # text ends where a string may start: x = or f(
 _CLOSES_STRING = re.compile(r"""\\|["'`]++(?!\w)""")  # an escape, or quotes that start no word
 _MENTION = re.compile(r" [a-z]")  # prose that continues after a mark, as in "<think> tags are removed"
 
@@ -50,13 +51,13 @@ def strip_reasoning(text: str) -> str | None:
     or end of a line, outside fences, and not directly after a character that can open a string.
     """
     opened = thinking.marks_of(text)  # the marks of the thinking that the scan is in
-    kept = [_leading_blank_lines(text)] if opened else []  # the text before each start mark
+    kept = [text[: first_line_start(text)]] if opened else []  # the text before each start mark
     start = 0  # of the text after the last thinking
     fence = ""  # that of the code block that the scan is in
     answered = False  # whether a code block has ended
     mentioned = False  # whether an end mark without a start mark is only a mention
     for match in _FENCE_OR_MARK.finditer(text):
-        ends = match["end"] and _ENDS.get(match["end"].lower(), thinking.HARMONY)
+        ends = match["end"] and _MARKS_BY_END.get(match["end"].lower(), thinking.HARMONY)
         if opened:
             if ends is opened and not _is_between_quotes(text, match):
                 opened = None
@@ -75,18 +76,13 @@ def strip_reasoning(text: str) -> str | None:
             mentioned = True  # code or prose mentions the start mark, so a later end mark is only a mention too
         else:
             kept.append(text[start : match.start()])
-            opened = _STARTS[match["start"].lower()]
+            opened = _MARKS_BY_START[match["start"].lower()]
 
     if opened:
         return "".join(kept) if answered else None
     if start == 0:
         return text
     return "".join(kept) + text[start:].lstrip("\r\n")
-
-
-def _leading_blank_lines(text: str) -> str:
-    first_visible = len(text) - len(text.lstrip())
-    return text[: text.rfind("\n", 0, first_visible) + 1]
 
 
 def _open_fence_after(text: str, match: re.Match[str], open_fence: str) -> str:
@@ -105,8 +101,8 @@ def _fence_at(text: str, position: int) -> str:
 
 def _line_around(text: str, mark: re.Match[str]) -> tuple[str, str]:
     """The text before and after a mark on its line, without fences."""
-    before = text[max(0, mark.start() - _CONTEXT) : mark.start()].rpartition("\n")[2]
-    after = text[mark.end() : mark.end() + _CONTEXT].partition("\n")[0]
+    before = text[max(0, mark.start() - _CONTEXT_CHARS) : mark.start()].rpartition("\n")[2]
+    after = text[mark.end() : mark.end() + _CONTEXT_CHARS].partition("\n")[0]
     return before.replace("```", ""), after.partition("```")[0]
 
 
@@ -126,7 +122,7 @@ def _is_quoted(text: str, mark: re.Match[str]) -> bool:
 
 
 def _opens_thinking(text: str, mark: re.Match[str]) -> bool:
-    before = text[max(0, mark.start() - _CONTEXT) : mark.start()]
+    before = text[max(0, mark.start() - _CONTEXT_CHARS) : mark.start()]
     line = _TURN_START.sub("", before.rpartition("\n")[2])
     ends_line = text.startswith("\n", mark.end()) and mark[0].startswith("<")
     starts_line = not line.strip()
@@ -149,13 +145,13 @@ _OPENING_TOKEN = (
     r"|<\|(?!\w{0,40}(?i:" + _ENDS_TURN + r"))\w{1,40}\|>"
     r"|<s>|<bos>|<seed:bos>|<start_of_turn>|<\|turn>|\[/INST\]|<\uff5cAssistant\uff5c>"
 )
-_TURN_START = re.compile(rf"\A(?:\s*+(?:{_OPENING_TOKEN})(?:assistant|model)?)+")
+_TURN_START = re.compile(rf"\A(?:\s*+(?:{_OPENING_TOKEN})(?:assistant|model)?)+")  # <|im_start|>assistant
 # Tokens that enclose a part of the answer. Unlike those that start the next turn or document, they do not end it.
 _OPENS_PART = (
     r"<\|(?!\w{0,40}(?i:turn|header|role|of_text|im_start|assistant|user|system))"
     r"(?i:(?:start|begin)_\w{1,40}|\w{1,40}_(?:start|begin)|python_tag)\|>"
 )
-_BOX = re.compile(r"<\|begin_of_box\|>(?P<text>[^<]*+(?:<(?!\|)[^<]*+)*)<\|end_of_box\|>")
+_BOX = re.compile(r"<\|begin_of_box\|>(?P<text>[^<]*+(?:<(?!\|)[^<]*+)*)<\|end_of_box\|>")  # GLM's final answer
 _FENCE_OR_TOKEN = re.compile(
     r"(?P<fence>^[ \t]*+(?:`{3,}|~{3,}))"
     rf"|(?P<part>{_OPENS_PART}|<\|(?:end_of_box|box_end)\|>)"
@@ -164,7 +160,7 @@ _FENCE_OR_TOKEN = re.compile(
     rf"|{_TOKEN}",
     re.M,
 )
-_TEXT_END = re.compile(rf"\s*(?:\Z|{_TOKEN})", re.M)
+_TEXT_END = re.compile(rf"\s*(?:\Z|{_TOKEN})", re.M)  # the end of the text, or a further token
 
 
 def without_special_tokens(text: str, language: Language) -> str:
@@ -178,36 +174,36 @@ def without_special_tokens(text: str, language: Language) -> str:
     start = 0  # where the scan for literals resumes
     fences = 0
     saw_begin_mark = False
-    for found in _FENCE_OR_TOKEN.finditer(text):
-        if found.start() < start:
+    for token in _FENCE_OR_TOKEN.finditer(text):
+        if token.start() < start:
             continue
-        if found["fence"]:
-            start = found.end()
+        if token["fence"]:
+            start = token.end()
             fences += 1
             continue
 
         # Skip a token that is ordinary text.
-        if _is_quoted(text, found):
-            start = found.end()
+        if _is_quoted(text, token):
+            start = token.end()
             continue
         in_fence = fences % 2 == 1
         may_be_code = in_fence or fences == 0
-        if may_be_code and (end := _end_of_literal_around(text, start, found, language)) is not None:
+        if may_be_code and (end := _end_of_literal_around(text, start, token, language)) is not None:
             start = end
             continue
-        start = found.end()
-        if found["done"] and not saw_begin_mark and _line_around(text, found)[0].strip():
+        start = token.end()
+        if token["done"] and not saw_begin_mark and _line_around(text, token)[0].strip():
             continue  # this is code, such as: states = [DONE]
 
         # The token is real. It ends the answer, or else it is cut out.
-        kept.append(text[keep_from : found.start()])
-        is_inside_answer = found["part"] or found["begin"] or (found["done"] and in_fence)
+        kept.append(text[keep_from : token.start()])
+        is_inside_answer = token["part"] or token["begin"] or (token["done"] and in_fence)
         if not is_inside_answer:
             return "".join(kept)
-        if found["begin"]:
+        if token["begin"]:
             saw_begin_mark = True
-        if found["part"] and not in_fence:
-            box = _BOX.match(text, found.start())
+        if token["part"] and not in_fence:
+            box = _BOX.match(text, token.start())
             if box and _is_unfenced_code(box["text"], language):  # fence it, or a fenced draft would win
                 kept.append(f"\n```\n{box['text']}\n```")
                 start = box.end()
