@@ -3,7 +3,7 @@
 `compare` is the entry point. `checks` finds reasons against a comparison, `statistics` has the tests and intervals,
 `power` says what they can detect, and `build` combines them in a `Comparison`. `gate` has the rules of ``--require``,
 and `margin` their interval. `grid` sorts results on several benchmarks, and `board` is their table. `resources` sets
-scores against their cost. Nothing here prints or writes.
+scores against their cost. A "gap" is one problem's difference in score. Nothing here prints or writes.
 
 Limits: 5% significance and 95% intervals throughout. Differences within categories are shown but not tested.
 """

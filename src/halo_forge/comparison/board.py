@@ -73,12 +73,10 @@ class Leaderboard:
         if len(scores) < 2 or comparison.unfinished:
             return {}
         best = {name for name, score in scores.items() if score == max(scores.values())}
-        apart = [{pair.a, pair.b} for pair in comparison.pairs if pair.distinguishable]
-        behind = {name for pair in apart if pair & best for name in pair}
-        return {
-            name: Standing.BEST if name in best else Standing.BEHIND if name in behind else Standing.TIED
-            for name in scores
-        }
+        distinguishable = [{pair.a, pair.b} for pair in comparison.pairs if pair.distinguishable]
+        behind = {name for pair in distinguishable if pair & best for name in pair}
+        standings = {name: Standing.BEHIND if name in behind else Standing.TIED for name in scores}
+        return standings | dict.fromkeys(best, Standing.BEST)
 
     def mean(self, model: str) -> float | None:
         """The mean pass@k, in which every benchmark counts the same; ``None`` unless all are there and finished."""
@@ -100,7 +98,9 @@ class Leaderboard:
     def gate(self) -> Gate | None:
         """The outcome of ``--require``, which has to hold on every benchmark; ``None`` without it."""
         gates = [comparison.gate for comparison in self.benchmarks.values() if comparison.gate is not None]
-        return Gate(gates[0].rule, tuple(one for gate in gates for one in gate.candidates)) if gates else None
+        return (
+            Gate(gates[0].rule, tuple(candidate for gate in gates for candidate in gate.candidates)) if gates else None
+        )
 
     @property
     def caveats(self) -> list[str]:

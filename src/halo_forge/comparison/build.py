@@ -1,4 +1,9 @@
-"""Builds a `Comparison` from results. It checks nothing: `halo_forge.comparison.compare` does."""
+"""Builds a `Comparison` from results: a row of scores for each result, and a paired test for each two of them.
+
+`entry` calls this after it has checked that the results are comparable. Throughout, `names` are the ids of the problems
+that all results have, and a "gap" is one problem's pass@k in result `a` minus that in result `b`. An "observation" is
+the mean gap of a group of related problems; a problem without a group is an observation of its own.
+"""
 
 from __future__ import annotations
 
@@ -6,33 +11,24 @@ import math
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from itertools import combinations
+from statistics import fmean
 from typing import TypeVar
 
 from halo_forge._util.text import natural_order
 from halo_forge.comparison.checks import common_problems, remarks
 from halo_forge.comparison.gate import Candidate, Gate, GateOutcome, Rule
 from halo_forge.comparison.power import differing, fewest_differing, power
-from halo_forge.comparison.statistics import (
-    ClusteredMean,
-    Difference,
-    by_group,
-    clustered_mean,
-    difference,
-    holm,
-    widened,
-)
-from halo_forge.comparison.types import Category, Change, Comparison, Direction, Pair, Row, measure_name
+from halo_forge.comparison.statistics import by_group, clustered_mean, difference, holm, widened
+from halo_forge.comparison.types import ALPHA, Category, Change, Comparison, Direction, Pair, Row, measure_name
 from halo_forge.errors import quote_path
 from halo_forge.metrics import Groups, Metric, mean_pass_at_k, mean_rate, pass_at_k, rerun_standard_error
 from halo_forge.results.caveats import caveats_of
 from halo_forge.results.revisions import other_revision
 from halo_forge.results.schema import ProblemCount, Result
 from halo_forge.results.tries import AfterTries, counts_after, first_try
-from halo_forge.types import UNCATEGORIZED, Estimate
+from halo_forge.types import UNCATEGORIZED, Caveat, Estimate
 
 _Key = TypeVar("_Key")
-
-_LEVEL = 0.05
 
 
 def build_comparison(
@@ -54,20 +50,19 @@ def build_comparison(
     """
     names = common_problems(results)
     tries = min(result.most_tries for result in results)
-    rows = tuple(_row(result, names, ks, metrics) for result in results)
-    rows = tuple(_with_other_revision(row, results) for row in rows)
+    rows = tuple(_row(result, names, ks, metrics, _caveats(result, results)) for result in results)
     if tries != 1:
-        rows = tuple(_with_other_try(row, names, tries) for row in rows)
+        rows = tuple(_with_first_and_last_try(row, names, tries) for row in rows)
     categories = _categories(results, names, ks[0])
     if any(result.unfinished is not None for result in results):
-        # The problems that are judged first are no random choice, which an interval assumes.
+        # The problems that are judged first are not a random sample, which an interval assumes.
         rows = tuple(map(_without_intervals, rows))
-        categories = tuple(replace(one, pass_at_k=_only_values(one.pass_at_k)) for one in categories)
+        categories = tuple(replace(category, pass_at_k=_only_values(category.pass_at_k)) for category in categories)
     return Comparison(
         ks=tuple(ks),
         baseline=baseline,
         rows=rows,
-        pairs=_pairs(results, baseline, names, ks[0]),
+        pairs=_tested_pairs(results, baseline, names, ks[0]),
         categories=categories,
         remarks=tuple(remarks(results)),
         forced=tuple(forced),
@@ -85,61 +80,62 @@ def with_gate(comparison: Comparison, rule: Rule, tests: int = 1) -> Comparison:
     pairs = [pair for pair in comparison.pairs if pair.b == comparison.baseline]
     candidates = []
     for pair in pairs:
-        a, b = results[pair.a].problems, results[pair.b].problems
-        if a is None or b is None or pair.why_not is not None:
+        if pair.why_not is not None:
             candidates.append(Candidate(pair.a, GateOutcome.UNDECIDED, why_not=pair.why_not))
             continue
-        gaps = _observations(results[pair.a], results[pair.b], names, comparison.k)
-        samples = min(min(a[name].n, b[name].n) for name in names)
-        candidates.append(_candidate(pair, gaps, samples, rule, _LEVEL / len(pairs) / tests))
+        a, b = results[pair.a], results[pair.b]
+        gaps = _observations(a, b, names, comparison.k)
+        samples = min(n for n, _ in _counts(a, names) + _counts(b, names))
+        candidates.append(_gate_result(pair, gaps, samples, rule, ALPHA / len(pairs) / tests))
     return replace(comparison, gate=Gate(rule, tuple(candidates)))
 
 
-def _candidate(pair: Pair, gaps: Sequence[float], samples: int, rule: Rule, alpha: float) -> Candidate:
+def _gate_result(pair: Pair, gaps: Sequence[float], samples: int, rule: Rule, alpha: float) -> Candidate:
+    """Apply `rule` to one model at the level `alpha`. If that stays undecided, say what data would decide."""
     from halo_forge.comparison import margin  # imports numpy, which most commands do without
 
-    is_sign_shown = pair.p_value is not None and pair.p_value <= alpha
+    is_significant = pair.p_value is not None and pair.p_value <= alpha
     if pair.look_alpha is not None:  # the p-value is already corrected for the interim analyses
-        alpha *= pair.look_alpha / _LEVEL
+        alpha *= pair.look_alpha / ALPHA
     low, high = margin.margin_interval(gaps, alpha)
-    if pair.difference is not None:  # groups of different sizes give the observations another mean
+    if pair.difference is not None:  # groups of different sizes give the observations a different mean
         low, high = min(low, pair.difference), max(high, pair.difference)
     # The paired test decides the sign of the difference, so that the gate never contradicts that test.
     if pair.direction is Direction.NOT_DISTINGUISHABLE:
-        low, high = min(low, 0.0), max(high, 0.0)
-    elif is_sign_shown:
-        is_better = pair.direction is Direction.BETTER
-        low, high = (max(low, margin.NEAR_0), high) if is_better else (low, min(high, -margin.NEAR_0))
-    found = Candidate(pair.a, rule.outcome(low, high), pair.difference, low, high)
-    if found.outcome is not GateOutcome.UNDECIDED:
-        return found
+        low, high = margin.with_sign(0, low, high)
+    elif is_significant:
+        low, high = margin.with_sign(1 if pair.direction is Direction.BETTER else -1, low, high)
+    candidate = Candidate(pair.a, rule.outcome(low, high), pair.difference, low, high)
+    if candidate.outcome is not GateOutcome.UNDECIDED:
+        return candidate
     problems = margin.problems_to_settle(gaps, rule.is_settled, alpha)
-    more_problems = None if problems is None else _in_problems(problems - len(gaps), pair, gaps)
-    found = replace(found, more_problems=more_problems)
+    more_problems = None if problems is None else _problems_for(problems - len(gaps), pair, gaps)
+    candidate = replace(candidate, more_problems=more_problems)
     if pair.rerun_se is None:
-        return found
+        return candidate
     return replace(
-        found,
+        candidate,
         samples_needed=margin.samples_to_settle(gaps, samples, pair.rerun_se, rule.is_settled, alpha),
         samples_may_decide=margin.samples_may_settle(gaps, samples, pair.rerun_se, rule.is_settled, alpha),
     )
 
 
-def _in_problems(observations: int, pair: Pair, gaps: Sequence[float]) -> int:
+def _problems_for(observations: int, pair: Pair, gaps: Sequence[float]) -> int:
     """The number of problems that give so many observations, if they are grouped like those of `pair`."""
     return math.ceil(observations * (pair.problems or 0) / len(gaps))
 
 
 def paired(a: Result, b: Result, k: int) -> Pair:
     """The difference `a` minus `b` in pass@k with its interval and verdict, as in a comparison of just these two."""
-    (pair,) = _pairs([b, a], b.name, common_problems([b, a]), k)
+    (pair,) = _tested_pairs([b, a], b.name, common_problems([b, a]), k)
     return pair
 
 
-def _row(result: Result, names: Sequence[str], ks: Sequence[int], metrics: Sequence[Metric]) -> Row:
-    if result.problems is None:
-        total = 0 if result.total is None else result.total
-        unknown = Estimate(None, None, None, total, 0)
+def _row(
+    result: Result, names: Sequence[str], ks: Sequence[int], metrics: Sequence[Metric], caveats: tuple[Caveat, ...]
+) -> Row:
+    if result.problems is None:  # the file has only totals
+        unknown = Estimate(None, None, None, result.total or 0, 0)
         return Row(
             result=result,
             total=result.total,
@@ -150,28 +146,28 @@ def _row(result: Result, names: Sequence[str], ks: Sequence[int], metrics: Seque
             rerun_se=dict.fromkeys(ks),
             metrics={metric.name: unknown for metric in metrics},
             compile_rate=result.rates["compile_rate"],
-            caveats=caveats_of(result),
+            caveats=caveats,
         )
-    chosen = [result.problems[name] for name in names]
-    counts = [(problem.n, problem.c) for problem in chosen]
+    problems = _problems(result, names)
+    counts = _counts(result, names)
     groups = result.groups_of(names)
     return Row(
         result=result,
-        total=len(chosen),
-        solved=sum(problem.c > 0 for problem in chosen),
-        samples=sum(problem.n for problem in chosen),
-        pass_rate=_pass_rate(result) if len(chosen) == result.total else Estimate(None, None, None, len(chosen), 0),
+        total=len(problems),
+        solved=sum(problem.c > 0 for problem in problems),
+        samples=sum(problem.n for problem in problems),
+        pass_rate=_pass_rate(result) if len(problems) == result.total else Estimate(None, None, None, len(problems), 0),
         pass_at_k={k: mean_pass_at_k(counts, k, groups) for k in ks},
         rerun_se={k: rerun_standard_error(counts, k) for k in ks},
         metrics={metric.name: metric.mean(counts, groups) for metric in metrics},
-        compile_rate=_compile_rate(result, chosen, groups),
-        caveats=caveats_of(result),
+        compile_rate=_compile_rate(result, problems, groups),
+        caveats=caveats,
     )
 
 
-def _with_other_revision(row: Row, results: Sequence[Result]) -> Row:
-    caveat = other_revision(row.result, results)
-    return row if caveat is None else replace(row, caveats=(caveat, *row.caveats))
+def _caveats(result: Result, compared: Sequence[Result]) -> tuple[Caveat, ...]:
+    revision = other_revision(result, compared)
+    return caveats_of(result) if revision is None else (revision, *caveats_of(result))
 
 
 def _without_intervals(row: Row) -> Row:
@@ -193,7 +189,7 @@ def _only_value(rate: Estimate) -> Estimate:
     return replace(rate, low=None, high=None)
 
 
-def _with_other_try(row: Row, names: Sequence[str], tries: int) -> Row:
+def _with_first_and_last_try(row: Row, names: Sequence[str], tries: int) -> Row:
     """A copy of a table row with one more metric, so that it shows the pass rate both before and after feedback.
 
     The added metric is the pass rate after `tries` tries. If that is the row's main score already, it is the pass rate
@@ -215,72 +211,77 @@ def _pass_rate(result: Result) -> Estimate:
     return mean_pass_at_k([(1, 1)] * result.passed + [(1, 0)] * (result.total - result.passed), 1)
 
 
-def _compile_rate(result: Result, chosen: Sequence[ProblemCount], groups: Groups | None) -> Estimate:
-    counts = [(problem.n, problem.compiled) for problem in chosen if problem.compiled is not None]
-    if len(counts) == len(chosen):
+def _compile_rate(result: Result, problems: Sequence[ProblemCount], groups: Groups | None) -> Estimate:
+    counts = [(problem.n, problem.compiled) for problem in problems if problem.compiled is not None]
+    if len(counts) == len(problems):
         return mean_rate(counts, groups)
-    whole = result.problems is not None and len(chosen) == len(result.problems)
-    return result.rates["compile_rate"] if whole else Estimate(None, None, None, len(chosen), 0)
+    whole = result.problems is not None and len(problems) == len(result.problems)
+    return result.rates["compile_rate"] if whole else Estimate(None, None, None, len(problems), 0)
 
 
-def _pairs(results: Sequence[Result], baseline: str, names: Sequence[str], k: int) -> tuple[Pair, ...]:
+def _tested_pairs(results: Sequence[Result], baseline: str, names: Sequence[str], k: int) -> tuple[Pair, ...]:
+    """Test each result against the baseline and then the others against each other, with Holm's correction."""
     base = next(result for result in results if result.name == baseline)
     others = [result for result in results if result is not base]
-    wanted = [(other, base) for other in others] + [(later, earlier) for earlier, later in combinations(others, 2)]
-    if (early := next((result for result in results if result.unfinished is not None), None)) is not None:
-        # Its judged problems are the common ones, so this concerns the pairs of finished results too.
-        return tuple(Pair(a.name, b.name, why_not=f"the run of {early.name} is unfinished") for a, b in wanted)
-    pairs = [_pair(a, b, names, k) for a, b in wanted]
-    tested = [pair.p_value for pair in pairs if pair.p_value is not None]
-    p_holms = holm(tested)
-    # Holm's method stops at this level: every pair that it does not accept has a p-value above it.
-    strictness = max(1, sum(p > _LEVEL for p in p_holms))
-    corrected = iter(p_holms)
-    return tuple(
-        pair
-        if pair.p_value is None
-        else _with_decision(pair, _observations(a, b, names, k), next(corrected), strictness)
-        for pair, (a, b) in zip(pairs, wanted, strict=True)
-    )
+    matchups = [(other, base) for other in others] + [(later, earlier) for earlier, later in combinations(others, 2)]
+    unfinished = [result.name for result in results if result.unfinished is not None]
+    if unfinished:  # its judged problems are the common ones, so this concerns the pairs of finished results too
+        return tuple(Pair(a.name, b.name, why_not=f"the run of {unfinished[0]} is unfinished") for a, b in matchups)
+
+    pairs = [_uncorrected_pair(a, b, names, k) for a, b in matchups]
+    p_values = {index: pair.p_value for index, pair in enumerate(pairs) if pair.p_value is not None}
+    corrected = holm(list(p_values.values()))
+    not_significant = sum(p_holm > ALPHA for p_holm in corrected)
+    for index, p_holm in zip(p_values, corrected, strict=True):
+        a, b = matchups[index]
+        pairs[index] = _with_significance(pairs[index], _observations(a, b, names, k), p_holm, not_significant)
+    return tuple(pairs)
+
+
+def _problems(result: Result, names: Sequence[str]) -> list[ProblemCount]:
+    assert result.problems is not None
+    return [result.problems[name] for name in names]
+
+
+def _counts(result: Result, names: Sequence[str]) -> list[tuple[int, int]]:
+    """Each problem's judged and passed samples."""
+    return [(problem.n, problem.c) for problem in _problems(result, names)]
 
 
 def _gaps(a: Result, b: Result, names: Sequence[str], k: int) -> list[float]:
-    """Each problem's pass@k of `a` minus that of `b`."""
-    assert a.problems is not None
-    assert b.problems is not None
-    both = ((a.problems[name], b.problems[name]) for name in names)
-    return [pass_at_k(x.n, x.c, k) - pass_at_k(y.n, y.c, k) for x, y in both]
+    both = zip(_counts(a, names), _counts(b, names), strict=True)
+    return [pass_at_k(*in_a, k) - pass_at_k(*in_b, k) for in_a, in_b in both]
 
 
 def _groups(a: Result, b: Result, names: Sequence[str]) -> list[tuple[str, ...]]:
     """Each problem's group, if either result names one. Any other problem is a group of its own."""
-    assert a.problems is not None
-    assert b.problems is not None
-    named = (a.problems[name].group or b.problems[name].group for name in names)
+    named = (in_a.group or in_b.group for in_a, in_b in zip(_problems(a, names), _problems(b, names), strict=True))
     return [("problem", name) if group is None else (group,) for name, group in zip(names, named, strict=True)]
 
 
 def _observations(a: Result, b: Result, names: Sequence[str], k: int) -> list[float]:
-    """The independent differences: the mean gap of each group of problems."""
-    return [math.fsum(gaps) / len(gaps) for gaps in by_group(_gaps(a, b, names, k), _groups(a, b, names))]
+    return [fmean(gaps) for gaps in by_group(_gaps(a, b, names, k), _groups(a, b, names))]
 
 
-def _with_decision(pair: Pair, gaps: Sequence[float], p_holm: float, strictness: int) -> Pair:
+def _with_significance(pair: Pair, gaps: Sequence[float], p_holm: float, not_significant: int) -> Pair:
     """A copy of `pair` with its verdict, and with an interval and a detectable gap that agree with that verdict.
 
-    Two results are distinguishable only if the t interval excludes 0 and the corrected p-value is at most 5%. If the
-    p-value is larger, the pair has failed a test at a level that is `strictness` times smaller.
+    Two results are distinguishable only if the t interval excludes 0 and the corrected p-value is at most 5%.
+
+    Args:
+        not_significant: how many pairs have a larger corrected p-value than 5%. Holm's method stops at the level 5%
+            divided by this number, so that is the level at which they have all failed the test.
     """
     low, high = pair.low, pair.high
-    alpha = pair.look_alpha or _LEVEL
-    is_sparse = 0 < differing(gaps) < fewest_differing(_LEVEL)
-    apart = low is not None and high is not None and (low > 0 or high < 0)
-    distinguishable = apart and p_holm <= _LEVEL
-    level = alpha if p_holm <= _LEVEL else alpha / strictness
-    if low is not None and high is not None and not distinguishable and (apart or is_sparse):
-        low, high = widened(low, high, gaps, level if apart else alpha)
-    can_detect = power(gaps, level, is_detected=distinguishable)
-    needed = can_detect.problems_needed
+    alpha = pair.look_alpha or ALPHA
+    too_few_differ = 0 < differing(gaps) < fewest_differing(ALPHA)
+    excludes_0 = low is not None and high is not None and (low > 0 or high < 0)
+    distinguishable = excludes_0 and p_holm <= ALPHA
+    level = alpha if p_holm <= ALPHA else alpha / not_significant
+    if low is not None and high is not None and not distinguishable and (excludes_0 or too_few_differ):
+        low, high = widened(low, high, gaps, level if excludes_0 else alpha)
+    detectable = power(gaps, level, is_detected=distinguishable)
+    needed = detectable.problems_needed
     return replace(
         pair,
         low=low,
@@ -289,91 +290,74 @@ def _with_decision(pair: Pair, gaps: Sequence[float], p_holm: float, strictness:
         distinguishable=distinguishable,
         differing=differing(gaps),
         fewest_differing=fewest_differing(level),
-        smallest_gap=can_detect.smallest_gap,
-        problems_needed=None if needed is None else _in_problems(needed, pair, gaps),
+        smallest_gap=detectable.smallest_gap,
+        problems_needed=None if needed is None else _problems_for(needed, pair, gaps),
     )
 
 
-def _pair(a: Result, b: Result, names: Sequence[str], k: int) -> Pair:
+def _uncorrected_pair(a: Result, b: Result, names: Sequence[str], k: int) -> Pair:
     if a.problems is None or b.problems is None:
-        which = a if a.problems is None else b
-        why_not = f"{quote_path(which.path)} holds totals only, and a paired test needs every problem's counts"
+        totals_only = a if a.problems is None else b
+        why_not = f"{quote_path(totals_only.path)} holds totals only, and a paired test needs every problem's counts"
         return Pair(a.name, b.name, why_not=why_not)
     if not names:
         return Pair(a.name, b.name, why_not="they have no problem in common")
-    ours, theirs = [a.problems[name] for name in names], [b.problems[name] for name in names]
-    counts_a, counts_b = [(x.n, x.c) for x in ours], [(x.n, x.c) for x in theirs]
-    share = _share_of_level(a, b)
+    counts_a, counts_b = _counts(a, names), _counts(b, names)
+    share = _interim_alpha_share(a, b)
     groups = _groups(a, b, names)
-    found: Difference | ClusteredMean
     if len(set(groups)) < len(names):
-        found = clustered_mean(_gaps(a, b, names, k), groups, _LEVEL * share)
+        test = clustered_mean(_gaps(a, b, names, k), groups, ALPHA * share)
     else:
-        found = difference(counts_a, counts_b, k, _LEVEL * share)
-    reruns = [rerun_standard_error(counts, k) for counts in (counts_a, counts_b)]
-    rates = [(x.c * y.n, y.c * x.n) for x, y in zip(ours, theirs, strict=True)]
+        test = difference(counts_a, counts_b, k, ALPHA * share)
+    rerun_a, rerun_b = rerun_standard_error(counts_a, k), rerun_standard_error(counts_b, k)
+    changes = [
+        Change(name, a_passed, a_samples, b_passed, b_samples)
+        for name, (a_samples, a_passed), (b_samples, b_passed) in zip(names, counts_a, counts_b, strict=True)
+    ]
+    changes.sort(key=lambda change: -abs(change.a_passed / change.a_samples - change.b_passed / change.b_samples))
+    # These have the sign of a's pass rate minus b's, without rounding errors.
+    leads = [change.a_passed * change.b_samples - change.b_passed * change.a_samples for change in changes]
     return Pair(
         a=a.name,
         b=b.name,
         problems=len(names),
         groups=len(set(groups)),
-        difference=found.value,
-        low=found.low,
-        high=found.high,
-        rerun_se=None if None in reruns else math.hypot(*(se for se in reruns if se is not None)),
-        p_value=min(1.0, found.p_value / share),
-        look_alpha=None if share == 1 else _LEVEL * share,
-        method=found.method,
-        better=sum(x > y for x, y in rates),
-        worse=sum(x < y for x, y in rates),
-        equal=sum(x == y for x, y in rates),
-        gained=_changes(names, ours, theirs, gained=True),
-        lost=_changes(names, ours, theirs, gained=False),
+        difference=test.value,
+        low=test.low,
+        high=test.high,
+        rerun_se=None if rerun_a is None or rerun_b is None else math.hypot(rerun_a, rerun_b),
+        p_value=min(1.0, test.p_value / share),
+        look_alpha=None if share == 1 else ALPHA * share,
+        method=test.method,
+        better=sum(lead > 0 for lead in leads),
+        worse=sum(lead < 0 for lead in leads),
+        equal=leads.count(0),
+        gained=tuple(change for change in changes if change.a_passed and not change.b_passed),
+        lost=tuple(change for change in changes if change.b_passed and not change.a_passed),
     )
 
 
-def _share_of_level(*results: Result) -> float:
+def _interim_alpha_share(*results: Result) -> float:
     """The factor by which to tighten the 5% significance level for results of ``benchmark decide``; 1 for others.
 
     Such a result records the stricter level of the interim analysis at which it stopped. The strictest one applies.
     """
     levels = (result.setting("looks", "alpha") for result in results)
-    return min((level / _LEVEL for level in levels if isinstance(level, float) and 1e-9 < level < _LEVEL), default=1.0)
-
-
-def _changes(
-    names: Sequence[str], ours: Sequence[ProblemCount], theirs: Sequence[ProblemCount], *, gained: bool
-) -> tuple[Change, ...]:
-    changes = [
-        Change(name, x.c, x.n, y.c, y.n)
-        for name, x, y in zip(names, ours, theirs, strict=True)
-        if (x.c > 0, y.c > 0) == (gained, not gained)
-    ]
-    return tuple(sorted(changes, key=lambda c: -abs(c.a_passed / c.a_samples - c.b_passed / c.b_samples)))
+    return min((level / ALPHA for level in levels if isinstance(level, float) and 1e-9 < level < ALPHA), default=1.0)
 
 
 def _categories(results: Sequence[Result], names: Sequence[str], k: int) -> tuple[Category, ...]:
     """pass@k by category. The first result that states a problem's category decides."""
-    known = {result.name: result.problems for result in results if result.problems is not None}
-    groups: dict[str, list[str]] = {}
+    with_counts = [result for result in results if result.problems is not None]
+    members: dict[str, list[str]] = {}
     for name in names:
-        found = next((c for problems in known.values() if (c := problems[name].category) is not None), UNCATEGORIZED)
-        groups.setdefault(found, []).append(name)
-    if len(groups) < 2:
+        stated = (result.problems[name].category for result in with_counts if result.problems)
+        members.setdefault(next((text for text in stated if text is not None), UNCATEGORIZED), []).append(name)
+    if len(members) < 2:
         return ()
-    return tuple(
-        Category(
-            category,
-            len(members),
-            {
-                result.name: mean_pass_at_k(
-                    [(result.problems[name].n, result.problems[name].c) for name in members],
-                    k,
-                    result.groups_of(members),
-                )
-                for result in results
-                if result.problems is not None
-            },
-        )
-        for category, members in sorted(groups.items(), key=lambda group: natural_order(group[0]))
-    )
+    categories = []
+    for category in sorted(members, key=natural_order):
+        ids = members[category]
+        scores = {result.name: mean_pass_at_k(_counts(result, ids), k, result.groups_of(ids)) for result in with_counts}
+        categories.append(Category(category, len(ids), scores))
+    return tuple(categories)

@@ -8,7 +8,7 @@ too.
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Hashable, Iterator, Mapping, Sequence
 from typing import Any
 
 from halo_forge.errors import quote_path
@@ -24,15 +24,15 @@ _AGENT = ("sampling", "agent")
 _PROMPTS = (*_AGENT, "prompts")  # a hash, which is not shown
 _FEEDBACK = ("feedback",)
 _TIER = ("sandbox", "tier")
-# Settings in a result file by path, with their names for the reader. All `limits` are checked too.
-DECISIVE: dict[tuple[str, ...], str] = {
+# The settings that have to match, by their path in a result file, with their names for the reader.
+_MUST_MATCH: dict[tuple[str, ...], str] = {
     **{(name,): name.replace("_", " ") for name in DEFAULTS if name != "limits"},
     ("compile_flags",): "compiler flags",
     _TIER: "sandbox",
     _MAX_TOKENS: "max tokens",
 }
-ENGINE: dict[tuple[str, ...], str] = {("model", "engine"): "engine", ("model", "engine_version"): "engine's version"}
-LIMITS = {"cpu_s": "time limit (CPU seconds)", "memory_mb": "memory limit (MB)"}
+_ENGINE: dict[tuple[str, ...], str] = {("model", "engine"): "engine", ("model", "engine_version"): "engine's version"}
+_LIMIT_NAMES = {"cpu_s": "time limit (CPU seconds)", "memory_mb": "memory limit (MB)"}
 # These keys of ``sampling`` have a check or a warning of their own, or only say where other values came from.
 _NEVER_IMPLIED = ("max_tokens", "stop_after_code", "from_model", "left_to_server")
 _SHOWN_NAMES = 3
@@ -45,15 +45,20 @@ def obstacles(results: Sequence[Result], *, any_token_limit: bool = False) -> li
     """Reasons against comparing the results, one text each; empty if they may be compared."""
     results = _printable(results)
     finished = [result for result in results if result.unfinished is None]  # the others get no verdict anyway
-    settings = {path: name for path, name in _decisive(results).items() if not any_token_limit or path != _MAX_TOKENS}
+    settings = {path: name for path, name in _must_match(results).items() if not any_token_limit or path != _MAX_TOKENS}
     if any(isinstance(result, AfterTries) for result in results):
         settings[_FEEDBACK] = "feedback"
-    return [*_visible_tests(finished), *_problems(finished), *_settings(results, settings), *_packages(results)]
+    return [
+        *_visible_tests(finished),
+        *_problems(finished),
+        *_differing_settings(results, settings),
+        *_packages(results),
+    ]
 
 
 def token_limits(results: Sequence[Result]) -> list[str]:
     """A note if the results have different token limits, for tables in which that is allowed."""
-    return list(_settings(_printable(results), {_MAX_TOKENS: "the token limits differ (max tokens)"}))
+    return list(_differing_settings(_printable(results), {_MAX_TOKENS: "the token limits differ (max tokens)"}))
 
 
 def remarks(results: Sequence[Result]) -> list[str]:
@@ -67,11 +72,11 @@ def remarks(results: Sequence[Result]) -> list[str]:
         *_stops_after_code(results),
         *_tries(results),
         *_agents(results),
-        *(line for result in results for line in _unchecked(result, _decisive(results))),
-        *_settings(results, _free_settings(results)),
+        *(line for result in results for line in _unchecked(result, _must_match(results))),
+        *_differing_settings(results, _may_differ(results)),
         *_sandboxes(results),
         *_energies(results),
-        *(f"{one.path}: its tokens and its cost are estimates" for one in results if one.tokens.estimated),
+        *(f"{result.path}: its tokens and its cost are estimates" for result in results if result.tokens.estimated),
     ]
 
 
@@ -80,7 +85,7 @@ def setting_differences(results: Sequence[Result]) -> list[str]:
     results = _printable(results)
     return [
         *_problems(results),
-        *_settings(results, _decisive(results) | _free_settings(results) | ENGINE),
+        *_differing_settings(results, _must_match(results) | _may_differ(results) | _ENGINE),
         *_packages(results),
         *_revisions(results),
         *_prompt_revisions(results),
@@ -105,41 +110,40 @@ def _visible_tests(results: Sequence[Result]) -> Iterator[str]:
         result.path: "visible" if any(caveat.kind == VISIBLE_TESTS for caveat in result.caveats) else "hidden"
         for result in results
     }
-    if len(set(kinds.values())) > 1:
-        yield _values_by_file("the tests that judge an agent", kinds)
+    yield from _if_different("the tests that judge an agent", kinds)
 
 
 def _problems(results: Sequence[Result]) -> Iterator[str]:
     known = {result.path: result.problems for result in results if result.problems is not None}
-    every = dict.fromkeys(name for problems in known.values() for name in problems)
+    all_ids = dict.fromkeys(name for problems in known.values() for name in problems)
     common = common_problems(results)
-    if len(common) < len(every):
-        absent, path = next((name, path) for name in every for path in known if name not in known[path])
+    if len(common) < len(all_ids):
+        absent, path = next((name, path) for name in all_ids for path in known if name not in known[path])
         # An incomplete result may lack problems for that reason.
         lacking = next(result.missing + result.unscored for result in results if result.path == path)
         hint = f", where {lacking} samples are missing or not judged; run its command again" if lacking else ""
         yield (
-            f"different problems: only {len(common)} of {len(every)} are in all results ({_shown(absent)} is not in "
+            f"different problems: only {len(common)} of {len(all_ids)} are in all results ({_shown(absent)} is not in "
             f"{path}{hint})"
         )
     hashes = {name: {problems[name].hash for problems in known.values()} - {None} for name in common}
     if changed := [name for name in common if len(hashes[name]) > 1]:
         yield f"different problems under the same ids: {len(changed)} of {len(common)} ({_shown(changed[0])})"
     totals = {result.path: result.total for result in results if result.total is not None}
-    if len(known) < len(results) and len(set(totals.values())) > 1:
-        yield _values_by_file("number of problems", totals)
+    if len(known) < len(results):
+        yield from _if_different("number of problems", totals)
 
 
-def _settings(results: Sequence[Result], settings: Mapping[tuple[str, ...], str]) -> Iterator[str]:
+def _differing_settings(results: Sequence[Result], settings: Mapping[tuple[str, ...], str]) -> Iterator[str]:
     for path, label in settings.items():
         values = {result.path: value for result in results if (value := _setting(result, path)) is not _UNKNOWN}
-        distinct = {_key(comparable_tier(value) if path == _TIER else value) for value in values.values()}
+        distinct = {_comparison_key(comparable_tier(value) if path == _TIER else value) for value in values.values()}
         if len(distinct) < 2 or (path == ("verifier",) and _same_judge(results)):
             continue
-        if path == _PROMPTS and len({_key(result.setting(*_AGENT, "program")) for result in results}) > 1:
+        if path == _PROMPTS and len({_comparison_key(result.setting(*_AGENT, "program")) for result in results}) > 1:
             continue  # the note on the programs says more
         readable = {file: None if path == _PROMPTS else _without_hash(value) for file, value in values.items()}
-        if len(set(map(_key, readable.values()))) > 1:
+        if len(set(map(_comparison_key, readable.values()))) > 1:
             yield _values_by_file(label, readable)
         else:
             yield f"{label}: not the same in {_listed(list(values))}"
@@ -147,15 +151,12 @@ def _settings(results: Sequence[Result], settings: Mapping[tuple[str, ...], str]
 
 def _without_hash(value: Any) -> Any:
     """A setting without its hash, which tells a reader nothing."""
-    return {key: one for key, one in value.items() if key != "hash"} if isinstance(value, dict) else value
+    return {key: part for key, part in value.items() if key != "hash"} if isinstance(value, dict) else value
 
 
 def _packages(results: Sequence[Result]) -> Iterator[str]:
-    """Yield a reason against comparing the results if their programs could import different Python packages.
-
-    That only happens if a run used ``--python``.
-    """
-    installed = {r.path: frozenset(_object(r.run.get("packages"))) for r in results if "halo_forge" in r.run}
+    """Yield an obstacle if the programs could import different Python packages, because a run used ``--python``."""
+    installed = {r.path: frozenset(_as_dict(r.run.get("packages"))) for r in results if "halo_forge" in r.run}
     if len(set(installed.values())) > 1:
         common = frozenset.intersection(*installed.values())
         yield _values_by_file(
@@ -177,8 +178,7 @@ def _unfinished(results: Sequence[Result]) -> Iterator[str]:
 def _protocols(results: Sequence[Result]) -> Iterator[str]:
     """Yield a warning if the protocols differ, because they use different prompts and code extraction."""
     names = {result.path: result.setting("protocol", "name") or "halo-forge's own" for result in results if result.run}
-    if len(set(names.values())) > 1:
-        yield _values_by_file("WARNING: measured with different protocols (prompt, program, limits)", names)
+    yield from _if_different("WARNING: measured with different protocols (prompt, program, limits)", names)
 
 
 def _prompt_revisions(results: Sequence[Result]) -> Iterator[str]:
@@ -188,45 +188,41 @@ def _prompt_revisions(results: Sequence[Result]) -> Iterator[str]:
     # Agents and protocols have prompts of their own. For them, revisions differ only in the default for thinking.
     has_own_prompts = all(result.agent is not None or result.setting("protocol") for result in prompted)
     has_switch = any(result.setting("model", "thinking") is not None for result in prompted)
-    if len(set(revisions.values())) > 1 and (has_switch or not has_own_prompts):
-        found = _values_by_file("WARNING: measured with different revisions of the prompts", revisions)
-        yield f"{found}; a difference may come from the prompts, so measure all with the same --prompt-revision"
+    if has_switch or not has_own_prompts:
+        advice = "; a difference may come from the prompts, so measure all with the same --prompt-revision"
+        yield from _if_different("WARNING: measured with different revisions of the prompts", revisions, advice)
 
 
 def _prompts_in_effect(results: Sequence[Result]) -> Iterator[str]:
     """Yield a note if only some models got chat prompts or thought, whether an option or a default decided that."""
     styles = {result.path: style for result in results if (style := result.setting("model", "prompt_style"))}
-    if len(set(styles.values())) > 1:
-        yield _values_by_file("prompts", styles)
+    yield from _if_different("prompts", styles)
     switches = {result.path: result.setting("model", "thinking") for result in results}
     thinking = {path: "on" if is_on else "off" for path, is_on in switches.items() if is_on is not None}
-    if len(set(thinking.values())) > 1:
-        found = _values_by_file("WARNING: measured with and without thinking", thinking)
-        yield f"{found}; to leave that out of the difference, give --thinking"
+    advice = "; to leave that out of the difference, give --thinking"
+    yield from _if_different("WARNING: measured with and without thinking", thinking, advice)
 
 
 def _stops_after_code(results: Sequence[Result]) -> Iterator[str]:
     """Yield a warning if only some of the models could correct their first program."""
     sampled = [result for result in results if "sampling" in result.run]
     stops = {result.path: "on" if result.setting("sampling", "stop_after_code") else "off" for result in sampled}
-    if len(set(stops.values())) > 1:
-        yield _values_by_file("WARNING: measured with and without --stop-after-code", stops)
+    yield from _if_different("WARNING: measured with and without --stop-after-code", stops)
 
 
 def _agents(results: Sequence[Result]) -> Iterator[str]:
     """Yield a warning if only some of the models worked as agents."""
-    ways = {one.path: "single answers" if one.agent is None else "an agent" for one in results if "sampling" in one.run}
-    if len(set(ways.values())) > 1:
-        yield _values_by_file("WARNING: measured in different ways", ways)
+    sampled = [result for result in results if "sampling" in result.run]
+    ways = {result.path: "single answers" if result.agent is None else "an agent" for result in sampled}
+    yield from _if_different("WARNING: measured in different ways", ways)
 
 
 def _tries(results: Sequence[Result]) -> Iterator[str]:
     if len(results) < 2 or isinstance(results[0], AfterTries):
         return
     tries = {result.path: result.most_tries for result in results}
-    if len(set(tries.values())) > 1:
-        yield _values_by_file("tries", tries)
-    yield from _settings(results, {_FEEDBACK: "WARNING: the later tries had different feedback"})
+    yield from _if_different("tries", tries)
+    yield from _differing_settings(results, {_FEEDBACK: "WARNING: the later tries had different feedback"})
     if (fewest := min(tries.values())) > 1:
         yield f"the verdict is on the first try; for one on the rate after {fewest}, compare with --tries {fewest}"
 
@@ -246,57 +242,57 @@ def _energies(results: Sequence[Result]) -> Iterator[str]:
         for result in results
         if result.energy_wh is not None
     }
-    if len(set(parts.values()) - {""}) > 1:
-        yield _values_by_file(
-            "energy was measured on different devices", {path: part for path, part in parts.items() if part}
-        )
+    known = {path: devices for path, devices in parts.items() if devices}
+    yield from _if_different("energy was measured on different devices", known)
 
 
 def _same_judge(results: Sequence[Result]) -> bool:
     """Whether the results differ only in ``--verifier auto`` against one named verifier, with the same tools."""
     values = [_setting(result, ("verifier",)) for result in results]
-    named = {_key(value) for value in values if value is not _UNKNOWN and value != "auto"}
-    tools = {frozenset(_object(result.run.get("tools"))) for result in results if "tools" in result.run}
+    named = {_comparison_key(value) for value in values if value is not _UNKNOWN and value != "auto"}
+    tools = {frozenset(_as_dict(result.run.get("tools"))) for result in results if "tools" in result.run}
     return len(named) == 1 and len(tools) == 1 and tools != {frozenset()}
 
 
-def _unchecked(result: Result, decisive: Mapping[tuple[str, ...], str]) -> Iterator[str]:
+def _unchecked(result: Result, must_match: Mapping[tuple[str, ...], str]) -> Iterator[str]:
     if result.problems is None:
         yield f"{result.path} holds totals only, no counts for each problem: it cannot be tested against the others"
     unknown = dict.fromkeys(
         "limits" if path[0] == "limits" else label
-        for path, label in decisive.items()
+        for path, label in must_match.items()
         if _setting(result, path) is _UNKNOWN
     )
     if unknown:
         yield f"{result.path} does not record these settings, so they were not checked: {', '.join(unknown)}"
 
 
-def _decisive(results: Sequence[Result]) -> dict[tuple[str, ...], str]:
-    named = dict.fromkeys(name for result in results for name in _object(result.run.get("limits")))
-    limits: dict[tuple[str, ...], str] = {("limits", name): LIMITS.get(name, f"limit {name}") for name in named}
-    stated = (path for path in DECISIVE if any(_setting(result, path) is not _UNKNOWN for result in results))
-    return {path: DECISIVE[path] for path in stated} | limits
+def _must_match(results: Sequence[Result]) -> dict[tuple[str, ...], str]:
+    """The settings that have to match and that any result states, including all `limits`."""
+    named = dict.fromkeys(name for result in results for name in _as_dict(result.run.get("limits")))
+    limits: dict[tuple[str, ...], str] = {("limits", name): _LIMIT_NAMES.get(name, f"limit {name}") for name in named}
+    stated = (path for path in _MUST_MATCH if any(_setting(result, path) is not _UNKNOWN for result in results))
+    return {path: _MUST_MATCH[path] for path in stated} | limits
 
 
-def _free_settings(results: Sequence[Result]) -> dict[tuple[str, ...], str]:
+def _may_differ(results: Sequence[Result]) -> dict[tuple[str, ...], str]:
     """Paths of settings that may differ: sampling settings, an agent's settings and tool versions."""
     return {
         (*group, name): ("the agent's " if group == _AGENT else "") + name.replace("_", " ")
         for group in (("sampling",), _AGENT, ("tools",), ("packages",))
         for result in results
-        for name in _object(result.setting(*group))
-        if (*group, name) not in (*DECISIVE, _AGENT) and name not in ("seed", "prompt_revision")
+        for name in _as_dict(result.setting(*group))
+        if (*group, name) not in (*_MUST_MATCH, _AGENT) and name not in ("seed", "prompt_revision")
     }
 
 
 def _setting(result: Result, path: tuple[str, ...]) -> Any:
+    """The value of the setting at `path`, such as ``("sampling", "top_p")``; `_UNKNOWN` if it is not recorded."""
     value: Any = result.run
     for step in path:
         if not isinstance(value, dict) or step not in value:
             return _omitted_setting(result, path)
         value = value[step]
-    return _UNKNOWN if value is None and path == _MAX_TOKENS else value  # a function's limit is its own
+    return _UNKNOWN if value is None and path == _MAX_TOKENS else value  # a Python function sets its own limit
 
 
 def _omitted_setting(result: Result, path: tuple[str, ...]) -> Any:
@@ -311,14 +307,20 @@ def _omitted_setting(result: Result, path: tuple[str, ...]) -> Any:
     return _UNKNOWN
 
 
-def _object(value: Any) -> Mapping[str, Any]:
+def _as_dict(value: Any) -> Mapping[str, Any]:
     return value if isinstance(value, dict) else {}
 
 
-def _key(value: Any) -> str:
+def _comparison_key(value: Any) -> str:
     """A key that is equal for equal values: 5 equals 5.0, and the order within an object does not matter."""
     number = type(value) is int and abs(value) <= _EXACT_FLOAT
     return json.dumps(float(value) if number else value, sort_keys=True)
+
+
+def _if_different(label: str, values: Mapping[str, Hashable], advice: str = "") -> Iterator[str]:
+    """Yield a line that says which file has which value, unless all have the same."""
+    if len(set(values.values())) > 1:
+        yield _values_by_file(label, values) + advice
 
 
 def _values_by_file(label: str, values: Mapping[str, Any]) -> str:
@@ -327,8 +329,8 @@ def _values_by_file(label: str, values: Mapping[str, Any]) -> str:
     first: dict[str, Any] = {}
     for path, value in values.items():
         name = f"'{path}'" if " in " in path else path  # as in "MODEL in PROGRAM"
-        groups.setdefault(_key(value), []).append(name)
-        first.setdefault(_key(value), value)
+        groups.setdefault(_comparison_key(value), []).append(name)
+        first.setdefault(_comparison_key(value), value)
     return f"{label}: " + ", ".join(f"{_shown(first[key])} in {_listed(paths)}" for key, paths in groups.items())
 
 

@@ -1,4 +1,4 @@
-"""`Decision`: the result of ``benchmark decide``. A "look" is one interim analysis (`looks`)."""
+"""`Decision`: the result of ``benchmark decide``. A "look" is one interim analysis (see `interim`)."""
 
 from __future__ import annotations
 

@@ -74,13 +74,13 @@ def tabulate(
     if isinstance(baseline, Result):
         baseline = _name_of(baseline, results)
     if baseline is not None:
-        typed = os.fspath(baseline)
+        baseline_text = os.fspath(baseline)
         named = (
             model
             for (model, _), result in cells.items()
-            if typed in (model, result.name) or os.path.realpath(typed) == os.path.realpath(result.path)
+            if baseline_text in (model, result.name) or os.path.realpath(baseline_text) == os.path.realpath(result.path)
         )
-        baseline = next(named, typed)
+        baseline = next(named, baseline_text)
     return leaderboard(cells, baseline=baseline, ks=ks, metrics=metrics, force=force, rule=rule, tries=tries)
 
 
@@ -114,40 +114,40 @@ def leaderboard(
         columns.setdefault(benchmark, []).append(
             result.model_copy(update={"name": model, "path": result.path or model})
         )
-    against = {name: obstacles(results, any_token_limit=True) for name, results in columns.items()}
-    forced = [f"{name}: {reason}" for name, reasons in against.items() for reason in reasons]
+    objections = {name: obstacles(results, any_token_limit=True) for name, results in columns.items()}
+    forced = [f"{name}: {reason}" for name, reasons in objections.items() for reason in reasons]
     _refuse(forced, force=force)
     benchmarks = {}
     for name, results in columns.items():
         _check_ks(results, ks)
         present = [result.name for result in results]
-        comparison = build_comparison(results, base if base in present else present[0], ks, metrics, against[name])
+        comparison = build_comparison(results, base if base in present else present[0], ks, metrics, objections[name])
         if rule is not None:
-            gate = with_gate(comparison, rule, len(columns)).gate if base in present and len(present) > 1 else None
-            untested = [
-                Candidate(model, GateOutcome.UNDECIDED, why_not=f"{model if base in present else base} has no result")
-                for model in models
-                if model != base and not {base, model} <= {*present}
-            ]
-            comparison = replace(comparison, gate=Gate(rule, (*(() if gate is None else gate.candidates), *untested)))
+            gate = with_gate(comparison, rule, len(columns)).gate if base in present else None
+            candidates = [] if gate is None else list(gate.candidates)
+            for model in models:
+                missing = model if base in present else base
+                if model != base and missing not in present:
+                    candidates.append(Candidate(model, GateOutcome.UNDECIDED, why_not=f"{missing} has no result"))
+            comparison = replace(comparison, gate=Gate(rule, tuple(candidates)))
         benchmarks[name] = comparison
     return Leaderboard(tuple(ks), base, tuple(models), benchmarks, _remarks_on(columns), tuple(forced))
 
 
 def _remarks_on(columns: Mapping[str, Sequence[Result]]) -> tuple[str, ...]:
     """The notes on all benchmarks. They name models instead of files, so that equal notes can be merged."""
-    where: dict[str, list[str]] = {}
+    noted_on: dict[str, list[str]] = {}
     weights: dict[str, set[str]] = {}
     for benchmark, results in columns.items():
         by_model = [result.model_copy(update={"path": result.name}) for result in results]
         for line in (*token_limits(by_model), *remarks(by_model)):
-            where.setdefault(line, []).append(benchmark)
+            noted_on.setdefault(line, []).append(benchmark)
         for result in results:
             if "sampling" in result.run and (digest := result.setting("model", "sha256")) is not None:
                 weights.setdefault(result.name, set()).add(str(digest))
     return (
-        *(line if len(names) == len(columns) else f"{', '.join(names)}: {line}" for line, names in where.items()),
-        *(f"{model} is not the same file on all benchmarks" for model, found in weights.items() if len(found) > 1),
+        *(line if len(names) == len(columns) else f"{', '.join(names)}: {line}" for line, names in noted_on.items()),
+        *(f"{model} is not the same file on all benchmarks" for model, digests in weights.items() if len(digests) > 1),
     )
 
 
@@ -171,10 +171,10 @@ def side_by_side(
     if isinstance(baseline, Result):
         baseline = _name_of(baseline, results)
     base = results[0].name if baseline is None else _find_baseline(os.fspath(baseline), results)
-    against = obstacles(results)
-    _refuse(against, force=force)
+    reasons_against = obstacles(results)
+    _refuse(reasons_against, force=force)
     _check_ks(results, ks)
-    comparison = build_comparison(results, base, ks, metrics, against)
+    comparison = build_comparison(results, base, ks, metrics, reasons_against)
     return comparison if rule is None else with_gate(comparison, rule)
 
 
@@ -188,11 +188,11 @@ def _after_tries(
     return [AfterTries.of(result, tries) for result in results]
 
 
-def _refuse(against: Sequence[str], *, force: bool) -> None:
-    if against and not force:
-        more = [f"and {len(against) - _SHOWN_OBSTACLES} more"] if len(against) > _SHOWN_OBSTACLES else []
-        reasons = "; ".join([*against[:_SHOWN_OBSTACLES], *more])
-        raise ResultFileError(f"not comparable: {reasons}; --force compares them anyway")
+def _refuse(reasons: Sequence[str], *, force: bool) -> None:
+    if reasons and not force:
+        more = [f"and {len(reasons) - _SHOWN_OBSTACLES} more"] if len(reasons) > _SHOWN_OBSTACLES else []
+        listed = "; ".join([*reasons[:_SHOWN_OBSTACLES], *more])
+        raise ResultFileError(f"not comparable: {listed}; --force compares them anyway")
 
 
 def _common_ks(results: Sequence[Result]) -> tuple[int, ...]:
@@ -215,30 +215,30 @@ def _check_ks(results: Sequence[Result], ks: Sequence[int]) -> None:
                 )
 
 
-def _name_of(wanted: Result, results: Sequence[Result]) -> str:
-    """The display name of the result `wanted` among `results`, or its path if it is not among them.
+def _name_of(baseline: Result, results: Sequence[Result]) -> str:
+    """The display name of the result `baseline` among `results`, or its path if it is not among them.
 
-    `results` may hold a renamed copy of `wanted`. The copy is recognised by sharing the same ``pass_at_k`` object.
+    `results` may hold a renamed copy of `baseline`. The copy is recognised by sharing the same ``pass_at_k`` object.
     """
     for result in results:
-        if result.pass_at_k is wanted.pass_at_k:
+        if result.pass_at_k is baseline.pass_at_k:
             return result.name
-    if wanted.path:
-        return wanted.path
+    if baseline.path:
+        return baseline.path
     raise UserError("the baseline is not one of the results to compare")
 
 
-def _find_baseline(wanted: str, results: Sequence[Result]) -> str:
-    """The name of the one result that `wanted` refers to: by its path, its name in the table, or its file name."""
+def _find_baseline(baseline: str, results: Sequence[Result]) -> str:
+    """The name of the one result that `baseline` refers to: by its path, its name in the table, or its file name."""
     names = [result.name for result in results]
     paths, stems = [os.path.realpath(result.path) for result in results], [stem(result.path) for result in results]
-    for typed, candidates in ((os.path.realpath(wanted), paths), (wanted, names), (stem(wanted), stems)):
-        if candidates.count(typed) == 1:
-            return names[candidates.index(typed)]
-    raise _no_such_baseline(wanted, names)
+    for key, candidates in ((os.path.realpath(baseline), paths), (baseline, names), (stem(baseline), stems)):
+        if candidates.count(key) == 1:
+            return names[candidates.index(key)]
+    raise _no_such_baseline(baseline, names)
 
 
-def _no_such_baseline(wanted: str, names: Sequence[str]) -> UserError:
-    near = closest(wanted, names)
+def _no_such_baseline(baseline: str, names: Sequence[str]) -> UserError:
+    near = closest(baseline, names)
     advice = f"did you mean {quote_path(near)}?" if near is not None else f"there are {', '.join(names)}"
-    return UserError(f"--baseline {quote_path(wanted)}: not one of these results; {advice}")
+    return UserError(f"--baseline {quote_path(baseline)}: not one of these results; {advice}")

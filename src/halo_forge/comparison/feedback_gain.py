@@ -22,16 +22,16 @@ from halo_forge.types import Sample
 
 
 @dataclass(slots=True)
-class _Tokens:
+class _TokenTally:
     """Token counts of the judged samples by problem, for either prompt tokens or completion tokens."""
 
-    of: Callable[[Sample], int | None]
+    count_of: Callable[[Sample], int | None]
     by_try: Counter[tuple[str, int]] = field(default_factory=Counter)
     first_failed: Counter[str] = field(default_factory=Counter)
     is_known: bool = True
 
     def add(self, number: int, judged: JudgedSample) -> None:
-        name, count = judged.sample.problem_id, self.of(judged.sample)
+        name, count = judged.sample.problem_id, self.count_of(judged.sample)
         self.is_known &= count is not None
         self.by_try[name, number] += count or 0
         if number == 1 and not judged.verdict.passed:
@@ -39,44 +39,47 @@ class _Tokens:
 
     def with_feedback(self, problems: Mapping[str, ProblemCount], tries: int) -> float | None:
         """The mean number of tokens that a conversation with feedback used in at most `tries` tries."""
-        spent = (sum(self.by_try[name, n + 1] for n in range(tries)) / one.n for name, one in problems.items())
+        spent = (sum(self.by_try[name, n + 1] for n in range(tries)) / count.n for name, count in problems.items())
         return fmean(spent) if self.is_known else None
 
     def asking_again(self, problems: Mapping[str, ProblemCount], tries: int) -> float | None:
         """The expected number of tokens for sampling without feedback until one passes, at most `tries` times."""
 
         def expected(name: str, n: int, c: int) -> float:
-            total, of_a_failure = self.by_try[name, 1], self.first_failed[name] / max(1, n - c)
-            chances = (1 - pass_at_k(n, c, drawn) if drawn else 1.0 for drawn in range(tries))  # that these all fail
-            return sum(chance * (total - drawn * of_a_failure) / (n - drawn) for drawn, chance in enumerate(chances))
+            total, per_failure = self.by_try[name, 1], self.first_failed[name] / max(1, n - c)
+            # A further sample is needed only if all `drawn` ones have failed. It is one of the remaining samples.
+            chances = (1 - pass_at_k(n, c, drawn) if drawn else 1.0 for drawn in range(tries))
+            return sum(chance * (total - drawn * per_failure) / (n - drawn) for drawn, chance in enumerate(chances))
 
-        return fmean(expected(name, one.n, one.c) for name, one in problems.items()) if self.is_known else None
+        return fmean(expected(name, count.n, count.c) for name, count in problems.items()) if self.is_known else None
 
 
 def feedback_gains(result: Result, judged: Iterable[tuple[int, JudgedSample]]) -> dict[int, FeedbackGain | None]:
     """Compute `Result.feedback_gain` from the judged samples of all tries (`halo_forge.results.tries.tries_of`)."""
-    prompt, completion = _Tokens(attrgetter("prompt_tokens")), _Tokens(attrgetter("n_tokens"))
-    for number, one in judged:
-        if one.verdict.score is not None:
-            prompt.add(number, one)
-            completion.add(number, one)
+    prompt, completion = _TokenTally(attrgetter("prompt_tokens")), _TokenTally(attrgetter("n_tokens"))
+    for number, sample in judged:
+        if sample.verdict.score is not None:
+            prompt.add(number, sample)
+            completion.add(number, sample)
     return {tries: _gain(result.problems or {}, tries, prompt, completion) for tries in result.later_tries}
 
 
-def _gain(problems: Mapping[str, ProblemCount], tries: int, prompt: _Tokens, answer: _Tokens) -> FeedbackGain | None:
+def _gain(
+    problems: Mapping[str, ProblemCount], tries: int, prompt: _TokenTally, completion: _TokenTally
+) -> FeedbackGain | None:
     after = counts_after(problems, tries)
     if not after or any(count.n < tries for count in problems.values()):
         return None
-    again = [pass_at_k(count.n, count.c, tries) for count in problems.values()]
-    gaps = [c / n - other for (n, c), other in zip(after.values(), again, strict=True)]
+    pass_at_n = [pass_at_k(count.n, count.c, tries) for count in problems.values()]
+    gaps = [c / n - other for (n, c), other in zip(after.values(), pass_at_n, strict=True)]
     return FeedbackGain(
-        pass_at_k=fmean(again),
+        pass_at_k=fmean(pass_at_n),
         difference=fmean(gaps),
         interval=margin_interval(gaps) if len(gaps) > 1 else None,
         tokens_with_feedback=MeanTokens(
-            prompt=prompt.with_feedback(problems, tries), completion=answer.with_feedback(problems, tries)
+            prompt=prompt.with_feedback(problems, tries), completion=completion.with_feedback(problems, tries)
         ),
         tokens_asking_again=MeanTokens(
-            prompt=prompt.asking_again(problems, tries), completion=answer.asking_again(problems, tries)
+            prompt=prompt.asking_again(problems, tries), completion=completion.asking_again(problems, tries)
         ),
     )

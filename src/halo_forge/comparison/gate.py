@@ -1,4 +1,4 @@
-"""The gate: is a model shown to be no worse than the baseline, better than it, or equivalent to it?
+"""The gate of ``--require``: is a model shown to be no worse than the baseline, better, or equivalent to it?
 
 A requirement names a range for the true difference. The gate passes if the whole interval lies inside that range, fails
 if it lies outside, and is undecided otherwise.
@@ -36,10 +36,6 @@ class GateOutcome(StrEnum):
         return {GateOutcome.PASSED: 0, GateOutcome.FAILED: 1, GateOutcome.UNDECIDED: 4}[self]
 
 
-def _is_number(value: object) -> bool:
-    return isinstance(value, Real) and not isinstance(value, bool)
-
-
 @dataclass(frozen=True, slots=True)
 class Rule:
     """A requirement with its margin, in percentage points."""
@@ -57,7 +53,7 @@ class Rule:
             return None
         if require not in tuple(Requirement):
             raise UserError(f"--require {quote(str(require))} is not known; choose one of {names}")
-        if margin is not None and not _is_number(margin):
+        if isinstance(margin, bool) or not isinstance(margin, Real | None):
             raise UserError(f"--margin {margin!r} is no number; give percentage points, such as 3")
         if margin is not None and not 0 <= margin < 100:
             raise UserError(f"--margin {margin:g} is out of range; give percentage points from 0 to below 100")
@@ -80,10 +76,10 @@ class Rule:
 
     def outcome(self, low: float, high: float) -> GateOutcome:
         """Whether a confidence interval of the difference passes the rule, fails it, or leaves it undecided."""
-        least, most = self.accepted
-        if least < low and high < most:
+        minimum, maximum = self.accepted
+        if minimum < low and high < maximum:
             return GateOutcome.PASSED
-        return GateOutcome.FAILED if high < least or most < low else GateOutcome.UNDECIDED
+        return GateOutcome.FAILED if high < minimum or maximum < low else GateOutcome.UNDECIDED
 
     def is_settled(self, low: float, high: float) -> bool:
         """Whether a confidence interval of the score difference proves or disproves the requirement."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 from collections import Counter
 from collections.abc import Sequence
+from contextlib import suppress
 
 from halo_forge.comparison.checks import obstacles
 from halo_forge.errors import ResultFileError, quote_path
@@ -29,8 +30,8 @@ def gather(sources: Sequence[ResultSource], *, is_gate: bool = False) -> LoadedR
     ``results/*.json`` matches ``results/sft.json``, but not ``results/raft/cycle_1.json``. So a single result gets the
     comparable ones in the folders below it, and a pattern gets the other stages of the same training from there.
 
-    The order of a folder or a pattern is nobody's choice, so stages are put in the order of their training. A gate
-    gets neither, because it would then test other models, against another baseline.
+    The user has not chosen the order of a folder or a pattern, so stages are put in the order of their training. For a
+    gate, stages are neither added nor sorted, because it would then test other models, against another baseline.
     """
     results, notes = load_results(sources)
     if not results:
@@ -51,7 +52,7 @@ def gather(sources: Sequence[ResultSource], *, is_gate: bool = False) -> LoadedR
 
 def _other_stages(results: Sequence[Result], files: Sequence[str]) -> dict[str, Result]:
     """Those of `files` that are comparable with `results`, and belong to the training of one of them."""
-    comparable = {file: found for file in files if (found := _comparable_with(results[0], file)) is not None}
+    comparable = _comparable_with(results[0], files)
     numbers = stage_numbers([*results, *comparable.values()])
     named, others = numbers[: len(results)], numbers[len(results) :]
     if all(number is None for number in named):
@@ -60,8 +61,9 @@ def _other_stages(results: Sequence[Result], files: Sequence[str]) -> dict[str, 
 
 
 def _with_comparable(only: Result, below: Sequence[str], notes: list[str]) -> list[Result]:
+    """The only result that was named, and the comparable ones in the files `below` it. Adds to `notes`."""
     path = quote_path(only.path)
-    added = {file: found for file in below if (found := _comparable_with(only, file)) is not None}
+    added = _comparable_with(only, below)
     others = _listed([file for file in below if file not in added])
     if not added:
         unfit = f" (not comparable with it, in the folders below: {others})" if others else ""
@@ -72,12 +74,15 @@ def _with_comparable(only: Result, below: Sequence[str], notes: list[str]) -> li
     return with_names([only, *added.values()])
 
 
-def _comparable_with(result: Result, file: str) -> Result | None:
-    try:
-        (other,) = load_results([file]).results
-    except ResultFileError:
-        return None
-    return None if obstacles([result, other]) else other
+def _comparable_with(result: Result, files: Sequence[str]) -> dict[str, Result]:
+    """The results in `files` that can be read and compared with `result`, by file."""
+    comparable = {}
+    for file in files:
+        with suppress(ResultFileError):
+            (other,) = load_results([file]).results
+            if not obstacles([result, other]):
+                comparable[file] = other
+    return comparable
 
 
 def _listed(files: Sequence[str]) -> str:

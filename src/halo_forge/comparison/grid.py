@@ -1,4 +1,7 @@
-"""Sorts results into models and benchmarks, by the contents and the paths of their files."""
+"""Arranges results as a table of models by benchmarks, for a `Leaderboard`.
+
+The user only names files, so their contents and paths have to tell which belong to the same model or benchmark.
+"""
 
 from __future__ import annotations
 
@@ -33,32 +36,34 @@ def _by_benchmark(results: Sequence[Result]) -> list[list[Result]]:
         identical.setdefault((_set_name([result]), _problems([result])), []).append(result)
     groups: list[list[Result]] = []
     for group in identical.values():
-        if (earlier := next((earlier for earlier in groups if _are_one_benchmark(earlier, group)), None)) is None:
-            groups.append(group)
+        for earlier in groups:
+            if _are_one_benchmark(earlier, group):
+                earlier.extend(group)
+                break
         else:
-            earlier.extend(group)
+            groups.append(group)
     return groups
 
 
-def _are_one_benchmark(ours: Sequence[Result], theirs: Sequence[Result]) -> bool:
+def _are_one_benchmark(first: Sequence[Result], second: Sequence[Result]) -> bool:
     """Whether two groups of results belong in the same column of the table.
 
     Parts, copies and edited versions of a problem set stay together, so that the checks can report what differs.
 
     If the same models ran on both sets, the sets count as separate, even if these overlap or have the same name.
     """
-    names = {_set_name(ours), _set_name(theirs)}
-    mine, yours = _problems(ours), _problems(theirs)
-    if not mine or not yours:  # totals only
+    names = {_set_name(first), _set_name(second)}
+    first_problems, second_problems = _problems(first), _problems(second)
+    if not first_problems or not second_problems:  # totals only
         return len(names - {None}) < 2
-    ran_on_both = {result.model for result in ours} & {result.model for result in theirs}
-    if len(names - {None}) == 2 and len(ran_on_both) > (1 if mine == yours else 0):
+    ran_on_both = {result.model for result in first} & {result.model for result in second}
+    if len(names - {None}) == 2 and len(ran_on_both) > (1 if first_problems == second_problems else 0):
         return False
     # HumanEval and HumanEval+ have the same ids, so hashes count too where there are any.
-    hashes = dict(mine)
-    if any(name in hashes and len({digest, hashes[name]} - {None}) < 2 for name, digest in yours):
+    hashes = dict(first_problems)
+    if any(name in hashes and len({digest, hashes[name]} - {None}) < 2 for name, digest in second_problems):
         return True
-    is_shard = any(result.setting("shard") for result in (*ours, *theirs))
+    is_shard = any(result.setting("shard") for result in (*first, *second))
     return len(names) == 1 and None not in names and (not ran_on_both or is_shard)
 
 
@@ -95,19 +100,19 @@ def _model_names(groups: Sequence[Sequence[Result]]) -> dict[str, str]:
     """
     results = [result for group in groups for result in group]
 
-    def tells_apart(names: dict[str, str]) -> bool:
+    def tells_results_apart(names: dict[str, str]) -> bool:
         return all(len({names[result.path] for result in group}) == len(group) for group in groups)
 
     models = {result.path: quote_path(result.model or stem(result.path)) for result in results}
-    if tells_apart(models) and all("sampling" in result.run for result in results):
+    if tells_results_apart(models) and all("sampling" in result.run for result in results):
         return models
     by_location = (
         {r.path: quote_path(stem(r.path)) for r in results},
         {r.path: quote_path(_folder(r)) for r in results},
     )
     options = [models, *(names for names in by_location if len(set(names.values())) > 1)]
-    repeated = dict(models)
+    disambiguated = dict(models)
     for group in groups:
         counts = Counter(models[result.path] for result in group)
-        repeated |= {result.path: quote_path(result.path) for result in group if counts[models[result.path]] > 1}
-    return min(filter(tells_apart, [*options, repeated]), key=lambda names: len(set(names.values())))
+        disambiguated |= {result.path: quote_path(result.path) for result in group if counts[models[result.path]] > 1}
+    return min(filter(tells_results_apart, [*options, disambiguated]), key=lambda names: len(set(names.values())))

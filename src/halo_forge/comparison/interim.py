@@ -1,8 +1,8 @@
-"""Plans and evaluates interim analyses ("looks"), so that sampling two models can stop early with at most 5% error.
+"""Plans and evaluates the interim analyses (`Look`) with which ``benchmark decide`` stops sampling two models early.
 
-Testing again and again at 5% gives a false alarm in about a fifth of all runs. Here the looks are fixed beforehand and
-share the 5% (Bonferroni), so the intervals of all looks hold together. First the problems double, with one sample each,
-and then the samples. At each look, the paired test of `statistics` decides which model is better, and the interval of
+Testing again and again at 5% gives a false alarm in about a fifth of all runs. Here the analyses are fixed beforehand
+and share the 5% (Bonferroni), so all their intervals hold together. First the problems double, with one sample each,
+and then the samples. Each time, the paired test of `statistics` decides which model is better, and the interval of
 `margin` whether the difference exceeds a margin. Giving up early cannot add a wrong decision.
 
 Limits: pass@1, and the same number of samples from both models. Nothing here samples: see
@@ -20,17 +20,16 @@ from statistics import NormalDist
 import numpy as np
 
 from halo_forge.comparison import margin, statistics
-from halo_forge.comparison.gate import GateOutcome, Requirement, Rule
+from halo_forge.comparison.gate import Requirement, Rule
 from halo_forge.comparison.statistics import Counts
+from halo_forge.comparison.types import ALPHA
 
-ALPHA = 0.05
 _FIRST_PROBLEMS = 32
-_LAST_SHARE = 0.5  # of `ALPHA`, kept for the last look
-_TOO_NEAR = 0.75  # a look at more than this share of the problems or samples saves too little
+_LAST_SHARE = 0.5  # of `ALPHA`, kept for the last analysis
+_TOO_NEAR = 0.75  # an analysis of more than this share of the problems or samples saves too little
 _FUTILITY_CHANCE = 0.1  # sampling stops if the chance of a decision with all samples is below this
-_QUANTILES = [NormalDist().inv_cdf((i + 0.5) / 40) for i in range(40)]
-_NEAR_0 = 1e-9
-_MAX_PROBLEMS_SEARCHED = 500  # problems; only a margin of nearly 100 points needs more
+_QUANTILES = [NormalDist().inv_cdf((i + 0.5) / 40) for i in range(40)]  # 40 equally likely normal values
+_MAX_PROBLEMS_SEARCHED = 500  # only a margin of nearly 100 points needs more
 
 
 class Conclusion(StrEnum):
@@ -87,12 +86,14 @@ class Question:
         """The conclusion from an interval. A difference within the margin is ignored, even if it is real."""
         if max(-low, high) < self.margin_points / 100:
             return Conclusion.WITHIN_MARGIN
-        return Conclusion.BETTER if low > 0 else Conclusion.WORSE if high < 0 else Conclusion.UNDECIDED
+        if low > 0:
+            return Conclusion.BETTER
+        return Conclusion.WORSE if high < 0 else Conclusion.UNDECIDED
 
     def is_settled(self, low: float, high: float) -> bool:
         """Whether a confidence interval of the difference between two models is enough to reach a conclusion."""
         if self.rule is not None:
-            return self.rule.outcome(low, high) is not GateOutcome.UNDECIDED
+            return self.rule.is_settled(low, high)
         return self.finding(low, high) is not Conclusion.UNDECIDED
 
     def is_over(self, evidence: Evidence) -> bool:
@@ -106,30 +107,33 @@ def plan_looks(problems: int, max_samples: int) -> tuple[Look, ...]:
     *early, last = sizes + [(problems, count) for count in _doubling(1, max_samples)]
     if not early:
         return (Look(*last, ALPHA),)
-    return (*(Look(*size, ALPHA * (1 - _LAST_SHARE) / len(early)) for size in early), Look(*last, ALPHA * _LAST_SHARE))
+    early_alpha = ALPHA * (1 - _LAST_SHARE) / len(early)
+    return (*(Look(*size, early_alpha) for size in early), Look(*last, ALPHA * _LAST_SHARE))
 
 
 def _doubling(first: int, last: int) -> list[int]:
-    return [*(first << i for i in range(last.bit_length()) if first << i <= _TOO_NEAR * last), last]
+    """`first`, its doublings and `last`: 32, 64, 164 for 32 and 164, because 128 is too near to 164."""
+    doublings = (first * 2**i for i in range(last.bit_length()))
+    return [size for size in doublings if size <= _TOO_NEAR * last] + [last]
 
 
 def examine(baseline: Counts, candidate: Counts, look: Look, last: Look, question: Question) -> Evidence:
     """Run the interim analysis `look` on each problem's (judged, passed) counts. `last` is the last planned one."""
-    found = statistics.difference(candidate, baseline, 1, look.alpha)
-    low, high = (-1.0, 1.0) if found.low is None or found.high is None else (found.low, found.high)
-    side = 0 if found.p_value > look.alpha else (low > 0) - (high < 0)
+    test = statistics.difference(candidate, baseline, 1, look.alpha)
+    low, high = (-1.0, 1.0) if test.low is None or test.high is None else (test.low, test.high)
+    sign = 0 if test.p_value > look.alpha else (low > 0) - (high < 0)
     judged, passed = np.array([baseline, candidate], dtype=np.float64).transpose(2, 0, 1)
     rates = passed / judged
     gaps = rates[1] - rates[0]
     if question.margin_points:
         low, high = margin.margin_interval(gaps.tolist(), look.alpha)
-    low, high = _on_side(side, low, high)
+    low, high = margin.with_sign(sign, low, high)
     is_hopeless = False
     if look.problems == last.problems and 1 < look.samples < last.samples and not question.is_settled(low, high):
         noise = float((rates * (1 - rates)).sum(0).mean()) / (look.samples - 1)  # the part of Var(gap) from sampling
-        removed = noise * (1 - look.samples / last.samples)
-        is_hopeless = _chance_at_last(gaps.tolist(), removed, last, question) < _FUTILITY_CHANCE
-    return Evidence(look, found.value, low, high, is_hopeless)
+        removed_variance = noise * (1 - look.samples / last.samples)
+        is_hopeless = _chance_at_last(gaps.tolist(), removed_variance, last, question) < _FUTILITY_CHANCE
+    return Evidence(look, test.value, low, high, is_hopeless)
 
 
 def can_settle(question: Question, problems: int, max_samples: int) -> bool:
@@ -137,7 +141,7 @@ def can_settle(question: Question, problems: int, max_samples: int) -> bool:
     last = plan_looks(problems, max_samples)[-1]
     passes, fails = [(last.samples, last.samples)] * problems, [(last.samples, 0)] * problems
     outcomes = (examine(*sides, last, last, question) for sides in ((fails, passes), (passes, fails), (fails, fails)))
-    return any(question.is_settled(found.low, found.high) for found in outcomes)
+    return any(question.is_settled(evidence.low, evidence.high) for evidence in outcomes)
 
 
 def fewest_problems(question: Question, max_samples: int) -> int | None:
@@ -145,27 +149,22 @@ def fewest_problems(question: Question, max_samples: int) -> int | None:
     return next((count for count in range(1, _MAX_PROBLEMS_SEARCHED) if can_settle(question, count, max_samples)), None)
 
 
-def _on_side(side: int, low: float, high: float) -> tuple[float, float]:
-    """The interval, made to agree with the paired test on whether the difference is above 0, below, or neither."""
-    if side == 0:
-        return min(low, 0.0), max(high, 0.0)
-    return (max(low, _NEAR_0), high) if side > 0 else (low, min(high, -_NEAR_0))
-
-
-def _chance_at_last(gaps: Sequence[float], removed: float, last: Look, question: Question) -> float:
-    """The chance that the last analysis settles the question, if further samples cut the variance by `removed`.
+def _chance_at_last(gaps: Sequence[float], removed_variance: float, last: Look, question: Question) -> float:
+    """The chance that the last analysis settles the question, if further samples remove this much variance.
 
     Those samples shrink the gaps towards their mean, and move that mean by a normal amount of the same variance.
     """
     mean, variance = float(np.mean(gaps)), float(np.var(gaps))
-    shrunk = mean + (np.asarray(gaps) - mean) * math.sqrt(max(0.0, 1 - removed / variance) if variance else 0.0)
-    reach = NormalDist().inv_cdf(1 - last.alpha / 2) * float(shrunk.std()) / math.sqrt(len(gaps))
-    low, high = mean - reach, mean + reach
+    shrunk = mean + (np.asarray(gaps) - mean) * math.sqrt(
+        max(0.0, 1 - removed_variance / variance) if variance else 0.0
+    )
+    half_width = NormalDist().inv_cdf(1 - last.alpha / 2) * float(shrunk.std()) / math.sqrt(len(gaps))
+    low, high = mean - half_width, mean + half_width
     if question.margin_points:
         low, high = margin.margin_interval(shrunk.tolist(), last.alpha)
     settled = 0
     for quantile in _QUANTILES:
-        move = quantile * math.sqrt(removed / len(gaps))
-        side = (mean + move > reach) - (mean + move < -reach)
-        settled += question.is_settled(*_on_side(side, low + move, high + move))
+        move = quantile * math.sqrt(removed_variance / len(gaps))
+        sign = (mean + move > half_width) - (mean + move < -half_width)
+        settled += question.is_settled(*margin.with_sign(sign, low + move, high + move))
     return settled / len(_QUANTILES)

@@ -1,4 +1,4 @@
-"""A confidence interval for testing a mean difference against a margin, and the sample size to narrow it.
+"""The confidence interval that ``--require`` holds against ``--margin``, and the sample size that would narrow it.
 
 The paired t interval knows only the differences that it has seen. A model that fails completely on 3% of all problems
 often shows no such problem among 50, and t then "shows" that it is within 3 points. The bounds here allow for that: the
@@ -18,13 +18,13 @@ import numpy as np
 from numpy.typing import NDArray
 
 from halo_forge.comparison.power import fewest_differing
+from halo_forge.comparison.types import ALPHA
 
-ALPHA = 0.05
-NEAR_0 = 1e-9  # a bound that only just excludes 0
-_POWER = 0.84  # standard errors, for a decision in 80% of cases
-_MOST_SHIFT = 2.5  # standard errors by which new samples may move a difference
-_MOST_PROBLEMS = 10_000_000
-_MOST_SAMPLES = 1_000  # per problem
+_NEAR_0 = 1e-9  # a bound that only just excludes 0
+_Z_FOR_POWER = 0.84  # standard errors, for a decision in 80% of cases
+_MAX_SHIFT = 2.5  # standard errors by which new samples may move a difference
+_MAX_PROBLEMS = 10_000_000
+_MAX_SAMPLES = 1_000  # per problem
 
 Settles = Callable[[float, float], bool]
 """Whether an interval, as its lower and its upper bound, answers the question."""
@@ -33,7 +33,14 @@ _Array = NDArray[np.float64]
 
 def margin_interval(gaps: Sequence[float], alpha: float = ALPHA) -> tuple[float, float]:
     """The interval of the mean of `gaps`, which lie in [-1, 1]. Each bound errs in at most ``alpha / 2`` of cases."""
-    return _interval(*_counted(gaps), alpha)
+    return _interval(*_histogram(gaps), alpha)
+
+
+def with_sign(sign: float, low: float, high: float) -> tuple[float, float]:
+    """The interval, made to agree with a test that found the difference above 0, below 0, or (`sign` 0) neither."""
+    if sign == 0:
+        return min(low, 0.0), max(high, 0.0)
+    return (max(low, _NEAR_0), high) if sign > 0 else (low, min(high, -_NEAR_0))
 
 
 def problems_to_settle(gaps: Sequence[float], settles: Settles, alpha: float = ALPHA) -> int | None:
@@ -44,10 +51,12 @@ def problems_to_settle(gaps: Sequence[float], settles: Settles, alpha: float = A
 
     ``None`` if no realistic number would, because the difference lies exactly at the margin.
     """
-    values, counts = _counted(gaps)
-    return _least(
-        len(gaps) + 1, _MOST_PROBLEMS, lambda total: _likely(values, counts * total / len(gaps), settles, alpha)
-    )
+    values, counts = _histogram(gaps)
+
+    def is_enough(total: int) -> bool:
+        return _probably_settles(values, counts * total / len(gaps), settles, alpha)
+
+    return _smallest_sufficient(len(gaps) + 1, _MAX_PROBLEMS, is_enough)
 
 
 def samples_to_settle(
@@ -59,15 +68,15 @@ def samples_to_settle(
         samples: the current number of samples per problem.
         rerun_se: the standard error of the mean gap for new samples. Only this part of the spread shrinks.
     """
-    values, counts = _counted(gaps)
+    values, counts = _histogram(gaps)
     mean, variance = float(np.mean(gaps)), float(np.var(gaps))
-    noise = min(1.0, rerun_se**2 * len(gaps) / variance) if variance else 0.0
+    noise_share = min(1.0, rerun_se**2 * len(gaps) / variance) if variance else 0.0
 
-    def is_enough(more: int) -> bool:
-        shrunk = mean + (values - mean) * math.sqrt(1 - noise + noise * samples / more)
-        return _likely(shrunk, counts, settles, alpha)
+    def is_enough(total_samples: int) -> bool:
+        shrunk = mean + (values - mean) * math.sqrt(1 - noise_share + noise_share * samples / total_samples)
+        return _probably_settles(shrunk, counts, settles, alpha)
 
-    return _least(samples + 1, _MOST_SAMPLES, is_enough) if noise else None
+    return _smallest_sufficient(samples + 1, _MAX_SAMPLES, is_enough) if noise_share else None
 
 
 def samples_may_settle(
@@ -77,26 +86,26 @@ def samples_may_settle(
 
     The arguments are those of `samples_to_settle`.
     """
-    values, counts = _counted(gaps)
+    values, counts = _histogram(gaps)
     mean, variance = float(np.mean(gaps)), float(np.var(gaps))
     # A few samples that all pass or all fail show no noise. Laplace's rule says how often the next one differs.
-    other = 1 / (samples + 2)
-    error = max(rerun_se, math.sqrt(2 * other * (1 - other) / samples / len(gaps)))
-    signal = max(0.0, 1 - error**2 * len(gaps) / variance) if variance else 0.0
-    without_noise = mean + (values - mean) * math.sqrt(signal)
-    reach = NormalDist().inv_cdf(1 - alpha / 2) * math.sqrt(signal * variance / len(gaps))
+    flip_chance = 1 / (samples + 2)
+    error = max(rerun_se, math.sqrt(2 * flip_chance * (1 - flip_chance) / samples / len(gaps)))
+    signal_share = max(0.0, 1 - error**2 * len(gaps) / variance) if variance else 0.0
+    without_noise = mean + (values - mean) * math.sqrt(signal_share)
+    half_width = NormalDist().inv_cdf(1 - alpha / 2) * math.sqrt(signal_share * variance / len(gaps))
 
     def is_settled(shift: float) -> bool:
         low, high = _interval(np.clip(without_noise + shift, -1, 1), counts, alpha)
         # A gate takes the sign of the difference from the paired test, which needs fewer problems than these bounds.
-        if len(gaps) >= fewest_differing(alpha) and abs(mean + shift) > reach:
-            low, high = (max(low, NEAR_0), high) if mean + shift > 0 else (low, min(high, -NEAR_0))
+        if len(gaps) >= fewest_differing(alpha) and abs(mean + shift) > half_width:
+            low, high = with_sign(mean + shift, low, high)
         return settles(low, high)
 
-    return any(is_settled(errors * error) for errors in (-_MOST_SHIFT, 0, _MOST_SHIFT))
+    return any(is_settled(errors * error) for errors in (-_MAX_SHIFT, 0, _MAX_SHIFT))
 
 
-def _counted(gaps: Sequence[float]) -> tuple[_Array, _Array]:
+def _histogram(gaps: Sequence[float]) -> tuple[_Array, _Array]:
     values, counts = np.unique(np.asarray(gaps, dtype=np.float64), return_counts=True)
     return values, counts.astype(np.float64)
 
@@ -132,18 +141,18 @@ def _lower_bound(values: _Array, counts: _Array, z: float) -> float:
     return mean_at(math.exp(brentq(excess, -100, math.log(3 * spread), xtol=1e-9))) - 1
 
 
-def _likely(values: _Array, counts: _Array, settles: Settles, alpha: float) -> bool:
+def _probably_settles(values: _Array, counts: _Array, settles: Settles, alpha: float) -> bool:
     """Whether the confidence interval of the mean difference still satisfies `settles` when widened for chance.
 
     `values` are the per-problem score differences, and `counts` says how often each occurs.
     """
     low, high = _interval(values, counts, alpha)
     deviations = values - np.average(values, weights=counts)
-    chance = _POWER * math.sqrt(counts @ deviations**2) / counts.sum()
-    return settles(low - chance, high + chance)
+    allowance = _Z_FOR_POWER * math.sqrt(counts @ deviations**2) / counts.sum()
+    return settles(low - allowance, high + allowance)
 
 
-def _least(low: int, high: int, is_enough: Callable[[int], bool]) -> int | None:
+def _smallest_sufficient(low: int, high: int, is_enough: Callable[[int], bool]) -> int | None:
     numbers = range(low, high + 1)
     index = bisect_left(numbers, True, key=is_enough)
     return numbers[index] if index < len(numbers) else None

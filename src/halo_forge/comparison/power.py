@@ -15,9 +15,10 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from statistics import fmean
 
-_POWER = 0.8
-_ROUNDING = 1e-12  # differences up to this are rounding errors
-_MOST_PROBLEMS = 10**10
+from halo_forge.comparison.types import ROUNDING
+
+_POWER = 0.8  # the share of runs in which a gap has to be detected
+_MAX_PROBLEMS = 10**10
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,7 +36,7 @@ class Power:
 
 def differing(gaps: Sequence[float]) -> int:
     """The number of problems on which two results differ. The sign-flip test ignores all others."""
-    return sum(abs(gap) > _ROUNDING for gap in gaps)
+    return sum(abs(gap) > ROUNDING for gap in gaps)
 
 
 def fewest_differing(alpha: float) -> int:
@@ -45,7 +46,7 @@ def fewest_differing(alpha: float) -> int:
 
 def power(gaps: Sequence[float], alpha: float, *, is_detected: bool) -> Power:
     """What a test of these `gaps` can detect. `is_detected` says whether it has found their mean significant."""
-    if max(gaps) - min(gaps) <= _ROUNDING:  # the variance is unknown
+    if max(gaps) - min(gaps) <= ROUNDING:  # the variance is unknown
         return Power(None, None)
     from scipy.special import betaincinv, stdtrit
 
@@ -56,6 +57,7 @@ def power(gaps: Sequence[float], alpha: float, *, is_detected: bool) -> Power:
     fewest = fewest_differing(alpha)
 
     def detectable(count: int) -> float:
+        """The smallest true difference that `count` problems would detect."""
         error = deviation / math.sqrt(count)
         significant = float(stdtrit(count - 1, 1 - alpha / 2)) * error + step / count
         if not is_detected and count == problems:  # the test itself has shown that this much is not enough
@@ -64,7 +66,7 @@ def power(gaps: Sequence[float], alpha: float, *, is_detected: bool) -> Power:
         share = float(betaincinv(fewest, count - fewest + 1, _POWER))
         return max(significant + float(stdtrit(count - 1, _POWER)) * error, step * share)
 
-    counts = range(fewest if is_detected else max(fewest, problems + 1), _MOST_PROBLEMS)
+    counts = range(fewest if is_detected else max(fewest, problems + 1), _MAX_PROBLEMS)
     index = bisect_left(counts, True, key=lambda count: detectable(count) <= abs(mean))
     smallest = detectable(problems) if differing(gaps) >= fewest else math.inf
     return Power(smallest if smallest <= 1 else None, counts[index] if index < len(counts) else None)

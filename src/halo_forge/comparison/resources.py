@@ -55,25 +55,24 @@ class TradeOff:
 
 def trade_offs(models: Mapping[str, tuple[Estimate, Sequence[Result]]]) -> tuple[TradeOff, ...]:
     """A `TradeOff` for each resource that is known for any model. `models` maps names to score and results."""
-    found = []
+    known = []
     for resource in RESOURCES:
         sign = 1 if resource.more_is_better else -1
-        merits = {
-            name: (round(score.value, 12), sign * amount)  # equal scores may differ by rounding errors
-            for name, (score, results) in models.items()
-            if score.value is not None and (amount := resource.of(results)) is not None
-        }
-        points = {
-            name: Point(name, models[name][0], sign * own[1], not any(_beats(other, own) for other in merits.values()))
-            for name, own in merits.items()
-        }
+        merits = {}  # each model's score and amount, with signs such that more is better
+        for name, (score, results) in models.items():
+            if score.value is not None and (amount := resource.of(results)) is not None:
+                merits[name] = (round(score.value, 12), sign * amount)  # equal scores may differ by rounding errors
+        points = {}
+        for name, merit in merits.items():
+            is_beaten = any(_beats(other, merit) for other in merits.values())
+            points[name] = Point(name, models[name][0], sign * merit[1], unbeaten=not is_beaten)
         if points:
-            found.append(TradeOff(resource, points))
-    return tuple(found)
+            known.append(TradeOff(resource, points))
+    return tuple(known)
 
 
-def _beats(one: tuple[float, float], other: tuple[float, float]) -> bool:
-    return one != other and one[0] >= other[0] and one[1] >= other[1]
+def _beats(first: tuple[float, float], second: tuple[float, float]) -> bool:
+    return first != second and first[0] >= second[0] and first[1] >= second[1]
 
 
 def _size(results: Sequence[Result]) -> float | None:
@@ -116,11 +115,11 @@ def _total_cost(result: Result) -> float | None:
 def _per_episode(amount: Callable[[Result], float | None]) -> Callable[[Sequence[Result]], float | None]:
     """An agent's mean amount. Tokens and cost include the episodes without a verdict."""
 
-    def of(results: Sequence[Result]) -> float | None:
+    def mean_amount(results: Sequence[Result]) -> float | None:
         episodes = (None if r.agent is None else r.agent.episodes + r.unscored for r in results)
         return _ratio(map(amount, results), episodes)
 
-    return of
+    return mean_amount
 
 
 def _ran_here(result: Result) -> bool:
@@ -143,8 +142,8 @@ def _largest(values: Iterable[float | None]) -> float | None:
     return max(known) if known else None
 
 
-def _ratio(above: Iterable[float | None], below: Iterable[float | None]) -> float | None:
-    numerators, denominator = _all_known(above), sum(_all_known(below))
+def _ratio(dividends: Iterable[float | None], divisors: Iterable[float | None]) -> float | None:
+    numerators, denominator = _all_known(dividends), sum(_all_known(divisors))
     return sum(numerators) / denominator if numerators and denominator else None
 
 

@@ -17,6 +17,9 @@ from halo_forge.results.schema import Result
 from halo_forge.types import Caveat, Estimate
 from halo_forge.types.display import render
 
+ALPHA = 0.05  # the significance level of all tests, so intervals have 95% confidence
+ROUNDING = 1e-12  # differences up to this are rounding errors
+
 
 class Method(StrEnum):
     """How a p-value was calculated."""
@@ -214,4 +217,4 @@ def caveat_lines(caveats: Iterable[tuple[str, Caveat]]) -> list[str]:
     names: dict[str, list[str]] = {}
     for name, caveat in caveats:
         names.setdefault(str(caveat), []).append(name)
-    return [f"{', '.join(who)}: {sentence}" for sentence, who in names.items()]
+    return [f"{', '.join(affected)}: {sentence}" for sentence, affected in names.items()]

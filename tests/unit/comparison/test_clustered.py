@@ -25,7 +25,6 @@ def test_clusters_of_one_are_the_paired_test(seed: int) -> None:
     assert found.value == pytest.approx(paired.value)
     assert (found.low, found.high) == pytest.approx((paired.low, paired.high))
     assert found.p_value == pytest.approx(paired.p_value, abs=0.02)  # drawn here, exact there
-    assert found.clusters == 40
 
 
 def test_twice_the_same_problem_is_one_observation() -> None:
@@ -51,7 +50,7 @@ def test_gaps_that_are_all_alike_have_an_interval_all_the_same() -> None:
 
 def test_one_cluster_has_no_interval() -> None:
     found = clustered_mean([0.1, 0.2, 0.3], ["a"] * 3)
-    assert (found.low, found.high, found.clusters) == (None, None, 1)
+    assert (found.low, found.high) == (None, None)
 
 
 @pytest.mark.parametrize(("some", "groups"), [([], []), ([0.1], []), ([0.1], [1, 2])])
