@@ -36,9 +36,9 @@ _VARIABLES = re.compile(
 # All places that bind names: assignments, loops, parameters.
 _BINDS = re.compile(
     r"(?:^|[;:{,])[ \t]*+([\w$*][\w$*, \t]*+)(?::[^=\n,]*+)?=(?![=>])"  # a, b =
-    r"|\(([^()\n]*+)\)[ \t]*+(?:=(?!=)|[^()=\n]*+=>)|\b([\w$]++)[ \t]*+(?::=|=>)"  # `(a, b) =`, `(a, b) =>`, `a :=`, `a =>`
+    r"|\(([^()\n]*+)\)[ \t]*+(?:=(?!=)|[^()=\n]*+=>)|\b([\w$]++)[ \t]*+(?::=|=>)"  # `(a, b) =`, `a :=`, `a =>`
     r"|\bfor\b((?:(?!\b(?:in|of|for)\b)[^\n:;=])*+)"  # for a, b
-    r"|\b(?:def|function|catch)\b[^(\n]*+\(([^)]*+)|\b(?:lambda|global|nonlocal)\b([^:\n]*+)"  # `def f(a, b)`, `lambda a`
+    r"|\b(?:def|function|catch)\b[^(\n]*+\(([^)]*+)|\b(?:lambda|global|nonlocal)\b([^:\n]*+)"  # `def f(a)`, `lambda a`
     r"|\b(?:as|class|read|local)[ \t]+([\w$ \t]++)",  # `as a`, `read a b`
     re.M,
 )
