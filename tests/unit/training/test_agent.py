@@ -183,6 +183,7 @@ def test_a_cherry_pick_of_a_test_commit_is_not_trained_on() -> None:
 
 F, G = "def f():\n    return 1\n", "def g():\n    return 2\n"
 UNSOLVED = project("held", {"a.py": "", "same.txt": "x"}, reference={"a.py": F, "same.txt": "x"})
+TWO_FILES = project("held", {"a.py": "", "b.py": ""}, reference={"a.py": F, "b.py": G})
 
 
 @pytest.mark.parametrize(
@@ -198,6 +199,14 @@ UNSOLVED = project("held", {"a.py": "", "same.txt": "x"}, reference={"a.py": F, 
         (project("p", {"a.py": F}, hidden=("a.py",)), UNSOLVED, False),
         (project("p", {"a.py": "", "same.txt": "x"}), UNSOLVED, False),
         (problem("p", F), UNSOLVED, False),
+        (project("p", {"a.py": F, "b.py": G}), TWO_FILES, True),
+        (project("p", {"a.py": F, "b.py": ""}), TWO_FILES, False),  # it has only a part of the answer
+        (project("p", {"a.py": F}), project("held", {"a.py": F}, reference={"a.py": F}), False),  # nothing to change
+        (project("p", {"m.py": G.replace("\n", "\r\n").rstrip()}), function("g", G, G), True),
+        (project("p", {"other.py": G}), function("g", G, G), False),
+        (commit(1), commit(1), False),
+        (commit(1, "o/a"), instance("b", "o/a"), True),
+        (instance("a", "o/a"), UNSOLVED, False),
     ],
 )
 def test_a_training_workspace_must_not_show_a_held_out_answer(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from contextlib import nullcontext
 from dataclasses import replace
 from pathlib import Path
 
@@ -57,3 +58,10 @@ def test_problems_that_an_earlier_version_named_after_their_lines(model: Path, t
     refuse_trained_on(model, replace(EARLIER, prompts=str(file), test=("a",), dev=()))
     with pytest.raises(ProblemFileError, match="such as 'b'"):
         refuse_trained_on(model, replace(EARLIER, prompts=str(file), test=("b",), dev=()))
+
+
+@pytest.mark.parametrize(("depth", "is_recognised"), [(1, True), (3, True), (4, False)])
+def test_a_plan_is_looked_for_up_to_three_folders_above_the_model(model: Path, depth: int, is_recognised: bool) -> None:
+    place = model.parents[1].joinpath(*["folder"] * depth)
+    with pytest.raises(ProblemFileError, match=r"run/plan\.json") if is_recognised else nullcontext():
+        refuse_trained_on(place, replace(EARLIER, test=("a",)))

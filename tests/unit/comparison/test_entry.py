@@ -1,0 +1,198 @@
+"""Which results `compare` gathers, which of them is the baseline, and which options reach the comparison."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from halo_forge.comparison import Comparison, Leaderboard, Rule, compare, gather, leaderboard, side_by_side, tabulate
+from halo_forge.comparison.margin import margin_interval
+from halo_forge.errors import UserError
+from halo_forge.metrics import Metric
+from halo_forge.results.schema import Result
+from support.comparing import RUN, changed, result, write_result
+from unit.comparison.test_leaderboard import GRID, board_of, cell
+
+COUNTS = [(2, 1), (2, 2)]
+
+
+@pytest.fixture(autouse=True)
+def _in_empty_folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
+
+
+def write(*names: str, counts: list[tuple[int, int]] = COUNTS) -> list[str]:
+    return [str(write_result(Path(f"{name}.json"), counts)) for name in names]
+
+
+def as_pattern(files: list[str]) -> list[str]:
+    """What a shell makes of ``*.json``, which also matches the settings of a run."""
+    settings = Path(files[0]).with_suffix(".run.json")
+    settings.write_text("{}")
+    return [*files, str(settings)]
+
+
+def gathered(sources: list[str], **options: bool) -> tuple[list[str], list[str]]:
+    results, notes = gather(sources, **options)
+    return [loaded.name for loaded in results], list(notes)
+
+
+def refusal(function: Any, *arguments: Any, **options: Any) -> str:
+    with pytest.raises(UserError) as raised:
+        function(*arguments, **options)
+    return str(raised.value)
+
+
+def test_a_single_result_is_compared_with_the_comparable_ones_below_it() -> None:
+    write("r/base", "r/runs/tuned")
+    write("r/runs/other", counts=COUNTS * 2)
+    notes = [
+        "only r/base.json was named, so it is compared with the results in the folders below: r/runs/tuned.json",
+        "left out, because they are not comparable with r/base.json: r/runs/other.json",
+    ]
+    assert gathered(["r/base.json"]) == (["base", "tuned"], notes)
+    assert list(compare(["r/base.json"]).remarks) == notes
+
+
+def test_a_single_result_without_a_comparable_one_is_refused() -> None:
+    advice = "name two result files or more, or a folder of them"
+    assert refusal(gather, []) == f"no result to compare; {advice}"
+    assert refusal(gather, write("r/base")) == f"only r/base.json to compare; {advice}"
+    write("r/runs/other", counts=COUNTS * 2)
+    below = "(not comparable with it, in the folders below: r/runs/other.json)"
+    assert refusal(gather, ["r/base.json"]) == f"only r/base.json to compare {below}; {advice}"
+
+
+def test_a_pattern_gets_the_other_stages_of_its_training_in_order_unless_it_is_for_a_gate() -> None:
+    pattern = as_pattern(write("r/cycle_2", "r/sft"))
+    write("r/more/unrelated")
+    write_result(Path("r/raft/x.json"), COUNTS, **{"run.model.source": "r/cycle_1"})
+    left_out = "left out, in the folders below: {}; to compare them too, name them or their folder"
+    assert gathered(pattern) == (
+        ["sft", "x", "cycle_2"],
+        [
+            "other stages of the same training, from the folders below: r/raft/x.json",
+            left_out.format("r/more/unrelated.json"),
+        ],
+    )
+    both = left_out.format("r/more/unrelated.json, r/raft/x.json")
+    assert gathered(pattern, is_gate=True) == (["cycle_2", "sft"], [both])
+    assert (compare(pattern).baseline, compare(pattern, require="better").baseline) == ("sft", "cycle_2")
+
+
+@pytest.mark.parametrize(
+    ("below", "listed"),
+    [
+        (["x/cycle_1", "x/cycle_2"], "r/x/cycle_1.json, r/x/cycle_2.json"),  # a and b are no stages of this training
+        ([f"x/{number}" for number in range(6)], ", ".join(f"r/x/{number}.json" for number in range(6))),
+        (["a/deep/1", *(f"x/{number}" for number in range(6))], "6 in r/x, 1 in r/a/deep"),
+        ([f"{number}/x" for number in range(7)], ", ".join(f"1 in r/{number}" for number in range(6)) + ", and more"),
+    ],
+)
+def test_more_than_six_files_that_are_left_out_are_listed_by_folder(below: list[str], listed: str) -> None:
+    write(*(f"r/{name}" for name in below))
+    note = f"left out, in the folders below: {listed}; to compare them too, name them or their folder"
+    assert gathered(as_pattern(write("r/a", "r/b"))) == (["a", "b"], [note])
+
+
+def test_the_baseline_is_found_by_path_name_file_name_or_object() -> None:
+    a, b = (changed(cell(model, "x", 5), path=f"runs/{file}.json") for model, file in (("a", "first"), ("b", "second")))
+    for baseline in ("./runs/second.json", "b", "second", b, changed(b, pass_at_k={1: 0.5})):
+        assert side_by_side([a, b], baseline=baseline).baseline == "b"
+    assert refusal(side_by_side, [a, b], baseline="z") == "--baseline z: not one of these results; there are a, b"
+    assert refusal(side_by_side, [a, b], baseline="bb") == "--baseline bb: not one of these results; did you mean b?"
+    assert "is not one of the results" in refusal(side_by_side, [a, b], baseline=Result(pass_at_k={}))
+
+
+def test_the_baseline_of_a_table_is_a_model_or_one_of_its_results() -> None:
+    assert [board_of(GRID, baseline=baseline).baseline for baseline in ("b", "./b-y.json", GRID[4])] == ["b"] * 3
+    board = board_of(GRID, baseline="c")
+    assert [comparison.baseline for comparison in board.benchmarks.values()] == ["c", "a"]  # c has no result on y
+    assert refusal(compare, GRID, baseline="z") == "--baseline z: not one of these results; there are a, b, c"
+
+
+def small_results(benchmarks: str, **run: Any) -> list[Result]:
+    """Two models with two samples for each of two problems, and pass@1 and pass@2."""
+    return [
+        changed(
+            cell(model, benchmark, 0, total=2, run=run),
+            problems={f"{benchmark}{number}": {"n": 2, "c": 2} for number in range(2)},
+            pass_at_k={1: 1.0, 2: 1.0, 3: 1.0 if model == "a" else None},
+        )
+        for benchmark in benchmarks
+        for model in "ab"
+    ]
+
+
+def first_comparison(table: Comparison | Leaderboard) -> Comparison:
+    return table if isinstance(table, Comparison) else table.benchmarks["x"]
+
+
+@pytest.mark.parametrize("benchmarks", ["x", "xy"])
+def test_the_options_reach_a_comparison_and_a_table_alike(benchmarks: str) -> None:
+    results = small_results(benchmarks, tries=2)
+    table = compare(results, baseline="b", ks=(2, 1), metrics=[Metric.parse("pass^2")], require="no-worse", margin=3)
+    assert (table.ks, table.baseline, table.measure(), table.measure(1)) == ((2, 1), "b", "pass@2", "pass@1")
+    comparison = first_comparison(table)
+    assert comparison.gate is not None
+    assert (comparison.gate.rule, comparison.ks) == (Rule.of("no-worse", 3), (2, 1))
+    assert comparison.gate.candidates[0].low == margin_interval([0, 0], 0.05 / len(benchmarks))[0]
+    assert "pass^2" in comparison.rows[0].metrics
+    assert compare(results, tries=2).measure() == "pass after 2 tries"
+    assert tabulate(results).ks == (1, 2)
+
+
+@pytest.mark.parametrize("benchmarks", ["x", "xy"])
+@pytest.mark.parametrize(
+    ("options", "start"),
+    [
+        ({"tries": 0}, "--tries 0 is out of range"),
+        ({"tries": 2.0}, "--tries 2.0 is out of range"),
+        ({"tries": 2, "ks": (2,)}, "--tries compares the share"),
+        ({"tries": 2, "metrics": [Metric.parse("pass^2")]}, "--tries compares the share"),
+        ({"ks": ()}, "--k needs at least one number"),
+        ({"ks": (1, 0)}, "--k needs at least one number"),
+        ({"ks": (3, 1)}, "a-x.json: pass@3 needs 3 samples of every problem, and 'x0' has 2;"),
+        ({"require": "better", "margin": True}, "--margin True is no number"),
+        ({"require": "better", "margin": "3"}, "--margin '3' is no number"),
+    ],
+)
+def test_impossible_options_are_refused(benchmarks: str, options: dict[str, Any], start: str) -> None:
+    assert refusal(compare, small_results(benchmarks, tries=2), **options).startswith(start)
+
+
+@pytest.mark.parametrize(("limits", "end"), [(6, ""), (8, "; and 2 more")])
+def test_a_refusal_lists_six_reasons_and_force_keeps_all(limits: int, end: str) -> None:
+    a, b = (result(name, COUNTS, RUN | {"limits": dict.fromkeys("stuvwxyz"[:limits], name)}) for name in "ab")
+    reasons = [f"limit {name}: a in a.json, b in b.json" for name in "stuvwxyz"[:limits]]
+    assert refusal(compare, [a, b]) == f"not comparable: {'; '.join(reasons[:6])}{end}; --force compares them anyway"
+    assert compare([a, b], force=True).forced == tuple(reasons)
+
+
+def test_a_table_needs_a_result_and_its_gate_a_second_model() -> None:
+    assert refusal(leaderboard, {}) == refusal(side_by_side, [])
+    message = refusal(leaderboard, {("a", "x"): GRID[0]}, rule=Rule.of("better", None))
+    assert message == "--require needs a model to hold against a; name its results too"
+
+
+@pytest.mark.parametrize(("baseline", "untested"), [("a", ["c"]), ("c", ["a", "b"])])
+def test_a_missing_result_leaves_the_gate_undecided(baseline: str, untested: list[str]) -> None:
+    gate = board_of(GRID, baseline=baseline, require="better").benchmarks["y"].gate
+    assert gate is not None
+    reasons = [(model.name, model.outcome, model.why_not) for model in gate.candidates if model.why_not]
+    assert reasons == [(name, "undecided", "c has no result") for name in untested]
+
+
+def test_the_notes_of_a_table_name_their_benchmarks_unless_they_hold_for_all() -> None:
+    def on(benchmark: str, **sampling: Any) -> Result:
+        run = {"model": {"name": "b", "sha256": benchmark}, "sampling": RUN["sampling"] | sampling}
+        return cell("b", benchmark, 5, run=run)
+
+    board = board_of([GRID[0], GRID[3], on("x", temperature=1), on("y", temperature=1, max_tokens=9)])
+    assert board.remarks == (
+        "temperature: 0.7 in a, 1 in b",
+        "y: the token limits differ (max tokens): 512 in a, 9 in b",
+        "b is not the same file on all benchmarks",
+    )

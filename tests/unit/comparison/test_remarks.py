@@ -1,0 +1,138 @@
+"""The notes on results that were measured in different ways."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from halo_forge.comparison.checks import obstacles, remarks, setting_differences, token_limits
+from halo_forge.results.caveats import VISIBLE_TESTS
+from halo_forge.results.schema import Result
+from halo_forge.results.tries import AfterTries
+from halo_forge.types import Caveat
+from support.comparing import RUN, changed, result
+
+OWN_RUN = RUN | {"halo_forge": "2.0"}
+
+
+def measured(name: str, run: Any = None, **fields: Any) -> Result:
+    return changed(result(name, [(2, 2), (2, 2)], OWN_RUN | (run or {})), **fields)
+
+
+def sampling(**settings: Any) -> dict[str, Any]:
+    return {"sampling": RUN["sampling"] | settings}
+
+
+def model(**settings: Any) -> dict[str, Any]:
+    return {"model": settings}
+
+
+def agent(**settings: Any) -> dict[str, Any]:
+    return sampling(agent=settings)
+
+
+REVISIONS = (
+    "WARNING: measured with different revisions of the prompts: 2 in a.json, 3 in b.json; a difference may come from "
+    "the prompts, so measure all with the same --prompt-revision"
+)
+THINKING = (
+    "WARNING: measured with and without thinking: on in a.json, off in b.json; to leave that out of the difference, "
+    "give --thinking"
+)
+PROTOCOLS = (
+    "WARNING: measured with different protocols (prompt, program, limits): halo-forge's own in a.json, x in b.json"
+)
+WITH_PROTOCOL = {"protocol": {"name": "x"}}
+FIRST_TRY = "the verdict is on the first try; for one on the rate after 2, compare with --tries 2"
+
+
+@pytest.mark.parametrize(
+    ("of_a", "of_b", "notes"),
+    [
+        ({}, WITH_PROTOCOL, [PROTOCOLS]),
+        (sampling(prompt_revision=2), sampling(prompt_revision=3), [REVISIONS]),
+        (sampling(prompt_revision=2) | WITH_PROTOCOL, sampling(prompt_revision=3) | WITH_PROTOCOL, []),
+        (
+            sampling(prompt_revision=2) | WITH_PROTOCOL | model(thinking=True),
+            sampling(prompt_revision=3) | WITH_PROTOCOL,
+            [REVISIONS],
+        ),
+        (model(prompt_style="chat"), model(prompt_style="raw"), ["prompts: chat in a.json, raw in b.json"]),
+        (model(prompt_style="chat"), {}, []),
+        (model(thinking=True), model(thinking=False), [THINKING]),
+        (
+            sampling(stop_after_code=True),
+            {},
+            ["WARNING: measured with and without --stop-after-code: on in a.json, off in b.json"],
+        ),
+        ({}, sampling(seed=1), []),
+        ({}, sampling(top_k=40), ["top k: not set in a.json, 40 in b.json"]),
+        ({}, sampling(from_model=["top_k"]), []),
+        ({}, {"tries": 2}, ["tries: 1 in a.json, 2 in b.json"]),
+        ({"tries": 3}, {"tries": 2}, ["tries: 3 in a.json, 2 in b.json", FIRST_TRY]),
+        (
+            {"tries": 2, "feedback": "full"},
+            {"tries": 2, "feedback": "errors"},
+            ["WARNING: the later tries had different feedback: full in a.json, errors in b.json", FIRST_TRY],
+        ),
+        ({}, {"sandbox": {"tier": "confined"}}, ["sandbox: strict in a.json, confined in b.json"]),
+        (agent(max_steps=5), agent(max_steps=9), ["the agent's max steps: 5 in a.json, 9 in b.json"]),
+        (agent(prompts="1f"), agent(prompts="2e"), ["the agent's prompts: not the same in a.json and b.json"]),
+        (
+            agent(prompts="1f", program={"name": "x", "hash": "1"}),
+            agent(prompts="2e", program={"name": "y", "hash": "2"}),
+            ["""the agent's program: {"name": "x"} in a.json, {"name": "y"} in b.json"""],
+        ),
+    ],
+)
+def test_allowed_differences_get_these_notes(of_a: Any, of_b: Any, notes: list[str]) -> None:
+    results = [measured("a", of_a), measured("b", of_b)]
+    assert (obstacles(results), remarks(results)) == ([], notes)
+
+
+@pytest.mark.parametrize(
+    ("fields", "note"),
+    [
+        ({"agent": {}}, "WARNING: measured in different ways: single answers in a.json, an agent in b.json"),
+        ({"tokens": {"estimated": 1}}, "b.json: its tokens and its cost are estimates"),
+        ({"unfinished": {"state": "stopped"}}, "all rates cover only the problems that every run has judged so far: 2"),
+    ],
+)
+def test_agents_estimates_and_unfinished_runs_get_a_note(fields: dict[str, Any], note: str) -> None:
+    assert remarks([measured("a"), measured("b", **fields)]) == [note]
+
+
+def test_a_single_result_gets_no_note_on_its_tries_or_its_progress() -> None:
+    assert remarks([measured("a", {"tries": 2}, unfinished={"state": "running"})]) == []
+
+
+def test_visible_tests_are_an_obstacle_unless_that_run_is_unfinished() -> None:
+    visible = measured("b", caveats=[Caveat(VISIBLE_TESTS, "it saw them", "hide them", 2)])
+    assert obstacles([measured("a"), visible]) == ["the tests that judge an agent: hidden in a.json, visible in b.json"]
+    assert obstacles([measured("a"), changed(visible, unfinished={"state": "running"})]) == []
+
+
+def test_rates_after_tries_need_the_same_feedback() -> None:
+    results = [measured(name, {"tries": 2, "feedback": kind}) for name, kind in (("a", "full"), ("b", "errors"))]
+    after = [AfterTries.of(first, 2) for first in results]
+    assert (obstacles(after), remarks(after)) == (["feedback: full in a.json, errors in b.json"], [])
+
+
+def test_token_limits_are_an_obstacle_or_only_a_note() -> None:
+    results = [measured("a"), measured("b", sampling(max_tokens=99))]
+    assert obstacles(results) == ["max tokens: 512 in a.json, 99 in b.json"]
+    assert obstacles(results, any_token_limit=True) == []
+    assert token_limits(results) == ["the token limits differ (max tokens): 512 in a.json, 99 in b.json"]
+
+
+def test_results_of_the_same_training_need_the_same_judge() -> None:
+    results = [measured("a", judge_revisions=[2]), measured("b", judge_revisions=[3])]
+    assert setting_differences(results) == [
+        "verdicts: revision 2 of the judge in a.json, revision 3 of the judge in b.json"
+    ]
+
+
+def test_a_long_value_is_cut_and_a_name_that_contains_in_is_quoted() -> None:
+    results = [measured("m in x", sampling(system="s" * 60)), measured("b", sampling(system="t" * 61))]
+    assert remarks(results) == [f"system: {'s' * 60} in 'm in x.json', {'t' * 60}… in b.json"]
