@@ -20,7 +20,7 @@ from importlib.util import MAGIC_NUMBER
 from pathlib import Path
 
 from halo_forge.errors import ToolchainError, last_line, quote_path
-from halo_forge.sandbox.base import CONTROL_FD, Command, ResourceLimits, Zygote
+from halo_forge.sandbox.base import CONTROL_FD, Command, Zygote
 from halo_forge.sandbox.environment import PATH
 from halo_forge.sandbox.zygote.archive import zipped
 from halo_forge.verifiers.python import describe
@@ -30,6 +30,7 @@ from halo_forge.verifiers.python.shipped import (
     START,
     START_ZYGOTE,
     VISIBLE_INSIDE,
+    ZYGOTE_LIMITS,
     archive,
     install_prefix,
     refuse_home,
@@ -37,7 +38,6 @@ from halo_forge.verifiers.python.shipped import (
 )
 
 _TIMEOUT_S = 120
-_LIMITS = ResourceLimits(cpu_s=60, memory_mb=1024, output_bytes=65536, file_mb=1, tmp_mb=1, processes=16)
 _ENV = {"PYTHONHASHSEED": "0"}
 # Numerical libraries start a thread for each CPU, and each thread reserves part of the program's limited memory.
 _ONE_THREAD = dict.fromkeys(("OPENBLAS_NUM_THREADS", "OMP_NUM_THREADS", "MKL_NUM_THREADS", "NUMEXPR_NUM_THREADS"), "1")
@@ -82,7 +82,7 @@ class Interpreter:
         python = (str(self.executable), "-s", "-c")  # import nothing from the user's home
         start = Command(
             argv=(*python, START_ZYGOTE, *modules, CONTROL_FD),
-            limits=_LIMITS,
+            limits=ZYGOTE_LIMITS,
             files={ARCHIVE: self.archive},
             read_only=self.read_only,
             env={**self.env, BIND_NOW: "1"},
@@ -110,7 +110,7 @@ def find_interpreter(typed: str, title: str | None = None) -> Interpreter:
     if not os.access(python, os.X_OK) or not python.name.startswith("python"):  # never start anything else
         raise ToolchainError(f"{option}: there is no Python ({python}); name an environment (python3 -m venv ENV)")
     try:
-        found = subprocess.run(
+        completed = subprocess.run(
             [python, "-I", "-S", "-B", describe.__file__],
             input=json.dumps(sources()),
             capture_output=True,
@@ -118,7 +118,7 @@ def find_interpreter(typed: str, title: str | None = None) -> Interpreter:
             timeout=_TIMEOUT_S,
             check=True,
         )
-        description = json.loads(found.stdout)
+        description = json.loads(completed.stdout)
         implementation, version = description["implementation"], description["version"]
     except subprocess.CalledProcessError as error:
         reason = last_line(error.stderr.encode()) or f"exit status {error.returncode}"
@@ -170,15 +170,15 @@ def _read_only(executable: Path, prefixes: Iterable[str], directories: Iterable[
 
 def _links(path: Path) -> Iterator[Path]:
     """The symbolic links that are followed to open an existing file."""
-    at, rest = Path("/"), list(path.parts[1:])
-    while rest:
-        name = rest.pop(0)
+    current, names = Path("/"), list(path.parts[1:])
+    while names:
+        name = names.pop(0)
         if name == "..":
-            at = at.parent
-        elif (at / name).is_symlink():
-            yield at / name
-            target = (at / name).readlink()
-            rest = [*target.parts[target.is_absolute() :], *rest]
-            at = Path("/") if target.is_absolute() else at
+            current = current.parent
+        elif (current / name).is_symlink():
+            yield current / name
+            target = (current / name).readlink()
+            names = [*target.parts[target.is_absolute() :], *names]
+            current = Path("/") if target.is_absolute() else current
         else:
-            at /= name
+            current /= name
