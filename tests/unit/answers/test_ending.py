@@ -81,3 +81,20 @@ def test_thinking_and_a_program_that_needs_more_are_not_cut(problem: Problem, te
 
 def test_an_answer_that_a_command_reads_whole_is_never_cut() -> None:
     assert ProgramEnd.of(replace(ADD, tests=None, custom=CustomTest("true"))) is None
+
+
+@pytest.mark.parametrize(
+    ("problem", "code"),
+    [
+        (replace(ADD, preamble="import math"), "def add(a, b):\n    return math.fsum([a, b])"),
+        (STACK, "class Stack:\n    def push(self, item):\n        self.f = abs\n        return self.f(item)"),
+        (replace(STACK, entry_point="Stack().push"), "class Stack:\n    def push(self, item):\n        return item"),
+        (replace(SUM, language=Language.PYTHON, cases=(Case("", "3"),)), "print(3)"),
+        (replace(SUM, language=Language.PYTHON, cases=()), "abs(3)"),
+        (replace(SUM, language=Language.BASH), "#!/bin/bash\nread a b\necho $((a + b))"),
+    ],
+)
+def test_a_program_is_complete_without_what_is_given_or_not_asked_for(problem: Problem, code: str) -> None:
+    answer, ending = block(code, problem.language), ProgramEnd.of(problem)
+    assert ending is not None
+    assert (ending.cut(answer + PROSE), ending.program(answer), ending.program(PROSE)) == (answer, f"{code}\n", None)

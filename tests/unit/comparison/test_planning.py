@@ -159,7 +159,7 @@ def test_early_analyses_share_half_of_the_level_and_skip_sizes_near_the_last() -
 @pytest.mark.parametrize(
     ("low", "high", "conclusion"),
     [
-        (0.01, 0.04, Conclusion.WITHIN_MARGIN),
+        (0.01, 0.0499, Conclusion.WITHIN_MARGIN),
         (0.01, 0.05, Conclusion.BETTER),
         (-0.05, -0.01, Conclusion.WORSE),
         (0.0, 0.06, Conclusion.UNDECIDED),

@@ -1,0 +1,143 @@
+"""Which results share a column or a row of a table, what their models cost, and what a `Decision` concludes."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from halo_forge.comparison import Rule, side_by_side
+from halo_forge.comparison.decision import Decision
+from halo_forge.comparison.grid import as_grid
+from halo_forge.comparison.interim import Evidence, Look, Question
+from halo_forge.comparison.resources import RESOURCES, trade_offs
+from halo_forge.report import comparison_formats, decision_text, leaderboard_formats
+from halo_forge.results.schema import Result
+from halo_forge.types import Estimate
+from support.comparing import changed
+from unit.comparison.test_leaderboard import GRID, board_of, cell
+
+
+def on(model: str, name: str | None, ids: str, path: str = "", **run: Any) -> Result:
+    """A result on the set `name`, with one problem for each letter of `ids`; without any, it has only totals."""
+    problems = {letter: {"n": 1, "c": 1} for letter in ids} or None
+    run["problems"] = {"name": name}
+    return cell(model, "", 0, run=run, problems=problems, path=path or f"{model}-{name}-{ids}.json")
+
+
+@pytest.mark.parametrize(
+    ("results", "is_one_benchmark"),
+    [
+        ([on("a", "x", "pq"), on("a", "x", "qr")], True),  # they overlap
+        ([on("a", "x", "p"), on("a", "x", "q")], False),
+        ([on("a", "x", "p"), on("a", "x", "q", shard=[1, 2])], True),
+        ([on("a", "x", "p"), on("b", "x", "p"), on("c", "x", "q")], True),
+        ([on("a", None, "p"), on("b", None, "p"), on("c", None, "q")], False),
+        ([on("a", "x", "pq"), on("a", "y", "qr")], False),
+        ([on("a", "x", "p"), on("a", "y", "p")], True),  # a renamed copy
+        ([on(model, name, "p") for model in "ab" for name in "xy"], False),
+        ([on("a", "x", "p"), on("a", None, "")], True),
+        ([on("a", "x", ""), on("a", "y", "p")], False),
+    ],
+)
+def test_parts_and_copies_of_a_set_are_one_benchmark(results: list[Result], is_one_benchmark: bool) -> None:
+    assert (as_grid(results) is None) is is_one_benchmark
+
+
+@pytest.mark.parametrize(
+    ("paths", "columns"),
+    [
+        (("one/r.json", "two/s.json"), ["one", "two"]),
+        (("d/r.json", "d/s.json"), ["r", "s"]),
+        (("one/d/r.json", "two/d/r.json"), ["x 1", "benchmark 2"]),
+    ],
+)
+def test_columns_without_a_name_go_by_folder_then_file_then_number(paths: tuple[str, str], columns: list[str]) -> None:
+    cells = as_grid([on("a", "x", "p", paths[0]), on("a", None, "q", paths[1])])
+    assert list(cells or ()) == [("a", column) for column in columns]
+
+
+def measured(scale: int, source: str = "m.gguf") -> Result:
+    return cell(
+        "a",
+        "x",
+        4,
+        run={"model": {"size_bytes": 100 * scale, "source": source}},
+        hardware={"peak_memory_gb": 2 * scale, "gpu_peak_memory_gb": 3 * scale, "energy_wh": 8 * scale},
+        tokens={"prompt": 50 * scale, "completion": 60, "per_second": 10 * scale},
+        cost={"price_in": 1, "price_out": 1, "total": 5 * scale},
+        agent={"episodes": 4},
+        unscored=1,
+    )
+
+
+def amounts(*results: Result) -> dict[str, float | None]:
+    return {resource.key: resource.of(results) for resource in RESOURCES}
+
+
+def test_over_several_benchmarks_peaks_are_maxima_and_the_rest_are_ratios_of_sums() -> None:
+    assert amounts(measured(1), measured(3)) == {
+        "size_bytes": 300,
+        "peak_memory_gb": 6,
+        "gpu_peak_memory_gb": 9,
+        "tokens_per_second": 120 / (6 + 2),
+        "wh_per_solved": 32 / 8,
+        "cost_per_solved": 20 / 8,
+        "prompt_tokens_per_episode": 200 / 10,
+        "completion_tokens_per_episode": 120 / 10,
+        "cost_per_episode": 20 / 10,
+    }
+    assert set(amounts(measured(1), cell("a", "y", 4)).values()) == {None}
+
+
+@pytest.mark.parametrize(
+    ("result", "unknown"),
+    [
+        (measured(1, "http://localhost:8080/v1"), {"peak_memory_gb"}),
+        (measured(1, "https://models.example/v1"), {"peak_memory_gb", "gpu_peak_memory_gb", "wh_per_solved"}),
+        (measured(1, "http://[broken"), {"peak_memory_gb", "gpu_peak_memory_gb", "wh_per_solved"}),
+        (
+            changed(measured(1), run={"halo_forge": "2.0"}),
+            {"size_bytes", "peak_memory_gb", "gpu_peak_memory_gb", "wh_per_solved"},
+        ),
+    ],
+)
+def test_measurements_count_only_for_the_machine_that_ran_the_model(result: Result, unknown: set[str]) -> None:
+    assert {key for key, amount in amounts(result).items() if amount is None} == unknown
+
+
+def test_at_the_same_score_the_smaller_and_the_faster_model_are_unbeaten() -> None:
+    scores = {"small": (0.3, 1), "fast": (0.1 + 0.2, 3)}
+    models = {name: (Estimate(score, None, None, 0, 0), [measured(scale)]) for name, (score, scale) in scores.items()}
+    fronts = {
+        trade_off.resource.key: [(point.name, point.amount) for point in trade_off.points.values() if point.unbeaten]
+        for trade_off in trade_offs(models)
+    }
+    assert (fronts["size_bytes"], fronts["tokens_per_second"]) == ([("small", 100)], [("fast", 30)])
+    assert fronts["completion_tokens_per_episode"] == [("small", 12), ("fast", 12)]
+
+
+@pytest.mark.parametrize(
+    ("rule", "low", "finding", "outcome"),
+    [
+        (None, 0.01, "better", "passed"),
+        (None, -0.01, "undecided", "undecided"),
+        (Rule.of("no-worse", 3), -0.01, "undecided", "passed"),
+    ],
+)
+def test_a_decision_rests_on_its_last_analysis(rule: Rule | None, low: float, finding: str, outcome: str) -> None:
+    planned = (Look(20, 1, 0.01), Look(30, 1, 0.01), Look(40, 1, 0.03))
+    analyses = (
+        *(Evidence(look, -0.5, -0.9, -0.1, False) for look in planned[:2]),
+        Evidence(planned[2], 0.1, low, 0.2, False),
+    )
+    decision = Decision(Question(rule), planned, analyses, side_by_side(GRID[:2]))
+    assert (decision.finding, decision.outcome, decision.passed) == (finding, outcome, outcome == "passed")
+    assert (decision.baseline.name, decision.candidate.name) == ("a", "b")
+    assert decision._repr_markdown_() == decision_text.to_markdown(decision)
+
+
+def test_a_notebook_shows_the_markdown_report() -> None:
+    comparison, board = side_by_side(GRID[:2]), board_of(GRID)
+    assert comparison._repr_markdown_() == comparison_formats.to_markdown(comparison)
+    assert board._repr_markdown_() == leaderboard_formats.to_markdown(board)
