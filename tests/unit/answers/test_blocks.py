@@ -116,3 +116,8 @@ def test_only_marks_outside_code_and_quotes_enclose_thinking(text: str, answer: 
 )
 def test_a_token_is_cut_out_or_ends_the_answer_or_is_code(text: str, answer: str) -> None:
     assert without_special_tokens(text, PYTHON) == answer
+
+
+def test_a_line_after_a_backslash_is_code_even_if_it_reads_like_prose() -> None:
+    script = "#!/bin/sh\necho \\\nThis is the whole text\n"
+    assert parse_blocks(script, Language.BASH) == ([Block(script, None)], "")

@@ -196,3 +196,11 @@ def test_the_notes_of_a_table_name_their_benchmarks_unless_they_hold_for_all() -
         "y: the token limits differ (max tokens): 512 in a, 9 in b",
         "b is not the same file on all benchmarks",
     )
+
+
+@pytest.mark.parametrize("function", [compare, tabulate, side_by_side])
+def test_by_default_an_obstacle_is_refused_and_an_allowed_difference_is_noted(function: Any) -> None:
+    a = result("a", COUNTS)
+    assert refusal(function, [a, result("b", COUNTS[:1])]).startswith("not comparable: different problems")
+    warmer = result("b", COUNTS, RUN | {"sampling": RUN["sampling"] | {"temperature": 1}})
+    assert function([a, warmer]).remarks == ("temperature: 0.7 in a.json, 1 in b.json",)

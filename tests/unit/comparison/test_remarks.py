@@ -136,3 +136,9 @@ def test_results_of_the_same_training_need_the_same_judge() -> None:
 def test_a_long_value_is_cut_and_a_name_that_contains_in_is_quoted() -> None:
     results = [measured("m in x", sampling(system="s" * 60)), measured("b", sampling(system="t" * 61))]
     assert remarks(results) == [f"system: {'s' * 60} in 'm in x.json', {'t' * 60}… in b.json"]
+
+
+def test_the_order_of_the_keys_in_a_setting_does_not_matter() -> None:
+    assert (
+        remarks([measured("a", sampling(bias={"x": 1, "y": 2})), measured("b", sampling(bias={"y": 2, "x": 1}))]) == []
+    )
