@@ -15,9 +15,9 @@ import typer
 from typer.core import TyperGroup
 
 from halo_forge.cli import NOT_DONE, STOPPED, UNDECIDED, USERS_MISTAKE
-from halo_forge.cli.commands import benchmark, decide, export, from_repo, serve, tools, training, view
+from halo_forge.cli.commands.benchmark import FIRST_RUN
 from halo_forge.cli.terminal import err
-from halo_forge.cli.typer_adapter import Options, add_command
+from halo_forge.cli.typer_adapter import Command, LazyCommands
 from halo_forge.errors import Cancelled, HaloForgeError, TooFewProblems, UserError
 from halo_forge.version import __version__
 
@@ -30,7 +30,7 @@ _NO_ROOM = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.EIO)
 FIRST_STEPS = f"""\b
 First steps:
   halo-forge doctor
-{benchmark.FIRST_RUN}"""
+{FIRST_RUN}"""
 
 HELP = """\
 How good is a language model at writing code? Measured with real compilers, in a sandbox, with error bars.
@@ -38,23 +38,75 @@ How good is a language model at writing code? Measured with real compilers, in a
 The model gives single answers, as on HumanEval, or works as an agent in a shell, as on SWE-bench or your own
 repository. Start with benchmark run.
 """
+
+# The commands by group and name. Each names its help text and options in `commands`, and its function in `handlers`.
+_COMMANDS = {
+    "benchmark": {
+        "run": Command("benchmark.RUN_HELP", "benchmark.RunOptions", "benchmark:run_benchmark"),
+        "score": Command("benchmark.SCORE_HELP", "benchmark.ScoreOptions", "benchmark:score_samples"),
+        "suite": Command("benchmark.SUITE_HELP", "benchmark.SuiteOptions", "suite:measure_suite"),
+        "full": Command("training.FULL_HELP", "training.FullOptions", "training:run_raft"),
+        "merge": Command("benchmark.MERGE_HELP", "benchmark.MergeOptions", "benchmark:merge_results"),
+        "compare": Command(
+            "benchmark.COMPARE_HELP", "benchmark.CompareOptions", "compare:compare_results", needs_linux=False
+        ),
+        "decide": Command("decide.DECIDE_HELP", "decide.DecideOptions", "decide:decide_between"),
+        "report": Command(
+            "benchmark.REPORT_HELP", "benchmark.ReportOptions", "report:report_results", needs_linux=False
+        ),
+    },
+    "sft": {"train": Command("training.SFT_HELP", "training.SftOptions", "training:run_sft")},
+    "raft": {"train": Command("training.RAFT_HELP", "training.RaftOptions", "training:run_raft")},
+    "data": {
+        "list": Command("tools.LIST_HELP", None, "data_list:list_sets", needs_linux=False),
+        "show": Command("tools.SHOW_HELP", "tools.ShowOptions", "data_list:show", needs_linux=False),
+        "prepare": Command("tools.PREPARE_HELP", "tools.PrepareOptions", "data_prepare:prepare_set"),
+        "check": Command("tools.CHECK_HELP", "tools.CheckOptions", "data_check:check_set"),
+        "from-repo": Command("from_repo.HELP", "from_repo.FromRepoOptions", "data_from_repo:from_repo"),
+        "export": Command("export.DATA_HELP", "export.DataExportOptions", "data_export:run_export"),
+    },
+    "models": {
+        "list": Command("tools.MODELS_HELP", None, "models:list_models", needs_linux=False),
+        "pull": Command("tools.PULL_HELP", "tools.PullOptions", "models:pull", needs_linux=False),
+        "export": Command("export.MODEL_HELP", "export.ModelExportOptions", "models_export:run_export"),
+    },
+    "verifiers": {"list": Command("tools.VERIFIERS_HELP", None, "doctor:list_verifiers")},
+    "halo-forge": {
+        "view": Command("view.HELP", "view.ViewOptions", "view:run_view", needs_linux=False),
+        "serve": Command("serve.HELP", "serve.ServeOptions", "serve:run_server"),
+        "cache": Command("tools.CACHE_HELP", "tools.CacheOptions", "cache:run_cache"),
+        "doctor": Command("tools.DOCTOR_HELP", "tools.DoctorOptions", "doctor:run_doctor"),
+    },
+}
+_GROUP_HELP = {
+    "benchmark": "Measure models and agents; report and compare results.",
+    "sft": "Train on answers that you have.",
+    "raft": "Train on the model's own programs that a verifier accepted.",
+    "data": "Show, prepare and check problem sets; export training data.",
+    "models": "See, fetch and export models.",
+    "verifiers": "See what can be judged on this machine.",
+}
 _FIRST_COMMANDS = ("benchmark",)
 _LAST_COMMANDS = ("serve", "cache")
 
 
-class _Commands(TyperGroup):
-    """A group that says where a command is if it is in another group, as ``run`` is in ``benchmark``."""
+class _Group(TyperGroup):
+    """A group of `_COMMANDS`. If the user types a command of another group, such as ``run``, it says where that is."""
+
+    def __init__(self, *, name: str, **settings: Any) -> None:
+        super().__init__(name=name, **settings)
+        self.commands = LazyCommands({**_COMMANDS[name], **self.commands})  # the latter are its subgroups
 
     def resolve_command(self, ctx: Any, args: list[str]) -> Any:
         name, root = args[0], ctx.find_root().command
         if name not in self.commands and not ctx.resilient_parsing:  # which is set while a shell completes
-            groups = {"halo-forge": root} | {f"halo-forge {word}": one for word, one in root.commands.items()}
-            if found := [f"{path} {name}" for path, group in groups.items() if name in getattr(group, "commands", ())]:
-                raise UserError(f"there is no command '{name}' here; did you mean: {', or '.join(found)}")
+            groups = {"halo-forge": root} | {f"halo-forge {group}": root.commands[group] for group in _GROUP_HELP}
+            if matches := [f"{path} {name}" for path, group in groups.items() if name in group.commands]:
+                raise UserError(f"there is no command '{name}' here; did you mean: {', or '.join(matches)}")
         return super().resolve_command(ctx, args)
 
 
-class _MainCommands(_Commands):
+class _MainGroup(_Group):
     """Lists the commands in the order in which people need them. Typer would list the groups last."""
 
     def list_commands(self, ctx: Any) -> list[str]:
@@ -64,7 +116,7 @@ class _MainCommands(_Commands):
 
 app = typer.Typer(
     name="halo-forge",
-    cls=_MainCommands,
+    cls=_MainGroup,
     help=HELP,
     no_args_is_help=True,
     pretty_exceptions_enable=False,
@@ -72,48 +124,8 @@ app = typer.Typer(
     context_settings={"help_option_names": ["-h", "--help"]},
     epilog=FIRST_STEPS,
 )
-benchmarks = typer.Typer(no_args_is_help=True, help="Measure models and agents; report and compare results.")
-sft = typer.Typer(no_args_is_help=True, help="Train on answers that you have.")
-raft = typer.Typer(no_args_is_help=True, help="Train on the model's own programs that a verifier accepted.")
-
-add_command(benchmarks, "run", benchmark.RUN_HELP, benchmark.RunOptions, "benchmark:run_benchmark")
-add_command(benchmarks, "score", benchmark.SCORE_HELP, benchmark.ScoreOptions, "benchmark:score_samples")
-add_command(benchmarks, "suite", benchmark.SUITE_HELP, benchmark.SuiteOptions, "suite:measure_suite")
-add_command(benchmarks, "full", training.FULL_HELP, training.FullOptions, "training:run_raft")
-add_command(benchmarks, "merge", benchmark.MERGE_HELP, benchmark.MergeOptions, "benchmark:merge_results")
-add_command(
-    benchmarks,
-    "compare",
-    benchmark.COMPARE_HELP,
-    benchmark.CompareOptions,
-    "compare:compare_results",
-    needs_linux=False,
-)
-add_command(benchmarks, "decide", decide.DECIDE_HELP, decide.DecideOptions, "decide:decide_between")
-add_command(
-    benchmarks, "report", benchmark.REPORT_HELP, benchmark.ReportOptions, "report:report_results", needs_linux=False
-)
-add_command(sft, "train", training.SFT_HELP, training.SftOptions, "training:run_sft")
-add_command(raft, "train", training.RAFT_HELP, training.RaftOptions, "training:run_raft")
-add_command(tools.data, "list", tools.LIST_HELP, Options, "data_list:list_sets", needs_linux=False)
-add_command(tools.data, "show", tools.SHOW_HELP, tools.ShowOptions, "data_list:show", needs_linux=False)
-add_command(tools.data, "prepare", tools.PREPARE_HELP, tools.PrepareOptions, "data_prepare:prepare_set")
-add_command(tools.data, "check", tools.CHECK_HELP, tools.CheckOptions, "data_check:check_set")
-add_command(tools.data, "from-repo", from_repo.HELP, from_repo.FromRepoOptions, "data_from_repo:from_repo")
-add_command(tools.data, "export", export.DATA_HELP, export.DataExportOptions, "data_export:run_export")
-add_command(tools.models, "export", export.MODEL_HELP, export.ModelExportOptions, "models_export:run_export")
-add_command(tools.verifiers, "list", tools.VERIFIERS_HELP, Options, "doctor:list_verifiers")
-
-app.add_typer(benchmarks, name="benchmark", cls=_Commands)
-app.add_typer(sft, name="sft", cls=_Commands)
-app.add_typer(raft, name="raft", cls=_Commands)
-app.add_typer(tools.data, name="data", cls=_Commands)
-app.add_typer(tools.models, name="models", cls=_Commands)
-app.add_typer(tools.verifiers, name="verifiers", cls=_Commands)
-add_command(app, "view", view.HELP, view.ViewOptions, "view:run_view", needs_linux=False)
-add_command(app, "serve", serve.HELP, serve.ServeOptions, "serve:run_server")
-add_command(app, "cache", tools.CACHE_HELP, tools.CacheOptions, "cache:run_cache")
-add_command(app, "doctor", tools.DOCTOR_HELP, tools.DoctorOptions, "doctor:run_doctor")
+for _name, _help in _GROUP_HELP.items():
+    app.add_typer(typer.Typer(no_args_is_help=True, help=_help), name=_name, cls=_Group)
 
 
 def _show_version(wanted: bool) -> None:

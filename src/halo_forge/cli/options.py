@@ -3,10 +3,8 @@
 A command inherits whole groups (see `typer_adapter`). Values are not checked here, but by the command's spec.
 """
 
-from __future__ import annotations
-
 import os
-from dataclasses import dataclass, fields
+from dataclasses import fields
 from functools import partial
 from typing import Annotated, Literal
 
@@ -15,7 +13,6 @@ from typer import Option
 
 from halo_forge.cli import completion
 from halo_forge.cli.typer_adapter import Options
-from halo_forge.types import PromptStyle
 
 SCRIPTED = "scripted:"
 
@@ -96,10 +93,12 @@ Protocol = Annotated[
         autocompletion=completion.protocols,
     ),
 ]
-Style = Annotated[PromptStyle, Option(help="Prompt the model with a chat, or with a text to continue.")]
+# The values of `PromptStyle`. Importing `halo_forge.types` for them would slow down --help.
+Style = Annotated[
+    Literal["auto", "chat", "completion"], Option(help="Prompt the model with a chat, or with a text to continue.")
+]
 
 
-@dataclass(frozen=True, kw_only=True)
 class ProblemOptions(Options):
     """Which problems count."""
 
@@ -125,7 +124,6 @@ class ProblemOptions(Options):
     ] = None
 
 
-@dataclass(frozen=True, kw_only=True)
 class ModelOptions(Options):
     """Which model answers, and how it is run."""
 
@@ -165,7 +163,6 @@ class ModelOptions(Options):
     ] = None
 
 
-@dataclass(frozen=True, kw_only=True)
 class SamplingOptions(Options):
     """How the model is prompted, and how its answers are sampled."""
 
@@ -231,7 +228,7 @@ class SamplingOptions(Options):
     system_prompt: Annotated[
         str | None, Option(metavar="TEXT", help="The system message of a chat.", show_default="the model's own")
     ] = None
-    prompt_style: Style = PromptStyle.AUTO
+    prompt_style: Style = "auto"
     prompt_revision: Annotated[
         int | None,
         Option(metavar="N", help="1 gives the prompts of version 1.0.", show_default="the newest, or a stored run's"),
@@ -261,7 +258,6 @@ class SamplingOptions(Options):
     ] = None
 
 
-@dataclass(frozen=True, kw_only=True)
 class AgentOptions(Options):
     """Whether and how the model works in a shell."""
 
@@ -301,7 +297,6 @@ class AgentOptions(Options):
     ] = None
 
 
-@dataclass(frozen=True, kw_only=True)
 class JudgingOptions(Options):
     """What decides verdicts, and where programs run."""
 
@@ -354,7 +349,6 @@ VERDICT_OPTIONS = tuple(option.name for option in fields(JudgingOptions) if opti
 """The options that a command leaves out if it runs programs, but judges no answer."""
 
 
-@dataclass(frozen=True, kw_only=True)
 class OutputOptions(Options):
     """What is reported, and where it is written."""
 

@@ -1,16 +1,18 @@
-"""Turns a dataclass of options into a command of typer, whose help shows the options under headings.
+"""Turns a class of options into a command of typer, whose help shows the options under headings.
 
-The dataclass inherits whole groups from `halo_forge.cli.options`, and may add fields of its own.
+The class inherits whole groups from `halo_forge.cli.options`, and may add fields of its own. Typer alone would need
+all options again in the signature of each command.
 """
 
 from __future__ import annotations
 
 import inspect
 import re
+from collections import UserDict
 from collections.abc import Container, Mapping
-from dataclasses import dataclass, fields
+from dataclasses import dataclass, field
 from pkgutil import resolve_name
-from typing import Any, ClassVar, get_type_hints
+from typing import Any, ClassVar, NamedTuple, dataclass_transform, get_type_hints
 
 import typer
 from typer.core import TyperCommand
@@ -19,12 +21,14 @@ from halo_forge.errors import require_linux
 
 _COMMON = "Common options"
 _IS_BRIEF = "is_brief_help"
-_DEFAULT_IN_PARENTHESES = re.compile(r"\[default: \((.*)\)\]$")
+_DEFAULT_IN_PARENTHESES = re.compile(r"\[default: \((.*)\)\]$")  # [default: (the first)]
 
 
-@dataclass(frozen=True, kw_only=True)
+@dataclass_transform(frozen_default=True, kw_only_default=True, field_specifiers=(field,))
 class Options:
     """The options of a command, or a group of them, as the user gave them. ``None`` stands for the default.
+
+    Every subclass is a frozen dataclass with keyword-only fields.
 
     Attributes:
         HEADING: a group's title in the help.
@@ -36,30 +40,53 @@ class Options:
     COMMON: ClassVar[tuple[str, ...]] = ()
     LEFT_OUT: ClassVar[Mapping[str, str]] = {}
 
+    def __init_subclass__(cls) -> None:
+        dataclass(frozen=True, kw_only=True, eq=False, repr=False)(cls)  # each generated method slows the start-up
+
 
 def given(options: Options, names: Container[str]) -> dict[str, Any]:
     """The options that have a value and are among `names`, by name."""
-    values = {field.name: getattr(options, field.name) for field in fields(options)}
-    return {name: value for name, value in values.items() if name in names and value is not None}
+    return {name: value for name, value in vars(options).items() if name in names and value is not None}
 
 
-def add_command(
-    app: typer.Typer, name: str, help_text: str, options: type[Options], function: str, *, needs_linux: bool = True
-) -> None:
-    """Add a command that calls `function` with the parsed options, and exits with the status that it returns.
+class Command(NamedTuple):
+    """Where the parts of a command are. They are given by name, so that only the command in use is imported.
 
-    Args:
-        function: ``MODULE:NAME`` in `halo_forge.cli.handlers`. It is imported only when the command runs.
+    Attributes:
+        help_text: ``MODULE.NAME`` of a string in `halo_forge.cli.commands`.
+        options: ``MODULE.NAME`` of an `Options` class in the same package; ``None`` if the command has no options.
+        handler: ``MODULE:FUNCTION`` in `halo_forge.cli.handlers`. It takes the options, and may return an exit status.
         needs_linux: whether the command runs programs, or stores a run.
     """
 
-    def called(**values: Any) -> None:
-        if needs_linux:
-            require_linux()
-        run = resolve_name(f"halo_forge.cli.handlers.{function}")
-        raise typer.Exit(run(options(**values)) or 0)
+    help_text: str
+    options: str | None
+    handler: str
+    needs_linux: bool = True
 
-    class Command(TyperCommand):
+
+class LazyCommands(UserDict[str, Any]):
+    """The commands of a group by name. A `Command` is turned into typer's command when it is first looked up.
+
+    Building all commands would take longer than the rest of the start-up.
+    """
+
+    def __getitem__(self, name: str) -> Any:
+        if isinstance(self.data[name], Command):
+            self.data[name] = _build(name, self.data[name])
+        return self.data[name]
+
+
+def _build(name: str, command: Command) -> Any:
+    options = Options if command.options is None else resolve_name(f"halo_forge.cli.commands.{command.options}")
+
+    def callback(**values: Any) -> None:
+        if command.needs_linux:
+            require_linux()
+        handler = resolve_name(f"halo_forge.cli.handlers.{command.handler}")
+        raise typer.Exit(handler(options(**values)) or 0)
+
+    class CommandWithHeadings(TyperCommand):
         def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
             ctx.meta[_IS_BRIEF] = bool(options.COMMON) and "--help" not in args  # click treats both names alike
             return super().parse_args(ctx, args)
@@ -67,12 +94,19 @@ def add_command(
         def format_options(self, ctx: Any, formatter: Any) -> None:
             _format_options(options, self.get_params(ctx), ctx, formatter)
 
+    # Typer reads the options from a function's signature, so the callback gets that of the dataclass.
     hints = get_type_hints(options, include_extras=True)
-    declared = inspect.signature(options).parameters.values()
-    parameters = [one.replace(annotation=hints[one.name]) for one in declared if one.name not in options.LEFT_OUT]
-    called.__annotations__ = {one.name: one.annotation for one in parameters}
-    called.__signature__ = inspect.Signature(parameters)  # type: ignore[attr-defined]
-    app.command(name, help=help_text, cls=Command)(called)
+    parameters = [
+        parameter.replace(annotation=hints[parameter.name])
+        for parameter in inspect.signature(options).parameters.values()
+        if parameter.name not in options.LEFT_OUT
+    ]
+    callback.__annotations__ = {parameter.name: parameter.annotation for parameter in parameters}
+    callback.__signature__ = inspect.Signature(parameters)  # type: ignore[attr-defined]
+    help_text = resolve_name(f"halo_forge.cli.commands.{command.help_text}")
+    app = typer.Typer(add_completion=False, rich_markup_mode=None)
+    app.command(name, help=help_text, cls=CommandWithHeadings)(callback)
+    return typer.main.get_command(app)
 
 
 def _sections(options: type[Options]) -> dict[str, list[str]]:
@@ -84,9 +118,9 @@ def _sections(options: type[Options]) -> dict[str, list[str]]:
     sections = {_COMMON: list(options.COMMON)}
     for group in options.__mro__:
         sections.setdefault(getattr(group, "HEADING", ""), [])
-    for field in fields(options):
-        if field.name not in options.COMMON:
-            sections[headings[field.name]].append(field.name)
+    for name in inspect.signature(options).parameters:
+        if name not in options.COMMON:
+            sections[headings[name]].append(name)
     return sections
 
 

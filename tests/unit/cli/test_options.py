@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import re
+import subprocess
+import sys
 from dataclasses import fields
-from typing import Any
+from typing import Any, get_args
 
 import pytest
 import typer
@@ -19,6 +21,7 @@ from halo_forge.cli.options import (
     OutputOptions,
     ProblemOptions,
     SamplingOptions,
+    Style,
 )
 from halo_forge.data.from_repo.spec import NOT_FOR_FROM_REPO, FromRepoSettings
 from halo_forge.errors import UserError
@@ -26,6 +29,7 @@ from halo_forge.runs.experiments.decide_settings import NOT_FOR_DECIDE, DecideSe
 from halo_forge.runs.spec import RunSettings, ScoreSettings
 from halo_forge.training.exporting.spec import ExportSettings
 from halo_forge.training.spec import NOT_FOR_RAFT, FullSettings, RaftSettings, SftSettings
+from halo_forge.types import PromptStyle
 
 ALL = (ProblemOptions, ModelOptions, SamplingOptions, JudgingOptions, OutputOptions)
 OF_RAFT = (*ALL, AgentOptions, training.CycleOptions, training.TrainingOptions)
@@ -99,6 +103,25 @@ def test_the_short_help_has_only_the_common_options_and_all_that_are_required(co
     assert text.rstrip().endswith("Show all options.")
     assert help_of(command).startswith(text)
     assert text.count("[required]") == help_of(command).count("[required]")
+
+
+def test_the_prompt_styles_of_the_option_are_those_of_the_enum() -> None:
+    choices, _ = get_args(Style)
+    assert get_args(choices) == tuple(PromptStyle)
+
+
+def test_the_help_of_one_command_imports_neither_the_library_nor_other_commands() -> None:
+    program = (
+        "import atexit, sys; atexit.register(lambda: print(*sys.modules, file=sys.stderr));"
+        "from halo_forge.cli.main import main; main()"
+    )
+    command = [sys.executable, "-c", program, "benchmark", "run", "--help"]
+    modules = subprocess.run(command, capture_output=True, text=True, check=True).stderr.split()
+    packages = {name.split(".")[1] for name in modules if name.startswith("halo_forge.")}
+    assert packages == {"_compat", "cli", "errors", "version"}
+    of_commands = [name for name in modules if name.startswith(("halo_forge.cli.commands.", "halo_forge.cli.handlers"))]
+    assert of_commands == ["halo_forge.cli.commands.benchmark"]
+    assert "rich" not in modules
 
 
 @pytest.mark.parametrize(

@@ -1,1 +1,1 @@
-"""A thin module for each command: its options, its help and a call. Heavy imports wait until the command runs."""
+"""The help text and the options of each command. These modules import nothing heavy, so that ``--help`` is quick."""

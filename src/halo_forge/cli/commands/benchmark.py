@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import field
 from enum import StrEnum
 from typing import Annotated, ClassVar
 
@@ -53,7 +53,6 @@ Exit status: 0 every sample was judged, 2 a mistake in the command or its files,
 """
 
 
-@dataclass(frozen=True, kw_only=True)
 class RunOptions(ProblemOptions, ModelOptions, SamplingOptions, AgentOptions, JudgingOptions, OutputOptions):
     """The options of ``benchmark run``."""
 
@@ -99,7 +98,6 @@ Exit status: 0 every run is complete, 2 a mistake in the command or its files, 3
 """
 
 
-@dataclass(frozen=True, kw_only=True)
 class SuiteOptions(Options):
     """The options of ``benchmark suite``."""
 
@@ -137,7 +135,6 @@ Exit status: 0 every sample was judged, 2 a mistake in the command or its files,
 """
 
 
-@dataclass(frozen=True, kw_only=True)
 class ScoreOptions(ProblemOptions, JudgingOptions, OutputOptions):
     """The options of ``benchmark score``."""
 
@@ -171,7 +168,6 @@ Examples:
 """
 
 
-@dataclass(frozen=True, kw_only=True)
 class MergeOptions(Options):
     """The options of ``benchmark merge``."""
 
@@ -223,7 +219,6 @@ class OutputFormat(StrEnum):
 Format = OutputFormat  # the released name
 
 
-@dataclass(frozen=True, kw_only=True)
 class CompareOptions(Options):
     """The options of ``benchmark compare``."""
 
@@ -271,7 +266,6 @@ Examples:
 """
 
 
-@dataclass(frozen=True, kw_only=True)
 class ReportOptions(Options):
     """The options of ``benchmark report``."""
 

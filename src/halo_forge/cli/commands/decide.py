@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Annotated, ClassVar
 
 import typer
@@ -36,7 +36,6 @@ command or its files, 3 samples are missing, 130 stopped.
 """
 
 
-@dataclass(frozen=True, kw_only=True)
 class DecideOptions(ProblemOptions, ModelOptions, SamplingOptions, AgentOptions, JudgingOptions, OutputOptions):
     """The options of ``benchmark decide``. They apply to both models."""
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Annotated, ClassVar, Literal
 
 from typer import Argument, Option
@@ -27,7 +26,6 @@ Exit status: 0 the file is written, 1 no row is left, 2 a mistake in the command
 """
 
 
-@dataclass(frozen=True, kw_only=True)
 class DataExportOptions(ProblemOptions):
     """The options of ``data export``."""
 
@@ -93,7 +91,6 @@ settled. 2 a mistake in the command or its files, 3 samples are missing, 130 sto
 """
 
 
-@dataclass(frozen=True, kw_only=True)
 class ModelExportOptions(ProblemOptions, SamplingOptions, JudgingOptions):
     """The options of ``models export``. Those of the groups are for the check, and apply to the model and the file."""
 

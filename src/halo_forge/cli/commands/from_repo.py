@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Annotated, ClassVar
 
 import typer
@@ -22,7 +21,6 @@ Exit status: 0 the set has problems, 1 nothing makes one, 2 a mistake in the com
 """
 
 
-@dataclass(frozen=True, kw_only=True)
 class FromRepoOptions(JudgingOptions):
     """The options of ``data from-repo``."""
 

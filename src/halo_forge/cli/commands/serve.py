@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Annotated, ClassVar
 
 import typer
@@ -25,7 +24,6 @@ Exit status: 2 a mistake in the command, 130 stopped.
 """
 
 
-@dataclass(frozen=True, kw_only=True)
 class ServeOptions(JudgingOptions):
     """The options of ``serve``."""
 

@@ -1,8 +1,7 @@
-"""Declares the commands ``data``, ``models``, ``verifiers`` and ``doctor``, with their options and help."""
+"""The help and the options of the smaller commands: ``data``, ``models``, ``verifiers``, ``cache`` and ``doctor``."""
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
 from typing import Annotated, ClassVar
 
 import typer
@@ -10,8 +9,6 @@ import typer
 from halo_forge.cli import completion, options
 from halo_forge.cli.options import JudgingOptions, ProblemOptions
 from halo_forge.cli.typer_adapter import Options
-
-data = typer.Typer(no_args_is_help=True, help="Show, prepare and check problem sets; export training data.")
 
 Set = Annotated[
     str,
@@ -28,7 +25,6 @@ LIST_HELP = "List the problem sets that have a name."
 SHOW_HELP = "Show the problems of a set, or one of them."
 
 
-@dataclass(frozen=True, kw_only=True)
 class ShowOptions(Options):
     """The arguments of ``data show``."""
 
@@ -47,7 +43,6 @@ command or its files, 3 something could not be judged, 130 stopped.
 """
 
 
-@dataclass(frozen=True, kw_only=True)
 class CheckOptions(ProblemOptions, JudgingOptions):
     """The options of ``data check``."""
 
@@ -82,7 +77,6 @@ For SWE-bench, it installs and checks the selected instances, so that a later ru
 """
 
 
-@dataclass(frozen=True, kw_only=True)
 class PrepareOptions(ProblemOptions, JudgingOptions):
     """The options of ``data prepare``."""
 
@@ -98,61 +92,16 @@ class PrepareOptions(ProblemOptions, JudgingOptions):
     fresh: Annotated[bool, typer.Option("--fresh", help="Also prepare again what is there already.")] = False
 
 
-models = typer.Typer(no_args_is_help=True, help="See, fetch and export models.")
+MODELS_HELP = "List the built-in and the cached models, and where they are."
+PULL_HELP = "Fetch a built-in model, or one from the hub."
 
 
-@models.command("list")
-def list_models() -> None:
-    """List the built-in and the cached models, and where they are."""
-    from halo_forge.cli.terminal import out
-    from halo_forge.models import hub
-    from halo_forge.models.built_in import MODELS, cached
-    from halo_forge.report.terminal import plain_table
+class PullOptions(Options):
+    """The argument of ``models pull``."""
 
-    table = plain_table("model", "size", "where")
-    table.columns[0].overflow = table.columns[-1].overflow = "fold"
-    for name, model in MODELS.items():
-        path = cached(model)
-        where = f"not fetched yet (halo-forge models pull {name})" if path is None else str(path)
-        table.add_row(name, f"{(model.size_bytes if path is None else path.stat().st_size) / 1e6:.0f} MB", where)
-    for found in hub.cached():
-        table.add_row(found.hub_id, f"{found.size_bytes / 1e6:.0f} MB", str(found.path))
-    out().print(table)
-    out().print(
-        "\nYour own: --model FILE.gguf, OWNER/NAME:Q4_K_M, a model's or an adapter's directory, a hub id, or a "
-        "server: --model http://localhost:8000/v1",
-    )
-
-
-@models.command()
-def pull(
     name: Annotated[
         str, typer.Argument(metavar="MODEL", help="A built-in one, a hub id, or OWNER/NAME:TYPE for a GGUF file.")
-    ],
-) -> None:
-    """Fetch a built-in model, or one from the hub."""
-    from halo_forge.cli.terminal import err, out, stoppable
-    from halo_forge.errors import UserError
-    from halo_forge.models import hub
-    from halo_forge.models.built_in import MODELS
-    from halo_forge.models.registry import find_model
-    from halo_forge.report.progress import Display
-    from halo_forge.runs.inputs import fetched
-
-    source = find_model(name)
-    if source.hub_id is not None:
-        out().print(str(hub.fetch(source.hub_id)), soft_wrap=True)
-        return
-    if source.built_in is not None:
-        source = replace(source, name=name, built_in=MODELS[name])  # not its fallback, even if that is cached
-    elif source.hub_gguf is None:
-        raise UserError(f"'{name}' is here or at a server; only {', '.join(MODELS)} and hub ids are fetched")
-    with stoppable() as cancel, Display(err()) as display:
-        path = fetched(source, display, cancel).path
-    out().print(str(path), soft_wrap=True)
-
-
-verifiers = typer.Typer(no_args_is_help=True, help="See what can be judged on this machine.")
+    ]
 
 
 VERIFIERS_HELP = """\
@@ -168,7 +117,6 @@ What a running halo-forge uses is not removed. Models and data sets of the Huggi
 """
 
 
-@dataclass(frozen=True, kw_only=True)
 class CacheOptions(Options):
     """The options of ``cache``."""
 
@@ -192,7 +140,6 @@ Exit status: 0 a sandbox works, 1 none does. With --gpu: 0 all parts work, 1 one
 """
 
 
-@dataclass(frozen=True, kw_only=True)
 class DoctorOptions(Options):
     """The options of ``doctor``."""
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Annotated, Any, ClassVar, Literal
 
 from typer import Option
@@ -18,7 +18,6 @@ from halo_forge.cli.options import (
 )
 from halo_forge.cli.typer_adapter import Options
 from halo_forge.training.enums import Control, Keep, KeepMerged
-from halo_forge.types import PromptStyle
 
 Model = Annotated[
     str,
@@ -42,7 +41,6 @@ _FULL_DIRECTORY = _directory("results/full-MODEL-SET")
 _SFT_DIRECTORY = _directory("models/sft")
 
 
-@dataclass(frozen=True, kw_only=True)
 class TrainingOptions(Options):
     """How an adapter is trained."""
 
@@ -93,7 +91,6 @@ class TrainingOptions(Options):
     ] = None
 
 
-@dataclass(frozen=True, kw_only=True)
 class CycleOptions(Options):
     """How RAFT draws and selects the samples to train on."""
 
@@ -149,7 +146,6 @@ class CycleOptions(Options):
     ] = False
 
 
-@dataclass(frozen=True, kw_only=True)
 class RaftOptions(
     CycleOptions,
     TrainingOptions,
@@ -233,7 +229,6 @@ Exit status: 0 done, 2 a mistake in the command or its files, 3 something failed
 """
 
 
-@dataclass(frozen=True, kw_only=True)
 class FullOptions(RaftOptions):
     """The options of ``benchmark full``: those of ``raft train``, and those of the test."""
 
@@ -304,7 +299,6 @@ models/sft then means the merged model.
 """
 
 
-@dataclass(frozen=True, kw_only=True)
 class SftOptions(TrainingOptions):
     """The options of ``sft train``. It samples and judges nothing, so it takes no other group."""
 
@@ -313,7 +307,7 @@ class SftOptions(TrainingOptions):
     model: Model
     data: Annotated[str, options.path_option(metavar="FILE", help="A JSONL file, or a data set of the hub.")]
     output: Annotated[str | None, _SFT_DIRECTORY] = None
-    prompt_style: options.Style = PromptStyle.AUTO
+    prompt_style: options.Style = "auto"
     seed: Seed = None
     as_json: options.AsJson = False
     hardware_metrics: options.HardwareMetrics = True

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Annotated
 
 import typer
@@ -26,7 +25,6 @@ Exit status: 2 a mistake in the command, 130 stopped.
 """
 
 
-@dataclass(frozen=True, kw_only=True)
 class ViewOptions(Options):
     """The options of ``view``."""
 

@@ -1,0 +1,50 @@
+"""Implements `models list` and `models pull`."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from halo_forge.cli.commands.tools import PullOptions
+from halo_forge.cli.terminal import err, out, stoppable
+from halo_forge.cli.typer_adapter import Options
+from halo_forge.errors import UserError
+from halo_forge.models import hub
+from halo_forge.models.built_in import MODELS, cached
+from halo_forge.models.registry import find_model
+from halo_forge.report.progress import Display
+from halo_forge.report.terminal import plain_table
+
+
+def list_models(_: Options) -> None:
+    """Print a table of the built-in models and of those in the Hugging Face cache."""
+    table = plain_table("model", "size", "where")
+    table.columns[0].overflow = table.columns[-1].overflow = "fold"
+    for name, model in MODELS.items():
+        path = cached(model)
+        where = f"not fetched yet (halo-forge models pull {name})" if path is None else str(path)
+        table.add_row(name, f"{(model.size_bytes if path is None else path.stat().st_size) / 1e6:.0f} MB", where)
+    for snapshot in hub.cached():
+        table.add_row(snapshot.hub_id, f"{snapshot.size_bytes / 1e6:.0f} MB", str(snapshot.path))
+    out().print(table)
+    out().print(
+        "\nYour own: --model FILE.gguf, OWNER/NAME:Q4_K_M, a model's or an adapter's directory, a hub id, or a "
+        "server: --model http://localhost:8000/v1",
+    )
+
+
+def pull(options: PullOptions) -> None:
+    """Download a model, and print its path."""
+    from halo_forge.runs.inputs import fetched  # slow to import, and `list_models` does not need it
+
+    name = options.name
+    source = find_model(name)
+    if source.hub_id is not None:
+        out().print(str(hub.fetch(source.hub_id)), soft_wrap=True)
+        return
+    if source.built_in is not None:
+        source = replace(source, name=name, built_in=MODELS[name])  # not its fallback, even if that is cached
+    elif source.hub_gguf is None:
+        raise UserError(f"'{name}' is here or at a server; only {', '.join(MODELS)} and hub ids are fetched")
+    with stoppable() as cancel, Display(err()) as display:
+        path = fetched(source, display, cancel).path
+    out().print(str(path), soft_wrap=True)
