@@ -133,6 +133,14 @@ def _start_watchdog(grace_s: int) -> tuple[subprocess.Popen[bytes], int]:
     return watchdog, writing
 
 
+def after_fork(function: Callable[[], None]) -> Callable[[], None]:
+    """A decorator that has `function` called in every fork of this process."""
+    if hasattr(os, "register_at_fork"):  # Windows has no fork
+        os.register_at_fork(after_in_child=function)
+    return function
+
+
+@after_fork
 def _close_pipes() -> None:
     """Close the watchdogs' pipes in a forked process, such as a data loader's worker.
 
@@ -140,7 +148,3 @@ def _close_pipes() -> None:
     """
     while _pipes:
         os.close(_pipes.pop())
-
-
-if hasattr(os, "register_at_fork"):  # Windows has no fork
-    os.register_at_fork(after_in_child=_close_pipes)

@@ -23,7 +23,7 @@ from typing import Any
 from weakref import WeakValueDictionary
 
 from halo_forge import errors
-from halo_forge._util.child import Child, python_module
+from halo_forge._util.child import Child, after_fork, python_module
 from halo_forge.errors import Cancelled, HaloForgeError, HostLost, JudgeError, first_line
 
 _POLL_S = 0.1  # how soon a caller notices that it was cancelled
@@ -34,6 +34,18 @@ _OPENING = 0  # the number of the call that makes the object
 _END = b""
 
 _log = logging.getLogger(__name__)
+
+
+def start_connected(module: str, *arguments: str, grace_s: int = 0, cwd: str | None = None) -> tuple[Child, Connection]:
+    """Start ``python -m module DESCRIPTOR arguments``, and return the child with our end of a pipe to it.
+
+    Raises:
+        OSError: the process cannot be started.
+    """
+    ours, theirs = Pipe()
+    with theirs:
+        command = python_module(module, str(theirs.fileno()), *arguments)
+        return Child(command, grace_s=grace_s, pass_fds=[theirs.fileno()], stdout=subprocess.DEVNULL, cwd=cwd), ours
 
 
 class RemoteObject:
@@ -60,12 +72,7 @@ class RemoteObject:
         self._error: HaloForgeError | None = None  # why the child has ended, if that is known
         self._outgoing: queue.SimpleQueue[bytes] = queue.SimpleQueue()
         try:
-            self._connection, theirs = Pipe()
-            with theirs:
-                command = python_module(__name__, str(theirs.fileno()), factory)
-                self._child = Child(
-                    command, grace_s=_GRACE_S, pass_fds=[theirs.fileno()], stdout=subprocess.DEVNULL, cwd=cwd
-                )
+            self._child, self._connection = start_connected(__name__, factory, grace_s=_GRACE_S, cwd=cwd)
         except OSError as error:
             raise JudgeError(f"no process can be started for the episodes: {error.strerror}") from error
         _open_objects.add(self)
@@ -170,13 +177,10 @@ class RemoteObject:
 _open_objects: set[RemoteObject] = set()
 
 
-def _after_fork() -> None:
+@after_fork
+def _forget_children() -> None:
     while _open_objects:
         _open_objects.pop()._forget()
-
-
-if hasattr(os, "register_at_fork"):  # Windows has no fork
-    os.register_at_fork(after_in_child=_after_fork)
 
 
 class _Parent(logging.Handler):

@@ -153,7 +153,7 @@ def decide(
     from halo_forge.runs.experiments import decide as deciding  # imports numpy and scipy
 
     with _errors_about_keywords(), _listening() as listener:
-        checked = DecideSettings(**{name: value for name, value in settings.items() if value is not None})
+        checked = DecideSettings(**_without_none(settings))
         function = deciding.plan_decision if dry_run else deciding.decide
         return function([baseline, candidate], prompts, checked, listener, threading.Event())
 
@@ -281,14 +281,16 @@ def export(source: Exported | Sequence[Exported], **settings: Any) -> DataExport
 def _call(task: str, spec_type: type[Settings], fields: Mapping[str, Any]) -> Any:
     """Validate `fields` as a `spec_type`, and call the function `task` with that spec in a child process."""
     with _errors_about_keywords(), _listening() as listener:
-        spec = spec_type(**{name: value for name, value in fields.items() if value is not None})
-        return call_in_child(task, spec, listener, threading.Event())
+        return call_in_child(task, spec_type(**_without_none(fields)), listener, threading.Event())
 
 
 def _execute(again: str, /, **fields: Any) -> Result:
     with _errors_about_keywords(), _listening(again) as listener:
-        spec = RunSpec(**{name: value for name, value in fields.items() if value is not None})
-        return execute_in_child(spec, listener, threading.Event())
+        return execute_in_child(RunSpec(**_without_none(fields)), listener, threading.Event())
+
+
+def _without_none(keywords: Mapping[str, Any]) -> dict[str, Any]:
+    return {name: value for name, value in keywords.items() if value is not None}  # ``None`` asks for the default
 
 
 @contextmanager

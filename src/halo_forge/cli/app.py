@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import contextlib
 import errno
-import os
 import sys
 from typing import Annotated, Any
 
@@ -16,12 +15,11 @@ from typer.core import TyperGroup
 
 from halo_forge.cli import NOT_DONE, STOPPED, UNDECIDED, USERS_MISTAKE
 from halo_forge.cli.commands.benchmark import FIRST_RUN
-from halo_forge.cli.terminal import err
+from halo_forge.cli.terminal import discard_output, err
 from halo_forge.cli.typer_adapter import Command, LazyCommands
 from halo_forge.errors import Cancelled, HaloForgeError, TooFewProblems, UserError
 from halo_forge.version import __version__
 
-_STDOUT = 1
 # Older versions of typer raise click's exceptions, and newer ones their own, with the same names.
 _USAGE_ERROR: type[Any] = next(kind for kind in typer.BadParameter.__mro__ if kind.__name__ == "ClickException")
 _NO_ROOM = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.EIO)
@@ -167,18 +165,13 @@ def run() -> int:
     except (typer.Abort, KeyboardInterrupt):
         return STOPPED
     except BrokenPipeError:  # the reader of our output, such as `head`, closed the pipe
-        _discard_output()
+        discard_output()
         return 0
     except OSError as error:
         if error.errno not in _NO_ROOM or error.filename is not None:
             raise
-        _discard_output()
+        discard_output()
         return _complain(f"the output cannot be written: {error.strerror}; make room and run it again", USERS_MISTAKE)
-
-
-def _discard_output() -> None:
-    """Redirect standard output to /dev/null, so that flushing its buffer at exit does not fail again."""
-    os.dup2(os.open(os.devnull, os.O_WRONLY), _STDOUT)
 
 
 def _complain(text: str, status: int) -> int:

@@ -6,7 +6,7 @@ A command inherits whole groups (see `typer_adapter`). Values are not checked he
 import os
 from dataclasses import fields
 from functools import partial
-from typing import Annotated, Literal
+from typing import Annotated, Any, Literal
 
 import typer
 from typer import Option
@@ -26,14 +26,26 @@ def typed_path(text: str) -> str:
 
 path_option = partial(Option, parser=typed_path)
 
+
+def output_option(metavar: str, help_text: str, default: str | None = None) -> Any:
+    """``--output``, which each command describes in its own way. `default` is only shown in the help."""
+    return path_option("--output", "-o", metavar=metavar, help=help_text, show_default=default or False)
+
+
+def set_option(*names: str, **settings: Any) -> Any:
+    """An option whose value is a problem set."""
+    return path_option(*names, metavar="SET", autocompletion=completion.problem_sets, **settings)
+
+
+def model_option(*names: str, **settings: Any) -> Any:
+    """An option whose value is a model."""
+    return path_option(*names, metavar="MODEL", autocompletion=completion.models, **settings)
+
+
 # Options that a command may take without their group, or with another default.
 
-PROMPTS = path_option(
-    "--prompts",
-    "-p",
-    metavar="SET",
-    help="The problems: demo, humaneval, composed, mbpp+, … (see `halo-forge data list`), or a file.",
-    autocompletion=completion.problem_sets,
+PROMPTS = set_option(
+    "--prompts", "-p", help="The problems: demo, humaneval, composed, mbpp+, … (see `halo-forge data list`), or a file."
 )
 Metrics = Annotated[
     str | None,
@@ -41,12 +53,10 @@ Metrics = Annotated[
 ]
 Output = Annotated[
     str | None,
-    path_option(
-        "--output",
-        "-o",
-        metavar="FILE",
-        help="The result file; its samples are kept beside it. '-' writes the JSON to standard output.",
-        show_default="results/NAME.json",
+    output_option(
+        "FILE",
+        "The result file; its samples are kept beside it. '-' writes the JSON to standard output.",
+        "results/NAME.json",
     ),
 ]
 AsJson = Annotated[bool, Option("--json", help="Print the result as JSON, and all else to standard error.")]
@@ -72,6 +82,13 @@ Cluster = Annotated[
         metavar="ADDRESS", help="Judge on other machines: a Ray cluster's HOST:PORT, auto, or URLs of halo-forge serve."
     ),
 ]
+AgentConfig = Annotated[
+    str | None, path_option(metavar="FILE", help="Take prompts and limits from a YAML file of mini-swe-agent.")
+]
+AllowInProcess = Annotated[
+    bool, Option("--allow-in-process", help="Allow problems whose tests run in the answer's process.")
+]
+MaxSamples = Annotated[int | None, Option(metavar="N", help="The most samples for each problem.", show_default="20")]
 Fresh = Annotated[bool, Option("--fresh", help="Start over. The stored run is renamed, not deleted.")]
 DryRun = Annotated[
     bool,
@@ -131,13 +148,11 @@ class ModelOptions(Options):
 
     model: Annotated[
         str | None,
-        path_option(
+        model_option(
             "--model",
             "-m",
-            metavar="MODEL",
             help="smollm2-135m (built in), a .gguf file, OWNER/NAME:Q4_K_M, a directory, a hub id, a server's URL or "
             "URL#NAME, or scripted:FILE.",
-            autocompletion=completion.models,
         ),
     ] = None
     model_name: Annotated[
@@ -247,12 +262,7 @@ class SamplingOptions(Options):
             show_default="by the model's tokens",
         ),
     ] = None
-    few_shot: Annotated[
-        str | None,
-        path_option(
-            metavar="SET", help="Problems with a solution, to use as examples.", autocompletion=completion.problem_sets
-        ),
-    ] = None
+    few_shot: Annotated[str | None, set_option(help="Problems with a solution, to use as examples.")] = None
     n_few_shot: Annotated[
         int | None, Option(metavar="N", help="How many of these examples precede each problem.", show_default="0")
     ] = None
@@ -275,9 +285,7 @@ class AgentOptions(Options):
         Literal["tools", "text"] | None,
         Option(help="How the model asks for a command: by a tool call, or by a code block.", show_default="tools"),
     ] = None
-    agent_config: Annotated[
-        str | None, path_option(metavar="FILE", help="Take prompts and limits from a YAML file of mini-swe-agent.")
-    ] = None
+    agent_config: AgentConfig = None
     agent_program: Annotated[
         str | None,
         path_option(

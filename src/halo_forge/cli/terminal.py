@@ -23,6 +23,8 @@ if TYPE_CHECKING:
 
     from halo_forge.types import JSONObject
 
+_STDOUT, _STDERR = 1, 2
+
 
 @functools.cache
 def out() -> Console:
@@ -67,6 +69,11 @@ def print_document(text: str) -> None:
     else:
         file.write(text)
     file.flush()
+
+
+def discard_output() -> None:
+    """Redirect standard output to /dev/null after a failed write, so that flushing it at exit does not fail again."""
+    os.dup2(os.open(os.devnull, os.O_WRONLY), _STDOUT)
 
 
 _SHORT = {"--samples": "-n", "--output": "-o"}
@@ -120,7 +127,7 @@ def stoppable() -> Iterator[threading.Event]:
     def stop(_number: int, _frame: FrameType | None) -> None:
         if cancel.is_set():
             if sys.stderr.isatty():
-                os.write(2, _SHOW_CURSOR)
+                os.write(_STDERR, _SHOW_CURSOR)
             os._exit(STOPPED)
         cancel.set()
 

@@ -18,6 +18,7 @@ from contextlib import contextmanager, suppress
 from typing import Any, NamedTuple
 from weakref import WeakSet
 
+from halo_forge._util.child import after_fork
 from halo_forge.errors import UserError, errors_about_keywords
 from halo_forge.judge.client import JudgingClient, no_verdict
 from halo_forge.problems.rows import read_row
@@ -234,13 +235,10 @@ class _Try(NamedTuple):
 _judges: WeakSet[Judge] = WeakSet()
 
 
-def _after_fork() -> None:
+@after_fork
+def _forget_processes() -> None:
     for judge in _judges:
         judge._after_fork()
-
-
-if hasattr(os, "register_at_fork"):  # Windows has no fork
-    os.register_at_fork(after_in_child=_after_fork)
 
 
 @contextmanager

@@ -12,10 +12,11 @@ import queue
 import subprocess
 import threading
 from concurrent.futures import Future
+from contextlib import suppress
 from functools import partial
-from multiprocessing.connection import Pipe, wait
+from multiprocessing.connection import wait
 
-from halo_forge._util.child import Child, python_module
+from halo_forge._util.remote import start_connected
 from halo_forge.errors import HaloForgeError, JudgeError, UserError, require_linux
 from halo_forge.types import Language, Outcome, Problem, Sample, Verdict
 from halo_forge.verifiers.config import JudgeConfig
@@ -59,11 +60,7 @@ class JudgingClient:
         self._usable = True
         self._error: HaloForgeError | None = None  # why the process ended, if that is known
         self._messages: queue.SimpleQueue[object] = queue.SimpleQueue()
-        self._connection, child_connection = Pipe()
-        with child_connection:
-            descriptor = child_connection.fileno()
-            command = python_module("halo_forge.judge.process", str(descriptor))
-            self._child = Child(command, grace_s=_GRACE_S, pass_fds=[descriptor], stdout=subprocess.DEVNULL)
+        self._child, self._connection = start_connected("halo_forge.judge.process", grace_s=_GRACE_S)
         self._process = self._child.process
         self._pidfd = pidfd_open(self._process.pid)
         self._messages.put((workers, config))
@@ -112,12 +109,10 @@ class JudgingClient:
             return self._open.pop(number, None)
 
     def _send_all(self) -> None:
-        try:
+        with suppress(OSError):  # the process has ended, which the receiver notices too
             while (message := self._messages.get()) is not None:
                 self._connection.send(message)
             self._connection.send(None)
-        except OSError:  # the process has ended, which the receiver notices too
-            pass
 
     def _receive_all(self) -> None:
         while self._receive():

@@ -14,12 +14,11 @@ import signal
 import subprocess
 import sys
 import threading
-from multiprocessing.connection import Connection, Pipe
+from multiprocessing.connection import Connection
 from pkgutil import resolve_name
 from typing import Any, NamedTuple
 
-from halo_forge import errors
-from halo_forge._util.child import Child, python_module
+from halo_forge._util.remote import sendable, start_connected
 from halo_forge.errors import Cancelled, HaloForgeError, RunKilled, UserError, require_linux
 from halo_forge.models.function import ModelFunction
 from halo_forge.results.schema import Result
@@ -66,27 +65,22 @@ def call_in_child(
         RunKilled: the process ended without a result. Finished work is kept.
     """
     require_linux()
-    connection, child_connection = Pipe()
-    with connection:
-        with child_connection:
-            descriptor = child_connection.fileno()
-            command = python_module("halo_forge.runs.child", str(descriptor), task)
-            child = Child(command, pass_fds=[descriptor], stdout=subprocess.DEVNULL)
-        process = child.process
-        with child:
-            try:
-                with contextlib.suppress(OSError):  # the child has ended already, which `_listen` finds out
-                    connection.send(argument)
-                end = _listen(connection, process, listener, function, cancel)
-                with contextlib.suppress(subprocess.TimeoutExpired):
-                    process.wait(_END_TIMEOUT_S)
-            except BaseException:
-                stop = threading.Event()
-                stop.set()
-                with contextlib.suppress(Exception):  # an interrupt may have cut a message in two
-                    _listen(connection, process, listener, None, stop)
-                    process.wait(_END_TIMEOUT_S)
-                raise
+    child, connection = start_connected("halo_forge.runs.child", task)
+    process = child.process
+    with connection, child:
+        try:
+            with contextlib.suppress(OSError):  # the child has ended already, which `_listen` finds out
+                connection.send(argument)
+            end = _listen(connection, process, listener, function, cancel)
+            with contextlib.suppress(subprocess.TimeoutExpired):
+                process.wait(_END_TIMEOUT_S)
+        except BaseException:
+            stop = threading.Event()
+            stop.set()
+            with contextlib.suppress(Exception):  # an interrupt may have cut a message in two
+                _listen(connection, process, listener, None, stop)
+                process.wait(_END_TIMEOUT_S)
+            raise
     if end is None:
         raise _killed(process.returncode)
     if end.error is not None:
@@ -189,9 +183,7 @@ def _serve(descriptor: int, task: str) -> None:
     try:
         caller.send((call(argument, caller.send, caller.cancel), None))
     except HaloForgeError as error:
-        # An engine's own exception class may not survive pickling, so send its base class from `errors`.
-        public = next(kind for kind in type(error).__mro__ if kind.__module__ == errors.__name__)
-        caller.send((None, Cancelled("stopped") if caller.cancel.is_set() else public(str(error))))
+        caller.send((None, Cancelled("stopped") if caller.cancel.is_set() else sendable(error)))
 
 
 if __name__ == "__main__":

@@ -8,7 +8,7 @@ from typing import Annotated, ClassVar
 
 import typer
 
-from halo_forge.cli import completion, options
+from halo_forge.cli import options
 from halo_forge.cli.options import (
     AgentOptions,
     JudgingOptions,
@@ -102,12 +102,7 @@ class SuiteOptions(Options):
     """The options of ``benchmark suite``."""
 
     file: Annotated[str, typer.Argument(metavar="FILE", parser=options.typed_path, help="The suite, in TOML.")]
-    output: Annotated[
-        str | None,
-        options.path_option(
-            "--output", "-o", metavar="DIR", help="The folder for the results.", show_default="results/NAME"
-        ),
-    ] = None
+    output: Annotated[str | None, options.output_option("DIR", "The folder for the results.", "results/NAME")] = None
     as_json: options.AsJson = False
     html: options.Html = None
     fresh: options.Fresh = False
@@ -149,10 +144,9 @@ class ScoreOptions(ProblemOptions, JudgingOptions, OutputOptions):
     ]
     prompts: Annotated[str, options.PROMPTS] = field()
     protocol: options.Protocol = None
-    dry_run: Annotated[
-        bool,
-        typer.Option("--dry-run", help="Check the samples and print the plan. Judge nothing."),
-    ] = False
+    dry_run: Annotated[bool, typer.Option("--dry-run", help="Check the samples and print the plan. Judge nothing.")] = (
+        False
+    )
 
 
 MERGE_HELP = """\
@@ -174,13 +168,8 @@ class MergeOptions(Options):
     results: options.Results
     prompts: Annotated[
         str | None,
-        options.path_option(
-            "--prompts",
-            "-p",
-            metavar="SET",
-            help="Where the problems are now.",
-            show_default="where the shards had them",
-            autocompletion=completion.problem_sets,
+        options.set_option(
+            "--prompts", "-p", help="Where the problems are now.", show_default="where the shards had them"
         ),
     ] = None
     output: options.Output = None
@@ -216,9 +205,6 @@ class OutputFormat(StrEnum):
     LATEX = "latex"
 
 
-Format = OutputFormat  # the released name
-
-
 class CompareOptions(Options):
     """The options of ``benchmark compare``."""
 
@@ -234,10 +220,7 @@ class CompareOptions(Options):
     force: Annotated[bool, typer.Option("--force", help="Compare what is not comparable; the output says so.")] = False
     format_: Annotated[OutputFormat, typer.Option("--format", help="What to print.")] = OutputFormat.TABLE
     output: Annotated[
-        str | None,
-        options.path_option(
-            "--output", "-o", metavar="FILE", help="Also write everything as JSON; '-' prints it instead."
-        ),
+        str | None, options.output_option("FILE", "Also write everything as JSON; '-' prints it instead.")
     ] = None
     html: options.Html = None
     figures: options.Figures = None

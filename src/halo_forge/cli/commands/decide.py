@@ -7,7 +7,7 @@ from typing import Annotated, ClassVar
 
 import typer
 
-from halo_forge.cli import completion, options
+from halo_forge.cli import options
 from halo_forge.cli.options import (
     AgentOptions,
     JudgingOptions,
@@ -51,12 +51,8 @@ class DecideOptions(ProblemOptions, ModelOptions, SamplingOptions, AgentOptions,
 
     model: Annotated[
         list[str],
-        options.path_option(
-            "--model",
-            "-m",
-            metavar="MODEL",
-            help="Give it twice, the baseline first. One may be the result of an earlier run.",
-            autocompletion=completion.models,
+        options.model_option(
+            "--model", "-m", help="Give it twice, the baseline first. One may be the result of an earlier run."
         ),
     ] = field()  # type: ignore[assignment]
     model_name: Annotated[
@@ -68,12 +64,5 @@ class DecideOptions(ProblemOptions, ModelOptions, SamplingOptions, AgentOptions,
     ] = None
     require: options.Require = None
     dry_run: options.DryRun = False
-    max_samples: Annotated[
-        int | None, typer.Option(metavar="N", help="The most samples for each problem.", show_default="20")
-    ] = None
-    output: Annotated[
-        str | None,
-        options.path_option(
-            "--output", "-o", metavar="DIR", help="The folder for the results.", show_default="in results/"
-        ),
-    ] = None
+    max_samples: options.MaxSamples = None
+    output: Annotated[str | None, options.output_option("DIR", "The folder for the results.", "in results/")] = None

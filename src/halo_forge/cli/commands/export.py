@@ -6,7 +6,7 @@ from typing import Annotated, ClassVar, Literal
 
 from typer import Argument, Option
 
-from halo_forge.cli import completion, options
+from halo_forge.cli import options
 from halo_forge.cli.options import JudgingOptions, ProblemOptions, SamplingOptions
 
 DATA_HELP = """\
@@ -45,17 +45,15 @@ class DataExportOptions(ProblemOptions):
         list[str],
         Argument(metavar="SOURCE", parser=options.typed_path, help="Results or folders of them, or one problem set."),
     ]
-    output: Annotated[str, options.path_option("--output", "-o", metavar="FILE", help="A .jsonl or .parquet file.")]
+    output: Annotated[str, options.output_option("FILE", "A .jsonl or .parquet file.")]
     format: Annotated[Literal["sft", "pairs", "kto", "grpo", "verl"], Option(help="The kind of rows.")] = "sft"
     prompts: Annotated[
         str | None,
-        options.path_option(
+        options.set_option(
             "--prompts",
             "-p",
-            metavar="SET",
             help="The problems that the results were measured on.",
             show_default="found by the set's name",
-            autocompletion=completion.problem_sets,
         ),
     ] = None
     per_problem: Annotated[
@@ -65,9 +63,7 @@ class DataExportOptions(ProblemOptions):
     allow_test_problems: Annotated[
         bool, Option("--allow-test-problems", help="Allow the problems of a benchmark, which then measures nothing.")
     ] = False
-    allow_in_process: Annotated[
-        bool, Option("--allow-in-process", help="Allow problems whose tests run in the answer's process.")
-    ] = False
+    allow_in_process: options.AllowInProcess = False
     overwrite: Annotated[bool, Option("--overwrite", help="Replace the file if it exists.")] = False
     as_json: options.AsJson = False
 
@@ -114,24 +110,12 @@ class ModelExportOptions(ProblemOptions, SamplingOptions, JudgingOptions):
         str | None,
         Option("--quantization", "-q", metavar="TYPE", help="Any type of llama-quantize.", show_default="Q4_K_M"),
     ] = None
-    output: Annotated[
-        str | None,
-        options.path_option("--output", "-o", metavar="DIR", help="The folder.", show_default="models/NAME-TYPE"),
-    ] = None
-    check: Annotated[
-        str | None,
-        options.path_option(
-            metavar="SET",
-            help="Prove on these problems that the file is no worse.",
-            autocompletion=completion.problem_sets,
-        ),
-    ] = None
+    output: Annotated[str | None, options.output_option("DIR", "The folder.", "models/NAME-TYPE")] = None
+    check: Annotated[str | None, options.set_option(help="Prove on these problems that the file is no worse.")] = None
     margin: Annotated[
         float | None, Option(metavar="POINTS", help="The percentage points of pass@1 that the file may lose.")
     ] = None
-    max_samples: Annotated[
-        int | None, Option(metavar="N", help="The most samples for each problem.", show_default="20")
-    ] = None
+    max_samples: options.MaxSamples = None
     html: options.Html = None
     gguf: Annotated[
         str | None, options.path_option(metavar="FILE", help="Convert nothing, and check this file of the model.")

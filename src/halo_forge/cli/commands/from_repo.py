@@ -67,17 +67,11 @@ class FromRepoOptions(JudgingOptions):
         typer.Option(
             metavar="COMMAND",
             help="Run the tests with this command, which may write a report to $REPORT; implies --commits.",
-            show_default=False,
         ),
     ] = None
-    output: Annotated[str, options.path_option("--output", "-o", metavar="DIR", help="A new directory for the set.")]
+    output: Annotated[str, options.output_option("DIR", "A new directory for the set.")]
     since: Annotated[
-        str | None,
-        typer.Option(
-            metavar="DATE",
-            help="Only commits or functions from this day or month on.",
-            show_default=False,
-        ),
+        str | None, typer.Option(metavar="DATE", help="Only commits or functions from this day or month on.")
     ] = None
     limit: Annotated[
         int | None,
@@ -86,17 +80,13 @@ class FromRepoOptions(JudgingOptions):
         ),
     ] = None
     tests: Annotated[
-        list[str] | None,
-        typer.Option(
-            metavar="PATH", help="Use only the tests in this file or directory; repeatable.", show_default=False
-        ),
+        list[str] | None, typer.Option(metavar="PATH", help="Use only the tests in this file or directory; repeatable.")
     ] = None
     env: Annotated[
         list[str] | None,
         typer.Option(
             metavar="NAME[=VALUE]",
             help="Give the tests this variable. The set gets only its name. Repeatable; implies --commits.",
-            show_default=False,
         ),
     ] = None
     keep_file: Annotated[
@@ -104,7 +94,6 @@ class FromRepoOptions(JudgingOptions):
         typer.Option(
             metavar="PATH",
             help="Put this tracked file, such as .env.test, into the set. Repeatable; implies --commits.",
-            show_default=False,
         ),
     ] = None
     describe: Annotated[
@@ -112,7 +101,6 @@ class FromRepoOptions(JudgingOptions):
         typer.Option(
             metavar="MODEL",
             help="Have this model describe each commit. It gets the change and its tests; implies --commits.",
-            show_default=False,
         ),
     ] = None
     show_tests: Annotated[

@@ -6,6 +6,7 @@ from typing import Annotated, ClassVar
 
 import typer
 
+from halo_forge.cli import options
 from halo_forge.cli.options import JudgingOptions, path_option
 
 HELP = """\
@@ -39,8 +40,7 @@ class ServeOptions(JudgingOptions):
         str, typer.Option(metavar="ADDRESS", help="Where to listen. Any address but loopback needs a token.")
     ] = "127.0.0.1"
     token: Annotated[
-        str | None,
-        typer.Option(envvar="HALO_FORGE_TOKEN", help="The secret that every request must carry.", show_default=False),
+        str | None, typer.Option(envvar="HALO_FORGE_TOKEN", help="The secret that every request must carry.")
     ] = None
     queue: Annotated[int, typer.Option(help="Requests that may wait; further ones are refused.")] = 1024
     prompts: Annotated[
@@ -63,9 +63,5 @@ class ServeOptions(JudgingOptions):
     max_steps: Annotated[
         int | None, typer.Option(metavar="N", help="The most commands of one episode.", show_default="100")
     ] = None
-    agent_config: Annotated[
-        str | None, path_option(metavar="FILE", help="Take prompts and limits from a YAML file of mini-swe-agent.")
-    ] = None
-    allow_in_process: Annotated[
-        bool, typer.Option("--allow-in-process", help="Allow problems whose tests run in the answer's process.")
-    ] = False
+    agent_config: options.AgentConfig = None
+    allow_in_process: options.AllowInProcess = False

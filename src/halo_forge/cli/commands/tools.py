@@ -57,15 +57,7 @@ class CheckOptions(ProblemOptions, JudgingOptions):
         bool, typer.Option("--mutants", help="Also judge up to 20 small changes of each Python reference.")
     ] = False
     output: Annotated[
-        str | None,
-        typer.Option(
-            "--output",
-            "-o",
-            metavar="FILE",
-            parser=options.typed_path,
-            help="The file for the ids worth keeping.",
-            show_default="results/SET.keep.txt",
-        ),
+        str | None, options.output_option("FILE", "The file for the ids worth keeping.", "results/SET.keep.txt")
     ] = None
     fresh: Annotated[bool, typer.Option("--fresh", help="Audit every problem again.")] = False
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import field
-from typing import Annotated, Any, ClassVar, Literal
+from typing import Annotated, ClassVar, Literal
 
 from typer import Option
 
@@ -20,25 +20,10 @@ from halo_forge.cli.typer_adapter import Options
 from halo_forge.training.enums import Control, Keep, KeepMerged
 
 Model = Annotated[
-    str,
-    options.path_option(
-        "--model",
-        "-m",
-        metavar="MODEL",
-        help="smollm2-135m (built in), a .gguf file, a directory or a hub id.",
-        autocompletion=completion.models,
-    ),
+    str, options.model_option("--model", "-m", help="smollm2-135m (built in), a .gguf file, a directory or a hub id.")
 ]
 Seed = Annotated[int | None, Option(metavar="N", help="The seed of the split, samples and training.", show_default="0")]
-
-
-def _directory(default: str) -> Any:
-    return options.path_option("--output", "-o", metavar="DIR", help="The directory of the run.", show_default=default)
-
-
-_RAFT_DIRECTORY = _directory("models/raft")
-_FULL_DIRECTORY = _directory("results/full-MODEL-SET")
-_SFT_DIRECTORY = _directory("models/sft")
+_RUN_DIRECTORY = "The directory of the run."
 
 
 class TrainingOptions(Options):
@@ -101,11 +86,7 @@ class CycleOptions(Options):
     ] = None
     teacher: Annotated[
         str | None,
-        options.path_option(
-            metavar="MODEL",
-            help="Another model, or a server's URL, that writes the first cycle's samples.",
-            autocompletion=completion.models,
-        ),
+        options.model_option(help="Another model, or a server's URL, that writes the first cycle's samples."),
     ] = None
     teacher_option: Annotated[
         list[str] | None,
@@ -141,9 +122,7 @@ class CycleOptions(Options):
     keep_merged: Annotated[
         KeepMerged, Option(help="The cycles that keep their merged weights. The others keep only their adapters.")
     ] = KeepMerged.ALL
-    allow_in_process: Annotated[
-        bool, Option("--allow-in-process", help="Allow problems whose tests run in the answer's process.")
-    ] = False
+    allow_in_process: options.AllowInProcess = False
 
 
 class RaftOptions(
@@ -203,7 +182,7 @@ class RaftOptions(
     ] = None
     feedback: Annotated[Literal["errors", "full"] | None, Option(hidden=True)] = None  # to say why full is refused
     seed: Seed = None
-    output: Annotated[str | None, _RAFT_DIRECTORY] = None
+    output: Annotated[str | None, options.output_option("DIR", _RUN_DIRECTORY, "models/raft")] = None
 
 
 FULL_HELP = """\
@@ -251,14 +230,12 @@ class FullOptions(RaftOptions):
     max_tokens: Annotated[
         int | None, Option(metavar="N", help="The most tokens of one sample.", show_default="1,024 for demo, else 512")
     ] = None
-    output: Annotated[str | None, _FULL_DIRECTORY] = None
+    output: Annotated[str | None, options.output_option("DIR", _RUN_DIRECTORY, "results/full-MODEL-SET")] = None
     train_prompts: Annotated[
         str | None,
-        options.path_option(
-            metavar="SET",
+        options.set_option(
             help="Train on this set, and use --prompts only for the test.",
             show_default="demo-train for demo, else a part of --prompts",
-            autocompletion=completion.problem_sets,
         ),
     ] = None
     train_only: Annotated[
@@ -306,7 +283,7 @@ class SftOptions(TrainingOptions):
 
     model: Model
     data: Annotated[str, options.path_option(metavar="FILE", help="A JSONL file, or a data set of the hub.")]
-    output: Annotated[str | None, _SFT_DIRECTORY] = None
+    output: Annotated[str | None, options.output_option("DIR", _RUN_DIRECTORY, "models/sft")] = None
     prompt_style: options.Style = "auto"
     seed: Seed = None
     as_json: options.AsJson = False

@@ -31,9 +31,7 @@ def run_benchmark(options: RunOptions) -> int:
         settings = read_suite(options.config).one_run(typed)
     spec = RunSpec(**settings)
     try:
-        if options.dry_run:
-            return print_plan(partial(dry_run, spec), as_json=options.as_json or spec.output == "-")
-        return _execute(spec, as_json=options.as_json)
+        return _execute(spec, options)
     except JudgedDifferently as error:
         raise JudgedDifferently(f"{error}: {again({'--rejudge': None})}") from None
 
@@ -45,10 +43,7 @@ def _is_typed(name: str, options: RunOptions) -> bool:
 
 def score_samples(options: ScoreOptions) -> int:
     """Run `benchmark score`, and return its exit status."""
-    spec = RunSpec(**given(options, RunSpec.model_fields))
-    if options.dry_run:
-        return print_plan(partial(dry_run, spec), as_json=options.as_json or spec.output == "-")
-    return _execute(spec, as_json=options.as_json)
+    return _execute(RunSpec(**given(options, RunSpec.model_fields)), options)
 
 
 def merge_results(options: MergeOptions) -> int:
@@ -62,10 +57,11 @@ def merge_results(options: MergeOptions) -> int:
         )
 
 
-def _execute(spec: RunSpec, *, as_json: bool) -> int:
-    show = partial(
-        _show, as_json=as_json or spec.output == "-", has_page=spec.html is not None, has_own_ks=spec.k is not None
-    )
+def _execute(spec: RunSpec, options: RunOptions | ScoreOptions) -> int:
+    as_json = options.as_json or spec.output == "-"
+    if options.dry_run:
+        return print_plan(partial(dry_run, spec), as_json=as_json)
+    show = partial(_show, as_json=as_json, has_page=spec.html is not None, has_own_ks=spec.k is not None)
     with stoppable() as cancel, Display(err(), show) as display:
         return _status(execute(spec, display, cancel))
 

@@ -3,15 +3,13 @@
 from __future__ import annotations
 
 import json
-import os
-import sys
 from collections.abc import Sequence
 from pathlib import Path
 
 from halo_forge.cli.commands.benchmark import CompareOptions
 from halo_forge.cli.handlers.report import files_of, write_reports
 from halo_forge.cli.printing import as_text, note_baseline, print_comparison
-from halo_forge.cli.terminal import note
+from halo_forge.cli.terminal import discard_output, note
 from halo_forge.comparison import Rule, gather, tabulate
 from halo_forge.errors import StoreError, UserError, quote_path
 from halo_forge.results.result_file import is_comparison
@@ -47,7 +45,7 @@ def compare_results(options: CompareOptions) -> int:
         if rule is None:
             raise
         # A reader such as `head` must not turn a failed gate into exit status 0.
-        os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
+        discard_output()
     if output is not None:
         note(f"comparison {output}")
     write_reports(comparison, page, folder)

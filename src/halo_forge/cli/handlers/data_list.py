@@ -5,6 +5,8 @@ from __future__ import annotations
 import json
 from collections import Counter
 
+from rich.table import Table
+
 from halo_forge._util.text import natural_order
 from halo_forge.cli.commands.tools import ShowOptions
 from halo_forge.cli.terminal import out
@@ -39,17 +41,11 @@ def list_sets(_: Options) -> None:
     table = plain_table("set", "problems", "download", "licence", "from")
     for name, found in BENCHMARKS.items():
         table.add_row(name, str(found.count), f"{found.size_mb:g} MB", found.licence, found.repository)
-    for column in table.columns:
-        column.min_width = max(len(str(cell)) for cell in column.cells)
-    out().print("\nOn the Hugging Face hub, fetched when first used:\n")
-    out().print(table, soft_wrap=True)
+    _print_unwrapped("On the Hugging Face hub, fetched when first used:", table)
     table = plain_table("set", "content", "from")
     for name, data_set in DATA_SETS.items():
         table.add_row(name, data_set.content, data_set.repository)
-    for column in table.columns:
-        column.min_width = max(len(str(cell)) for cell in column.cells)
-    out().print("\nFor training, from the hub too; NAME:test is the test split (docs/reference/datasets.md):\n")
-    out().print(table, soft_wrap=True)
+    _print_unwrapped("For training, from the hub too; NAME:test is the test split (docs/reference/datasets.md):", table)
     out().print(f"\nFrom GitHub: {polyglot.NAME}[:LANGUAGE], Aider's exercises (docs/reference/polyglot.md).")
     out().print(f"For fill-in-the-middle: {infilling.NAME}[:VARIANT], also from GitHub (docs/reference/infilling.md).")
     instances = " and ".join(f"{name} ({found.size})" for name, found in swe_bench.SETS.items())
@@ -58,6 +54,13 @@ def list_sets(_: Options) -> None:
         "\nOthers of the hub: OWNER/DATASET[:CONFIG][:SPLIT]. Your own: a .jsonl, .csv or .parquet file, one problem a "
         "line (docs/reference/formats.md)."
     )
+
+
+def _print_unwrapped(title: str, table: Table) -> None:
+    for column in table.columns:
+        column.min_width = max(len(str(cell)) for cell in column.cells)
+    out().print(f"\n{title}\n")
+    out().print(table, soft_wrap=True)
 
 
 def show(options: ShowOptions) -> None:

@@ -53,9 +53,6 @@ class VerifierCheck:
     error: str | None = None
 
 
-Finding = DoctorLine  # the released name
-
-
 def list_verifiers(_: Options) -> None:
     """Print a line for each verifier and language, as soon as it has been tried."""
     widths = (max(map(len, verifier_names())), max(map(len, Language)), len("works"))

@@ -2,20 +2,19 @@
 
 from __future__ import annotations
 
-import itertools
 import json
 from collections.abc import Sequence
-from functools import cache, partial
+from functools import cache
 from pathlib import Path
 
 from halo_forge.cli.commands.benchmark import OutputFormat, ReportOptions
 from halo_forge.cli.printing import note_baseline, print_comparison, print_problem, print_result
 from halo_forge.cli.terminal import note, out
 from halo_forge.comparison import Comparison, Leaderboard, tabulate
-from halo_forge.errors import UserError, pluralise, quote_path
+from halo_forge.errors import UserError, option_of, pluralise, quote_path
 from halo_forge.results import load_results
 from halo_forge.results.find import is_unordered, with_names
-from halo_forge.results.inspecting import overview_of_unfinished
+from halo_forge.results.inspecting import Overview, overview_of_unfinished
 from halo_forge.results.raft_run import is_summary
 from halo_forge.results.schema import Result
 from halo_forge.results.stages import in_training_order
@@ -30,44 +29,63 @@ from halo_forge.training.raft.page import write_raft_page
 from halo_forge.types import JSONObject
 
 _MAX_NAME = 60  # characters of an id in a file name, which may have 255 bytes
-_SUMMARY_KEY = b'"chosen_cycle"'
+_SUMMARY_KEY = b'"chosen_cycle"'  # searching for it is quicker than parsing every result
 _MAX_SUMMARY_BYTES = 64 * 1024 * 1024  # bytes; a summary has a few numbers for each step, a result can be far larger
 
 
 def report_results(options: ReportOptions) -> None:
-    """Run `benchmark report`, on results or on the summary of a RAFT run."""
-    if len(options.results) == 1 and (found := find_summary(options.results[0])) is not None:
-        others: dict[str, object] = {"--figures": options.figures, "--k": options.k, "--baseline": options.baseline}
-        others |= {"--force": options.force, "--atif": options.atif, "--show": options.show}
-        others |= {"--full": options.full, "--format": options.format_}
-        report_raft(found, options.html, others)
+    """Report on results, or on a RAFT run if the only path is its summary or its directory."""
+    if len(options.results) == 1 and (summary := find_summary(options.results[0])) is not None:
+        report_raft(summary, options.html, _options_of_results(options))
         return
     _check_options(options)
-    writes_files = any(path is not None for path in (options.html, options.figures, options.atif))
-    output_format = options.format_ or (None if writes_files or options.show is not None else OutputFormat.TABLE)
-    is_table_of_one = output_format is OutputFormat.TABLE and len(options.results) == 1
-    files = files_of_run(options.results[0]) if is_table_of_one else None
-    overview = None
-    if files is not None and state_of(files) is not None:
-        result, overview = overview_of_unfinished(files)
-        results = with_names([result])
-    else:
-        results = load(options.results)
+    output_format = _output_format(options)
+    results, overview = _load(options.results, is_table=output_format is OutputFormat.TABLE)
     page, folder = checked_page(options.html, files_of(results)), checked_folder(options.figures)
     ks = None if options.k is None else ks_as_given(options.k)
-    compared = cache(partial(tabulate, results, baseline=options.baseline, ks=ks, force=options.force))
+
+    @cache  # only some outputs need it, and it raises an error for results that are not comparable
+    def comparison() -> Comparison | Leaderboard:
+        return tabulate(results, baseline=options.baseline, ks=ks, force=options.force)
+
     if options.show is not None:
         print_problem(results, options.show, is_full=options.full)
     elif output_format is OutputFormat.TABLE and _is_one_run(results) and ks is None and options.baseline is None:
         print_result(results[0], overview)
     elif output_format is not None:
         if options.baseline is None:
-            note_baseline(compared(), options.results)
-        print_comparison(compared(), output_format)
+            note_baseline(comparison(), options.results)
+        print_comparison(comparison(), output_format)
     if options.atif is not None:
-        write_trajectories(results, Path(options.atif))
+        _write_trajectories(results, Path(options.atif))
     if page is not None or folder is not None:
-        write_reports(compared(), page, folder)
+        write_reports(comparison(), page, folder)
+
+
+def _options_of_results(options: ReportOptions) -> dict[str, object]:
+    """The values of the options that apply to results, but not to a RAFT run."""
+    names = ("figures", "k", "baseline", "force", "atif", "show", "full")
+    return {option_of(name): getattr(options, name) for name in names} | {"--format": options.format_}
+
+
+def _output_format(options: ReportOptions) -> OutputFormat | None:
+    """The format to print in. The default is a table, or nothing if the user asked for files."""
+    writes_files = any(path is not None for path in (options.html, options.figures, options.atif))
+    if options.format_ is None and not writes_files and options.show is None:
+        return OutputFormat.TABLE
+    return options.format_
+
+
+def _load(paths: Sequence[str], *, is_table: bool) -> tuple[list[Result], Overview | None]:
+    """The results at `paths`. A single unfinished run that is shown as a table also comes with its overview."""
+    files = files_of_run(paths[0]) if is_table and len(paths) == 1 else None
+    if files is not None and state_of(files) is not None:
+        result, overview = overview_of_unfinished(files)
+        return with_names([result]), overview
+    loaded = load_results(paths, unfinished=True)
+    for line in loaded.notes:
+        note(f"note: {line}")
+    return (in_training_order(loaded.results) if is_unordered(paths) else loaded.results), None
 
 
 def _check_options(options: ReportOptions) -> None:
@@ -82,22 +100,26 @@ def _is_one_run(results: Sequence[Result]) -> bool:
     return len(results) == 1 and "verifier" in results[0].run and "outcomes" in results[0].model_fields_set
 
 
-def write_trajectories(results: Sequence[Result], folder: Path) -> None:
+def _write_trajectories(results: Sequence[Result], folder: Path) -> None:
     """Write each episode to ``PROBLEM-INDEX.json`` in `folder`. Several results get a subfolder each."""
     from halo_forge.report.atif import episodes_of, trajectory
 
     check_writable(folder, f"--atif {quote_path(str(folder))}")
-    written = {path.resolve() for path in files_of(results)}  # these must not be replaced either
-    for result, episodes in [(result, episodes_of(result)) for result in results]:
-        place, count = folder / safe_name(result.name) if len(results) > 1 else folder, 0
+    taken = {path.resolve() for path in files_of(results)}  # the results' own files must not be replaced
+    all_episodes = [episodes_of(result) for result in results]  # an error comes before any file is written
+    for result, episodes in zip(results, all_episodes, strict=True):
+        directory = folder / safe_name(result.name) if len(results) > 1 else folder
+        count = 0
         for judged in episodes:
             stem = f"{safe_name(judged.sample.problem_id)[:_MAX_NAME]}-{judged.sample.index}"
-            names = (place / f"{stem}{f'.{n}' if n else ''}.json" for n in itertools.count())  # two ids may look alike
-            file = next(name for name in names if name.resolve() not in written)
-            written.add(file.resolve())
+            file, repeats = directory / f"{stem}.json", 0
+            while file.resolve() in taken:  # two ids may have the same safe name
+                repeats += 1
+                file = directory / f"{stem}.{repeats}.json"
+            taken.add(file.resolve())
             write_file(file, encode_document(trajectory(result, judged)))
             count += 1
-        note(f"ATIF     {place} ({pluralise(count, 'episode')})")
+        note(f"ATIF     {directory} ({pluralise(count, 'episode')})")
 
 
 def write_reports(comparison: Comparison | Leaderboard, page: Path | None, folder: Path | None) -> None:
@@ -120,18 +142,13 @@ def write_reports(comparison: Comparison | Leaderboard, page: Path | None, folde
 
 def files_of(results: Sequence[Result]) -> list[Path]:
     """The files that results were read from, and the other files of their runs."""
-    paths = [Path(result.path) for result in results]
-    stems = [path.name.removesuffix(".json").removesuffix(".samples.jsonl") for path in paths]
-    named = [path.with_name(f"{stem}.json") for path, stem in zip(paths, stems, strict=True) if stem]
-    return [*paths, *(file for path in named for file in RunFiles.of(path).all())]
-
-
-def load(paths: Sequence[str]) -> list[Result]:
-    """Load the results at `paths`, and print a note on each file that is skipped."""
-    loaded = load_results(paths, unfinished=True)
-    for line in loaded.notes:
-        note(f"note: {line}")
-    return in_training_order(loaded.results) if is_unordered(paths) else loaded.results
+    files = []
+    for result in results:
+        path = Path(result.path)  # NAME.json, or NAME.samples.jsonl
+        files.append(path)
+        if name := path.name.removesuffix(".json").removesuffix(".samples.jsonl"):
+            files += RunFiles.of(path.with_name(f"{name}.json")).all()
+    return files
 
 
 def find_summary(path: str) -> tuple[Path, JSONObject] | None:
@@ -141,27 +158,26 @@ def find_summary(path: str) -> tuple[Path, JSONObject] | None:
     """
     file = RunPaths(Path(path)).summary if Path(path).is_dir() else Path(path)
     try:
-        if (
-            not file.is_file()
-            or file.stat().st_size > _MAX_SUMMARY_BYTES
-            or _SUMMARY_KEY not in (raw := file.read_bytes())
-        ):
+        if not file.is_file() or file.stat().st_size > _MAX_SUMMARY_BYTES:
             return None
-        data = json.loads(raw)
+        content = file.read_bytes()
+        if _SUMMARY_KEY not in content:
+            return None
+        data = json.loads(content)
     except (OSError, ValueError, RecursionError):
         return None
     return (file, data) if is_summary(data) else None
 
 
-def report_raft(found: tuple[Path, JSONObject], html: str | None, refused: dict[str, object]) -> None:
-    """Run `benchmark report` on the summary of a RAFT run.
+def report_raft(summary_file: tuple[Path, JSONObject], html: str | None, refused: dict[str, object]) -> None:
+    """Print the summary of a RAFT run, as `find_summary` returns it, or write its page to `html`.
 
     Args:
         refused: options that do not apply to a RAFT run, with the values that were given.
     """
-    file, summary = found
-    for option, given in refused.items():
-        if given:
+    file, summary = summary_file
+    for option, value in refused.items():
+        if value:
             results = quote_path(str(file.parent / "baseline.json"))
             raise UserError(f"{option}: not for a run of RAFT; leave it out, or name the run's results, {results} …")
     if html is None:

@@ -16,6 +16,7 @@ from concurrent.futures import Future
 from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Any, ClassVar, NamedTuple, Self
 
+from halo_forge._util.child import after_fork
 from halo_forge._util.remote import RemoteObject
 from halo_forge.errors import JudgeError, UserError, did_you_mean, errors_about_keywords, quote, require_linux
 from halo_forge.types import JSONObject, Verdict
@@ -323,10 +324,7 @@ def _messages(system_prompt: str, prompt: str) -> list[JSONObject]:
 _starting = threading.Lock()
 
 
-def _after_fork() -> None:
+@after_fork
+def _replace_lock() -> None:
     global _starting
     _starting = threading.Lock()  # another thread may have held it
-
-
-if hasattr(os, "register_at_fork"):  # Windows has no fork
-    os.register_at_fork(after_in_child=_after_fork)

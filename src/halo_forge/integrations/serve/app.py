@@ -29,10 +29,9 @@ from starlette.routing import Route
 from halo_forge._util.json_errors import json_fault
 from halo_forge._util.json_size import BYTES_PER_VALUE, count_values
 from halo_forge.errors import JudgeError, ToolchainError, UserError
-from halo_forge.integrations.serve import run_code
+from halo_forge.integrations.serve import Refused, run_code
 from halo_forge.integrations.serve.nemo_gym import bodies
 from halo_forge.integrations.serve.programs import Programs
-from halo_forge.integrations.serve.refused import Refused
 from halo_forge.integrations.serve.sessions import COOKIE, Sessions
 from halo_forge.judge import Judge
 from halo_forge.judge.cluster.node import Installation, installed_version
@@ -50,6 +49,7 @@ MAX_OPEN_BYTES = 256 * 1024 * 1024  # of all open requests: their bodies, or the
 _RUN_CODE_MARGIN_S = 8.0  # verl's client waits 10 s longer than both time limits
 _JUDGE_DEADLINE_S = 110.0  # slime waits for 120 s, OpenRLHF for 180 s
 _CLIENT_LEFT = 499  # nginx's status for this case; only the metrics see it
+_WRONG_TOKEN = "the token is missing or wrong"
 _UNSHOWN = ("problem_id", "index", "program", "same_as", "errors")  # fields of a verdict that only runs need
 
 Handler = Callable[[bytes], Awaitable[Any]]
@@ -143,10 +143,10 @@ class JudgeServer:
             routes=[
                 # verl's client tries again after 504, but after no other error.
                 self._route("/run_code", self._run_code, when_full=HTTPStatus.GATEWAY_TIMEOUT),
-                self._route("/judge", self._judge_answer, when_full=HTTPStatus.SERVICE_UNAVAILABLE),
-                self._route("/verdicts", self._judge_samples, when_full=HTTPStatus.SERVICE_UNAVAILABLE),
-                self._route("/tools", self._tools, when_full=HTTPStatus.SERVICE_UNAVAILABLE),
-                self._route("/get_reward", self._get_reward, when_full=HTTPStatus.SERVICE_UNAVAILABLE),
+                self._route("/judge", self._judge_answer),
+                self._route("/verdicts", self._judge_samples),
+                self._route("/tools", self._tools),
+                self._route("/get_reward", self._get_reward),
                 Route("/health", self._health),
                 Route("/metrics", self._metrics),
                 *(() if self._sessions is None else self._session_routes(self._sessions)),
@@ -155,19 +155,16 @@ class JudgeServer:
             max_body_size=MAX_BODY_BYTES,
         )
 
-    def _route(self, path: str, handler: Handler, *, when_full: HTTPStatus) -> Route:
+    def _route(self, path: str, handler: Handler, *, when_full: HTTPStatus = HTTPStatus.SERVICE_UNAVAILABLE) -> Route:
         async def answer(request: Request) -> Response:
-            return await self._counted(path, request, handler, when_full)
+            return await self._respond(path, request, self._handle(request, handler, when_full))
 
         return Route(path, answer, methods=["POST"])
 
-    async def _counted(
-        self, path: str, request: Request, handler: Handler, when_full: HTTPStatus = HTTPStatus.SERVICE_UNAVAILABLE
-    ) -> Response:
+    async def _respond(self, path: str, request: Request, work: Awaitable[Response]) -> Response:
+        """The response of `work`, or the HTTP error for its exception. It is counted in the metrics under `path`."""
         started = time.monotonic()
-        return self._finished(path, request, await self._answer(request, handler, when_full), started)
-
-    def _finished(self, path: str, request: Request, response: Response, started: float) -> Response:
+        response = await _response_of(work)
         self._requests.labels(path, response.status_code).inc()
         self._seconds.labels(path).observe(time.monotonic() - started)
         # NeMo Gym's agents keep only the cookies of the latest response, and post to any route that the model names.
@@ -180,24 +177,24 @@ class JudgeServer:
 
         async def rows(request: Request) -> Response:
             if not self._is_allowed(request):
-                return _error(HTTPStatus.UNAUTHORIZED, "the token is missing or wrong")
+                return _error(HTTPStatus.UNAUTHORIZED, _WRONG_TOKEN)
             return Response("".join(f"{json.dumps(row)}\n" for row in sessions.rows()), media_type="application/jsonl")
 
         async def seed(request: Request) -> Response:
-            started = time.monotonic()
-            return self._finished("/seed_session", request, await self._seed(sessions, request), started)
+            return await self._respond("/seed_session", request, self._seed(sessions, request))
 
         async def aggregate(request: Request) -> Response:
             handler = partial(_aggregate, sessions, request.cookies.get(COOKIE))
-            return await self._counted("/aggregate_metrics", request, handler)
+            return await self._respond("/aggregate_metrics", request, self._handle(request, handler))
 
         async def verify(request: Request) -> Response:
-            return await self._counted("/verify", request, partial(self._verify, sessions, request.cookies.get(COOKIE)))
+            handler = partial(self._verify, sessions, request.cookies.get(COOKIE))
+            return await self._respond("/verify", request, self._handle(request, handler))
 
         async def call(request: Request) -> Response:
             name = request.cookies.get(COOKIE)
             handler = partial(_call_tool, sessions, name, request.path_params["tool"])
-            response = await self._counted("/TOOL", request, handler)
+            response = await self._respond("/TOOL", request, self._handle(request, handler))
             if response.status_code not in (HTTPStatus.OK, HTTPStatus.UNAUTHORIZED):
                 said = bytes(response.body).decode() or "the client did not wait for it"
                 sessions.fail(name, f"a tool call got HTTP status {response.status_code}: {said}")
@@ -212,19 +209,14 @@ class JudgeServer:
         ]
 
     async def _seed(self, sessions: Sessions, request: Request) -> Response:
-        """Read a row, and then wait for room without its body or a place in the queue: open sessions need those."""
-        problem_ids: list[str] = []
-
-        async def read(body: bytes) -> JSONObject:
-            problem_ids.append(sessions.problem_of(_json_object(body)))
-            return {}
-
-        async def start() -> Response:
-            response.set_cookie(COOKIE, await _until_client_leaves(request, sessions.seed(problem_ids[0])))
-            return response
-
-        response = await self._answer(request, read, HTTPStatus.SERVICE_UNAVAILABLE)
-        return await _response_of(start()) if response.status_code == HTTPStatus.OK else response
+        """Handle ``/seed_session``: start a session for the posted row, and set its cookie."""
+        async with self._admitted(request, HTTPStatus.SERVICE_UNAVAILABLE) as body:
+            problem_id = sessions.problem_of(_json_object(body))
+        # Wait for a free session without the body or a place in the queue, because the open sessions need those.
+        del body
+        response = _json_response({})
+        response.set_cookie(COOKIE, await _until_client_leaves(request, sessions.seed(problem_id)))
+        return response
 
     async def _verify(self, sessions: Sessions, name: str | None, body: bytes) -> Response:
         shortened = bodies.without_token_ids(body)
@@ -245,57 +237,59 @@ class JudgeServer:
         if expiring is not None:
             expiring.cancel()
 
-    async def _answer(self, request: Request, handler: Handler, when_full: HTTPStatus) -> Response:
-        if not self._is_allowed(request):
-            return _error(HTTPStatus.UNAUTHORIZED, "the token is missing or wrong")
-        if self._open >= self._limit:
-            async for _ in request.stream():  # clients do not read the response until they have sent everything
-                pass
-            return _error(when_full, f"{self._limit} requests are open already; try again")
-        self._open += 1
-        try:
-            return await _response_of(self._handled(request, handler, when_full))
-        finally:
-            self._open -= 1
-
-    async def _handled(self, request: Request, handler: Handler, when_full: HTTPStatus) -> Response:
-        async with self._body(request, when_full) as body:
+    async def _handle(
+        self, request: Request, handler: Handler, when_full: HTTPStatus = HTTPStatus.SERVICE_UNAVAILABLE
+    ) -> Response:
+        async with self._admitted(request, when_full) as body:
             answer = await _until_client_leaves(request, handler(body))
             return answer if isinstance(answer, Response) else _json_response(answer)
 
     @asynccontextmanager
-    async def _body(self, request: Request, when_full: HTTPStatus) -> AsyncIterator[bytes]:
-        """A request's body, which counts towards `MAX_OPEN_BYTES` meanwhile. Raises `Refused` past a limit."""
-        claimed = 0
+    async def _admitted(self, request: Request, when_full: HTTPStatus) -> AsyncIterator[bytes]:
+        """Yield a request's body. Meanwhile the request counts towards the queue's length and `MAX_OPEN_BYTES`.
 
-        def claim(size: int) -> bool:
-            """Whether the request has got room for `size` bytes. If not, it has none left."""
-            nonlocal claimed
-            self._open_bytes -= claimed
-            claimed = size if self._open_bytes + size <= MAX_OPEN_BYTES else 0
-            self._open_bytes += claimed
-            return claimed == size
+        Raises:
+            Refused: the token is wrong, or the request is past a limit.
+        """
+        if not self._is_allowed(request):
+            raise Refused(HTTPStatus.UNAUTHORIZED, _WRONG_TOKEN)
+        if self._open >= self._limit:
+            async for _ in request.stream():  # clients do not read the response until they have sent everything
+                pass
+            raise Refused(when_full, f"{self._limit} requests are open already; try again")
+        reserved = 0
+
+        def reserve(size: int) -> bool:
+            """Change this request's reservation to `size` bytes. If they do not fit, release it and return false."""
+            nonlocal reserved
+            self._open_bytes -= reserved
+            reserved = size if self._open_bytes + size <= MAX_OPEN_BYTES else 0
+            self._open_bytes += reserved
+            return reserved == size
 
         full = f"the open requests may have {MAX_OPEN_BYTES // 1024**2} MB together; try again"
+        self._open += 1
         try:
-            received, has_room = io.BytesIO(), True
+            received, fits = io.BytesIO(), True
             async for chunk in request.stream():  # to its end, as for a full queue
-                if has_room := has_room and claim(received.tell() + len(chunk)):
+                fits = fits and reserve(received.tell() + len(chunk))
+                if fits:
                     received.write(chunk)
                 else:
                     received.close()
-            if not has_room:
+            if not fits:
                 raise Refused(when_full, full)
             body = received.getvalue()
             is_rollout = self._sessions is not None and request.url.path == "/verify"
             values = count_values(bodies.without_token_ids(body) if is_rollout else body, MAX_VALUES)
             if values > MAX_VALUES:
                 raise Refused(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, f"a request may have {MAX_VALUES:,} JSON values")
-            if not claim(max(len(body), BYTES_PER_VALUE * values)):
+            if not reserve(max(len(body), BYTES_PER_VALUE * values)):
                 raise Refused(when_full, full)
             yield body
         finally:
-            self._open_bytes -= claimed
+            self._open -= 1
+            self._open_bytes -= reserved
 
     def _is_allowed(self, request: Request) -> bool:
         """Whether the request has the token: as a bearer, or as the password in ``http://any:TOKEN@host``.
@@ -399,7 +393,7 @@ class JudgeServer:
 
     async def _metrics(self, request: Request) -> Response:
         if not self._is_allowed(request):
-            return _error(HTTPStatus.UNAUTHORIZED, "the token is missing or wrong")
+            return _error(HTTPStatus.UNAUTHORIZED, _WRONG_TOKEN)
         return Response(generate_latest(self._registry), media_type=CONTENT_TYPE_LATEST)
 
 

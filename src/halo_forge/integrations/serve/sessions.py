@@ -16,7 +16,7 @@ from http import HTTPStatus
 
 from halo_forge.errors import JudgeError, UserError, quote
 from halo_forge.integrations.environment import OVER, Environment, OpenEpisode
-from halo_forge.integrations.serve.refused import Refused
+from halo_forge.integrations.serve import Refused
 from halo_forge.types import JSONObject, Verdict
 from halo_forge.types.episode import TOOL_ARGUMENT, TOOL_NAME
 
