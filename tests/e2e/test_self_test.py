@@ -59,7 +59,7 @@ def test_a_fault_that_begins_at_token_600_is_named(tmp_path: Path) -> None:
     config.write_text(json.dumps(json.loads(config.read_text()) | forgetful))
     check = test.engine("transformers")
     assert not check.works
-    assert check.found.startswith("right up to 490 tokens, but wrong after prompts of 900, 2100, 4200 tokens")
+    assert check.detail.startswith("right up to 490 tokens, but wrong after prompts of 900, 2100, 4200 tokens")
 
 
 # A process that ends 30 seconds after the server, however long that runs.

@@ -26,7 +26,7 @@ from halo_forge.cli.commands.serve import ServeOptions
 from halo_forge.cli.handlers.serve import check_access, listen, run_server
 from halo_forge.errors import UserError
 from halo_forge.integrations.serve import app
-from halo_forge.integrations.serve.programs import Programs
+from halo_forge.integrations.serve.programs import ProgramRunner
 from halo_forge.judge import Judge
 from halo_forge.verifiers.config import JudgeConfig
 from support.patience import LONG_S, SOON_S
@@ -253,7 +253,7 @@ def _wait_for_open(client: httpx.Client, number: int) -> None:
 
 def test_what_is_late_is_answered_before_the_client_gives_up(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(app, "_RUN_CODE_MARGIN_S", -19.9)  # of 10 s to compile and 10 s to run
-    programs, judge = Programs(JudgeConfig(), 1), Judge(1)
+    programs, judge = ProgramRunner(JudgeConfig(), 1), Judge(1)
 
     async def status() -> int:
         transport = httpx.ASGITransport(app.JudgeServer(judge, programs, workers=1, queue=0).app())
@@ -275,7 +275,7 @@ def test_a_request_with_too_many_values_is_refused(server: httpx.Client) -> None
 
 def test_the_open_requests_share_a_limit(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(app, "MAX_OPEN_BYTES", 1000)
-    programs, judge = Programs(JudgeConfig(), 1), Judge(1)
+    programs, judge = ProgramRunner(JudgeConfig(), 1), Judge(1)
     body = b"{" + b" " * 600 + b"}"  # it is refused as invalid once it has been read
 
     async def statuses() -> list[int]:

@@ -60,4 +60,4 @@ def test_a_model_that_llama_cpp_leaves_on_the_cpu_is_reported_there(halo: Comman
 
 def test_its_tokens_agree_with_the_cpu(tmp_path: Path) -> None:
     check = parts.SelfTest(tmp_path, True, lambda event: None, threading.Event()).engine("llama-server")
-    assert (check.works, check.used_gpu) == (True, True), check.found
+    assert (check.works, check.used_gpu) == (True, True), check.detail

@@ -110,8 +110,8 @@ def directory_bytes(directory: Path) -> int:
     for parent, _, names in os.walk(directory):
         for name in names:
             with suppress(OSError):
-                found = os.lstat(os.path.join(parent, name))
-                total += found.st_size // max(1, found.st_nlink)
+                status = os.lstat(os.path.join(parent, name))
+                total += status.st_size // max(1, status.st_nlink)
     return total
 
 
@@ -124,7 +124,8 @@ def _remove_abandoned(parent: Path) -> None:
 
 def free_bytes(path: Path) -> int:
     """The free space on the disk that holds `path`, which need not exist yet."""
-    return shutil.disk_usage(next(one for one in (path, *path.absolute().parents) if one.exists())).free
+    existing = next(candidate for candidate in (path, *path.absolute().parents) if candidate.exists())
+    return shutil.disk_usage(existing).free
 
 
 def remove_directory(directory: Path) -> bool:

@@ -1,6 +1,6 @@
-"""The one list of the cache's parts, from which ``halo-forge cache`` and the manual's table are made.
+"""Lists the subdirectories of halo-forge's cache, for ``halo-forge cache`` and for the table in the manual.
 
-`halo_forge._util.cache.part_directory` knows no other part, so a new one can't be forgotten here.
+`halo_forge._util.cache.part_directory` refuses any other name, so the list is always complete.
 """
 
 from __future__ import annotations
@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from typing import NamedTuple
 
 
-class Part(NamedTuple):
+class CachePart(NamedTuple):
     """A directory of the cache.
 
     Attributes:
@@ -23,22 +23,22 @@ class Part(NamedTuple):
     kept_because: str | None = None
 
 
-PARTS: Mapping[str, Part] = {
-    "swe-bench": Part("clones, environments and checked instances", "the oldest above HALO_FORGE_SWE_CACHE_GB"),
-    "dependencies": Part("packages of projects"),
-    "headers": Part("precompiled headers", "the oldest above 2 GiB"),
-    "toolchains": Part("what compilers need for every program"),
-    "checkers": Part("compiled checkers and interactors", "the oldest above 1 GiB"),
-    "testlib": Part("the header testlib.h"),
-    "references": Part("which references have passed"),
-    "sets": Part("downloaded problem sets"),
-    "models": Part("the built-in model"),
-    "openvino": Part("exported models", "the oldest above 8"),
-    "unpacked": Part("GGUF models in float32", kept_because="trained adapters need them as their base models"),
-    "datasets": Part("the commit at which each data set of the hub stays", kept_because="results stay comparable"),
-    "repositories": Part(
+PARTS: Mapping[str, CachePart] = {
+    "swe-bench": CachePart("clones, environments and checked instances", "the oldest above HALO_FORGE_SWE_CACHE_GB"),
+    "dependencies": CachePart("packages of projects"),
+    "headers": CachePart("precompiled headers", "the oldest above 2 GiB"),
+    "toolchains": CachePart("what compilers need for every program"),
+    "checkers": CachePart("compiled checkers and interactors", "the oldest above 1 GiB"),
+    "testlib": CachePart("the header testlib.h"),
+    "references": CachePart("which references have passed"),
+    "sets": CachePart("downloaded problem sets"),
+    "models": CachePart("the built-in model"),
+    "openvino": CachePart("exported models", "the oldest above 8"),
+    "unpacked": CachePart("GGUF models in float32", kept_because="trained adapters need them as their base models"),
+    "datasets": CachePart("the commit at which each data set of the hub stays", kept_because="results stay comparable"),
+    "repositories": CachePart(
         "where the sets of data from-repo came from", kept_because="it says which copies to hide from an answer"
     ),
-    "tests": Part("the large tests of a running command, in files without names", "when the command ends"),
-    "dependency-locks": Part("empty files that processes lock", kept_because="other processes may hold them"),
+    "tests": CachePart("the large tests of a running command, in files without names", "when the command ends"),
+    "dependency-locks": CachePart("empty files that processes lock", kept_because="other processes may hold them"),
 }

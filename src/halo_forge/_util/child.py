@@ -99,10 +99,10 @@ def run_child(
     command: Sequence[str], tick: Callable[[], None], *, stdin: bytes = b"", env: Mapping[str, str] | None = None
 ) -> subprocess.CompletedProcess[bytes]:
     """Run a `Child` to its end, and capture its output. `tick` is called several times a second, and may raise."""
-    with tempfile.TemporaryFile() as given:
-        given.write(stdin)
-        given.seek(0)
-        child = Child(command, stdin=given, stdout=subprocess.PIPE, stderr=subprocess.PIPE, env=env)
+    with tempfile.TemporaryFile() as input_file:
+        input_file.write(stdin)
+        input_file.seek(0)
+        child = Child(command, stdin=input_file, stdout=subprocess.PIPE, stderr=subprocess.PIPE, env=env)
     with child.process, child:
         while True:
             with suppress(subprocess.TimeoutExpired):

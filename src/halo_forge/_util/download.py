@@ -56,7 +56,7 @@ def unpack(archive: bytes, directory: Path) -> None:
     try:
         with tarfile.open(fileobj=io.BytesIO(archive)) as members:
             for member in members:
-                path = member.name.partition("/")[2]
+                path = member.name.partition("/")[2]  # project-1.0/src/a.py -> src/a.py
                 if member.isreg() and not member.issparse() and is_inside(path):
                     content = members.extractfile(member)
                     assert content is not None

@@ -89,8 +89,8 @@ def _open(path: str, source: Source, names: Sequence[str], wanted: str) -> io.Bu
     except (FileNotFoundError, NotADirectoryError):
         raise source.bad(_missing_file_message(path, names, wanted)) from None
     except IsADirectoryError:
-        found = _data_files(path)
-        advice = f"name a file in it, such as {quote_path(found[0])}" if found else "name a JSONL file"
+        files = _data_files(path)
+        advice = f"name a file in it, such as {quote_path(files[0])}" if files else "name a JSONL file"
         raise source.bad(f"a directory; {advice}") from None
     except OSError as fault:
         raise source.bad(f"cannot be opened: {fault.strerror}; check its name and its permissions") from None
@@ -102,7 +102,7 @@ def _missing_file_message(path: str, names: Sequence[str], wanted: str) -> str:
     meant = closest(path, names)
     if meant is None:
         # extensions are not compared, because they are all alike
-        nearby = {stem(found): found for found in _data_files(os.path.dirname(path))}
+        nearby = {stem(file): file for file in _data_files(os.path.dirname(path))}
         similar = closest(stem(path), nearby)
         meant = None if similar is None else nearby[similar]
     advice = f"name {wanted}" if meant is None else f"did you mean {quote_path(meant)}?"
@@ -116,10 +116,10 @@ def _data_files(folder: str) -> list[str]:
     """The files of a folder that may hold problems, sorted by name; empty if the folder cannot be read."""
     try:
         with os.scandir(folder if folder else ".") as entries:
-            found = sorted(entry.name for entry in entries if stem(entry.name) != entry.name and entry.is_file())
+            names = sorted(entry.name for entry in entries if stem(entry.name) != entry.name and entry.is_file())
     except OSError:
         return []
-    return [os.path.join(folder, name) for name in found]
+    return [os.path.join(folder, name) for name in names]
 
 
 MAX_LINE_BYTES = 128 * 1024 * 1024
@@ -174,6 +174,7 @@ def read_items(
         allows_spread: whether the file may be one object that is spread over several lines.
     """
     lines = _lines(stream, source)
+    # The first line with content shows the format.
     head = list(_up_to_content(lines))
     first = head[-1][1] if head else b""
     if first.startswith(tables.MAGIC):
@@ -191,8 +192,8 @@ def read_items(
         return
     if allows_spread and first.strip() == b"{":
         blank_lines = "\n" * (len(head) - 1)  # so that an error names the right line
-        value, odd = _parse(blank_lines + first.decode() + read_text(stream, source), source, None)
-        yield Record(1, value, odd_numbers=odd)
+        value, non_finite = _parse(blank_lines + first.decode() + read_text(stream, source), source, None)
+        yield Record(1, value, odd_numbers=non_finite)
         return
     if not _OBJECT.match(first):
         head += itertools.islice(lines, spreadsheets.MAX_TITLE_ROWS)
@@ -201,13 +202,14 @@ def read_items(
             return
     for number, raw in itertools.chain(head, lines):
         if not _NO_DATA.match(raw) and (skip is None or raw is first or not skip(raw)):
-            value, odd = _parse(_decode(raw, source, number), source, number)
-            yield (Record if isinstance(value, dict) else Item)(number, value, odd_numbers=odd, size=len(raw))
+            value, non_finite = _parse(_decode(raw, source, number), source, number)
+            item_type = Record if isinstance(value, dict) else Item
+            yield item_type(number, value, odd_numbers=non_finite, size=len(raw))
 
 
 _NO_DATA = re.compile(rb"\s*(?:\Z|#|//|```)")  # a blank line, a comment, or a Markdown code fence
 _OBJECT = re.compile(rb"\s*\{")
-_LIST = re.compile(rb'\s*\[\s*(?:[][{"0-9-]|true|false|null|\Z)')  # and not a title such as [Draft]
+_LIST = re.compile(rb'\s*\[\s*(?:[][{"0-9-]|true|false|null|\Z)')  # [{"id": …, but not a title such as [Draft]
 
 
 def _up_to_content(lines: Iterator[tuple[int, bytes]]) -> Iterator[tuple[int, bytes]]:
@@ -255,9 +257,9 @@ def _list_items(first_line: bytes, stream: ByteStream, source: Source) -> Iterat
     if len(rest) > limit:
         message = f"a list of more than {MAX_LINE_BYTES // 1024**2} MB; write one object a line, as jq -c '.[]' does"
         raise source.bad(message)
-    values, odd = _parse(_decode(first_line + rest, source, 1), source, None)
+    values, non_finite = _parse(_decode(first_line + rest, source, 1), source, None)
     for number, value in enumerate(values, 1):
-        yield Item(number, value, "item", odd)
+        yield Item(number, value, "item", non_finite)
 
 
 def _read(read: Callable[[int], bytes], size: int, source: Source, number: int | None) -> bytes:
@@ -287,14 +289,14 @@ def _parse(text: str, source: Source, number: int | None) -> tuple[Any, bool]:
     try:
         return from_json(text, allow_inf_nan=False), False  # several times as fast as json.loads
     except ValueError:  # also for half a surrogate pair, NaN and very deep nesting, which json.loads may accept
-        odd: list[str] = []
+        non_finite: list[str] = []
 
     def constant(name: str) -> float:
-        odd.append(name)
+        non_finite.append(name)
         return float(name)
 
     try:
-        return json.loads(text, parse_constant=constant), bool(odd)
+        return json.loads(text, parse_constant=constant), bool(non_finite)
     except json.JSONDecodeError as fault:
         reason = f"not JSON: {json_fault(fault, with_line=number is None)}"
         if trailing_comma(fault) is not None:

@@ -25,7 +25,7 @@ _DEFAULT_S = 300.0
 _POLL_S = 2.0
 # Threads that poll for something use about a tenth of this.
 _IDLE_CPU_SHARE, _IDLE_BYTES_PER_S = 0.01, 100
-_LEAST_CPU_S = 0.05  # the kernel counts in hundredths of a second
+_MIN_CPU_S = 0.05  # the kernel counts in hundredths of a second
 _TAIL_BYTES, _LAST_LINES, _LAST_CHARACTERS = 4096, 3, 400
 
 
@@ -38,14 +38,14 @@ def limit_s() -> float:
     raise UserError(f"{VARIABLE} is {quote(text)}; give a number of seconds, or 0 to wait for ever")
 
 
-def last_words(log: int) -> str:
+def log_tail(log: int) -> str:
     """The last lines of the file with this descriptor, as one line."""
     tail = os.pread(log, _TAIL_BYTES, max(0, os.fstat(log).st_size - _TAIL_BYTES)).decode(errors="replace")
     lines = [" ".join(line.split()) for line in tail.splitlines() if line.strip()]
     return " | ".join(lines[-_LAST_LINES:])[-_LAST_CHARACTERS:]
 
 
-class _Work(NamedTuple):
+class _Activity(NamedTuple):
     cpu_s: float = 0.0
     bytes: int = 0
 
@@ -54,7 +54,7 @@ class HangWatch:
     """Watches a child in a thread, and kills it if it hangs. Close it before the child's log.
 
     Attributes:
-        reason: once the child was killed, why, with its last words. It has no subject.
+        reason: why the child was killed, if it was: "used no CPU, …". The caller puts the child's name before it.
     """
 
     def __init__(self, child: Child, log: int, is_awaited: Callable[[], bool] = lambda: True) -> None:
@@ -67,7 +67,7 @@ class HangWatch:
         self.reason: str | None = None
         self._child, self._log, self._is_awaited = child, log, is_awaited
         self._limit_s = limit_s()
-        self._seen: dict[int, _Work] = {}
+        self._totals: dict[int, _Activity] = {}
         self._closed = threading.Event()
         self._thread = threading.Thread(target=self._watch, name="halo-forge-hang-watch", daemon=True)
         self._thread.start()
@@ -77,49 +77,51 @@ class HangWatch:
         self._thread.join()
 
     def _watch(self) -> None:
+        if not self._limit_s:
+            return
         interval_s = min(_POLL_S, self._limit_s / 10)
-        idle_s, since, printed = 0.0, _Work(), 0
-        while self._limit_s and idle_s < self._limit_s:
+        idle_s, while_idle, log_bytes = 0.0, _Activity(), 0
+        while idle_s < self._limit_s:
             started = time.monotonic()
             if self._closed.wait(interval_s):
                 return
             # If the whole job was suspended, the child could not work either.
             idle_s += min(time.monotonic() - started, 2 * interval_s)
-            new, printed_before, printed = self._new_work(), printed, os.fstat(self._log).st_size
-            since = _Work(since.cpu_s + new.cpu_s, since.bytes + new.bytes)
-            if self._is_work(since) or printed != printed_before or not self._is_awaited():
-                idle_s, since = 0.0, _Work()
-        if self._limit_s:
-            words = last_words(self._log)
-            self.reason = (
-                f"used no CPU, moved no data and printed nothing for {self._limit_s:g} s ({VARIABLE}), and was ended; "
-                + (f"its last words: {words}" if words else "it had printed nothing")
-            )
-            self._child.kill()
+            new = self._new_activity()
+            while_idle = _Activity(while_idle.cpu_s + new.cpu_s, while_idle.bytes + new.bytes)
+            log_bytes_before, log_bytes = log_bytes, os.fstat(self._log).st_size
+            if self._is_active(while_idle) or log_bytes != log_bytes_before or not self._is_awaited():
+                idle_s, while_idle = 0.0, _Activity()
+        tail = log_tail(self._log)
+        self.reason = (
+            f"used no CPU, moved no data and printed nothing for {self._limit_s:g} s ({VARIABLE}), and was ended; "
+            + (f"its last words: {tail}" if tail else "it had printed nothing")
+        )
+        self._child.kill()
 
-    def _is_work(self, work: _Work) -> bool:
-        most_cpu_s = max(_LEAST_CPU_S, _IDLE_CPU_SHARE * self._limit_s)
-        return work.cpu_s > most_cpu_s or work.bytes > _IDLE_BYTES_PER_S * self._limit_s
+    def _is_active(self, activity: _Activity) -> bool:
+        max_idle_cpu_s = max(_MIN_CPU_S, _IDLE_CPU_SHARE * self._limit_s)
+        return activity.cpu_s > max_idle_cpu_s or activity.bytes > _IDLE_BYTES_PER_S * self._limit_s
 
-    def _new_work(self) -> _Work:
+    def _new_activity(self) -> _Activity:
         """What the child and its descendants have done since the last call."""
-        before, self._seen = self._seen, {}
+        before, self._totals = self._totals, {}
         with suppress(psutil.Error):
             root = psutil.Process(self._child.process.pid)
             for process in (root, *root.children(recursive=True)):
                 with suppress(psutil.Error):
-                    self._seen[process.pid] = _work_of(process)
-        pairs = [(now, before.get(pid, _Work())) for pid, now in self._seen.items()]
-        return _Work(
+                    self._totals[process.pid] = _activity_of(process)
+        pairs = [(now, before.get(pid, _Activity())) for pid, now in self._totals.items()]
+        return _Activity(
             sum(max(0.0, now.cpu_s - was.cpu_s) for now, was in pairs),
             sum(max(0, now.bytes - was.bytes) for now, was in pairs),
         )
 
 
-def _work_of(process: psutil.Process) -> _Work:
+def _activity_of(process: psutil.Process) -> _Activity:
     """What a process has done in its life, including its children that have ended."""
     times, moved = process.cpu_times(), 0
     with suppress(psutil.AccessDenied, AttributeError):  # some kernels do not count bytes
         counters = process.io_counters()
         moved = counters.read_chars + counters.write_chars + counters.read_bytes  # the last has mapped files too
-    return _Work(times.user + times.system + times.children_user + times.children_system, moved)
+    return _Activity(times.user + times.system + times.children_user + times.children_system, moved)

@@ -1,6 +1,6 @@
 """A request handler for the standard library's HTTP server that limits the size of the headers.
 
-Its own limits allow 6 MB for each connection, before any token is checked.
+The standard library's own limits allow 6 MB for each connection, before any token is checked.
 """
 
 from __future__ import annotations
@@ -16,6 +16,7 @@ class LimitedHandler(BaseHTTPRequestHandler):
     """Refuses a request whose headers have more than `MAX_HEADER_BYTES` together."""
 
     def parse_request(self) -> bool:
+        # Read the headers here, up to the limit, and let the base class parse that copy.
         stream, headers = self.rfile, bytearray()
         while (line := stream.readline(MAX_HEADER_BYTES - len(headers))).strip(b"\r\n"):
             headers += line

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 
 from halo_forge.errors import UserError, first_line
 
-_FULL = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
+_DISK_FULL = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
 # By name, because hub clients use different HTTP libraries.
 _NO_CONNECTION = ("ConnectError", "ConnectTimeout", "OfflineModeIsEnabled")
 
@@ -53,7 +53,7 @@ def _explanation(what: str, fault: Exception, instead: str) -> str:
         if status in (401, 403):
             return f"the hub refuses your token for {what}; correct HF_TOKEN, or: hf auth login"
         return f"the hub answers with HTTP {status} for {what}; try again later, or {instead}"
-    if getattr(cause, "errno", None) in _FULL or "No space left" in str(cause):
+    if getattr(cause, "errno", None) in _DISK_FULL or "No space left" in str(cause):
         return f"the disk is too full for {what}; make room in {HF_HUB_CACHE}, or set HF_HUB_CACHE"
     if isinstance(fault, LocalEntryNotFoundError) or type(fault).__name__ in _NO_CONNECTION:
         return f"{what} is not in the local cache and the hub cannot be reached ({first_line(cause)}); {instead}"

@@ -1,4 +1,4 @@
-"""Words a syntax error of JSON. Python's own message for a trailing comma names what it expected instead."""
+"""Describes a JSON syntax error for the user. A trailing comma is named as such, which Python's own message omits."""
 
 from __future__ import annotations
 

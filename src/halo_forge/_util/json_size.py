@@ -1,4 +1,4 @@
-"""Measures JSON that is not trusted: the values of a text before it is parsed, and the depth of a value afterwards.
+"""Checks the size of untrusted JSON: how many values a text has before it is parsed, and how deeply they are nested.
 
 A text's length says little about its memory: ``{},`` has three bytes, and takes about 70 as a Python object.
 """
@@ -9,27 +9,30 @@ BYTES_PER_VALUE = 80
 _SLICE_BYTES = 256 * 1024  # splitting the whole text at once would itself take too much memory
 
 
-def count_values(text: bytes, most: int) -> int:
-    """An upper bound of the number of values in a JSON text. Counting stops soon after `most`."""
+def count_values(text: bytes, limit: int) -> int:
+    """An upper bound of the number of values in a JSON text. Counting stops soon after `limit`."""
     if b"\0" in text[:4]:  # UTF-16 or UTF-32, in which a quotation mark's byte may be a part of any character
         return 1 + _separators(text)
     unescaped = text.replace(b"\\\\", b"").replace(b'\\"', b"")
     count, quotes = 1, 0
     for start in range(0, len(unescaped), _SLICE_BYTES):
         pieces = unescaped[start : start + _SLICE_BYTES].split(b'"')
-        count += _separators(b"".join(pieces[quotes % 2 :: 2]))
+        outside_strings = pieces[quotes % 2 :: 2]
+        count += _separators(b"".join(outside_strings))
         quotes += len(pieces) - 1
-        if count > most:
+        if count > limit:
             break
     return count
 
 
-def is_deeper(value: object, most: int) -> bool:
-    """Whether a JSON value has more than `most` levels of arrays and objects."""
+def is_deeper(value: object, limit: int) -> bool:
+    """Whether a JSON value has more than `limit` levels of arrays and objects."""
     level = [value] if isinstance(value, dict | list) else []
-    for _ in range(most):
-        children = (one.values() if isinstance(one, dict) else one for one in level)
-        level = [child for several in children for child in several if isinstance(child, dict | list)]
+    for _ in range(limit):
+        children: list[object] = []
+        for container in level:
+            children += container.values() if isinstance(container, dict) else container
+        level = [child for child in children if isinstance(child, dict | list)]
     return bool(level)
 
 

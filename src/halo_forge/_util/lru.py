@@ -25,14 +25,14 @@ class LruCache(Generic[Value]):
     """
 
     def __init__(
-        self, function: Callable[..., Value], size: Callable[..., int] = _characters, most: int = _MAX_CHARACTERS
+        self, function: Callable[..., Value], size: Callable[..., int] = _characters, max_size: int = _MAX_CHARACTERS
     ) -> None:
-        """Wrap `function` in a cache whose entries have a total size of at most `most`.
+        """Wrap `function` in a cache whose entries have a total size of at most `max_size`.
 
         `size` computes the size of an entry from the call's arguments. The default is the total length of the strings
         among them.
         """
-        self._function, self._size, self._max_size = function, size, most
+        self._function, self._size, self._max_size = function, size, max_size
         self._results: dict[tuple[Any, ...], Value] = {}  # the oldest first
         self._total_size = 0
         self._lock = threading.Lock()

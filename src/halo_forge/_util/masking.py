@@ -12,7 +12,7 @@ from collections.abc import Iterable, Mapping
 
 _NAMED_LIKE_A_SECRET = re.compile(r"KEY|SECRET|TOKEN|PASS|CREDENTIAL", re.IGNORECASE)
 # Masking a value such as "1" or "test" would make all output unreadable.
-_SHORTEST, _SHORTEST_IF_NAMED = 8, 4
+_MIN_LENGTH, _MIN_LENGTH_IF_NAMED = 8, 4
 
 
 def secrets_among(variables: Mapping[str, str], public_files: Iterable[bytes]) -> dict[str, str]:
@@ -20,8 +20,8 @@ def secrets_among(variables: Mapping[str, str], public_files: Iterable[bytes]) -
     files = list(public_files)
 
     def is_secret(name: str, value: str) -> bool:
-        shortest = _SHORTEST_IF_NAMED if _NAMED_LIKE_A_SECRET.search(name) else _SHORTEST
-        return len(value) >= shortest and not any(_encoded(value) in content for content in files)
+        min_length = _MIN_LENGTH_IF_NAMED if _NAMED_LIKE_A_SECRET.search(name) else _MIN_LENGTH
+        return len(value) >= min_length and not any(_encoded(value) in content for content in files)
 
     return {name: value for name, value in variables.items() if is_secret(name, value)}
 

@@ -17,35 +17,36 @@ _START = r"(?:(?<![\w.~-])|(?<=-[A-Za-z]))"
 
 
 def without_home(value: _Value) -> _Value:
-    """A text or a JSON value in which ``~`` stands for the home directory and ``$VIRTUAL_ENV`` for ours."""
+    """A copy of a text or a JSON value with ``~`` for the home directory and ``$VIRTUAL_ENV`` for our environment."""
     environment = sys.prefix if sys.prefix != sys.base_prefix else ""
-    replaced: _Value = _replaced(value, _rules(environment, os.path.expanduser("~")))
+    replaced: _Value = _replaced(value, _replacements(environment, os.path.expanduser("~")))
     return replaced
 
 
 @functools.cache
-def _rules(environment: str, home: str) -> tuple[tuple[str, re.Pattern[str], str], ...]:
+def _replacements(environment: str, home: str) -> tuple[tuple[str, re.Pattern[str], str], ...]:
     """For each path its pattern and its replacement. The environment comes first, because it may be in the home."""
-    rules = []
+    replacements = []
     for directory, name in ((environment, "$VIRTUAL_ENV"), (home, "~")):
         if not os.path.isabs(directory):
             continue
         for path in dict.fromkeys((os.path.normpath(directory), os.path.realpath(directory))):
-            # A path of one name, such as /root, could also be a division in a program.
+            # /home/ada must not match in /home/adam. A short path such as /root needs a slash after it, because it
+            # could also be a division in a program.
             end = r"(?![\w-]|\.\w)" if path.count(os.sep) > 1 else r"(?=/)"
-            if os.path.dirname(path) != path:
-                rules.append((path, re.compile(_START + re.escape(path) + end), name))
-    return tuple(rules)
+            if os.path.dirname(path) != path:  # not the root directory
+                replacements.append((path, re.compile(_START + re.escape(path) + end), name))
+    return tuple(replacements)
 
 
-def _replaced(value: Any, rules: tuple[tuple[str, re.Pattern[str], str], ...]) -> Any:
+def _replaced(value: Any, replacements: tuple[tuple[str, re.Pattern[str], str], ...]) -> Any:
     if isinstance(value, str):
-        for path, pattern, name in rules:
+        for path, pattern, name in replacements:
             if path in value:
                 value = pattern.sub(name, value)
         return value
     if isinstance(value, dict):
-        return {_replaced(key, rules): _replaced(inner, rules) for key, inner in value.items()}
+        return {_replaced(key, replacements): _replaced(item, replacements) for key, item in value.items()}
     if type(value) in (list, tuple):
-        return type(value)(_replaced(inner, rules) for inner in value)
+        return type(value)(_replaced(item, replacements) for item in value)
     return value

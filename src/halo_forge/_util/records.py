@@ -1,4 +1,4 @@
-"""A record of a file with its position, and the file's name for error messages."""
+"""The types that all readers of users' files share: a value with its position, and the file that it comes from."""
 
 from __future__ import annotations
 

@@ -30,7 +30,7 @@ _POLL_S = 0.1  # how soon a caller notices that it was cancelled
 _END_TIMEOUT_S = 30  # for the child to remove its files and stop its own children
 _GRACE_S = 5  # the same, after the parent has ended; the sandbox's guards do the rest
 _MAX_THREADS = 65_536  # a call never waits for a thread, because the call that it would wait for may wait for it
-_OPENING = 0  # the number of the call that makes the object
+_FACTORY_CALL = 0  # the number under which the child reports that it could not make the object
 _END = b""
 
 _log = logging.getLogger(__name__)
@@ -67,7 +67,7 @@ class RemoteObject:
         """
         self.is_alive = True
         self._lock = threading.Lock()
-        self._numbers = itertools.count(_OPENING + 1)
+        self._numbers = itertools.count(_FACTORY_CALL + 1)
         self._pending: dict[int, Future[Any]] = {}
         self._error: HaloForgeError | None = None  # why the child has ended, if that is known
         self._outgoing: queue.SimpleQueue[bytes] = queue.SimpleQueue()
@@ -142,7 +142,7 @@ class RemoteObject:
     def _receive_all(self) -> None:
         with suppress(EOFError, OSError):
             while True:
-                self._take(*self._connection.recv())
+                self._handle_message(*self._connection.recv())
         with suppress(subprocess.TimeoutExpired):
             self._child.process.wait(_END_TIMEOUT_S)
         self._child.close()
@@ -155,10 +155,10 @@ class RemoteObject:
         _open_objects.discard(self)
         self._connection.close()
 
-    def _take(self, number: int | None, value: Any, error: HaloForgeError | None) -> None:
-        if number is None:
+    def _handle_message(self, number: int | None, value: Any, error: HaloForgeError | None) -> None:
+        if number is None:  # a warning that the child has logged
             _log.warning("%s", value)
-        elif number == _OPENING:
+        elif number == _FACTORY_CALL:
             self._error = error
         elif error is None:
             self._pending.pop(number).set_result(value)
@@ -199,10 +199,15 @@ class _Parent(logging.Handler):
             self._connection.send((number, value, error))
 
     def answer(
-        self, target: object, after: Future[None] | None, number: int | None, method: str, arguments: tuple[object, ...]
+        self,
+        target: object,
+        previous_call: Future[None] | None,
+        number: int | None,
+        method: str,
+        arguments: tuple[object, ...],
     ) -> None:
-        if after is not None:
-            wait([after])
+        if previous_call is not None:
+            wait([previous_call])
         value, error = None, None
         try:
             value = getattr(target, method)(*arguments)
@@ -213,7 +218,7 @@ class _Parent(logging.Handler):
 
 
 def sendable(error: BaseException) -> HaloForgeError:
-    """An exception as one of `halo_forge.errors`, which another process can unpickle without importing more."""
+    """An exception as one of `halo_forge.errors`, for another process. A library's class may not survive pickling."""
     if not isinstance(error, HaloForgeError):
         return JudgeError(f"{type(error).__name__}: {first_line(error)}")
     public: type[HaloForgeError] = next(kind for kind in type(error).__mro__ if kind.__module__ == errors.__name__)
@@ -228,16 +233,16 @@ def _serve(descriptor: int, factory: str) -> None:
     for number in (signal.SIGINT, signal.SIGTERM):  # a scheduler sends them to every process, and the parent decides
         signal.signal(number, lambda *_: None)
     threads = ThreadPoolExecutor(_MAX_THREADS)
-    latest = WeakValueDictionary[int, Future[None]]()  # of the calls that are in order with each other
+    last_calls = WeakValueDictionary[int, Future[None]]()  # the latest call for each value of `in_order_with`
     try:
         with resolve_name(factory)(*connection.recv()) as target, suppress(EOFError, OSError):
             while message := connection.recv_bytes():
                 order, *call = pickle.loads(message)
-                answering = threads.submit(parent.answer, target, latest.get(order), *call)
+                answering = threads.submit(parent.answer, target, last_calls.get(order), *call)
                 if order is not None:
-                    latest[order] = answering
+                    last_calls[order] = answering
     except Exception as error:
-        parent.send(_OPENING, None, sendable(error))
+        parent.send(_FACTORY_CALL, None, sendable(error))
     os._exit(0)  # without waiting for calls that are under way
 
 

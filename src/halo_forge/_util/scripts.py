@@ -1,4 +1,4 @@
-"""Reads the shell scripts that lie beside halo-forge's modules."""
+"""Reads the ``.sh`` files that are shipped in halo-forge's packages."""
 
 from __future__ import annotations
 

@@ -26,7 +26,7 @@ MAX_TITLE_ROWS = 20
 _MAX_CELL_CHARS = 128 * 1024 * 1024
 _MAX_WORKBOOK_BYTES = 512 * 1024 * 1024  # unpacked
 _DELIMITERS = ",;\t|"
-_SEPARATOR_LINE = re.compile(r'"?sep=(.)"?[,;\t]*\s*', re.IGNORECASE)
+_SEPARATOR_LINE = re.compile(r'"?sep=(.)"?[,;\t]*\s*', re.IGNORECASE)  # Excel's first line: sep=;
 _NOT_WESTERN = re.compile(rb"[\xc0-\xff]{4}|[\x81-\x9f][\x80-\xff]{3}|[\xa1-\xff]{6}|\0")  # Cyrillic, Asian, UTF-16
 _STRIPPED_COLUMNS = frozenset(
     {
@@ -68,23 +68,24 @@ def read_csv(raw_lines: Iterable[bytes], source: Source) -> Iterator[Record]:
     lines = _decoded(raw_lines, source)
     head = list(itertools.islice(lines, MAX_TITLE_ROWS + 2))
 
-    def fit(delimiter: str) -> tuple[int, int]:
+    def header_score(delimiter: str) -> tuple[int, int]:
+        """How well a delimiter fits: the number of expected column names, and then the number of columns."""
         rows = _parsed(head, delimiter)
         position, known = _find_header(rows, source)
         return known, len(rows[position]) if rows else 0
 
-    named = _SEPARATOR_LINE.fullmatch(head[0]) if head else None
-    head = head[1:] if named else head
-    delimiter = named[1] if named else max(_DELIMITERS, key=fit)
+    separator_line = _SEPARATOR_LINE.fullmatch(head[0]) if head else None
+    head = head[1:] if separator_line else head
+    delimiter = separator_line[1] if separator_line else max(_DELIMITERS, key=header_score)
     first_rows = _parsed(head, delimiter)
     header_index, _ = _find_header(first_rows, source)
     header, *body = first_rows[header_index:] or [[]]
-    is_spaced = _is_spaced(header, 1) or (bool(body) and _is_spaced(body[0], 2))
+    is_spaced = _has_space_after_separators(header, 1) or (bool(body) and _has_space_after_separators(body[0], 2))
     reader = csv.reader(itertools.chain(head, lines), delimiter=delimiter, skipinitialspace=is_spaced, strict=True)
     try:
         yield from _records(reader, source, delimiter)
     except csv.Error as fault:
-        raise source.bad(f"not CSV: {fault}; save the table again", reader.line_num + bool(named)) from None
+        raise source.bad(f"not CSV: {fault}; save the table again", reader.line_num + bool(separator_line)) from None
 
 
 def _parsed(lines: Sequence[str], delimiter: str) -> list[Cells]:
@@ -95,7 +96,7 @@ def _parsed(lines: Sequence[str], delimiter: str) -> list[Cells]:
     return rows
 
 
-def _is_spaced(cells: Cells, minimum: int) -> bool:
+def _has_space_after_separators(cells: Cells, minimum: int) -> bool:
     """Whether a CSV row has a space after each separator, judging by at least `minimum` non-empty cells."""
     later = [cell for cell in cells[1:] if cell.strip()]
     return len(later) >= minimum and all(cell.startswith(" ") for cell in later)
@@ -141,18 +142,18 @@ def _sheets(content: bytes) -> dict[str, list[Cells]]:
             raise ValueError(f"it holds more than {_MAX_WORKBOOK_BYTES // 1024**2} MB")
     sheets: dict[str, list[Cells]] = {}
     with warnings.catch_warnings(action="ignore"):  # about styles and extensions that openpyxl does not know
-        shown = openpyxl.load_workbook(io.BytesIO(content), read_only=True, data_only=True)
-        typed = openpyxl.load_workbook(io.BytesIO(content), read_only=True)
-        for sheet, formulas in zip(shown.worksheets, typed.worksheets, strict=True):
+        with_values = openpyxl.load_workbook(io.BytesIO(content), read_only=True, data_only=True)
+        with_formulas = openpyxl.load_workbook(io.BytesIO(content), read_only=True)
+        for sheet, formulas in zip(with_values.worksheets, with_formulas.worksheets, strict=True):
             if sheet.sheet_state == "visible":
                 sheet.reset_dimensions()  # many programs state them wrongly
                 formulas.reset_dimensions()
                 rows = zip(sheet.iter_rows(), formulas.iter_rows(values_only=True), strict=True)
-                sheets[sheet.title] = [list(map(_text, cells, entries)) for cells, entries in rows]
+                sheets[sheet.title] = [list(map(_cell_text, cells, entries)) for cells, entries in rows]
     return sheets
 
 
-def _text(cell: Any, entry: object) -> str:
+def _cell_text(cell: Any, entry: object) -> str:
     """The text that a spreadsheet program shows for a cell. `entry` is what was typed into it, such as a formula."""
     from openpyxl.utils.escape import unescape
 
@@ -174,14 +175,16 @@ def _text(cell: Any, entry: object) -> str:
     return unescape(str(cell.value)).replace("\r\n", "\n")
 
 
-def _folded(name: str) -> str:
+def _normalized(name: str) -> str:
+    """A column's name for comparisons: ``Task ID`` and ``task_id`` both become ``taskid``."""
     return re.sub(r"[\W_]+", "", name[:100]).casefold()
 
 
 def _find_header(rows: Sequence[Cells], source: Source) -> tuple[int, int]:
     """The index of the header row, and the number of expected column names (`Source.columns`) in it."""
-    known = set(map(_folded, source.columns))
-    counts = [(len(known.intersection(map(_folded, cells))), any(cells)) for cells in rows[: MAX_TITLE_ROWS + 1]]
+    known = set(map(_normalized, source.columns))
+    # If no row has an expected name, the first one that is not empty wins.
+    counts = [(len(known.intersection(map(_normalized, cells))), any(cells)) for cells in rows[: MAX_TITLE_ROWS + 1]]
     best = max(counts, default=None)
     return (0, 0) if best is None else (counts.index(best), best[0])
 
@@ -190,8 +193,8 @@ def _records(rows: Iterator[Cells], source: Source, delimiter: str | None) -> It
     head = list(itertools.islice(rows, MAX_TITLE_ROWS + 1))
     position, _ = _find_header(head, source)
     header = head[position] if head else []
-    keys = {_folded(key): key for key in sorted(source.columns)}
-    names = [name if name in source.columns else keys.get(_folded(name), name) for name in map(str.strip, header)]
+    keys = {_normalized(key): key for key in sorted(source.columns)}
+    names = [name if name in source.columns else keys.get(_normalized(name), name) for name in map(str.strip, header)]
     for number, cells in enumerate(itertools.chain(head[position + 1 :], rows), position + 2):
         # Tables that were joined repeat the header, and one that was copied from a chat ends with a fence.
         if cells == header or "".join(cells).strip() in ("", "```"):
@@ -202,12 +205,12 @@ def _records(rows: Iterator[Cells], source: Source, delimiter: str | None) -> It
             raise source.bad(what + quote(delimiter), record)
         record.size = sum(map(len, cells))
         for name, cell in zip(names, cells, strict=False):
-            _add(record, name, cell, source)
+            _add_cell(record, name, cell, source)
         if record.data:
             yield record
 
 
-def _add(record: Record, name: str, cell: str, source: Source) -> None:
+def _add_cell(record: Record, name: str, cell: str, source: Source) -> None:
     """Store a cell in `record` under its column's name. Empty cells are skipped."""
     text = cell.strip() if name in _STRIPPED_COLUMNS else str(cell)
     if not name or not text:

@@ -1,4 +1,4 @@
-"""Small ways to write, compare and recognise text, which several packages need."""
+"""Small text helpers that several packages share."""
 
 import re
 from typing import AnyStr
@@ -25,4 +25,5 @@ def without_spaces(text: AnyStr) -> AnyStr:
 def natural_order(name: str) -> list[str | tuple[int, str]]:
     """A sort key that puts ``500 tokens`` before ``1000 tokens``."""
     parts = re.split("([0-9]+)", name)  # numbers are at the odd positions
-    return [(len(part.lstrip("0")), part.lstrip("0")) if at % 2 else part for at, part in enumerate(parts)]
+    # A number is compared by its length and its digits, because `int` refuses very long ones.
+    return [(len(part.lstrip("0")), part.lstrip("0")) if index % 2 else part for index, part in enumerate(parts)]

@@ -8,7 +8,7 @@ from pydantic import AfterValidator
 from pydantic_core import PydanticCustomError
 
 
-def _characters(value: str) -> str:
+def _valid_unicode(value: str) -> str:
     try:
         value.encode()
     except UnicodeEncodeError:
@@ -17,14 +17,14 @@ def _characters(value: str) -> str:
     return value
 
 
-def _filled(value: str) -> str:
+def _not_empty(value: str) -> str:
     if not value.strip():
         raise PydanticCustomError("text", "is empty; fill it or remove the key")
     return value
 
 
 def _text(value: str) -> str:
-    if "\0" in _filled(_characters(value)):
+    if "\0" in _not_empty(_valid_unicode(value)):
         raise PydanticCustomError("text", "holds a NUL character; remove it")
     return value
 
@@ -35,7 +35,7 @@ def _label(value: str) -> str:
     return value
 
 
-Characters = Annotated[str, AfterValidator(_characters)]
+Characters = Annotated[str, AfterValidator(_valid_unicode)]
 Text = Annotated[str, AfterValidator(_text)]
-Code = Annotated[str, AfterValidator(_filled)]  # also for prompts; `escape_invalid_characters` handles NUL etc.
+Code = Annotated[str, AfterValidator(_not_empty)]  # also for prompts; `escape_invalid_characters` handles NUL etc.
 Label = Annotated[str, AfterValidator(_label)]

@@ -71,19 +71,18 @@ def run(
     Raises:
         UserError: a mistake in the arguments or their files.
     """
-    again = _SAME_CALL
+    resume_hint = _SAME_CALL
     if callable(model) and settings.get("model_name") is None:
         # The function may differ from that of an earlier call, so a random name keeps it from reusing those samples.
         name = getattr(model, "__name__", type(model).__name__).strip("<>")
         settings["model_name"] = f"{name}-{secrets.token_hex(3)}"
-        again = f"make the call with model_name={settings['model_name']!r}"
+        resume_hint = f"make the call with model_name={settings['model_name']!r}"
     if dry_run:
-        unsent = str if callable(model) else model  # a dry run calls no function, and not every one can be pickled
-        plan: DryRun = _call(
-            "halo_forge.runs.dry_run:dry_run", RunSpec, {"model": unsent, "prompts": prompts, **settings}
-        )
+        # A dry run never calls the function, which may not be picklable. So any other function can stand in for it.
+        fields = {"model": str if callable(model) else model, "prompts": prompts, **settings}
+        plan: DryRun = _call("halo_forge.runs.dry_run:dry_run", RunSpec, fields)
         return plan
-    return _execute(again, model=model, prompts=prompts, **settings)
+    return _execute(resume_hint, model=model, prompts=prompts, **settings)
 
 
 @like_score(ScoreSettings)
@@ -125,8 +124,8 @@ def compare(
     from halo_forge import comparison  # imports scipy, which a run's caller does not need
 
     sources: list[Any] = []
-    for given in results:
-        sources += given if isinstance(given, list | tuple) else [given]
+    for argument in results:
+        sources += argument if isinstance(argument, list | tuple) else [argument]
     for source in sources:
         if not isinstance(source, Result | str | os.PathLike):
             raise UserError(f"a {type(source).__name__} is not a result; give what run or score returned, or its file")
@@ -201,9 +200,9 @@ def suite(
     from halo_forge.runs.experiments.suite_file import read_suite
 
     with _errors_about_keywords(), _listening() as listener:
-        read = read_suite(file).with_outputs(output, html)
+        loaded = read_suite(file).with_outputs(output, html)
         function = plan_suite if dry_run else run_suite
-        return function(read, listener, threading.Event(), fresh=fresh, rejudge=rejudge)
+        return function(loaded, listener, threading.Event(), fresh=fresh, rejudge=rejudge)
 
 
 @like_full(FullSettings)
@@ -240,9 +239,8 @@ def train_raft(model: PathLike, prompts: PathLike, **settings: Any) -> TrainingR
 @like_sft(SftSettings)
 def train_sft(model: PathLike, data: PathLike, **settings: Any) -> TrainingResult:
     """Train a model on the answers in a file or a data set, as ``halo-forge sft train`` does. See `full` for errors."""
-    trained: TrainingResult = _call(
-        "halo_forge.training.sft:execute", SftSpec, {"model": model, "data": data, **settings}
-    )
+    fields = {"model": model, "data": data, **settings}
+    trained: TrainingResult = _call("halo_forge.training.sft:execute", SftSpec, fields)
     return trained
 
 
@@ -272,8 +270,8 @@ def export(source: Exported | Sequence[Exported], **settings: Any) -> DataExport
     Raises:
         UserError: a mistake in the arguments or their files.
     """
-    given = source if isinstance(source, list | tuple) else [source]
-    fields = {"sources": [one.path if isinstance(one, Result) else one for one in given], **settings}
+    sources = source if isinstance(source, list | tuple) else [source]
+    fields = {"sources": [item.path if isinstance(item, Result) else item for item in sources], **settings}
     made: DataExport = _call("halo_forge.training.exporting.data:export_data", ExportSpec, fields)
     return made
 
@@ -284,8 +282,8 @@ def _call(task: str, spec_type: type[Settings], fields: Mapping[str, Any]) -> An
         return call_in_child(task, spec_type(**_without_none(fields)), listener, threading.Event())
 
 
-def _execute(again: str, /, **fields: Any) -> Result:
-    with _errors_about_keywords(), _listening(again) as listener:
+def _execute(resume_hint: str, /, **fields: Any) -> Result:
+    with _errors_about_keywords(), _listening(resume_hint) as listener:
         return execute_in_child(RunSpec(**_without_none(fields)), listener, threading.Event())
 
 
@@ -294,17 +292,19 @@ def _without_none(keywords: Mapping[str, Any]) -> dict[str, Any]:
 
 
 @contextmanager
-def _listening(again: str = _SAME_CALL) -> Iterator[Listener]:
+def _listening(resume_hint: str = _SAME_CALL) -> Iterator[Listener]:
     """Yield a listener that displays events, with command-line options reworded as Python keywords.
 
-    `again` replaces "run the same command" in messages. It tells the user how to resume the work.
+    `resume_hint` replaces "run the same command" in messages. It tells the user how to resume the work.
     """
     with open_display() as display:
 
         def listen(event: Event) -> None:
             match event:
                 case Note(text, alarming):
-                    display(Note(about_keywords(text, _KEYWORDS).replace("run the same command", again), alarming))
+                    display(
+                        Note(about_keywords(text, _KEYWORDS).replace("run the same command", resume_hint), alarming)
+                    )
                 case Finished(result):  # show the caveats now, because the caller may only print the score
                     for line in lines_of(caveats_of(result)):
                         listen(Note(str(line), alarming=line.severity is Severity.FAULT))
@@ -324,6 +324,7 @@ def _errors_about_keywords() -> Iterator[None]:
         raise
 
 
+# How messages name each option in Python: --top-p becomes top_p, and --fresh becomes fresh=True.
 _FIELDS = RunSpec.model_fields | FullSpec.model_fields | SftSpec.model_fields | FromRepoSpec.model_fields
 _FIELDS |= ExportSpec.model_fields
 _KEYWORDS = {name: f"{name}=True" if field.default is False else name for name, field in _FIELDS.items()}

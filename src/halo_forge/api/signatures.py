@@ -1,6 +1,8 @@
-"""Shows the fields of a spec as the keywords of a `halo_forge.api` function, for type checkers, editors and `help`.
+"""Decorators that give the functions of `halo_forge.api` their keywords, for type checkers, editors and `help`.
 
-The settings are thereby declared only once, in their spec. Nothing here changes what a function does.
+``run(model, prompts, **settings)`` takes every field of `RunSettings`. ``@like_run(RunSettings)`` declares that, so the
+fields need not be repeated. Each function needs its own decorator and protocol, because Python's types cannot add
+keywords to an arbitrary signature. Nothing here changes what a function does.
 """
 
 from __future__ import annotations
@@ -97,71 +99,59 @@ class _ExportFunction(Protocol[_Keywords]):
 
 
 def like_run(settings: Callable[_Keywords, object]) -> Callable[[Callable[..., Any]], _RunFunction[_Keywords]]:
-    """A decorator that declares the fields of `settings` as the keywords of `run`, for type checkers and editors."""
     return lambda function: _with_keywords(function, settings)
 
 
 def like_score(settings: Callable[_Keywords, object]) -> Callable[[Callable[..., Result]], _ScoreFunction[_Keywords]]:
-    """A decorator that declares the fields of `settings` as the keywords of `score`."""
     return lambda function: _with_keywords(function, settings)
 
 
-def like_decide(
-    settings: Callable[_Keywords, object],
-) -> Callable[[Callable[..., Any]], _DecideFunction[_Keywords]]:
-    """A decorator that declares the fields of `settings` as the keywords of `decide`."""
+def like_decide(settings: Callable[_Keywords, object]) -> Callable[[Callable[..., Any]], _DecideFunction[_Keywords]]:
     return lambda function: _with_keywords(function, settings, NOT_FOR_DECIDE)
 
 
-def like_full(
-    settings: Callable[_Keywords, object],
-) -> Callable[[Callable[..., Any]], _FullFunction[_Keywords]]:
-    """A decorator that declares the fields of `settings` as the keywords of `full`."""
+def like_full(settings: Callable[_Keywords, object]) -> Callable[[Callable[..., Any]], _FullFunction[_Keywords]]:
     return lambda function: _with_keywords(function, settings, NOT_FOR_RAFT)
 
 
 def like_raft(
     settings: Callable[_Keywords, object],
 ) -> Callable[[Callable[..., TrainingResult]], _RaftFunction[_Keywords]]:
-    """A decorator that declares the fields of `settings` as the keywords of `train_raft`."""
     return lambda function: _with_keywords(function, settings, NOT_FOR_RAFT)
 
 
 def like_sft(
     settings: Callable[_Keywords, object],
 ) -> Callable[[Callable[..., TrainingResult]], _SftFunction[_Keywords]]:
-    """A decorator that declares the fields of `settings` as the keywords of `train_sft`."""
     return lambda function: _with_keywords(function, settings)
 
 
 def like_from_repo(
     settings: Callable[_Keywords, object],
 ) -> Callable[[Callable[..., RepositorySet]], _FromRepoFunction[_Keywords]]:
-    """A decorator that declares the fields of `settings` as the keywords of `problems_from_repo`."""
     return lambda function: _with_keywords(function, settings, NOT_FOR_FROM_REPO)
 
 
 def like_export(
     settings: Callable[_Keywords, object],
 ) -> Callable[[Callable[..., DataExport]], _ExportFunction[_Keywords]]:
-    """A decorator that declares the fields of `settings` as the keywords of `export`."""
     return lambda function: _with_keywords(function, settings)
 
 
-def _with_keywords(function: Callable[..., Any], settings: Any, without: Sequence[str] = ()) -> Any:
+def _with_keywords(function: Callable[..., Any], settings: Any, excluded: Sequence[str] = ()) -> Any:
     """Add the fields of `settings` to a function's ``__signature__``, which `help` and notebooks read at run time."""
     signature = inspect.signature(function)
-    *own, _ = signature.parameters.values()
+    *own, _ = signature.parameters.values()  # the last one is **settings
     keywords = []
     for name, field in settings.model_fields.items():
-        if name not in without:
+        if name not in excluded:
             default = inspect.Parameter.empty if field.is_required() else field.default
             kind = inspect.Parameter.KEYWORD_ONLY
-            keywords.append(inspect.Parameter(name, kind, default=default, annotation=_plain(field.annotation)))
+            keywords.append(inspect.Parameter(name, kind, default=default, annotation=_shown_type(field.annotation)))
     function.__signature__ = signature.replace(parameters=[*own, *keywords])  # type: ignore[attr-defined]
     return function
 
 
-def _plain(kind: Any) -> Any:
+def _shown_type(kind: Any) -> Any:
     """The type to show in a signature: ``PathLike | None`` for an optional `PathName`, to hide its validators."""
     return PathLike | None if PathName in get_args(kind) else kind

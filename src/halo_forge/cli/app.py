@@ -22,7 +22,7 @@ from halo_forge.version import __version__
 
 # Older versions of typer raise click's exceptions, and newer ones their own, with the same names.
 _USAGE_ERROR: type[Any] = next(kind for kind in typer.BadParameter.__mro__ if kind.__name__ == "ClickException")
-_NO_ROOM = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.EIO)
+_WRITE_ERRORS = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.EIO)
 
 # Click does not rewrap a paragraph that begins with \b.
 FIRST_STEPS = f"""\b
@@ -149,32 +149,32 @@ def run() -> int:
             sys.stdout.flush()  # while a full disk can still be reported
         return status
     except TooFewProblems as error:
-        return _complain(str(error), UNDECIDED)
+        return _fail(str(error), UNDECIDED)
     except UserError as error:
-        return _complain(str(error), USERS_MISTAKE)
+        return _fail(str(error), USERS_MISTAKE)
     except Cancelled:
         return STOPPED
     except HaloForgeError as error:
-        return _complain(str(error), NOT_DONE)
+        return _fail(str(error), NOT_DONE)
     except _USAGE_ERROR as error:  # such as an unknown or a missing option
         message = error.format_message().replace(": Value error, ", ": ", 1)  # pydantic's prefix
         if message.startswith("Usage: "):  # no arguments were given: the message is the whole help text
             typer.echo(message, err=True)
             return USERS_MISTAKE
-        return _complain(f"{message} (see --help)", USERS_MISTAKE)
+        return _fail(f"{message} (see --help)", USERS_MISTAKE)
     except (typer.Abort, KeyboardInterrupt):
         return STOPPED
     except BrokenPipeError:  # the reader of our output, such as `head`, closed the pipe
         discard_output()
         return 0
     except OSError as error:
-        if error.errno not in _NO_ROOM or error.filename is not None:
+        if error.errno not in _WRITE_ERRORS or error.filename is not None:
             raise
         discard_output()
-        return _complain(f"the output cannot be written: {error.strerror}; make room and run it again", USERS_MISTAKE)
+        return _fail(f"the output cannot be written: {error.strerror}; make room and run it again", USERS_MISTAKE)
 
 
-def _complain(text: str, status: int) -> int:
+def _fail(text: str, status: int) -> int:
     """Print an error as one line and return `status`, even if standard error cannot be written either."""
     with contextlib.suppress(OSError):
         err().print("error: ", end="", style="bold red")

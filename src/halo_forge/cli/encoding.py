@@ -8,7 +8,7 @@ import sys
 
 _HANDLER = "halo-forge-plain"
 # The symbols of our own output. Any other character may be part of a name or a path, so it becomes an exact escape.
-_PLAIN = {"█": "#", "─": "-", "│": "|", "·": "-", "…": "...", "±": "+/-", "★": "*", "≈": "~", "→": "->"}
+_ASCII_FORMS = {"█": "#", "─": "-", "│": "|", "·": "-", "…": "...", "±": "+/-", "★": "*", "≈": "~", "→": "->"}
 
 
 def print_any_character() -> None:
@@ -22,5 +22,5 @@ def print_any_character() -> None:
 def _replacement(error: UnicodeError) -> tuple[str, int]:
     if not isinstance(error, UnicodeEncodeError):
         raise error
-    lacking = error.object[error.start : error.end]
-    return "".join(_PLAIN.get(character) or ascii(character)[1:-1] for character in lacking), error.end
+    unencodable = error.object[error.start : error.end]
+    return "".join(_ASCII_FORMS.get(character) or ascii(character)[1:-1] for character in unencodable), error.end

@@ -1,6 +1,7 @@
 """The groups of options that commands share: problems, model, sampling, agent, judging and output.
 
 A command inherits whole groups (see `typer_adapter`). Values are not checked here, but by the command's spec.
+An option whose default is ``None`` gets its real default there too, and `show_default` only names it in the help.
 """
 
 import os
@@ -17,14 +18,14 @@ from halo_forge.cli.typer_adapter import Options
 SCRIPTED = "scripted:"
 
 
-def typed_path(text: str) -> str:
+def expand_home(text: str) -> str:
     """Expand a ``~`` that the shell did not, as in ``--output=~/x.json``. Every option with a path uses this."""
     if text.startswith(SCRIPTED):
         return SCRIPTED + os.path.expanduser(text.removeprefix(SCRIPTED))
     return os.path.expanduser(text)
 
 
-path_option = partial(Option, parser=typed_path)
+path_option = partial(Option, parser=expand_home)
 
 
 def output_option(metavar: str, help_text: str, default: str | None = None) -> Any:
@@ -63,7 +64,7 @@ AsJson = Annotated[bool, Option("--json", help="Print the result as JSON, and al
 Html = Annotated[str | None, path_option(metavar="FILE", help="Also write a report as one HTML file.")]
 Figures = Annotated[str | None, path_option(metavar="DIR", help="Also draw charts for papers, as SVG and PNG.")]
 Results = Annotated[
-    list[str], typer.Argument(metavar="RESULT", parser=typed_path, help="Result files, or folders of them.")
+    list[str], typer.Argument(metavar="RESULT", parser=expand_home, help="Result files, or folders of them.")
 ]
 Baseline = Annotated[
     str | None, path_option(metavar="RESULT", help="The result to compare the others with.", show_default="the first")

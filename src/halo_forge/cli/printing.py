@@ -22,11 +22,11 @@ from halo_forge.results.schema import Result
 from halo_forge.results.stages import stage_numbers
 from halo_forge.store.lines import encode_document
 
-_UNBOUNDED = 10_000  # columns
+_UNLIMITED_WIDTH = 10_000  # columns
 
 
 def print_result(result: Result, overview: Overview | None = None) -> None:
-    """Print a result as its run does, and then the problems that are worth a look."""
+    """Print a result as its run does, and then the problems that failed or are still being worked on."""
     console = out()
     overview = overview or overview_of(result)
     console.print(render(result))
@@ -42,8 +42,8 @@ def print_result(result: Result, overview: Overview | None = None) -> None:
 def print_problem(results: Sequence[Result], problem_id: str, *, is_full: bool) -> None:
     """Print the samples that each result has of one problem."""
     view = ProblemView(is_full=is_full)
-    found = [(result, samples_of(result, problem_id)) for result in results]  # an error comes before any output
-    for position, (result, problem) in enumerate(found):
+    samples = [(result, samples_of(result, problem_id)) for result in results]  # an error comes before any output
+    for position, (result, problem) in enumerate(samples):
         if position:
             out().print()
         for line in view.lines(result, problem):
@@ -64,12 +64,13 @@ def note_baseline(compared: Comparison | Leaderboard, sources: Sequence[str]) ->
     if compared.gate is None and is_unordered(sources) and stage_numbers(results)[results.index(first)] is not None:
         why = "it is the earliest stage of the training"
     elif os.path.isdir(sources[0]) and first.path != sources[0]:
-        is_of_decision = first.setting("looks", "role") == "baseline"
-        why = "it was that of benchmark decide" if is_of_decision else "its file is the first by name in the folder"
+        is_from_decide = first.setting("looks", "role") == "baseline"
+        why = "it was that of benchmark decide" if is_from_decide else "its file is the first by name in the folder"
     note(f"note: the baseline is {first.name} ({quote_path(first.path)}), because {why}; --baseline chooses another")
 
 
 def as_text(comparison: Comparison | Leaderboard, output_format: str) -> str:
+    """The comparison as ``json``, ``csv``, ``markdown`` or ``latex``."""
     formats = leaderboard_formats if isinstance(comparison, Leaderboard) else comparison_formats
     written = getattr(formats, f"to_{output_format}")(comparison)
     return without_home(written) if isinstance(written, str) else encode_document(written).decode()
@@ -81,7 +82,7 @@ def print_comparison(comparison: Comparison | Leaderboard, output_format: str) -
     if output_format == "table":
         console.print()
         if not console.is_terminal:
-            console.width = _UNBOUNDED  # a pipe or a file has no width
+            console.width = _UNLIMITED_WIDTH  # a pipe or a file has no width
         if isinstance(comparison, Leaderboard):
             shown = leaderboard_terminal.render(comparison, console)
         else:
@@ -93,9 +94,10 @@ def print_comparison(comparison: Comparison | Leaderboard, output_format: str) -
     if not console.is_terminal:  # the output went to a file, so the log would not say why the job failed
         for outcome in gate_texts(comparison):
             err().print(outcome, soft_wrap=True)
-        for warning in named_lines(one for one in comparison.named_caveats if one[1].kind == OTHER_REVISION):
+        revisions = [(name, caveat) for name, caveat in comparison.named_caveats if caveat.kind == OTHER_REVISION]
+        for warning in named_lines(revisions):
             err().print(warning, soft_wrap=True)
-    if output_format == "csv" and isinstance(comparison, Leaderboard):  # it has no place for them
+    if output_format == "csv" and isinstance(comparison, Leaderboard):  # CSV has no place for remarks
         for line in comparison.remarks:
             note(f"note: {line}")
     for line in comparison.forced:

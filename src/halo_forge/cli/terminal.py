@@ -76,7 +76,7 @@ def discard_output() -> None:
     os.dup2(os.open(os.devnull, os.O_WRONLY), _STDOUT)
 
 
-_SHORT = {"--samples": "-n", "--output": "-o"}
+_SHORT_NAMES = {"--samples": "-n", "--output": "-o"}
 _NOT_REPEATED = ("--fresh", "--rejudge")  # left out of a suggested command, because they would discard its progress
 
 
@@ -85,12 +85,12 @@ def program() -> str:
     called = Path(sys.argv[0])
     if called.name == "__main__.py":
         return f"{shlex.quote(sys.executable)} -m halo_forge"
-    found = shutil.which(called.name)
-    is_found = found is not None and Path(found).resolve() == called.resolve()
-    return shlex.quote(called.name if is_found else str(called))
+    on_path = shutil.which(called.name)
+    is_same = on_path is not None and Path(on_path).resolve() == called.resolve()
+    return shlex.quote(called.name if is_same else str(called))
 
 
-def again(changes: Mapping[str, str | None]) -> str:
+def changed_command(changes: Mapping[str, str | None]) -> str:
     """The current command line with `changes` applied, quoted for a shell.
 
     Args:
@@ -98,19 +98,20 @@ def again(changes: Mapping[str, str | None]) -> str:
     """
     arguments = [argument for argument in sys.argv[1:] if argument not in _NOT_REPEATED]
     for option, value in changes.items():
-        arguments = [*_without(arguments, option), option, *([] if value is None else [value])]
+        arguments = [*_without_option(arguments, option), option, *([] if value is None else [value])]
     return f"{program()} {shlex.join(arguments)}"
 
 
-def _without(arguments: list[str], option: str) -> list[str]:
+def _without_option(arguments: list[str], option: str) -> list[str]:
     """`arguments` without `option` and its value, however they are written."""
-    short = _SHORT.get(option)
+    short = _SHORT_NAMES.get(option)
     remaining: list[str] = []
     rest = iter(arguments)
     for argument in rest:
         if argument in (option, short):
-            next(rest, None)
+            next(rest, None)  # its value
         elif not argument.startswith(f"{option}=") and (short is None or not argument.startswith(short)):
+            # It is neither --samples=5 nor -n5.
             remaining.append(argument)
     return remaining
 

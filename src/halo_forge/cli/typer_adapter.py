@@ -44,7 +44,7 @@ class Options:
         dataclass(frozen=True, kw_only=True, eq=False, repr=False)(cls)  # each generated method slows the start-up
 
 
-def given(options: Options, names: Container[str]) -> dict[str, Any]:
+def given_options(options: Options, names: Container[str]) -> dict[str, Any]:
     """The options that have a value and are among `names`, by name."""
     return {name: value for name, value in vars(options).items() if name in names and value is not None}
 

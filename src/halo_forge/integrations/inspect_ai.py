@@ -1,6 +1,6 @@
-"""For Inspect: the sandbox provider ``halo-forge``, and the scorer `verdict` (docs/reference/workspace.md).
+"""The plug-in for Inspect AI: a sandbox provider named ``halo-forge``, and the scorer `verdict`.
 
-Inspect imports this module through an entry point.
+Inspect imports this module through an entry point. docs/reference/workspace.md shows how to use both.
 """
 
 from __future__ import annotations
@@ -49,10 +49,10 @@ class WorkspaceEnvironment(SandboxEnvironment):
 
         super().__init__()
         self._cancel = ThreadCancel()
-        with contextlib.ExitStack() as held:
-            sandbox = held.enter_context(contextlib.closing(open_sandbox(cancel=self._cancel)))
-            self.workspace = held.enter_context(Workspace(python=python, sandbox=sandbox))
-            self._held = held.pop_all()
+        with contextlib.ExitStack() as resources:
+            sandbox = resources.enter_context(contextlib.closing(open_sandbox(cancel=self._cancel)))
+            self.workspace = resources.enter_context(Workspace(python=python, sandbox=sandbox))
+            self._resources = resources.pop_all()
 
     @classmethod
     async def sample_init(cls, task_name: str, config: Any, metadata: dict[str, str]) -> dict[str, SandboxEnvironment]:
@@ -66,7 +66,7 @@ class WorkspaceEnvironment(SandboxEnvironment):
     ) -> None:
         with anyio.CancelScope(shield=True):
             for environment in environments.values():
-                await anyio.to_thread.run_sync(environment.as_type(cls)._held.close)
+                await anyio.to_thread.run_sync(environment.as_type(cls)._resources.close)
 
     async def exec(
         self,
@@ -153,10 +153,10 @@ def verdict(python: str | None = None, **problem: Any) -> Scorer:
         row = {"task_id": str(state.sample_id), **problem, **state.metadata}
         if not has_tests(row):  # every answer that compiles would pass
             raise UserError(f"the metadata of sample {state.sample_id} has no tests (docs/reference/formats.md)")
-        (found,) = await judge.abatch([reply], [row])
-        details = {"answer": reply, "explanation": found.detail, "metadata": {"outcome": found.outcome.value}}
-        if found.score is None:  # not the model's failure
+        (judged,) = await judge.abatch([reply], [row])
+        details = {"answer": reply, "explanation": judged.detail, "metadata": {"outcome": judged.outcome.value}}
+        if judged.score is None:  # not the model's failure
             return Score.unscored(**details)
-        return Score(value=CORRECT if found.passed else INCORRECT, **details)
+        return Score(value=CORRECT if judged.passed else INCORRECT, **details)
 
     return score

@@ -71,7 +71,7 @@ class Judge:
         )
         self._lock = threading.Lock()
         self._client: JudgingClient | None = None
-        self._judged: set[Language] = set()  # languages that had a verdict
+        self._working_languages: set[Language] = set()  # those that have had a verdict
         self._closed = False
         _judges.add(self)
 
@@ -104,15 +104,15 @@ class Judge:
             kind: ``errors``, which tells nothing of the hidden tests, or ``full``.
             earlier: the earlier answers. For a project, `answer` edits the files as those answers left them.
         """
-        asked = _Try.of(answer, kind, earlier, problem)
-        return asked.reply(self.batch([answer], [asked.problem])[0])
+        request = _FeedbackRequest.of(answer, kind, earlier, problem)
+        return request.reply(self.batch([answer], [request.problem])[0])
 
     async def afeedback(
         self, answer: str, *, kind: str = "errors", earlier: Iterable[str] = (), **problem: Any
     ) -> tuple[Verdict, str | None]:
         """Like `feedback`, without blocking the event loop."""
-        asked = _Try.of(answer, kind, earlier, problem)
-        return asked.reply((await self.abatch([answer], [asked.problem]))[0])
+        request = _FeedbackRequest.of(answer, kind, earlier, problem)
+        return request.reply((await self.abatch([answer], [request.problem]))[0])
 
     def submit(self, answer: str, **problem: Any) -> Future[Verdict]:
         """Judge one answer in the background. Cancelling the future ends the answer's program.
@@ -129,8 +129,9 @@ class Judge:
             if self._closed:
                 raise UserError("this judge is closed; make another one")
             try:
+                # `submit` returns ``None`` if the process has ended, for example because it was idle.
                 while self._client is None or (future := self._client.submit(problem, sample)) is None:
-                    self._client = JudgingClient(self._workers, self._config, self._judged)
+                    self._client = JudgingClient(self._workers, self._config, self._working_languages)
             except (OSError, RuntimeError) as error:  # no process or thread, for example because memory is full
                 future = Future()
                 future.set_result(no_verdict(problem.id, f"judging can't be started: {error}"))
@@ -147,12 +148,12 @@ class Judge:
 
         Answers that are not judged within `deadline_s` seconds are stopped and get no verdict (`judge_error`).
         """
-        end_s = _end_s(deadline_s)
+        deadline = _monotonic_deadline(deadline_s)
         futures: dict[Future[Verdict], str] = {}
         with _cancelled_afterwards(futures):
             for future, name in self._submit_all(answers, problems):
                 futures[future] = name
-            wait(futures, _left_s(end_s))
+            wait(futures, _seconds_until(deadline))
         return _verdicts(futures, deadline_s)
 
     async def abatch(
@@ -163,14 +164,14 @@ class Judge:
         deadline_s: float | None = None,
     ) -> list[Verdict]:
         """Like `batch`, without blocking the event loop. Cancelling it ends the programs."""
-        end_s = _end_s(deadline_s)
+        deadline = _monotonic_deadline(deadline_s)
         futures: dict[Future[Verdict], str] = {}
         with _cancelled_afterwards(futures):
             for future, name in self._submit_all(answers, problems):
                 futures[future] = name
                 await asyncio.sleep(0)  # let other tasks run
             with suppress(TimeoutError):
-                async with asyncio.timeout(_left_s(end_s)):
+                async with asyncio.timeout(_seconds_until(deadline)):
                     await asyncio.gather(*map(asyncio.wrap_future, futures), return_exceptions=True)
         return _verdicts(futures, deadline_s)
 
@@ -211,7 +212,7 @@ def _split_flags(flags: str | Sequence[str] | None) -> tuple[str, ...] | None:
         raise UserError(f"compile_flags is {flags!r}: {str(error).lower()}; give a list of flags") from None
 
 
-class _Try(NamedTuple):
+class _FeedbackRequest(NamedTuple):
     """An answer on which feedback is wanted."""
 
     problem: Problem
@@ -219,17 +220,19 @@ class _Try(NamedTuple):
     kind: Feedback
 
     @classmethod
-    def of(cls, answer: str, kind: str, earlier: Iterable[str], problem: Mapping[str, Any]) -> _Try:
+    def of(cls, answer: str, kind: str, earlier: Iterable[str], problem: Mapping[str, Any]) -> _FeedbackRequest:
         if kind not in tuple(Feedback):
             raise UserError(f"feedback of the kind {kind!r:.40} is not known; give {' or '.join(Feedback)}")
-        texts = list(earlier) if isinstance(earlier, Iterable) and not isinstance(earlier, str) else [None]
-        if not all(isinstance(text, str) for text in texts):
+        is_list = isinstance(earlier, Iterable) and not isinstance(earlier, str)
+        texts = list(earlier) if is_list else []
+        if not is_list or not all(isinstance(text, str) for text in texts):
             raise UserError("'earlier' has to be a list of answers, each a string")
         return cls(read_row(problem).in_try(tuple(Turn(str(text), "") for text in texts)), answer, Feedback(kind))
 
     def reply(self, verdict: Verdict) -> tuple[Verdict, str | None]:
         sample = Sample(self.problem.id, 0, self.answer)
-        return verdict, feedback(self.problem, sample, verdict, self.kind) if verdict.score == 0 else None
+        message = feedback(self.problem, sample, verdict, self.kind) if verdict.score == 0 else None
+        return verdict, message
 
 
 _judges: WeakSet[Judge] = WeakSet()
@@ -251,12 +254,12 @@ def _cancelled_afterwards(futures: Collection[Future[Verdict]]) -> Iterator[None
             future.cancel()
 
 
-def _end_s(deadline_s: float | None) -> float | None:
+def _monotonic_deadline(deadline_s: float | None) -> float | None:
     return None if deadline_s is None else time.monotonic() + deadline_s
 
 
-def _left_s(end_s: float | None) -> float | None:
-    return None if end_s is None else max(0.0, end_s - time.monotonic())
+def _seconds_until(deadline: float | None) -> float | None:
+    return None if deadline is None else max(0.0, deadline - time.monotonic())
 
 
 def _verdicts(futures: Mapping[Future[Verdict], str], deadline_s: float | None) -> list[Verdict]:

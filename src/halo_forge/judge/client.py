@@ -40,11 +40,11 @@ def no_verdict(problem_id: str, why: str) -> Verdict:
 class JudgingClient:
     """A judging process, and the answers that it has not judged yet."""
 
-    def __init__(self, workers: int | None, config: JudgeConfig, judged: set[Language]) -> None:
+    def __init__(self, workers: int | None, config: JudgeConfig, working_languages: set[Language]) -> None:
         """Start the process.
 
         Args:
-            judged: languages that had a verdict. If one of them fails later, for example because memory is full, the
+            working_languages: those that had a verdict. If one fails later, for example because memory is full, the
                 answer gets no verdict. In other languages it is an error of the set-up, and is raised.
 
         Raises:
@@ -53,9 +53,9 @@ class JudgingClient:
         require_linux()
         from halo_forge.sandbox.zygote.syscalls import pidfd_open  # the only part of the sandbox that a caller imports
 
-        self._judged = judged
+        self._working_languages = working_languages
         self._lock = threading.Lock()
-        self._open: dict[int, tuple[Future[Verdict], Problem]] = {}
+        self._pending: dict[int, tuple[Future[Verdict], Problem]] = {}
         self._numbers = itertools.count()
         self._usable = True
         self._error: HaloForgeError | None = None  # why the process ended, if that is known
@@ -76,7 +76,7 @@ class JudgingClient:
             if not self._usable:
                 return None
             number = next(self._numbers)
-            self._open[number] = future, problem
+            self._pending[number] = future, problem
             self._messages.put((number, problem, sample))
         future.add_done_callback(partial(self._stop_cancelled, number))
         return future
@@ -99,14 +99,14 @@ class JudgingClient:
         self._connection.close()
 
     def _stop_cancelled(self, number: int, future: Future[Verdict]) -> None:
-        if future.cancelled() and self._take(number) is not None:
+        if future.cancelled() and self._pop_pending(number) is not None:
             future.set_running_or_notify_cancel()  # wakes up those who wait for it
-            self._messages.put((number, None, None))
+            self._messages.put((number, None, None))  # tells the process to stop this answer
 
-    def _take(self, number: int) -> tuple[Future[Verdict], Problem] | None:
+    def _pop_pending(self, number: int) -> tuple[Future[Verdict], Problem] | None:
         """Remove and return a pending answer. The thread that gets it has to complete its future."""
         with self._lock:
-            return self._open.pop(number, None)
+            return self._pending.pop(number, None)
 
     def _send_all(self) -> None:
         with suppress(OSError):  # the process has ended, which the receiver notices too
@@ -122,7 +122,7 @@ class JudgingClient:
         status = self._process.wait()
         self._child.close()
         error = self._error or JudgeError(f"the judging process has ended, and not by itself (exit status {status})")
-        for number in tuple(self._open):
+        for number in tuple(self._pending):
             self._complete(number, error)
         self._messages.put(None)
         self._sender.join()  # the sender must not use the descriptor after its number is reused
@@ -141,7 +141,7 @@ class JudgingClient:
             number, result = self._connection.recv()
         except (EOFError, OSError):
             return False
-        if number is None:
+        if number is None:  # the process could not open its sandbox
             self._error = result
         else:
             self._complete(number, result)
@@ -149,19 +149,19 @@ class JudgingClient:
 
     def _end_if_idle(self) -> None:
         with self._lock:
-            if not self._open:
+            if not self._pending:
                 self._usable = False
                 self._messages.put(None)
 
     def _complete(self, number: int, result: Verdict | HaloForgeError) -> None:
-        taken = self._take(number)
+        taken = self._pop_pending(number)
         if taken is None or not taken[0].set_running_or_notify_cancel():
             return
         future, problem = taken
         if isinstance(result, Verdict):
-            self._judged.add(problem.language)
+            self._working_languages.add(problem.language)
             future.set_result(result)
-        elif isinstance(result, UserError) and problem.language not in self._judged:
+        elif isinstance(result, UserError) and problem.language not in self._working_languages:
             future.set_exception(result)
         else:
             future.set_result(no_verdict(problem.id, str(result)))

@@ -25,35 +25,35 @@ from halo_forge.verifiers.verdict import judge
 _END_TIMEOUT_S = 1.0  # for running programs to be killed at the end
 
 
-class _Answers:
+class _PendingAnswers:
     """Judges answers and sends their verdicts."""
 
     def __init__(self, connection: Connection, opened: OpenJudge, cancel: ThreadCancel) -> None:
         self._connection = connection
         self._opened = opened
         self._cancel = cancel
-        self._events: dict[int, threading.Event] = {}  # one for each open answer
+        self._stop_events: dict[int, threading.Event] = {}  # by the answer's number
         self._sending = threading.Lock()
 
     def add(self, number: int) -> None:
         """Register an answer, so that `stop` can cancel it. Call this before `judge`."""
-        self._events[number] = threading.Event()
+        self._stop_events[number] = threading.Event()
 
     def stop(self, number: int) -> None:
         """Kill the answer's program, or skip the answer if judging has not started."""
-        if (event := self._events.get(number)) is not None:
+        if (event := self._stop_events.get(number)) is not None:
             event.set()
 
     def judge(self, number: int, problem: Problem, sample: Sample) -> None:
         """Judge an answer, unless it was stopped, and send the verdict or the error."""
-        self._cancel.use(self._events[number])
+        self._cancel.use(self._stop_events[number])
         try:
             if not self._cancel.is_set():
                 self._send(number, self._judge(problem, sample))
         except Cancelled:
             pass
         finally:
-            del self._events[number]
+            del self._stop_events[number]
 
     def _judge(self, problem: Problem, sample: Sample) -> Verdict | HaloForgeError:
         try:
@@ -82,7 +82,7 @@ def serve(connection: Connection) -> None:
     if opened.sandbox.notice is not None:
         logging.getLogger(__name__).warning("halo-forge: %s", opened.sandbox.notice)
     with opened, ThreadPoolExecutor(default_workers() if workers is None else workers) as pool:
-        answers = _Answers(connection, opened, cancel)
+        answers = _PendingAnswers(connection, opened, cancel)
         with suppress(EOFError, OSError):
             while (message := connection.recv()) is not None:
                 number, problem, sample = message

@@ -1,4 +1,4 @@
-"""`hf.Workspace`: the sandbox's workspace, with a Python in it."""
+"""`halo_forge.Workspace`: a sandboxed directory in which users run shell commands, with ``python`` on its PATH."""
 
 from __future__ import annotations
 

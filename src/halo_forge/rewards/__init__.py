@@ -5,10 +5,10 @@
 - OpenRLHF: `reward_func`
 - slime: `custom_rm`
 
-The reward is 1.0 for a correct answer and 0.0 for another one. Each function also takes the keywords of `Settings`. An
-answer without a verdict has no reward. It is not 0, because that would train the model against an answer that may be
-right. TRL accepts ``None`` as its reward. The other trainers do not, so such an answer is judged once more, and an
-error is raised if it still has no verdict.
+The reward is 1.0 for a correct answer and 0.0 for another one. Each function also takes the keywords of
+`RewardSettings`. An answer without a verdict has no reward. It is not 0, because that would train the model against an
+answer that may be right. TRL accepts ``None`` as its reward. The other trainers do not, so such an answer is judged
+once more, and an error is raised if it still has no verdict.
 
 All functions of a process share one `Judge`.
 """
@@ -33,14 +33,14 @@ from halo_forge.problems.rows import JUDGING_KEYS, TEST_COLUMNS, has_tests, row_
 from halo_forge.rewards.episodes import Text, to_judge
 from halo_forge.rewards.opened_thinking import with_opening_mark
 from halo_forge.rewards.queries import answer_of
-from halo_forge.rewards.settings import Settings
+from halo_forge.rewards.settings import RewardSettings
 from halo_forge.types import JSONObject, Outcome, Problem, Verdict
 
 __all__ = ["answer_of", "async_code_reward", "code_reward", "compute_score", "custom_rm", "problem_of", "reward_func"]
 
 _log = logging.getLogger(__name__)
 
-MAX_MISSING = 0.05  # share of answers without a verdict, above which a warning says why
+_MAX_UNJUDGED_SHARE = 0.05  # share of answers without a verdict, above which a warning says why
 # Columns that do not affect a verdict. A data set may use the names of such keys differently.
 _IGNORED_COLUMNS = (FORMAT.keys - JUDGING_KEYS) | {"completion_ids", "environments"}
 _MAY_BE_EMPTY = set(TEST_KEYS) - {"expected_output"}
@@ -100,13 +100,13 @@ def compute_score(
         ground_truth: the tests, as a published data set has them, or the keys of a problem as an object or as JSON.
         extra_info: may have more of these keys.
     """
-    settings = Settings.of(keywords)
+    settings = RewardSettings.of(keywords)
     if solution_strs is None:
         return _verl_rewards([data_source], [solution_str], [ground_truth], [extra_info], settings)[0]
     nothing = [None] * len(solution_strs)
     sources = nothing if data_sources is None else data_sources
-    more = nothing if extra_infos is None else extra_infos
-    return _verl_rewards(sources, solution_strs, ground_truths, more, settings)
+    extras = nothing if extra_infos is None else extra_infos
+    return _verl_rewards(sources, solution_strs, ground_truths, extras, settings)
 
 
 def reward_func(queries: Sequence[str], prompts: Sequence[str], labels: Sequence[Any], **keywords: Any) -> JSONObject:
@@ -115,8 +115,8 @@ def reward_func(queries: Sequence[str], prompts: Sequence[str], labels: Sequence
 
     answers = [answer_of(query, prompt) for query, prompt in zip(queries, prompts, strict=True)]
     try:
-        batch = _Batch.of(answers, [row_of(label) for label in labels], Settings.of(keywords), prompts)
-        verdicts = batch.judged(again=True)
+        batch = _Batch.of(answers, [row_of(label) for label in labels], RewardSettings.of(keywords), prompts)
+        verdicts = batch.judged(retry=True)
         rewards = torch.tensor([batch.required_reward(row, verdicts) for row in range(len(answers))])
     except (UserError, JudgeError) as error:
         _log.warning("%s", error)  # OpenRLHF swallows exceptions
@@ -130,14 +130,14 @@ async def custom_rm(args: Any, sample: Any, **keywords: Any) -> float | list[flo
     A sample's label is like `compute_score`'s ``ground_truth``, and its metadata like ``extra_info``.
     """
     samples = sample if isinstance(sample, list) else [sample]
-    rows = [row_of(one.label, one.metadata) for one in samples]
-    prompts = [getattr(one, "prompt", None) for one in samples]
-    batch = _Batch.of([one.response for one in samples], rows, Settings.of(keywords), prompts)
-    verdicts = await batch.ajudged(again=True)
+    rows = [row_of(item.label, item.metadata) for item in samples]
+    prompts = [getattr(item, "prompt", None) for item in samples]
+    batch = _Batch.of([item.response for item in samples], rows, RewardSettings.of(keywords), prompts)
+    verdicts = await batch.ajudged(retry=True)
     rewards = [batch.required_reward(row, verdicts) for row in range(len(samples))]
-    for row, one in enumerate(samples):
+    for row, item in enumerate(samples):
         if row not in verdicts or verdicts[row].score is None:
-            one.remove_sample = True  # slime then leaves it out of the loss
+            item.remove_sample = True  # slime then leaves it out of the loss
     return rewards if isinstance(sample, list) else rewards[0]
 
 
@@ -148,11 +148,15 @@ class _Batch:
     rows: Sequence[JSONObject]
     answers: dict[int, str]
     problems: dict[int, Problem]
-    settings: Settings
+    settings: RewardSettings
 
     @classmethod
     def of(
-        cls, episodes: Sequence[Text], rows: Sequence[JSONObject], settings: Settings, prompts: Sequence[Text | None]
+        cls,
+        episodes: Sequence[Text],
+        rows: Sequence[JSONObject],
+        settings: RewardSettings,
+        prompts: Sequence[Text | None],
     ) -> _Batch:
         batch = cls(rows, {}, {}, settings)
         for position, (episode, row, prompt) in enumerate(zip(episodes, rows, prompts, strict=True)):
@@ -163,15 +167,17 @@ class _Batch:
 
     @classmethod
     def of_columns(cls, prompts: Sequence[Text], completions: Sequence[Text], keywords: Mapping[str, Any]) -> _Batch:
+        """The batch of a call by TRL, whose keywords are the data set's columns, mixed with settings."""
         columns = {name: values for name, values in keywords.items() if _is_column(values)}
-        settings = Settings.of({name: keywords[name] for name in keywords.keys() - columns.keys()})
-        read = {name: columns[name] for name in columns.keys() - _IGNORED_COLUMNS} | {"prompt": prompts}
-        rows = [_row(read, position) for position in range(len(completions))]
+        settings = RewardSettings.of({name: keywords[name] for name in keywords.keys() - columns.keys()})
+        used_columns = {name: columns[name] for name in columns.keys() - _IGNORED_COLUMNS} | {"prompt": prompts}
+        rows = [_row(used_columns, position) for position in range(len(completions))]
         batch = cls.of(completions, rows, settings, prompts)
         if not batch.problems and not columns.keys() & TEST_COLUMNS:
             # A misspelt name would leave every row without a reward.
             names = ", ".join(map(quote, sorted(columns))) or "none"
             raise UserError(f"the data set has no column {' or '.join(map(repr, TEST_KEYS))}, only {names}; add one")
+        # A completion that continues the code of its prompt is only a whole program together with that prompt.
         are_code = columns.get("prompt_is_code", [False] * len(rows))
         for row, answer in batch.answers.items():
             problem = batch.problems[row]
@@ -182,17 +188,17 @@ class _Batch:
                 batch.answers[row] = problem.program_of(up_to_its_end(problem, answer))
         return batch
 
-    def judged(self, *, again: bool = False) -> dict[int, Verdict]:
-        """Judge the answers, and return the verdicts by row index. With `again`, a missing verdict is retried once."""
+    def judged(self, *, retry: bool = False) -> dict[int, Verdict]:
+        """Judge the answers, and return the verdicts by row index. With `retry`, a missing verdict is retried once."""
         verdicts: dict[int, Verdict] = {}
-        for _ in range(1 + again):
+        for _ in range(2 if retry else 1):
             if rows := self._rows_without_verdict(verdicts):
                 verdicts.update(zip(rows, _judge().batch(*self._answers_and_problems(rows)), strict=True))
         return verdicts
 
-    async def ajudged(self, *, again: bool = False) -> dict[int, Verdict]:
+    async def ajudged(self, *, retry: bool = False) -> dict[int, Verdict]:
         verdicts: dict[int, Verdict] = {}
-        for _ in range(1 + again):
+        for _ in range(2 if retry else 1):
             if rows := self._rows_without_verdict(verdicts):
                 verdicts.update(zip(rows, await _judge().abatch(*self._answers_and_problems(rows)), strict=True))
         return verdicts
@@ -223,7 +229,7 @@ class _Batch:
         """Return the reward of each row, and report the outcomes through TRL's logging callbacks."""
         counts = Counter(verdict.outcome for verdict in verdicts.values())
         positions = range(len(self.rows))
-        if counts[Outcome.JUDGE_ERROR] > MAX_MISSING * len(verdicts):
+        if counts[Outcome.JUDGE_ERROR] > _MAX_UNJUDGED_SHARE * len(verdicts):
             why = next(verdict.detail for verdict in verdicts.values() if verdict.score is None)
             _log.warning("%d of %d answers have no verdict: %s", counts[Outcome.JUDGE_ERROR], len(verdicts), why)
         if log_metric is not None and verdicts:
@@ -256,20 +262,20 @@ def _verl_rewards(
     sources: Sequence[str | None],
     episodes: Sequence[Text],
     truths: Sequence[Any],
-    more: Sequence[Mapping[str, Any] | None],
-    settings: Settings,
+    extras: Sequence[Mapping[str, Any] | None],
+    settings: RewardSettings,
 ) -> list[float]:
-    rows = [row_of(truth, extra) for truth, extra in zip(truths, more, strict=True)]
+    rows = [row_of(truth, extra) for truth, extra in zip(truths, extras, strict=True)]
     batch = _Batch.of(episodes, rows, settings, [None] * len(rows))
-    verdicts = batch.judged(again=True)
+    verdicts = batch.judged(retry=True)
     rewards = []
     for row, source in enumerate(sources):
-        score = None if row in verdicts else _verls_own_score(source, episodes[row], truths[row], more[row])
+        score = None if row in verdicts else _verls_own_score(source, episodes[row], truths[row], extras[row])
         rewards.append(batch.required_reward(row, verdicts) if score is None else score)
     return rewards
 
 
-def _verls_own_score(source: str | None, answer: Text, truth: Any, more: Mapping[str, Any] | None) -> float | None:
+def _verls_own_score(source: str | None, answer: Text, truth: Any, extra: Mapping[str, Any] | None) -> float | None:
     """The score from verl's default scorer; ``None`` if it lacks this source, or would run code without a sandbox."""
     if source is None or source in _RUN_BY_VERL:
         return None
@@ -278,7 +284,7 @@ def _verls_own_score(source: str | None, answer: Text, truth: Any, more: Mapping
     except ModuleNotFoundError:
         return None
     try:
-        score = default_compute_score(source, answer, truth, more)
+        score = default_compute_score(source, answer, truth, extra)
     except NotImplementedError:
         return None
     # verl collects the keys of all rewards in a batch as columns, so they cannot differ between its rows.
@@ -299,13 +305,13 @@ def _no_tests(row: JSONObject) -> UserError:
 
 def _workers() -> int:
     """How many answers this process judges at the same time."""
-    given = os.environ.get("HALO_FORGE_WORKERS")
-    if given is None:
+    value = os.environ.get("HALO_FORGE_WORKERS")
+    if value is None:
         ranks = int(os.environ.get("LOCAL_WORLD_SIZE", "1"))  # torchrun and accelerate start as many such processes
         return max(1, default_workers() // ranks)
-    if not given.isdecimal() or int(given) == 0:
-        raise UserError(f"HALO_FORGE_WORKERS is {quote(given)}; set it to a number of answers, such as 8")
-    return int(given)
+    if not value.isdecimal() or int(value) == 0:
+        raise UserError(f"HALO_FORGE_WORKERS is {quote(value)}; set it to a number of answers, such as 8")
+    return int(value)
 
 
 @cache

@@ -23,8 +23,10 @@ from halo_forge.types.thinking import answer_start
 Text = str | Sequence[Mapping[str, Any]]
 """A prompt or a completion: plain text, or the messages of a chat."""
 
+# What comes before and after a role's name, as in <|im_start|>user or <|start_header_id|>user<|end_header_id|>.
 _HEADER = r"(?:<\|(?:im_start|start_header_id|header_start|start|start_of_role|turn)\|?>|<start_of_turn>|<seed:bos>)"
 _END_OF_HEADER = r"(?:<\|(?:end_header_id|header_end|end_of_role|im_sep)\|>)?"
+# The start of a turn that is not the assistant's: <|im_start|>user, [INST], <tool_response>, or a bare "user\n".
 _OTHER_TURN_START = re.compile(
     rf"{_HEADER}(?:user|tool|ipython|system|developer|environment|functions\.)"
     r"|<\|(?:user|system|observation|tool|tool_response|im_user|im_system|USER_TOKEN|SYSTEM_TOKEN)\|?>"
@@ -34,30 +36,34 @@ _OTHER_TURN_START = re.compile(
     r"|(?:^|(?<=[`>.!}]))(?P<bare>user|tool|ipython|environment)\n",
     re.MULTILINE,
 )
+# <|im_start|>assistant, <|assistant|> or [/INST]
 _ASSISTANT_TURN_START = re.compile(
     rf"{_HEADER}(?:assistant|model){_END_OF_HEADER}"
     r"|<\|(?:assistant|CHATBOT_TOKEN)\|>|<\|im_assistant\|>assistant<\|im_middle\|>|<tool_response\|>"
     r"|<｜(?:Assistant|tool▁outputs?▁end)｜>|\[/(?:INST|TOOL_RESULTS)\]|<assistant>|<end_of_utterance>\nAssistant:"
 )
 _BARE_ASSISTANT = re.compile(r"(?<![ \t])(?:assistant|model)\n")  # not the last word of a sentence
-_TO_THE_USER = re.compile(r"\A ?to=user<\|message\|>")
+_TO_THE_USER = re.compile(r"\A ?to=user<\|message\|>")  # the rest of a header that names its recipient
 _FENCE = re.compile(r"^[ \t]*+`{3,}", re.MULTILINE)
+# A code block, <<<<<<< SEARCH, a hunk of a diff, or *** Begin Patch.
 _EDITS = re.compile(r"^[ \t]*+(?:`{3}|[<-]{5,9} ?SEARCH|@@ |\*{3} Begin Patch)", re.MULTILINE)
 
 _CODE_ARGUMENTS = ("code", "source", "source_code", "program", "solution", "script", "file_text", "content")
 _NAME = f"(?:{'|'.join(_CODE_ARGUMENTS)})"
+# <tool_call>, [TOOL_CALLS], <function=run>, or a line that starts with {"name":
 _TOOL_CALL = re.compile(
     r"<\|?tool_call|\[TOOL_CALLS\]|tool▁call|<\|python_tag\|>|to=functions\."
     r"|<(?:\w+:|｜DSML｜ ?)?(?:function[=_]|invoke )|^\{\"name\":",
     re.MULTILINE,
 )
+# "code": "print(1)" or run(code='print(1)') in the group `quoted`, and <parameter=code>print(1)</parameter> in `raw`.
 _ARGUMENT = re.compile(
     rf"""(?:"{_NAME}"\s*:\s*|[(,] ?{_NAME}=)(?P<quoted>"[^"\\]*+(?:\\.[^"\\]*+)*"|'[^'\\]*+(?:\\.[^'\\]*+)*')"""
     rf'|(?:parameter(?:={_NAME}| name="{_NAME}"[^<>]*)>|<arg_key>{_NAME}</arg_key>\s*<arg_value>|\b{_NAME}:<\|"\|>)'
     r'(?P<raw>.*?)(?:</(?:\w+:|｜DSML｜ ?)?parameter>|</arg_value>|<\|"\|>|\Z)',
     re.DOTALL,
 )
-_DEFINITION = re.compile(r"^(?:(?:async )?def|class) +(\w+)|^(\w+) *= *lambda\b", re.MULTILINE)
+_DEFINITION = re.compile(r"^(?:(?:async )?def|class) +(\w+)|^(\w+) *= *lambda\b", re.MULTILINE)  # def f, f = lambda
 
 
 def to_judge(episode: Text, problem: Problem) -> tuple[str, Problem]:
@@ -69,7 +75,7 @@ def to_judge(episode: Text, problem: Problem) -> tuple[str, Problem]:
         return episode, problem
     if not problem.is_tree:
         return last_code(episode, problem), problem
-    edits = [part for part in _parts(episode) if _EDITS.search(part)]
+    edits = [part for part in _assistant_texts(episode) if _EDITS.search(part)]
     *earlier, last = edits or [last_code(episode, problem)]
     return last, replace(problem, history=tuple(Turn(part, "") for part in earlier))
 
@@ -80,22 +86,22 @@ def last_code(episode: Text, problem: Problem) -> str:
     For a Python problem with tests, a part that defines a tested name is preferred. So a later example call or test
     does not replace the solution.
     """
-    parts = list(_parts(episode))
+    parts = list(_assistant_texts(episode))
     if len(parts) < 2:
         return "".join(parts)
     programs = [(part, code) for part in reversed(parts) if (code := extract_code(part, problem.language))]
     if problem.tests is not None and problem.language is Language.PYTHON:
-        programs.sort(key=lambda found: not _defines(found[1], problem))
+        programs.sort(key=lambda program: not _defines(program[1], problem))
     return programs[0][0] if programs else ""
 
 
 def _defines(code: str, problem: Problem) -> bool:
     """Whether code defines a name that the tests use."""
     used = {*re.findall(r"\w+", f"{problem.tests} {problem.entry_point}")}
-    return any((found[1] or found[2]) in used for found in _DEFINITION.finditer(code))
+    return any((match[1] or match[2]) in used for match in _DEFINITION.finditer(code))
 
 
-def _parts(episode: Text) -> Iterator[str]:
+def _assistant_texts(episode: Text) -> Iterator[str]:
     return _parts_of_text(episode) if isinstance(episode, str) else _parts_of_messages(episode)
 
 
@@ -118,7 +124,7 @@ def _parts_of_messages(messages: Sequence[Mapping[str, Any]]) -> Iterator[str]:
 def _parts_of_text(text: str) -> Iterator[str]:
     for turn in _turns(text):
         call = _TOOL_CALL.search(turn, answer_start(turn) or 0)
-        if call is None or _is_in_fence(turn, 0, call.start()):
+        if call is None or _is_in_fence(turn, call.start()):
             yield _TO_THE_USER.sub("", turn)
         else:
             yield turn[: call.start()]
@@ -131,9 +137,9 @@ def _turns(text: str) -> Iterator[str]:
     while other := _OTHER_TURN_START.search(text, position):
         fences += len(_FENCE.findall(text, position, other.start()))
         position = other.end()
-        if _is_own_text(text, other, in_fence=fences % 2 == 1):
+        if _is_false_header(text, other, in_fence=fences % 2 == 1):
             continue
-        end = _end_of_other(text, other)
+        end = _next_assistant_turn(text, other)
         if end is None and other["bare"]:
             break  # an ordinary word: a real header of another role would be followed by the assistant's
         yield text[start : other.start()]
@@ -143,31 +149,33 @@ def _turns(text: str) -> Iterator[str]:
     yield text[start:]
 
 
-def _is_own_text(text: str, mark: re.Match[str], *, in_fence: bool) -> bool:
+def _is_false_header(text: str, mark: re.Match[str], *, in_fence: bool) -> bool:
     """Whether an apparent user or tool header is only a word or a string inside the assistant's own text."""
     if mark["bare"]:
         return in_fence and not text.startswith("<tool_response>", mark.end())
+    # An odd number of quotes or backticks earlier in the line means that it is inside a string or inline code.
     before = text[max(0, mark.start() - 200) : mark.start()].rpartition("\n")[2].replace("```", "")
     is_string = any(before.count(quote) % 2 for quote in ('"', "'")) and in_fence
     return is_string or before.count("`") % 2 == 1
 
 
-def _end_of_other(text: str, header: re.Match[str]) -> int | None:
+def _next_assistant_turn(text: str, header: re.Match[str]) -> int | None:
+    """Where the assistant's text resumes after the header of another role; ``None`` if it does not."""
     if header["tag"]:
         end = text.find(closing := f"</{header['tag']}>", header.end())
         return None if end < 0 else end + len(closing)
-    found = (_BARE_ASSISTANT if header["bare"] else _ASSISTANT_TURN_START).search(text, header.end())
-    return None if found is None else found.end()
+    match = (_BARE_ASSISTANT if header["bare"] else _ASSISTANT_TURN_START).search(text, header.end())
+    return None if match is None else match.end()
 
 
-def _is_in_fence(text: str, start: int, position: int) -> bool:
-    return len(_FENCE.findall(text, start, position)) % 2 == 1
+def _is_in_fence(text: str, position: int) -> bool:
+    return len(_FENCE.findall(text, 0, position)) % 2 == 1
 
 
 def _code_arguments(calls: str) -> Iterator[str]:
-    for found in _ARGUMENT.finditer(calls):
+    for match in _ARGUMENT.finditer(calls):
         with suppress(ValueError):  # an escape that does not exist, so no tool got this code
-            yield _unquoted(found["quoted"]) if found["quoted"] else found["raw"]
+            yield _unquoted(match["quoted"]) if match["quoted"] else match["raw"]
 
 
 def _unquoted(string: str) -> str:

@@ -13,6 +13,7 @@ from halo_forge.rewards.episodes import Text, text_of
 from halo_forge.types import thinking
 
 _PARSED_THINKING = ("reasoning_content", "reasoning", "thinking")  # keys of a message whose content is only the answer
+# <|im_start|>assistant\n, <|assistant|>, Assistant: or [/INST]
 _ASSISTANT_HEADER = re.compile(
     r"(?i)(?:^|[>|｜])(?:assistant|model)(?:<\|end_header_id\|>|\|>|｜>|:|\n)|\[/INST\]", re.M
 )
@@ -28,8 +29,8 @@ def with_opening_mark(episode: Text, prompt: Text | None, is_opened: bool | None
     if not (_opens_thinking(prompt) if is_opened is None else is_opened):
         return episode
     if isinstance(episode, str):
-        return _marked(episode)
-    return [{**message, "content": _marked(text_of(message))} if _is_raw(message) else message for message in episode]
+        return _tagged(episode)
+    return [{**message, "content": _tagged(text_of(message))} if _is_raw(message) else message for message in episode]
 
 
 def _opens_thinking(prompt: Text | None) -> bool:
@@ -50,10 +51,11 @@ def _has_prefilled_thinking(prompt: str) -> bool:
 
 
 def _is_raw(message: Mapping[str, Any]) -> bool:
+    """Whether this is an assistant's message whose thinking has not been split off from its content."""
     return message.get("role", "assistant") == "assistant" and all(message.get(key) is None for key in _PARSED_THINKING)
 
 
-def _marked(text: str) -> str:
+def _tagged(text: str) -> str:
     """The text with an opening thinking tag prepended if it needs one. Its closing tag decides which tag that is."""
     if thinking.thinks(text) or any(marks.end in text for marks in thinking.WITHOUT_TOKENS):
         return text

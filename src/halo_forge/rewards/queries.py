@@ -17,14 +17,15 @@ _MAX_OCCURRENCES = 200  # a model may repeat those characters without end
 
 def answer_of(query: str, prompt: str) -> str:
     """The text after the prompt in an OpenRLHF query. If the prompt is not found, the whole query is the answer."""
-    if not prompt or prompt in query:
-        return query.partition(prompt)[2] if prompt else query
-    wanted = "".join(map(_normalized, prompt))[::-1]
+    if prompt in query:
+        return query[query.index(prompt) + len(prompt) :]
+    backwards = "".join(map(_normalized, prompt))[::-1]
+    # For each normalised character, the index in `query` after the character that it comes from.
     ends = [end for end, character in enumerate(query, 1) for _ in _normalized(character)]
-    plain = "".join(map(_normalized, query))
+    normalized_query = "".join(map(_normalized, query))
     # If the tokenizer lost the prompt's last characters, those before them are looked for.
-    for lost in range(0, len(wanted), _TAIL):
-        if (end := _end_of(wanted[lost:], plain)) is not None:
+    for lost in range(0, len(backwards), _TAIL):
+        if (end := _end_of(backwards[lost:], normalized_query)) is not None:
             return _without_prompt_whitespace(query[ends[end - 1] :], prompt)
     return query
 
@@ -34,11 +35,14 @@ def _end_of(backwards: str, text: str) -> int | None:
 
     Of all occurrences of the prompt's last characters, the first with the longest match is chosen.
     """
-    tail, start = backwards[:_TAIL][::-1], 0
+    tail = backwards[:_TAIL][::-1]
     matched: dict[int, int] = {}  # end of an occurrence -> number of matching characters
-    while len(matched) < _MAX_OCCURRENCES and (start := text.find(tail, start) + 1):
-        end = start - 1 + len(tail)
-        matched[end] = sum(takewhile(bool, map(eq, text[end - 1 :: -1], backwards)))
+    start = text.find(tail)
+    while start >= 0 and len(matched) < _MAX_OCCURRENCES:
+        end = start + len(tail)
+        are_equal = map(eq, text[end - 1 :: -1], backwards)
+        matched[end] = sum(takewhile(bool, are_equal))
+        start = text.find(tail, start + 1)
     return max(matched, key=matched.__getitem__, default=None)
 
 

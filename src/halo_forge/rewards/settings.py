@@ -15,14 +15,14 @@ from halo_forge.types import JSONObject, Problem, Verdict
 
 _log = logging.getLogger(__name__)
 
-_DEFAULTS = JUDGING_KEYS - set(TEST_KEYS)
-_MEANT = {**FORMAT.other_names, "timeout": "time_limit", "lang": "language", "continuous": "partial_credit"}
-_OF_TRAINERS = frozenset({"reward_router_address", "sandbox_fusion_url", "memory_limit_mb", "evaluation"})
+_PROBLEM_KEYS = JUDGING_KEYS - set(TEST_KEYS)  # such as language; as keywords, they are defaults for all rows
+_OTHER_NAMES = {**FORMAT.other_names, "timeout": "time_limit", "lang": "language", "continuous": "partial_credit"}
+_TRAINER_KEYWORDS = frozenset({"reward_router_address", "sandbox_fusion_url", "memory_limit_mb", "evaluation"})
 _MIN_SIMILARITY = 0.8
 
 
 @dataclass(frozen=True, slots=True)
-class Settings:
+class RewardSettings:
     """The settings of a reward function, which decide how a verdict becomes a reward.
 
     Attributes:
@@ -40,22 +40,22 @@ class Settings:
     defaults: JSONObject = field(default_factory=dict)
 
     @classmethod
-    def of(cls, keywords: Mapping[str, Any]) -> Settings:
+    def of(cls, keywords: Mapping[str, Any]) -> RewardSettings:
         """The settings among a call's keywords.
 
         Raises:
             UserError: a keyword looks like a misspelt setting.
         """
-        for name in keywords.keys() - _OWN - _DEFAULTS - _OF_TRAINERS:
-            if isinstance(keywords[name], str | int | float):  # a trainer's own are objects: its state, a tokenizer
+        for name in keywords.keys() - _SETTING_NAMES - _PROBLEM_KEYS - _TRAINER_KEYWORDS:
+            if isinstance(keywords[name], str | int | float):  # trainers pass objects, such as a tokenizer
                 _refuse_if_misspelt(name)
-        own = {name: keywords[name] for name in keywords.keys() & _OWN}
-        if not isinstance(own.get("no_verdict"), int | float | None):
-            raise UserError(f"no_verdict is {own['no_verdict']!r}; give a number, or leave it out")
-        for name in sorted(own.keys() - {"no_verdict"}):
-            if isinstance(own[name], str):  # "false" would count as true
-                raise UserError(f"{name} is the text {quote(own[name])}; give True or False")
-        return cls(**own, defaults={name: keywords[name] for name in keywords.keys() & _DEFAULTS})
+        settings = {name: keywords[name] for name in keywords.keys() & _SETTING_NAMES}
+        if not isinstance(settings.get("no_verdict"), int | float | None):
+            raise UserError(f"no_verdict is {settings['no_verdict']!r}; give a number, or leave it out")
+        for name in sorted(settings.keys() - {"no_verdict"}):
+            if isinstance(settings[name], str):  # "false" would count as true
+                raise UserError(f"{name} is the text {quote(settings[name])}; give True or False")
+        return cls(**settings, defaults={name: keywords[name] for name in keywords.keys() & _PROBLEM_KEYS})
 
     def problem(self, row: Mapping[str, Any]) -> Problem:
         """The problem of a row that has tests.
@@ -73,7 +73,7 @@ class Settings:
         return float(self.no_verdict) if score is None and self.no_verdict is not None else score
 
 
-_OWN = frozenset(setting.name for setting in fields(Settings)) - {"defaults"}
+_SETTING_NAMES = frozenset(setting.name for setting in fields(RewardSettings)) - {"defaults"}
 
 
 def check_forgeable(problem: Problem, *, allow_in_process: bool) -> None:
@@ -97,7 +97,7 @@ def _warn_of_projects() -> None:
 
 @cache  # so that it warns once
 def _refuse_if_misspelt(name: str) -> None:
-    meant = _MEANT.get(name) or closest(name, sorted(_OWN | _DEFAULTS), cutoff=_MIN_SIMILARITY)
-    if meant in _OWN | _DEFAULTS:
+    meant = _OTHER_NAMES.get(name) or closest(name, sorted(_SETTING_NAMES | _PROBLEM_KEYS), cutoff=_MIN_SIMILARITY)
+    if meant in _SETTING_NAMES | _PROBLEM_KEYS:
         raise UserError(f"{quote(name)} is not a setting of the reward; did you mean {quote(str(meant))}?")
     _log.warning("%s is not a setting of halo-forge's reward, and is ignored", quote(name))

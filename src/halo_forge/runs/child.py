@@ -1,4 +1,4 @@
-"""Runs a spec, or another task with a listener, in a child process. This module is also the child's entry point.
+"""Executes a run, or another long task, in a child process, and forwards its events. It is also the child's main.
 
 The caller's process is not changed: it adopts no orphan processes, gets no threads and no signal handlers, and all
 memory of the model is free afterwards. Messages are pickled, because both sides are the same program.
@@ -111,6 +111,7 @@ def _listen(
             message = connection.recv()
         except (EOFError, OSError):
             return None
+        # A tuple is the last message, a list has chat messages for the model's function, and all else is an event.
         if isinstance(message, tuple):
             return _End(*message)
         if not isinstance(message, list):

@@ -94,7 +94,7 @@ def test_parquet_is_read_in_parts(tmp_path: Path, monkeypatch: pytest.MonkeyPatc
 
 def test_results_are_remembered_as_far_as_their_texts_fit() -> None:
     calls: list[str] = []
-    remembered = LruCache(lambda text: calls.append(text[0]), most=3 * SIZE)
+    remembered = LruCache(lambda text: calls.append(text[0]), max_size=3 * SIZE)
     for letter in "abacab":
         remembered(letter * SIZE)
     assert "".join(calls) == "abcb"

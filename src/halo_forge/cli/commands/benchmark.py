@@ -1,4 +1,4 @@
-"""``halo-forge benchmark``: measures models, and compares and reports results."""
+"""The help and the options of ``benchmark run``, ``suite``, ``score``, ``merge``, ``compare`` and ``report``."""
 
 from __future__ import annotations
 
@@ -101,7 +101,7 @@ Exit status: 0 every run is complete, 2 a mistake in the command or its files, 3
 class SuiteOptions(Options):
     """The options of ``benchmark suite``."""
 
-    file: Annotated[str, typer.Argument(metavar="FILE", parser=options.typed_path, help="The suite, in TOML.")]
+    file: Annotated[str, typer.Argument(metavar="FILE", parser=options.expand_home, help="The suite, in TOML.")]
     output: Annotated[str | None, options.output_option("DIR", "The folder for the results.", "results/NAME")] = None
     as_json: options.AsJson = False
     html: options.Html = None
@@ -140,7 +140,7 @@ class ScoreOptions(ProblemOptions, JudgingOptions, OutputOptions):
     }
 
     samples_file: Annotated[
-        str, typer.Argument(metavar="SAMPLES", parser=options.typed_path, help="A .jsonl or .json file, or a folder.")
+        str, typer.Argument(metavar="SAMPLES", parser=options.expand_home, help="A .jsonl or .json file, or a folder.")
     ]
     prompts: Annotated[str, options.PROMPTS] = field()
     protocol: options.Protocol = None

@@ -1,4 +1,4 @@
-"""``halo-forge benchmark decide``: its help and its options."""
+"""The help and the options of ``benchmark decide``."""
 
 from __future__ import annotations
 

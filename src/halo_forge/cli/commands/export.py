@@ -43,7 +43,7 @@ class DataExportOptions(ProblemOptions):
 
     sources: Annotated[
         list[str],
-        Argument(metavar="SOURCE", parser=options.typed_path, help="Results or folders of them, or one problem set."),
+        Argument(metavar="SOURCE", parser=options.expand_home, help="Results or folders of them, or one problem set."),
     ]
     output: Annotated[str, options.output_option("FILE", "A .jsonl or .parquet file.")]
     format: Annotated[Literal["sft", "pairs", "kto", "grpo", "verl"], Option(help="The kind of rows.")] = "sft"
@@ -104,7 +104,7 @@ class ModelExportOptions(ProblemOptions, SamplingOptions, JudgingOptions):
     }
 
     model: Annotated[
-        str, Argument(metavar="MODEL", parser=options.typed_path, help="A model's directory, an adapter, or a hub id.")
+        str, Argument(metavar="MODEL", parser=options.expand_home, help="A model's directory, an adapter, or a hub id.")
     ]
     quantization: Annotated[
         str | None,

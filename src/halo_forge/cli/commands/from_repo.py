@@ -48,7 +48,8 @@ class FromRepoOptions(JudgingOptions):
     }
 
     repository: Annotated[
-        str, typer.Argument(metavar="PATH", parser=options.typed_path, help="The directory in which you run the tests.")
+        str,
+        typer.Argument(metavar="PATH", parser=options.expand_home, help="The directory in which you run the tests."),
     ]
     python: Annotated[
         str | None,

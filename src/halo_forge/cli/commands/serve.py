@@ -1,4 +1,4 @@
-"""The command ``serve``."""
+"""The help and the options of ``serve``."""
 
 from __future__ import annotations
 

@@ -10,11 +10,11 @@ from halo_forge.cli import completion, options
 from halo_forge.cli.options import JudgingOptions, ProblemOptions
 from halo_forge.cli.typer_adapter import Options
 
-Set = Annotated[
+SetArgument = Annotated[
     str,
     typer.Argument(
         metavar="SET",
-        parser=options.typed_path,
+        parser=options.expand_home,
         help="A name that `halo-forge data list` shows, composed:N, a data set of the hub, a file, or a directory.",
         autocompletion=completion.problem_sets,
     ),
@@ -28,7 +28,7 @@ SHOW_HELP = "Show the problems of a set, or one of them."
 class ShowOptions(Options):
     """The arguments of ``data show``."""
 
-    problem_set: Set
+    problem_set: SetArgument
     problem_id: Annotated[str | None, typer.Argument(metavar="ID", help="One problem, whole.")] = None
 
 
@@ -52,7 +52,7 @@ class CheckOptions(ProblemOptions, JudgingOptions):
         "shard": "audits cannot be merged; --cluster spreads one over machines",
     }
 
-    problem_set: Set
+    problem_set: SetArgument
     mutants: Annotated[
         bool, typer.Option("--mutants", help="Also judge up to 20 small changes of each Python reference.")
     ] = False
@@ -80,7 +80,7 @@ class PrepareOptions(ProblemOptions, JudgingOptions):
         "cluster": "each machine of a cluster prepares its own when a run starts",
     }
 
-    problem_set: Set
+    problem_set: SetArgument
     fresh: Annotated[bool, typer.Option("--fresh", help="Also prepare again what is there already.")] = False
 
 

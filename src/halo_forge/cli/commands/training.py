@@ -1,4 +1,4 @@
-"""The commands that train: ``benchmark full``, ``raft train`` and ``sft train``."""
+"""The help and the options of the commands that train: ``benchmark full``, ``raft train`` and ``sft train``."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The command ``view``."""
+"""The help and the options of ``view``."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ import typer
 
 from halo_forge.cli.typer_adapter import Options
 
-USUAL_PORT = 8766
+DEFAULT_PORT = 8766
 
 HELP = """\
 Watch runs and read their samples or episodes in a browser.
@@ -34,5 +34,5 @@ class ViewOptions(Options):
     ] = None
     port: Annotated[
         int | None,
-        typer.Option(min=0, max=65535, help="0 takes a free port.", show_default=f"{USUAL_PORT}, or else a free one"),
+        typer.Option(min=0, max=65535, help="0 takes a free port.", show_default=f"{DEFAULT_PORT}, or else a free one"),
     ] = None

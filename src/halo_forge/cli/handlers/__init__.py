@@ -1,1 +1,4 @@
-"""A module for each command that carries it out and prints its output. `halo_forge.cli.commands` has the options."""
+"""The functions that carry out the commands and print their output. `halo_forge.cli.app` says which one runs which.
+
+Each takes the command's options, and returns its exit status, or ``None`` for 0.
+"""

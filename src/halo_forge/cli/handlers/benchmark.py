@@ -9,8 +9,8 @@ from pathlib import Path
 from halo_forge.cli import NOT_DONE
 from halo_forge.cli.commands.benchmark import MergeOptions, RunOptions, ScoreOptions
 from halo_forge.cli.handlers.dry_run import print_plan
-from halo_forge.cli.terminal import again, err, out, program, stoppable
-from halo_forge.cli.typer_adapter import given
+from halo_forge.cli.terminal import changed_command, err, out, program, stoppable
+from halo_forge.cli.typer_adapter import given_options
 from halo_forge.errors import JudgedDifferently
 from halo_forge.report.progress import Display
 from halo_forge.report.terminal import next_steps, render
@@ -24,35 +24,32 @@ from halo_forge.store import RunFiles
 
 
 def run_benchmark(options: RunOptions) -> int:
-    """Run `benchmark run`, and return its exit status."""
-    settings = given(options, RunSpec.model_fields)
+    settings = given_options(options, RunSpec.model_fields)
     if options.config is not None:
-        typed = {name: value for name, value in settings.items() if _is_typed(name, options)}
-        settings = read_suite(options.config).one_run(typed)
+        overrides = {name: value for name, value in settings.items() if _is_on_command_line(name, options)}
+        settings = read_suite(options.config).one_run(overrides)
     spec = RunSpec(**settings)
     try:
         return _execute(spec, options)
     except JudgedDifferently as error:
-        raise JudgedDifferently(f"{error}: {again({'--rejudge': None})}") from None
+        raise JudgedDifferently(f"{error}: {changed_command({'--rejudge': None})}") from None
 
 
-def _is_typed(name: str, options: RunOptions) -> bool:
+def _is_on_command_line(name: str, options: RunOptions) -> bool:
     source = options.context.get_parameter_source(name)
     return source is not None and source.name == "COMMANDLINE"
 
 
 def score_samples(options: ScoreOptions) -> int:
-    """Run `benchmark score`, and return its exit status."""
-    return _execute(RunSpec(**given(options, RunSpec.model_fields)), options)
+    return _execute(RunSpec(**given_options(options, RunSpec.model_fields)), options)
 
 
 def merge_results(options: MergeOptions) -> int:
-    """Run `benchmark merge`, and return its exit status."""
     from halo_forge.runs.merge import merge
 
     show = partial(_show, as_json=options.as_json or options.output == "-", has_page=options.html is not None)
     with Display(err(), show) as display:
-        return _status(
+        return _exit_status(
             merge(options.results, display, prompts=options.prompts, output=options.output, html=options.html)
         )
 
@@ -63,10 +60,10 @@ def _execute(spec: RunSpec, options: RunOptions | ScoreOptions) -> int:
         return print_plan(partial(dry_run, spec), as_json=as_json)
     show = partial(_show, as_json=as_json, has_page=spec.html is not None, has_own_ks=spec.k is not None)
     with stoppable() as cancel, Display(err(), show) as display:
-        return _status(execute(spec, display, cancel))
+        return _exit_status(execute(spec, display, cancel))
 
 
-def _status(result: Result) -> int:
+def _exit_status(result: Result) -> int:
     return NOT_DONE if result.all_missing or result.all_unscored else 0
 
 
@@ -84,5 +81,5 @@ def _show(result: Result, *, as_json: bool, has_page: bool, has_own_ks: bool = F
         console.print(f"tries    {tries}/", soft_wrap=True)
     if result.swe_bench is not None:
         console.print(f"official {official_folder(Path(result.path)) / PREDICTIONS} and {REPORT}", soft_wrap=True)
-    for description, command in next_steps(result, result.path, program(), again, has_page=has_page):
+    for description, command in next_steps(result, result.path, program(), changed_command, has_page=has_page):
         console.print(f"next     {description}\n         {command}", soft_wrap=True)

@@ -14,7 +14,7 @@ from rich import progress as bars
 from halo_forge.cli import NOT_DONE
 from halo_forge.cli.commands.tools import CheckOptions
 from halo_forge.cli.terminal import err, note, out, stoppable
-from halo_forge.cli.typer_adapter import given
+from halo_forge.cli.typer_adapter import given_options
 from halo_forge.data.audit.problem import AuditFinding, ProblemAudit
 from halo_forge.data.audit.run import AuditFiles, audit_set, worth_keeping
 from halo_forge.errors import Cancelled, UserError, pluralise, quote_path
@@ -46,12 +46,9 @@ _TITLES = {
 
 
 def check_set(options: CheckOptions) -> int:
-    """Run `data check`, which audits the tests of a problem set, and return its exit status."""
-    settings = JudgingSettings(**given(options, JudgingSettings.model_fields))
-    if options.output is not None and Path(options.output).resolve() in (
-        Path(options.problem_set).resolve(),
-        Path("-").resolve(),
-    ):
+    settings = JudgingSettings(**given_options(options, JudgingSettings.model_fields))
+    not_for_output = (Path(options.problem_set).resolve(), Path("-").resolve())
+    if options.output is not None and Path(options.output).resolve() in not_for_output:
         raise UserError(f"--output {quote_path(options.output)}: name a new file for the ids, such as keep.txt")
     problems = load_problems(
         options.problem_set,
@@ -77,14 +74,12 @@ def check_set(options: CheckOptions) -> int:
     _show_findings(audits)
     if files is not None:
         out().print(f"ids      {files.ids} (for --only)\ndetails  {files.lines}", soft_wrap=True)
-    found = {finding for audit in audits for finding in audit.findings}
-    if AuditFinding.NOT_JUDGED in found:
+    findings = {finding for audit in audits for finding in audit.findings}
+    if AuditFinding.NOT_JUDGED in findings:
         err().print("some could not be judged; the lines above, or halo-forge doctor, may say why")
         return NOT_DONE
-    return int(
-        bool(found & {AuditFinding.REFERENCE_FAILS, AuditFinding.FLAKY})
-        or any(one.submissions_differ for one in audits)
-    )
+    reference_fails = AuditFinding.REFERENCE_FAILS in findings or AuditFinding.FLAKY in findings
+    return 1 if reference_fails or any(audit.submissions_differ for audit in audits) else 0
 
 
 def _files(output: str | None, problems: ProblemSet) -> AuditFiles | None:
@@ -105,20 +100,20 @@ def _progress(total: int, activities: Activities) -> Iterator[Callable[[int, int
     columns = (bars.BarColumn(30), bars.MofNCompleteColumn(), "{task.description}", bars.TimeRemainingColumn())
     bar = bars.Progress(*columns, ActivityColumn(activities), console=console, transient=True)
     task = bar.add_task("", total=total)
-    line_at: float | None = None
+    last_line_at: float | None = None
 
     def show(done: int, flawed: int) -> None:
-        nonlocal line_at
-        if line_at is None:
-            line_at = time.monotonic()
+        nonlocal last_line_at
+        if last_line_at is None:
+            last_line_at = time.monotonic()
             if done:
                 note(f"resuming: {done} of {total} problems are audited already; --fresh audits them again")
             if console.is_terminal:
                 bar.reset(task, completed=done)  # so that stored audits do not distort the time estimate
                 bar.start()
         bar.update(task, completed=done, description=f"problems, {flawed} with a finding")
-        if not console.is_terminal and time.monotonic() - line_at >= _LINE_EVERY_S:
-            line_at = time.monotonic()
+        if not console.is_terminal and time.monotonic() - last_line_at >= _LINE_EVERY_S:
+            last_line_at = time.monotonic()
             note(f"audited {done}/{total}, {flawed} with a finding")
 
     try:
@@ -138,7 +133,8 @@ def _show_failures(audit: ProblemAudit) -> None:
         AuditFinding.FLAKY: f"flaky ({', then '.join(audit.reference)})",
     }
     failures = [(f"{audit.id}: {headings[kind]}", why) for kind, why in audit.findings.items() if kind in headings]
-    failures += [(f"{audit.id} {one.name}: {one.difference}", one.detail) for one in audit.submissions_differ]
+    for submission in audit.submissions_differ:
+        failures.append((f"{audit.id} {submission.name}: {submission.difference}", submission.detail))
     for heading, detail in failures:
         out().print(heading, style="bold red", soft_wrap=True)
         if detail:
@@ -156,12 +152,12 @@ def _show_counts(audits: Sequence[ProblemAudit], problems: ProblemSet) -> None:
         total = caught + sum(len(audit.mutants_missed or ()) for audit in mutated)
         out().print(f"{caught} of {total} mutants of {pluralise(len(mutated), 'Python reference')} are caught")
     usable = [problem for problem in problems.problems if problem.fault is None]
-    if without := sum(problem.solution is None and not problem.submissions for problem in usable):
-        note(f"no reference solution in {pluralise(without, 'problem')}, so nothing shows that the tests can be passed")
+    if lacking := sum(problem.solution is None and not problem.submissions for problem in usable):
+        note(f"no reference solution in {pluralise(lacking, 'problem')}, so nothing shows that the tests can be passed")
     for why, count in Counter(why for audit in audits for why in audit.submissions_skipped).items():
         note(f"submissions that were not run because they are {why}: {count}")
-    by_time = {audit.id for audit in audits if any(one.may_be_too_slow for one in audit.submissions_differ)}
-    if any(problem.id in by_time and problem.limits.cpu_s is None for problem in usable):
+    maybe_slow = {audit.id for audit in audits if any(item.may_be_too_slow for item in audit.submissions_differ)}
+    if any(problem.id in maybe_slow and problem.limits.cpu_s is None for problem in usable):
         note("some of these problems state no time limit, so the run's applied; --time-limit sets it")
 
 
@@ -169,9 +165,9 @@ def _show_findings(audits: Sequence[ProblemAudit]) -> None:
     table = plain_table("finding", "problems", "for example")
     table.columns[0].no_wrap, table.columns[1].justify, table.columns[2].overflow = True, "right", "fold"
     for finding, title in _TITLES.items():
-        if found := [audit for audit in audits if finding in audit.findings]:
-            why = found[0].findings[finding].partition("\n")[0][:_LONGEST_EXAMPLE]
-            table.add_row(title, str(len(found)), f"{found[0].id}: {why}")
+        if affected := [audit for audit in audits if finding in audit.findings]:
+            why = affected[0].findings[finding].partition("\n")[0][:_LONGEST_EXAMPLE]
+            table.add_row(title, str(len(affected)), f"{affected[0].id}: {why}")
     if table.rows:
         out().print()
         out().print(table)

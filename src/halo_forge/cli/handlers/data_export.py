@@ -6,7 +6,7 @@ from dataclasses import asdict
 
 from halo_forge.cli.commands.export import DataExportOptions
 from halo_forge.cli.terminal import err, out, print_json, stoppable
-from halo_forge.cli.typer_adapter import given
+from halo_forge.cli.typer_adapter import given_options
 from halo_forge.errors import pluralise
 from halo_forge.report.progress import Display
 from halo_forge.report.terminal import plain_table
@@ -15,20 +15,19 @@ from halo_forge.training.exporting.spec import ExportSpec
 
 
 def run_export(options: DataExportOptions) -> int:
-    """Run `data export`, and return its exit status."""
-    spec = ExportSpec(**given(options, ExportSpec.model_fields))
+    spec = ExportSpec(**given_options(options, ExportSpec.model_fields))
     with stoppable() as cancel, Display(err()) as display:
-        made = export_data(spec, display, cancel)
-    console = print_json(asdict(made) | {"path": made.path and str(made.path)}) if options.as_json else out()
+        export = export_data(spec, display, cancel)
+    console = print_json(asdict(export) | {"path": export.path and str(export.path)}) if options.as_json else out()
     table = plain_table("", "problems" if spec.is_of_a_set else "samples", "")
     table.columns[1].justify = "right"
-    for fate, counts in (("kept", made.kept), ("dropped", made.dropped)):
+    for fate, counts in (("kept", export.kept), ("dropped", export.dropped)):
         for what, count in sorted(counts.items(), key=lambda item: -item[1]):
             table.add_row(fate, str(count), what)
     console.print(table)
-    if made.path is None:
+    if export.path is None:
         console.print("\nno row is left, so nothing was written")
         return 1
-    size = f"{pluralise(made.rows, 'row')} of {pluralise(made.problems, 'problem')}"
-    console.print(f"\n{made.format}: {size} in {made.path}", style="bold", soft_wrap=True)
+    size = f"{pluralise(export.rows, 'row')} of {pluralise(export.problems, 'problem')}"
+    console.print(f"\n{export.format}: {size} in {export.path}", style="bold", soft_wrap=True)
     return 0

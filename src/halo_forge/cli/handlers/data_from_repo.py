@@ -6,7 +6,7 @@ import shlex
 
 from halo_forge.cli.commands.from_repo import FromRepoOptions
 from halo_forge.cli.terminal import err, out, program, stoppable
-from halo_forge.cli.typer_adapter import given
+from halo_forge.cli.typer_adapter import given_options
 from halo_forge.data.from_repo.build import make_set
 from halo_forge.data.from_repo.folder import LEFT_OUT_FILE
 from halo_forge.data.from_repo.spec import FromRepoSpec, RepositorySet
@@ -19,41 +19,40 @@ from halo_forge.runs.planning import estimated_tokens, suitable_max_tokens
 
 
 def from_repo(options: FromRepoOptions) -> int:
-    """Run `data from-repo`, which makes a problem set from a repository, and return its exit status."""
-    spec = FromRepoSpec(**given(options, FromRepoSpec.model_fields))
+    spec = FromRepoSpec(**given_options(options, FromRepoSpec.model_fields))
     with stoppable() as cancel, Display(err()) as display:
-        made = make_set(spec, display, cancel)
-    unit = "commit" if made.from_commits else "function"
-    _show_left_out(made, unit)
-    if made.untried:
-        out().print(f"--limit left {pluralise(made.untried, unit)} untried; a higher one adds to the set")
-    if not made.problems:
-        out().print(f"no {unit} makes a problem; {made.path / LEFT_OUT_FILE} says why", soft_wrap=True)
+        new_set = make_set(spec, display, cancel)
+    unit = "commit" if new_set.from_commits else "function"
+    _show_left_out(new_set, unit)
+    if new_set.untried:
+        out().print(f"--limit left {pluralise(new_set.untried, unit)} untried; a higher one adds to the set")
+    if not new_set.problems:
+        out().print(f"no {unit} makes a problem; {new_set.path / LEFT_OUT_FILE} says why", soft_wrap=True)
         return 1
-    name = str(made.path) if "/" in str(made.path) else f"./{made.path}"  # a bare one may be a built-in set's
-    if made.from_commits:
-        _show_tasks(made, name)
+    name = str(new_set.path) if "/" in str(new_set.path) else f"./{new_set.path}"  # a bare one may be a built-in set's
+    if new_set.from_commits:
+        _show_tasks(new_set, name)
         return 0
-    marked = len(made.in_process)
-    out().print(f"{pluralise(len(made.problems), 'problem')} in {made.path}", style="bold", soft_wrap=True)
-    out().print(f"{len(made.problems) - marked:>5} with the tests in another process than the answer")
-    if marked:
-        out().print(f"{marked:>5} in one process, where a pass can be forged: marked, and not trained on")
+    in_process = len(new_set.in_process)
+    out().print(f"{pluralise(len(new_set.problems), 'problem')} in {new_set.path}", style="bold", soft_wrap=True)
+    out().print(f"{len(new_set.problems) - in_process:>5} with the tests in another process than the answer")
+    if in_process:
+        out().print(f"{in_process:>5} in one process, where a pass can be forged: marked, and not trained on")
     _suggest_run(name)
     return 0
 
 
-def _show_tasks(made: RepositorySet, name: str) -> None:
-    """Print the yield of a set of commits, and the command that measures an agent on it."""
-    tried = len(made.problems) + sum(map(len, made.left_out.values()))
-    summary = f"{pluralise(len(made.problems), 'task')} from {pluralise(tried, 'commit')} in {made.path}"
+def _show_tasks(new_set: RepositorySet, name: str) -> None:
+    """Print how many commits became tasks, and the command that measures an agent on it."""
+    tried = len(new_set.problems) + sum(map(len, new_set.left_out.values()))
+    summary = f"{pluralise(len(new_set.problems), 'task')} from {pluralise(tried, 'commit')} in {new_set.path}"
     out().print(summary, style="bold", soft_wrap=True)
     command = f"{program()} benchmark run --model MODEL --prompts {shlex.quote(name)} --agent"
     out().print(f"\nnext     {command}", soft_wrap=True)
 
 
 def _suggest_run(name: str) -> None:
-    """Print a command whose token limit has room for the longest original, and the context that it needs."""
+    """Print a command whose token limit fits the longest original function, and the context that it needs."""
     problems = load_problems(name).problems
     original = max(estimated_tokens(problem.solution or "") for problem in problems)
     prompt = max(estimated_tokens(problem.prompt) for problem in problems)
@@ -63,13 +62,13 @@ def _suggest_run(name: str) -> None:
     out().print(f"{sizes}\n\nnext     {command}", soft_wrap=True)
 
 
-def _show_left_out(made: RepositorySet, unit: str) -> None:
-    if not made.left_out:
+def _show_left_out(new_set: RepositorySet, unit: str) -> None:
+    if not new_set.left_out:
         return
     table = plain_table("left out", f"{unit}s", "for example")
     table.columns[1].justify = "right"
     table.columns[2].overflow = "fold"
-    for reason, ids in made.left_out.items():
+    for reason, ids in new_set.left_out.items():
         table.add_row(reason, str(len(ids)), ids[0])
     out().print(table)
-    out().print(f"details  {made.path / LEFT_OUT_FILE}\n", soft_wrap=True)
+    out().print(f"details  {new_set.path / LEFT_OUT_FILE}\n", soft_wrap=True)

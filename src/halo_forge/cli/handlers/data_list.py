@@ -18,9 +18,9 @@ from halo_forge.problems.exercism import polyglot
 from halo_forge.problems.gaps import shown_prompt
 from halo_forge.report.terminal import plain_table
 
-_MAX_PROMPT_CHARS = 200  # characters of a prompt, at most
+_MAX_PROMPT_CHARS = 200
 _MIN_PROMPT_WIDTH = 20
-_GAP = 4
+_COLUMN_GAP = 4
 
 
 def list_sets(_: Options) -> None:
@@ -39,8 +39,8 @@ def list_sets(_: Options) -> None:
         )
     out().print(table)
     table = plain_table("set", "problems", "download", "licence", "from")
-    for name, found in BENCHMARKS.items():
-        table.add_row(name, str(found.count), f"{found.size_mb:g} MB", found.licence, found.repository)
+    for name, benchmark in BENCHMARKS.items():
+        table.add_row(name, str(benchmark.count), f"{benchmark.size_mb:g} MB", benchmark.licence, benchmark.repository)
     _print_unwrapped("On the Hugging Face hub, fetched when first used:", table)
     table = plain_table("set", "content", "from")
     for name, data_set in DATA_SETS.items():
@@ -48,7 +48,7 @@ def list_sets(_: Options) -> None:
     _print_unwrapped("For training, from the hub too; NAME:test is the test split (docs/reference/datasets.md):", table)
     out().print(f"\nFrom GitHub: {polyglot.NAME}[:LANGUAGE], Aider's exercises (docs/reference/polyglot.md).")
     out().print(f"For fill-in-the-middle: {infilling.NAME}[:VARIANT], also from GitHub (docs/reference/infilling.md).")
-    instances = " and ".join(f"{name} ({found.size})" for name, found in swe_bench.SETS.items())
+    instances = " and ".join(f"{name} ({subset.size})" for name, subset in swe_bench.SETS.items())
     out().print(f"Issues of real repositories: {instances} (docs/reference/swe-bench.md).")
     out().print(
         "\nOthers of the hub: OWNER/DATASET[:CONFIG][:SPLIT]. Your own: a .jsonl, .csv or .parquet file, one problem a "
@@ -82,11 +82,11 @@ def show_set(problem_set: str) -> None:
     for number, column in enumerate(table.columns[:-1]):
         column.no_wrap = True
         column.min_width = max(len(str(column.header)), *(len(row[number]) for row in rows))
-    taken = sum((column.min_width or 0) + _GAP for column in table.columns[:-1])
-    room = max(_MIN_PROMPT_WIDTH, out().width - taken)
-    table.columns[-1].no_wrap, table.columns[-1].min_width = True, room
+    other_columns = sum((column.min_width or 0) + _COLUMN_GAP for column in table.columns[:-1])
+    prompt_width = max(_MIN_PROMPT_WIDTH, out().width - other_columns)
+    table.columns[-1].no_wrap, table.columns[-1].min_width = True, prompt_width
     for *short, prompt in rows:
-        table.add_row(*short, prompt if len(prompt) <= room else prompt[: room - 1] + "…")
+        table.add_row(*short, prompt if len(prompt) <= prompt_width else prompt[: prompt_width - 1] + "…")
     out().print(table, soft_wrap=True)
 
 

@@ -1,4 +1,4 @@
-"""Implements `data prepare`."""
+"""Implements `data prepare`: installs what a set's problems need in advance, so that a later run needs no network."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from rich.text import Text
 from halo_forge.cli import NOT_DONE
 from halo_forge.cli.commands.tools import PrepareOptions
 from halo_forge.cli.terminal import err, note, out, stoppable
-from halo_forge.cli.typer_adapter import given
+from halo_forge.cli.typer_adapter import given_options
 from halo_forge.errors import Cancelled, JudgeError, ToolchainError, pluralise
 from halo_forge.problems import load_problems
 from halo_forge.report.activities import activity_lines
@@ -35,7 +35,7 @@ _REDRAW_S = 0.2
 
 def prepare_set(options: PrepareOptions) -> int:
     """Prepare the dependencies of a set, with a line for each. Returns the exit status."""
-    problem_set, settings = options.problem_set, JudgingSettings(**given(options, JudgingSettings.model_fields))
+    problem_set, settings = options.problem_set, JudgingSettings(**given_options(options, JudgingSettings.model_fields))
     with err().status(f"reading {problem_set}"):
         loaded = load_problems(
             problem_set,
@@ -53,8 +53,9 @@ def prepare_set(options: PrepareOptions) -> int:
         tasks, workers = opened.tasks, settings.worker_count
         set_up = tasks.set_up(loaded.problems, Display(err()))
         problems, to_check = with_faults(loaded, set_up.faults).problems, set(set_up.installed_by_check)
+        # SWE-bench instances are installed by checking them. Other problems list their dependencies.
         checked = _check([problem for problem in problems if problem.id in to_check], tasks, workers)
-        others = [one for one in problems if one.id not in to_check and isinstance(tasks.of(one), NeedsSetUp)]
+        others = [item for item in problems if item.id not in to_check and isinstance(tasks.of(item), NeedsSetUp)]
         installed = list(_install_dependencies(others, opened, cancel, fresh=options.fresh))
     outcomes = [*checked, *installed]
     if not outcomes:
@@ -123,5 +124,6 @@ def _prepare(dependency: Dependency, cancel: threading.Event, *, fresh: bool) ->
     seconds = time.monotonic() - started
     status = f"failed: {state.remark}" if state.version is None else state.version
     why = f", because {state.remark}" if state.version and state.remark else ""
-    out().print(f"{dependency.name}: {status}{why}{f' ({seconds:.0f} s)' if seconds >= 1 else ''}", soft_wrap=True)
+    duration = f" ({seconds:.0f} s)" if seconds >= 1 else ""
+    out().print(f"{dependency.name}: {status}{why}{duration}", soft_wrap=True)
     return state.version is not None

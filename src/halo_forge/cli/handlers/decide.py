@@ -9,7 +9,7 @@ from pathlib import Path
 from halo_forge.cli.commands.decide import DecideOptions
 from halo_forge.cli.handlers.dry_run import print_plan
 from halo_forge.cli.terminal import err, out, print_json, program, stoppable
-from halo_forge.cli.typer_adapter import given
+from halo_forge.cli.typer_adapter import given_options
 from halo_forge.report.decision_text import render, to_json
 from halo_forge.report.progress import Display
 from halo_forge.runs.experiments.decide import DECISION_FILE, decide, plan_decision
@@ -17,8 +17,7 @@ from halo_forge.runs.experiments.decide_settings import DecideSettings
 
 
 def decide_between(options: DecideOptions) -> int:
-    """Run `benchmark decide`, and return its exit status."""
-    settings = DecideSettings(**given(options, DecideSettings.model_fields))
+    settings = DecideSettings(**given_options(options, DecideSettings.model_fields))
     if options.dry_run:
         return print_plan(partial(plan_decision, options.model, options.prompts, settings), as_json=options.as_json)
     with stoppable() as cancel, Display(err()) as display:

@@ -8,6 +8,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor, as_completed
 from dataclasses import dataclass
 from functools import partial
+from itertools import chain
 
 from rich.text import Text
 
@@ -31,7 +32,7 @@ from halo_forge.verifiers.base import JudgeContext
 from halo_forge.verifiers.config import JudgeConfig
 from halo_forge.verifiers.registry import AUTO, CUSTOM, default_judges, verifier_names
 
-_VERSION = re.compile(r"\d+(?:\.\d+)+|\b\d+\b")
+_VERSION = re.compile(r"\d+(?:\.\d+)+|\b\d+\b")  # 12.2.0, or 21
 _DOCTOR_WIDTH = len("engine transformers")
 _FIRST_RUN_NEEDS = ("python", "engine llamacpp")
 _ADVICE_END = " or choose another --verifier"  # the end of an error message that makes no sense here
@@ -58,7 +59,7 @@ def list_verifiers(_: Options) -> None:
     widths = (max(map(len, verifier_names())), max(map(len, Language)), len("works"))
     with open_judge(JudgeConfig()) as opened, ThreadPoolExecutor(default_workers()) as pool:
         _print_row(widths, *(Text(title, "dim") for title in ("verifier", "language", "works", "tools")))
-        for checks in pool.map(partial(_check_verifier, context=opened.context), _own_verifiers()):
+        for checks in pool.map(partial(_check_verifier, context=opened.context), _concrete_verifiers()):
             for check in checks:
                 tools = ", ".join(check.tools) if check.error is None else check.error
                 _print_row(widths, check.verifier, check.language, _yes_or_no(check.error is None), tools)
@@ -81,7 +82,7 @@ def _yes_or_no(works: bool) -> Text:
     return Text("yes", "green") if works else Text("no", "yellow")
 
 
-def _own_verifiers() -> list[str]:
+def _concrete_verifiers() -> list[str]:
     """Every verifier except `AUTO` and `CUSTOM`, which delegate to other verifiers or to the user's commands."""
     return [name for name in verifier_names() if name not in (AUTO, CUSTOM)]
 
@@ -115,15 +116,15 @@ def run_doctor(options: DoctorOptions) -> int:
 
         return run_self_test()
     out().print(f"halo-forge {__version__}, Python {platform.python_version()}, {default_workers()} CPUs\n")
-    findings: list[DoctorLine] = []
-    advice: list[str] = []
+    printed: list[DoctorLine] = []
+    sandbox_fixes: list[str] = []
     gaps: list[Gap] = []
     why_not_strict = None
     widths = (max(_DOCTOR_WIDTH, *(len(f"model {name}") for name in MODELS)), len("works"))
 
     def show(lines: Iterable[DoctorLine]) -> None:
         for line in lines:
-            findings.append(line)
+            printed.append(line)
             _print_row(widths, line.what, _yes_or_no(line.works), line.shown)
 
     _print_row(widths, "", Text("works", "dim"), "")
@@ -131,7 +132,7 @@ def run_doctor(options: DoctorOptions) -> int:
         opened = open_judge(JudgeConfig())
     except SandboxError as fault:
         show([DoctorLine("sandbox", str(fault), works=False)])
-        advice = [*sandbox_advice(), "Or run without a sandbox, with your own rights, by --unsafe."]
+        sandbox_fixes = [*sandbox_advice(), "Or run without a sandbox, with your own rights, by --unsafe."]
     else:
         with opened:
             sandbox = opened.sandbox
@@ -147,16 +148,16 @@ def run_doctor(options: DoctorOptions) -> int:
     )
     if gaps:
         _print_gaps(gaps, why_not_strict)
-    steps = [*advice, *(finding.fix for finding in findings if finding.fix is not None)]
-    if steps:
+    fixes = [*sandbox_fixes, *(line.fix for line in printed if line.fix is not None)]
+    if fixes:
         title = "A first run works. For more languages and engines:"
-        if broken := [line.what for line in findings if line.what in _FIRST_RUN_NEEDS and not line.works]:
+        if broken := [line.what for line in printed if line.what in _FIRST_RUN_NEEDS and not line.works]:
             title = f"A first run needs: {', '.join(broken)}."
-        out().print("\nA run needs a sandbox." if advice else f"\n{title}")
-    for step in dict.fromkeys(steps):
-        out().print(f"  {step}", soft_wrap=True)
+        out().print("\nA run needs a sandbox." if sandbox_fixes else f"\n{title}")
+    for fix in dict.fromkeys(fixes):
+        out().print(f"  {fix}", soft_wrap=True)
     out().print(f"\nTo start:\n{FIRST_RUN}", soft_wrap=True, end="")
-    return 1 if advice else 0
+    return 1 if sandbox_fixes else 0
 
 
 def _print_gaps(gaps: Sequence[Gap], why_not_strict: str | None) -> None:
@@ -168,23 +169,24 @@ def _print_gaps(gaps: Sequence[Gap], why_not_strict: str | None) -> None:
     out().print(table)
     if why_not_strict is not None:
         out().print(f"\nbubblewrap does not run here ({why_not_strict}). If you want the strict sandbox:")
-        for step in sandbox_advice():
-            out().print(f"  {step}", soft_wrap=True)
+        for fix in sandbox_advice():
+            out().print(f"  {fix}", soft_wrap=True)
 
 
 def _languages(context: JudgeContext) -> Iterator[DoctorLine]:
     """Yield a line for each language as soon as all of its verifiers have been tried."""
-    usual = default_judges(context)
-    untried = {name: _languages_of(name, context) for name in _own_verifiers()}
+    defaults = default_judges(context)
+    untried = {name: _languages_of(name, context) for name in _concrete_verifiers()}
     checks: dict[str, list[VerifierCheck]] = {name: [] for name in untried}
     with ThreadPoolExecutor(default_workers()) as pool:
         trying = {pool.submit(_check_verifier, name, context): name for name in untried}
         for done in as_completed(trying):
             name = trying[done]
             checks[name] = done.result()
-            for language in sorted(untried.pop(name).difference(*untried.values()) & usual.keys()):
-                own = [check for found in checks.values() for check in found if check.language == language]
-                yield _language_line(language, own, usual[language])
+            finished_languages = untried.pop(name).difference(*untried.values())
+            for language in sorted(finished_languages & defaults.keys()):
+                of_language = [check for check in chain(*checks.values()) if check.language == language]
+                yield _language_line(language, of_language, defaults[language])
             for check in checks[name]:
                 if not check.language:  # a plug-in that can't be opened
                     yield DoctorLine(name, "", works=False, fix=check.error)
@@ -197,14 +199,14 @@ def _languages_of(verifier: str, context: JudgeContext) -> frozenset[Language]:
         return frozenset()
 
 
-def _language_line(language: str, checks: Sequence[VerifierCheck], usual: str) -> DoctorLine:
-    """The line for a language with its working verifiers. If none works, the `usual` one's error is the advice."""
+def _language_line(language: str, checks: Sequence[VerifierCheck], default: str) -> DoctorLine:
+    """The line for a language with its working verifiers. If none works, the `default` one's error is the advice."""
     if working := [check for check in checks if check.error is None]:
         return DoctorLine(language, ", ".join(f"{check.verifier} {_short_version(check.tools)}" for check in working))
-    return DoctorLine(language, "", works=False, fix=next(check.error for check in checks if check.verifier == usual))
+    return DoctorLine(language, "", works=False, fix=next(check.error for check in checks if check.verifier == default))
 
 
 def _short_version(tools: Sequence[str]) -> str:
     """The version number of the first tool, the compiler: 12.2.0 for ``gcc (Debian 12.2.0-14) 12.2.0``."""
-    found = _VERSION.search(tools[0]) if tools else None
-    return "" if found is None else found[0]
+    version = _VERSION.search(tools[0]) if tools else None
+    return "" if version is None else version[0]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Mapping
 
 from rich.text import Text
 
@@ -20,35 +21,43 @@ def run_cluster_doctor(address: str) -> int:
         machines = list(ray_nodes.reports())
     here = report()
     table = plain_table("machine", "CPUs", "judges", "")
-    niceness: Counter[int] = Counter()
-    judging = 0
-    for machine, cpu_count, found in machines:
-        if isinstance(found, str):
-            refusals = dict.fromkeys(here.tools, found)
+    niceness: Counter[int] = Counter()  # machines whose priority is lower than ours, by their niceness
+    usable_machines = 0
+    for machine, cpu_count, there in machines:
+        if isinstance(there, str):  # why the machine sent no report
+            refusals = dict.fromkeys(here.tools, there)
         else:
-            refusals = {language: why for language in here.tools if (why := _difference(here, found, language))}
-            niceness[found.niceness] += found.niceness > here.niceness
-        judging += len(refusals) < len(here.tools)
+            refusals = {language: why for language in here.tools if (why := _difference(here, there, language))}
+            niceness[there.niceness] += there.niceness > here.niceness
+        usable_machines += len(refusals) < len(here.tools)
         if not refusals:
             works = Text("all", "green")
         elif len(refusals) < len(here.tools):
             works = Text("some", "yellow")
         else:
             works = Text("none", "red")
-        reasons = {why: [language for language, other in refusals.items() if other == why] for why in refusals.values()}
-        is_for_all = len(refusals) == len(here.tools) and len(reasons) == 1
-        shown = [why if is_for_all else f"not {', '.join(languages)}: {why}" for why, languages in reasons.items()]
-        table.add_row(machine, str(cpu_count), works, "; ".join(shown))
+        table.add_row(machine, str(cpu_count), works, _reasons(refusals, len(here.tools)))
     out().print(f"{len(machines)} machines; this one has halo-forge {installed_version()}\n")
     out().print(table)
-    for level, count in (+niceness).items():
+    for level, count in (+niceness).items():  # the plus drops counts of 0
         out().print(f"\n{count} judge at niceness {level}; start Ray there with RAY_worker_niceness=0", soft_wrap=True)
-    return 0 if judging else 1
+    return 0 if usable_machines else 1
+
+
+def _reasons(refusals: Mapping[Language, str], language_count: int) -> str:
+    """Each reason with its languages, as in ``not c, cpp: it lacks gcc``. A reason for all languages stands alone."""
+    by_reason: dict[str, list[Language]] = {}
+    for language, why in refusals.items():
+        by_reason.setdefault(why, []).append(language)
+    return "; ".join(
+        why if len(languages) == language_count else f"not {', '.join(languages)}: {why}"
+        for why, languages in by_reason.items()
+    )
 
 
 def _difference(here: NodeReport, there: NodeReport, language: Language) -> str | None:
     """Why a machine would be left out of a run in this language; ``None`` if it would not."""
     if there.sandbox is not None:
         return there.sandbox
-    ours, theirs = (Installation(one.halo_forge, one.tools.get(language, {})) for one in (here, there))
+    ours, theirs = (Installation(node.halo_forge, node.tools.get(language, {})) for node in (here, there))
     return ours.difference(theirs)

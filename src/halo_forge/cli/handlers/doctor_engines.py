@@ -42,8 +42,8 @@ def engine_lines() -> Iterator[DoctorLine]:
     extras = [(f"engine {engine}", engine, packages[0], missing_for(engine)) for engine, packages in EXTRAS.items()]
     for what, extra, package, missing in [*extras, ("training", "train", "trl", missing_packages())]:
         if missing:
-            is_of_use = gpu is None or extra != "openvino"
-            yield DoctorLine(what, "not installed", works=False, fix=install_extra(extra, gpu) if is_of_use else None)
+            is_useful = gpu is None or extra != "openvino"
+            yield DoctorLine(what, "not installed", works=False, fix=install_extra(extra, gpu) if is_useful else None)
         elif extra == "vllm":
             yield _vllm(gpu, torch)
         else:
@@ -57,13 +57,13 @@ def _llama_cpp(gpu: MachineGpu | None) -> Iterator[DoctorLine]:
     except EngineUnfit as unfit:
         server = unfit
     try:
-        own = library.build()
+        bundled = library.build()
     except ImportError as fault:
         yield DoctorLine("engine llamacpp", first_line(fault), False, pip_install("--force-reinstall", "xllamacpp"))
     else:
-        is_idle = gpu is not None and not own.gpus and not (isinstance(server, Build) and server.gpus)
-        fix = install_xllamacpp(gpu) if gpu is not None and is_idle else None
-        yield DoctorLine("engine llamacpp", f"xllamacpp {own.version} on {_devices(own)}", fix=fix)
+        is_gpu_unused = gpu is not None and not bundled.gpus and not (isinstance(server, Build) and server.gpus)
+        fix = install_xllamacpp(gpu) if gpu is not None and is_gpu_unused else None
+        yield DoctorLine("engine llamacpp", f"xllamacpp {bundled.version} on {_devices(bundled)}", fix=fix)
     if isinstance(server, Build):
         yield DoctorLine("engine llama-server", f"{server.version} on {_devices(server)}")
     else:

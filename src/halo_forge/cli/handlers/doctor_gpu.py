@@ -1,4 +1,4 @@
-"""Implements ``doctor --gpu``. Its report is plain text without paths of the user's, for a bug report."""
+"""Implements ``doctor --gpu``. Its output is meant for a bug report, so it is plain text without the user's paths."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def run_self_test() -> int:
     with stoppable() as cancel, Display(err()) as display:
         for check in self_test(gpu is not None, display, cancel):
             checks.append(check)
-            _print(f"{check.part:<{_PART_WIDTH}}  {_OUTCOMES[check.works]:<7}  {check.found}")
+            _print(f"{check.part:<{_PART_WIDTH}}  {_OUTCOMES[check.works]:<7}  {check.detail}")
 
     failed = [check.part for check in checks if check.works is False]
     on_gpu = [check.part for check in checks if check.used_gpu]

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from halo_forge.cli.commands.export import ModelExportOptions
 from halo_forge.cli.terminal import err, out, print_json, stoppable
-from halo_forge.cli.typer_adapter import given
+from halo_forge.cli.typer_adapter import given_options
 from halo_forge.comparison.gate import GateOutcome
 from halo_forge.errors import UserError, option_of
 from halo_forge.models.gguf import file_size
@@ -23,49 +23,51 @@ from halo_forge.types import JSONObject
 
 
 def run_export(options: ModelExportOptions) -> int:
-    """Run `models export`, and return its exit status."""
-    spec = ModelExportSpec(**given(options, ModelExportSpec.model_fields))
-    check = _check(options)
+    spec = ModelExportSpec(**given_options(options, ModelExportSpec.model_fields))
+    check = _requested_check(options)
     with stoppable() as cancel, Display(err()) as display:
-        made = export_model(spec, check, display, cancel)
-    console = print_json(_as_json(made)) if options.as_json else out()
+        export = export_model(spec, check, display, cancel)
+    console = print_json(_as_json(export)) if options.as_json else out()
     console.print()
-    if made.modelfile is None:
-        console.print(f"{made.gguf} differs from the model:", style="bold red", soft_wrap=True)
-        for difference in made.comparison.differences:
+    if export.modelfile is None:
+        console.print(f"{export.gguf} differs from the model:", style="bold red", soft_wrap=True)
+        for difference in export.comparison.differences:
             console.print(f"  {difference}", soft_wrap=True)
         return GateOutcome.FAILED.exit_status
     console.print("The file has the model's tokenizer, chat template and end token.")
-    for remark in made.comparison.remarks:
+    for remark in export.comparison.remarks:
         console.print(warning(remark))
-    if made.decision is not None:
+    if export.decision is not None:
         console.print()
-        console.print(render(made.decision))
+        console.print(render(export.decision))
     console.print()
-    if made.decision is not None:
-        console.print(f"decision {Path(made.decision.baseline.path).with_name(DECISION_FILE)}", soft_wrap=True)
-    console.print(f"file     {made.gguf} ({file_size(made.gguf) / 1e6:,.0f} MB)", soft_wrap=True)
-    console.print(f"next     llama-server -m {shlex.quote(str(made.gguf))}", soft_wrap=True)
-    console.print(f"next     ollama create {made.name.lower()} -f {shlex.quote(str(made.modelfile))}", soft_wrap=True)
-    return 0 if made.decision is None else made.decision.outcome.exit_status
+    if export.decision is not None:
+        console.print(f"decision {Path(export.decision.baseline.path).with_name(DECISION_FILE)}", soft_wrap=True)
+    console.print(f"file     {export.gguf} ({file_size(export.gguf) / 1e6:,.0f} MB)", soft_wrap=True)
+    console.print(f"next     llama-server -m {shlex.quote(str(export.gguf))}", soft_wrap=True)
+    console.print(
+        f"next     ollama create {export.name.lower()} -f {shlex.quote(str(export.modelfile))}", soft_wrap=True
+    )
+    return 0 if export.decision is None else export.decision.outcome.exit_status
 
 
-def _check(options: ModelExportOptions) -> Check | None:
+def _requested_check(options: ModelExportOptions) -> Check | None:
+    """The comparison of the file with the model that ``--check`` asks for. Without it, its options are refused."""
     defaults = {field.name: field.default for field in fields(options)}
-    of_check = given(options, DecideSettings.model_fields.keys() - ModelExportSpec.model_fields.keys())
-    chosen = {name: value for name, value in of_check.items() if value != defaults[name]}
+    check_options = given_options(options, DecideSettings.model_fields.keys() - ModelExportSpec.model_fields.keys())
+    chosen = {name: value for name, value in check_options.items() if value != defaults[name]}
     if options.check is not None:
         return Check.of(options.check, chosen)
-    for name in chosen:
-        raise UserError(f"{option_of(name)} is an option of the check; add --check SET, or leave it out")
+    if chosen:
+        raise UserError(f"{option_of(next(iter(chosen)))} is an option of the check; add --check SET, or leave it out")
     return None
 
 
-def _as_json(made: ModelExport) -> JSONObject:
+def _as_json(export: ModelExport) -> JSONObject:
     return {
-        "gguf": str(made.gguf),
-        "modelfile": None if made.modelfile is None else str(made.modelfile),
-        "differences": made.comparison.differences,
-        "remarks": made.comparison.remarks,
-        "decision": None if made.decision is None else to_json(made.decision),
+        "gguf": str(export.gguf),
+        "modelfile": None if export.modelfile is None else str(export.modelfile),
+        "differences": export.comparison.differences,
+        "remarks": export.comparison.remarks,
+        "decision": None if export.decision is None else to_json(export.decision),
     }

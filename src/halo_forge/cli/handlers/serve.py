@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, ClassVar
 from halo_forge.cli import STOPPED
 from halo_forge.cli.commands.serve import ServeOptions
 from halo_forge.cli.terminal import note, stoppable
-from halo_forge.cli.typer_adapter import given
+from halo_forge.cli.typer_adapter import given_options
 from halo_forge.errors import UserError, option_of, pip_install, quote, quote_path
 from halo_forge.integrations.environment import SETTINGS, Environment
 from halo_forge.integrations.serve.nemo_gym import folder
@@ -24,9 +24,9 @@ from halo_forge.runs.spec import JudgingSettings
 if TYPE_CHECKING:
     from halo_forge.integrations.serve.sessions import Sessions
 
-_BACKLOG = 2048
-_SESSIONS, _SESSION_TIMEOUT_S, _SESSION_WAIT_S = 256, 1800.0, 3600.0
-_OF_SESSIONS = (
+_BACKLOG = 2048  # connections that are not accepted yet; a trainer opens a whole batch at once
+_DEFAULT_SESSIONS, _SESSION_TIMEOUT_S, _SESSION_WAIT_S = 256, 1800.0, 3600.0
+_SESSION_OPTIONS = (
     *("sessions", "session_timeout", "session_wait", "nemo_gym"),
     *("max_steps", "agent_config", "allow_in_process"),
 )
@@ -45,11 +45,11 @@ def run_server(options: ServeOptions) -> int:
         import uvicorn
 
         from halo_forge.integrations.serve.app import JudgeServer
-        from halo_forge.integrations.serve.programs import Programs
+        from halo_forge.integrations.serve.programs import ProgramRunner
     except ModuleNotFoundError as error:
         raise UserError(f"{error.name} is not installed; run: {pip_install('halo-forge[serve]')}") from error
     check_access(options.host, options.token)
-    settings = JudgingSettings(**given(options, JudgingSettings.model_fields))
+    settings = JudgingSettings(**given_options(options, JudgingSettings.model_fields))
     workers, config = settings.worker_count, settings.judge_config()
     if options.queue < 0:
         raise UserError(f"--queue {options.queue}: give 0 or more")
@@ -57,7 +57,7 @@ def run_server(options: ServeOptions) -> int:
         closing(listen(options.host, options.port)) as listener,
         _open_sessions(options) as sessions,  # may build for minutes, and until then Ctrl-C ends the process at once
         stoppable(),
-        closing(Programs(config, workers)) as programs,
+        closing(ProgramRunner(config, workers)) as programs,
         closing(Judge.from_config(replace(config, serves_clients=True), workers)) as judge,
     ):
         server = JudgeServer(
@@ -94,28 +94,28 @@ def _open_sessions(options: ServeOptions) -> Iterator[Sessions | None]:
     from halo_forge.integrations.serve.sessions import Sessions
 
     if options.prompts is None:
-        for name, value in given(options, _OF_SESSIONS).items():
+        for name, value in given_options(options, _SESSION_OPTIONS).items():
             if value is not False:
                 raise UserError(f"{option_of(name)} is for the episodes of an agent; add --prompts SET")
         yield None
         return
-    most = _SESSIONS if options.sessions is None else options.sessions
+    max_open = _DEFAULT_SESSIONS if options.sessions is None else options.sessions
     idle_s = _SESSION_TIMEOUT_S if options.session_timeout is None else options.session_timeout
-    if most < 1:
-        raise UserError(f"--sessions {most}: give 1 or more")
+    if max_open < 1:
+        raise UserError(f"--sessions {max_open}: give 1 or more")
     if not 1 <= idle_s < math.inf:
         raise UserError(f"--session-timeout {idle_s:g}: give 1 or more seconds")
     wait_s = _SESSION_WAIT_S if options.session_wait is None else options.session_wait
     if not 0 <= wait_s < math.inf:
         raise UserError(f"--session-wait {wait_s:g}: give 0 or more seconds")
-    settings = given(options, SETTINGS)
+    settings = given_options(options, SETTINGS)
     with _CommandLineEnvironment(options.prompts, allow_in_process=options.allow_in_process, **settings) as environment:
         if not environment.tools:
             raise UserError(f"--agent-config {options.agent_config} has no tool calls, which NeMo Gym's agents need")
-        if (room := environment.max_episodes) is not None and room < most:
-            note(f"note: the open files (ulimit -Hn) and the free memory allow only {room} sessions at once")
-            most = room
-        yield Sessions(environment, most=most, idle_s=idle_s, wait_s=wait_s)
+        if (capacity := environment.max_episodes) is not None and capacity < max_open:
+            note(f"note: the open files (ulimit -Hn) and the free memory allow only {capacity} sessions at once")
+            max_open = capacity
+        yield Sessions(environment, max_open=max_open, idle_s=idle_s, wait_s=wait_s)
 
 
 def check_access(host: str, token: str | None) -> None:

@@ -1,4 +1,4 @@
-"""Implements `benchmark suite`."""
+"""Implements `benchmark suite`: reads the suite's file, runs it, and prints a table of models by benchmarks."""
 
 from __future__ import annotations
 
@@ -15,7 +15,6 @@ from halo_forge.runs.experiments.suite_file import read_suite
 
 
 def measure_suite(options: SuiteOptions) -> int:
-    """Run the suite, print its table, and return the exit status."""
     suite = read_suite(options.file).with_outputs(options.output, options.html)
     if options.dry_run:
         make = partial(plan_suite, suite, fresh=options.fresh, rejudge=options.rejudge)

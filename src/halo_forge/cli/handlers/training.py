@@ -7,7 +7,7 @@ from functools import partial
 from halo_forge.cli.commands.training import FullOptions, RaftOptions, SftOptions
 from halo_forge.cli.handlers.dry_run import print_plan
 from halo_forge.cli.terminal import err, out, print_json, stoppable
-from halo_forge.cli.typer_adapter import given
+from halo_forge.cli.typer_adapter import given_options
 from halo_forge.report.progress import Display
 from halo_forge.report.raft_text import render
 from halo_forge.training import sft
@@ -18,7 +18,7 @@ from halo_forge.training.spec import FullSpec, RaftSpec, SftSpec
 def run_raft(options: RaftOptions) -> None:
     """Run `benchmark full` or `raft train`."""
     spec_type = FullSpec if isinstance(options, FullOptions) else RaftSpec
-    spec = spec_type(**given(options, spec_type.model_fields))
+    spec = spec_type(**given_options(options, spec_type.model_fields))
     if isinstance(options, FullOptions) and options.dry_run:
         print_plan(partial(dry_run, spec), as_json=options.as_json)
         return
@@ -33,8 +33,7 @@ def run_raft(options: RaftOptions) -> None:
 
 
 def run_sft(options: SftOptions) -> None:
-    """Run `sft train`."""
-    spec = SftSpec(**given(options, SftSpec.model_fields))
+    spec = SftSpec(**given_options(options, SftSpec.model_fields))
     with stoppable() as cancel, Display(err()) as display:
         trained = sft.execute(spec, display, cancel)
     console = print_json(trained.summary) if options.as_json else out()

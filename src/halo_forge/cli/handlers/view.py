@@ -9,24 +9,24 @@ from contextlib import suppress
 import typer
 
 from halo_forge.cli import STOPPED
-from halo_forge.cli.commands.view import USUAL_PORT, ViewOptions
+from halo_forge.cli.commands.view import DEFAULT_PORT, ViewOptions
 from halo_forge.cli.terminal import note, stoppable
 from halo_forge.errors import UserError
 from halo_forge.report.view.catalogue import Catalogue
 from halo_forge.report.view.server import HOST, ViewServer
 from halo_forge.report.view.site import Site
 
-_USUAL_FOLDER = "results"
+_DEFAULT_FOLDER = "results"
 
 
 def run_view(options: ViewOptions) -> int:
     """Serve until Ctrl-C or SIGTERM."""
-    usual = _USUAL_FOLDER if os.path.isdir(_USUAL_FOLDER) else "."
-    catalogue = Catalogue(usual if options.path is None else options.path)
+    default_path = _DEFAULT_FOLDER if os.path.isdir(_DEFAULT_FOLDER) else "."
+    catalogue = Catalogue(default_path if options.path is None else options.path)
     site = Site(catalogue)
     if catalogue.is_one_run:
         site.check(*catalogue.names())
-    with stoppable() as cancel, _listening(site, options.port) as server:
+    with stoppable() as cancel, _open_server(site, options.port) as server:
         typer.echo(server.url)
         tunnel = f"ssh -L {server.port}:{HOST}:{server.port} THIS_MACHINE"
         note(f"Open this address; Ctrl-C stops it. From another machine, first run: {tunnel}")
@@ -38,10 +38,10 @@ def run_view(options: ViewOptions) -> int:
     return STOPPED
 
 
-def _listening(site: Site, port: int | None) -> ViewServer:
+def _open_server(site: Site, port: int | None) -> ViewServer:
     if port is None:
         with suppress(OSError):
-            return ViewServer(site, USUAL_PORT)
+            return ViewServer(site, DEFAULT_PORT)
     try:
         return ViewServer(site, port or 0)
     except OSError as error:

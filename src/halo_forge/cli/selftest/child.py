@@ -1,4 +1,4 @@
-"""Has one engine continue some prompts, in a process of its own like a phase of RAFT.
+"""The child process of ``doctor --gpu``, in which one engine completes some prompts, as in a phase of RAFT.
 
 ``python -m halo_forge.cli.selftest.child MODEL ENGINE PROMPT...`` prints one line of JSON: `Generated`, or
 ``{"failed": reason}``.
@@ -23,7 +23,7 @@ from halo_forge.models.registry import EngineRequest, find_model
 from halo_forge.solvers.single import SingleTurn, open_sampler
 from halo_forge.types import Language, Problem, PromptStyle
 
-# Of different lengths, and answered side by side, because kernels for batches are other ones.
+# They have different lengths and are answered in one batch, because GPUs use other kernels for batches.
 PROMPTS = ("abc", "the quick brown fox", "forge" * 30, "z")
 ANSWER_TOKENS = 16
 # Some GPU kernels go wrong only beyond one micro-batch of 512 tokens, one batch of 2,048, or a still larger size.
@@ -46,18 +46,19 @@ def generate(model: str, engine: str, prompts: Sequence[str]) -> Generated:
     settings = SamplingSettings(temperature=0.0, max_tokens=ANSWER_TOKENS, prompt_style=PromptStyle.COMPLETION)
     request = EngineRequest(find_model(model, engine), settings, max(map(len, prompts)))
     problems = [
-        Problem(str(at), text, Language.C, prompt_is_code=True, stop=("\n",)) for at, text in enumerate(prompts)
+        Problem(str(index), text, Language.C, prompt_is_code=True, stop=("\n",)) for index, text in enumerate(prompts)
     ]
-    never = threading.Event()
+    never_cancelled = threading.Event()
     with closing(open_sampler(request)) as sampler:
         assert isinstance(sampler, SingleTurn)
         assert isinstance(sampler.engine, LoadsModel)
-        placement = sampler.engine.load_model(never)
-        samples = sampler.generate([GenerationRequest(problem, 0, 1) for problem in problems], never)
+        placement = sampler.engine.load_model(never_cancelled)
+        samples = sampler.generate([GenerationRequest(problem, 0, 1) for problem in problems], never_cancelled)
         texts = {sample.problem_id: sample.text for sample in samples}
         pids = [process.pid for process in psutil.Process().children(recursive=True)]
     info = sampler.info
-    return Generated(info.engine, info.engine_version, str(placement), [texts[one.id] for one in problems], pids)
+    answers = [texts[problem.id] for problem in problems]
+    return Generated(info.engine, info.engine_version, str(placement), answers, pids)
 
 
 def main(model: str, engine: str, *prompts: str) -> None:

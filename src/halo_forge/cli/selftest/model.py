@@ -20,54 +20,56 @@ Array = NDArray[np.float32]
 Weights = Mapping[str, Array]
 
 LETTERS = string.ascii_lowercase
-_END = 256  # the token after the bytes
+_EOS = 256  # the token after the bytes
 # Kernels for GPUs want widths that are multiples of 128, and heads of at least 64.
-_TOKENS, _WIDTH, _INNER, _LAYERS, _HEADS, _KV_HEADS, _HEAD = 384, 256, 512, 2, 4, 2, 64
+_VOCAB_SIZE, _HIDDEN_SIZE, _MLP_SIZE, _LAYERS = 384, 256, 512, 2
+_HEADS, _KV_HEADS, _HEAD_DIM = 4, 2, 64
 _CONTEXT, _EPSILON, _ROPE_BASE = 8192, 1e-5, 10_000.0
-_QUERIES = 256
-_BLOCK, _LARGEST = 32, 127  # Q8_0 scales each block of numbers by its largest
+_QUERY_CHUNK = 256
+_BLOCK, _INT8_MAX = 32, 127  # Q8_0 scales each block of numbers by its largest
 _SHAPES = {
-    "self_attn.q_proj": (_HEADS * _HEAD, _WIDTH),
-    "self_attn.k_proj": (_KV_HEADS * _HEAD, _WIDTH),
-    "self_attn.v_proj": (_KV_HEADS * _HEAD, _WIDTH),
-    "self_attn.o_proj": (_WIDTH, _HEADS * _HEAD),
-    "mlp.gate_proj": (_INNER, _WIDTH),
-    "mlp.up_proj": (_INNER, _WIDTH),
-    "mlp.down_proj": (_WIDTH, _INNER),
+    "self_attn.q_proj": (_HEADS * _HEAD_DIM, _HIDDEN_SIZE),
+    "self_attn.k_proj": (_KV_HEADS * _HEAD_DIM, _HIDDEN_SIZE),
+    "self_attn.v_proj": (_KV_HEADS * _HEAD_DIM, _HIDDEN_SIZE),
+    "self_attn.o_proj": (_HIDDEN_SIZE, _HEADS * _HEAD_DIM),
+    "mlp.gate_proj": (_MLP_SIZE, _HIDDEN_SIZE),
+    "mlp.up_proj": (_MLP_SIZE, _HIDDEN_SIZE),
+    "mlp.down_proj": (_HIDDEN_SIZE, _MLP_SIZE),
 }
 
 
 def random_weights() -> dict[str, Array]:
     """The model's tensors, under transformers' names. They are the same at every call."""
-    draw = np.random.default_rng(0)
+    rng = np.random.default_rng(0)
 
     def matrix(rows: int, columns: int, power: int) -> Array:
-        numbers = draw.integers(-_LARGEST, _LARGEST, (rows, columns))
-        numbers[:, ::_BLOCK] = draw.choice([-_LARGEST, _LARGEST], (rows, columns // _BLOCK))
+        """8-bit integers times ``2**power``. Each block has the largest one, so that Q8_0 loses nothing."""
+        numbers = rng.integers(-_INT8_MAX, _INT8_MAX, (rows, columns))
+        numbers[:, ::_BLOCK] = rng.choice([-_INT8_MAX, _INT8_MAX], (rows, columns // _BLOCK))
         return (numbers * 2.0**power).astype(np.float32)
 
-    ones = np.ones(_WIDTH, np.float32)
-    weights = {"model.embed_tokens.weight": matrix(_TOKENS, _WIDTH, -7), "model.norm.weight": ones}
+    ones = np.ones(_HIDDEN_SIZE, np.float32)
+    weights = {"model.embed_tokens.weight": matrix(_VOCAB_SIZE, _HIDDEN_SIZE, -7), "model.norm.weight": ones}
     for layer in range(_LAYERS):
         weights |= {f"model.layers.{layer}.{name}.weight": matrix(*shape, -10) for name, shape in _SHAPES.items()}
         weights |= {f"model.layers.{layer}.{name}_layernorm.weight": ones for name in ("input", "post_attention")}
     # All other tokens have the logit 0, and some letter always has a higher one.
-    weights["lm_head.weight"] = np.zeros((_TOKENS, _WIDTH), np.float32)
-    weights["lm_head.weight"][list(LETTERS.encode())] = matrix(len(LETTERS), _WIDTH, -8)
+    weights["lm_head.weight"] = np.zeros((_VOCAB_SIZE, _HIDDEN_SIZE), np.float32)
+    weights["lm_head.weight"][list(LETTERS.encode())] = matrix(len(LETTERS), _HIDDEN_SIZE, -8)
     return weights
 
 
 def logits(weights: Weights, tokens: Sequence[int]) -> Array:
     """The logits after each token: shape (tokens, vocabulary)."""
     count = len(tokens)
-    angles = np.outer(np.arange(count), _ROPE_BASE ** (-np.arange(0, _HEAD, 2) / _HEAD))
+    angles = np.outer(np.arange(count), _ROPE_BASE ** (-np.arange(0, _HEAD_DIM, 2) / _HEAD_DIM))
     cos, sin = np.cos(angles).astype(np.float32), np.sin(angles).astype(np.float32)
 
     def normed(x: Array) -> Array:
         return x / np.sqrt((x * x).mean(-1, keepdims=True) + _EPSILON)  # type: ignore[no-any-return]
 
     def heads(x: Array) -> Array:
-        split = x.reshape(count, -1, _HEAD).transpose(1, 0, 2)
+        split = x.reshape(count, -1, _HEAD_DIM).transpose(1, 0, 2)
         return np.repeat(split, _HEADS // len(split), axis=0)
 
     def rotated(x: Array) -> Array:
@@ -88,20 +90,21 @@ def logits(weights: Weights, tokens: Sequence[int]) -> Array:
 def _attention(queries: Array, keys: Array, values: Array) -> Array:
     """Causal attention on arrays of shape (heads, tokens, width), for a few queries at a time to save memory."""
     parts = []
-    for start in range(0, queries.shape[1], _QUERIES):
-        some = queries[:, start : start + _QUERIES]
-        seen = start + some.shape[1]
-        future = np.triu(np.full((some.shape[1], seen), -np.inf, np.float32), start + 1)
-        scores = some @ keys[:, :seen].transpose(0, 2, 1) / _HEAD**0.5 + future
-        shares = np.exp(scores - scores.max(-1, keepdims=True))
-        parts.append(shares @ values[:, :seen] / shares.sum(-1, keepdims=True))
+    for start in range(0, queries.shape[1], _QUERY_CHUNK):
+        chunk = queries[:, start : start + _QUERY_CHUNK]
+        seen = start + chunk.shape[1]
+        causal_mask = np.triu(np.full((chunk.shape[1], seen), -np.inf, np.float32), start + 1)
+        scores = chunk @ keys[:, :seen].transpose(0, 2, 1) / _HEAD_DIM**0.5 + causal_mask
+        weights = np.exp(scores - scores.max(-1, keepdims=True))
+        parts.append(weights @ values[:, :seen] / weights.sum(-1, keepdims=True))
     return np.concatenate(parts, axis=1)
 
 
 def _vocabulary() -> list[str]:
     """The tokens as a byte-level tokenizer spells them. llama.cpp needs one merge, which no text of the test has."""
-    spelled = gguf.vocab.bytes_to_unicode()
-    return [*(spelled[byte] for byte in range(256)), "</s>", "~~", *(f"<{n}>" for n in range(_END + 2, _TOKENS))]
+    characters = gguf.vocab.bytes_to_unicode()
+    padding = [f"<{n}>" for n in range(_EOS + 2, _VOCAB_SIZE)]
+    return [*(characters[byte] for byte in range(256)), "</s>", "~~", *padding]
 
 
 def write_directory(weights: Weights, directory: Path) -> Path:
@@ -110,11 +113,11 @@ def write_directory(weights: Weights, directory: Path) -> Path:
     header: dict[str, object] = {"__metadata__": {"format": "pt"}}
     data = b""
     for name, tensor in weights.items():
-        halves = (tensor.view(np.uint32) >> 16).astype("<u2").tobytes()
-        header[name] = {"dtype": "BF16", "shape": tensor.shape, "data_offsets": [len(data), len(data) + len(halves)]}
-        data += halves
+        bfloat16 = (tensor.view(np.uint32) >> 16).astype("<u2").tobytes()
+        header[name] = {"dtype": "BF16", "shape": tensor.shape, "data_offsets": [len(data), len(data) + len(bfloat16)]}
+        data += bfloat16
     text = json.dumps(header).encode()
-    text += b" " * (-len(text) % 8)
+    text += b" " * (-len(text) % 8)  # safetensors aligns its data
     (directory / "model.safetensors").write_bytes(struct.pack("<Q", len(text)) + text + data)
 
     bytewise = {"type": "ByteLevel", "add_prefix_space": False, "trim_offsets": True, "use_regex": True}
@@ -124,17 +127,17 @@ def write_directory(weights: Weights, directory: Path) -> Path:
             "model_type": "llama",
             "architectures": ["LlamaForCausalLM"],
             "dtype": "bfloat16",
-            "vocab_size": _TOKENS,
-            "hidden_size": _WIDTH,
-            "intermediate_size": _INNER,
+            "vocab_size": _VOCAB_SIZE,
+            "hidden_size": _HIDDEN_SIZE,
+            "intermediate_size": _MLP_SIZE,
             "num_hidden_layers": _LAYERS,
             "num_attention_heads": _HEADS,
             "num_key_value_heads": _KV_HEADS,
             "max_position_embeddings": _CONTEXT,
             "rms_norm_eps": _EPSILON,
             "tie_word_embeddings": False,
-            "bos_token_id": _END,
-            "eos_token_id": _END,
+            "bos_token_id": _EOS,
+            "eos_token_id": _EOS,
         },
         "tokenizer.json": {
             "version": "1.0",
@@ -154,8 +157,8 @@ def write_gguf(weights: Weights, file: Path) -> Path:
     """Write the model for llama.cpp, quantised like most files."""
     writer = gguf.GGUFWriter(file, "llama")
     writer.add_context_length(_CONTEXT)
-    writer.add_embedding_length(_WIDTH)
-    writer.add_feed_forward_length(_INNER)
+    writer.add_embedding_length(_HIDDEN_SIZE)
+    writer.add_feed_forward_length(_MLP_SIZE)
     writer.add_block_count(_LAYERS)
     writer.add_head_count(_HEADS)
     writer.add_head_count_kv(_KV_HEADS)
@@ -164,15 +167,15 @@ def write_gguf(weights: Weights, file: Path) -> Path:
     writer.add_tokenizer_model("gpt2")
     writer.add_tokenizer_pre("gpt-2")
     writer.add_token_list(_vocabulary())
-    writer.add_token_types([gguf.TokenType.CONTROL if n == _END else gguf.TokenType.NORMAL for n in range(_TOKENS)])
+    writer.add_token_types([gguf.TokenType.CONTROL if n == _EOS else gguf.TokenType.NORMAL for n in range(_VOCAB_SIZE)])
     writer.add_token_merges(["~ ~"])
-    writer.add_bos_token_id(_END)
-    writer.add_eos_token_id(_END)
+    writer.add_bos_token_id(_EOS)
+    writer.add_eos_token_id(_EOS)
     writer.add_add_bos_token(False)
     names = gguf.get_tensor_name_map(gguf.MODEL_ARCH.LLAMA, _LAYERS)
     for name, tensor in weights.items():
         if "q_proj" in name or "k_proj" in name:  # llama.cpp rotates neighbours, and transformers the two halves
-            tensor = tensor.reshape(-1, 2, _HEAD // 2, _WIDTH).swapaxes(1, 2).reshape(tensor.shape)
+            tensor = tensor.reshape(-1, 2, _HEAD_DIM // 2, _HIDDEN_SIZE).swapaxes(1, 2).reshape(tensor.shape)
         kind = gguf.GGMLQuantizationType.Q8_0 if tensor.ndim > 1 else gguf.GGMLQuantizationType.F32
         writer.add_tensor(str(names.get_name(name, (".weight",))), gguf.quantize(tensor, kind), raw_dtype=kind)
     writer.write_header_to_file()

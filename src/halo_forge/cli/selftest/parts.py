@@ -1,4 +1,4 @@
-"""The checks of the self-test, in the order of a RAFT cycle: generate, train, merge, and generate again.
+"""The checks of ``doctor --gpu``, in the order of a RAFT cycle: generate, train, merge, and generate again.
 
 Limits: one GPU. Nothing is learned about speed, or about models that fill the memory.
 """
@@ -19,7 +19,7 @@ from pathlib import Path
 
 import psutil
 
-from halo_forge._util.hangs import last_words
+from halo_forge._util.hangs import log_tail
 from halo_forge.cli.selftest import model
 from halo_forge.cli.selftest.child import ANSWER_TOKENS, LONG_PROMPTS, PROMPTS, Generated
 from halo_forge.errors import ChildHung, TrainingError
@@ -36,10 +36,10 @@ from halo_forge.training.plan import CyclePaths
 from halo_forge.training.progress import TrainingProgress
 from halo_forge.types.events import Listener, Waiting, waiting
 
-_ROUNDING = 0.5  # by which a chosen token's logit may be below the best; bfloat16 and Q8_0 cause about half of it
-_LESSON = "halo"  # what the training teaches as the start of every answer
+_LOGIT_TOLERANCE = 0.5  # a chosen token may be this far below the best; bfloat16 and Q8_0 cause about half of it
+_TAUGHT_ANSWER = "halo"  # what the training teaches as the start of every answer
 _TRAINING = TrainSettings(batch=len(PROMPTS), epochs=30, learning_rate=3e-3)
-_KEPT_BYTES = 2**28  # of a GPU's memory that other programs may have taken meanwhile
+_MEMORY_TOLERANCE_BYTES = 2**28  # GPU memory that other programs may have taken meanwhile
 _RELEASE_S = 10.0  # for a driver to take back the memory of a process that has ended
 
 
@@ -54,7 +54,7 @@ class Check:
 
     part: str
     works: bool | None
-    found: str
+    detail: str
     used_gpu: bool = False
 
 
@@ -71,12 +71,14 @@ def self_test(has_gpu: bool, listener: Listener, cancel: threading.Event) -> Ite
             for engine in (*GGUF_ENGINES, *EXTRAS):
                 yield test.engine(engine)
             yield from test.training()
-            yield test.checked("memory handover", test.handover)
-        yield test.checked("hardware metrics", partial(_hardware, sessions, has_gpu))
+            yield test.run_check("memory handover", test.handover)
+        yield test.run_check("hardware metrics", partial(_hardware, sessions, has_gpu))
 
 
 @dataclass(slots=True)
 class SelfTest:
+    """Writes the tiny model to `folder`, and runs the checks on it."""
+
     folder: Path
     has_gpu: bool
     listener: Listener
@@ -91,7 +93,8 @@ class SelfTest:
         model.write_directory(self._weights, self.folder / "tiny")
         model.write_gguf(self._weights, self.folder / "tiny.gguf")
 
-    def checked(self, part: str, check: Callable[[], str]) -> Check:
+    def run_check(self, part: str, check: Callable[[], str]) -> Check:
+        """Call `check`, which returns what it saw or raises `_Failed`."""
         self._used_gpu = False
         with waiting(self.listener, part):
             try:
@@ -102,14 +105,15 @@ class SelfTest:
     def engine(self, name: str) -> Check:
         if (why := _why_not_tried(name, self.has_gpu)) is not None:
             return Check(f"engine {name}", None, why)
-        return self.checked(f"engine {name}", partial(self._agreement, name))
+        return self.run_check(f"engine {name}", partial(self._compare_with_numpy, name))
 
-    def _agreement(self, engine: str) -> str:
-        """Check that each token is the first choice on the CPU, given the engine's own tokens before it."""
+    def _compare_with_numpy(self, engine: str) -> str:
+        """Check that each token is numpy's first choice, given the engine's own tokens before it."""
         prompts = (*PROMPTS, *LONG_PROMPTS)
         generated = self._generate(self.folder / ("tiny.gguf" if engine in GGUF_ENGINES else "tiny"), engine, prompts)
         agreed = {
-            len(prompt): self._agreeing(prompt, text) for prompt, text in zip(prompts, generated.texts, strict=True)
+            len(prompt): self._agreeing_tokens(prompt, text)
+            for prompt, text in zip(prompts, generated.texts, strict=True)
         }
         counts = f"{sum(agreed.values())} of {ANSWER_TOKENS * len(prompts)} tokens agree with numpy"
         where = f"on {generated.device}; {generated.version}"
@@ -120,13 +124,13 @@ class SelfTest:
         right = "" if right_up_to is None else f"right up to {right_up_to} tokens, but "
         raise _Failed(f"{right}wrong after prompts of {', '.join(map(str, wrong))} tokens: {counts}; {where}")
 
-    def _agreeing(self, prompt: str, text: str) -> int:
+    def _agreeing_tokens(self, prompt: str, text: str) -> int:
         """How many tokens of an answer are numpy's first choice, apart from rounding."""
         if (prompt, text) not in self._agreed:  # most engines write the same
             answer = text.encode()[:ANSWER_TOKENS]
             rows = model.logits(self._weights, [*prompt.encode(), *answer])[len(prompt) - 1 :]
             gaps = (row.max() - row[token] for row, token in zip(rows, answer, strict=False))
-            self._agreed[prompt, text] = sum(bool(gap <= _ROUNDING) for gap in gaps)
+            self._agreed[prompt, text] = sum(bool(gap <= _LOGIT_TOLERANCE) for gap in gaps)
         return self._agreed[prompt, text]
 
     def _generate(self, path: Path, engine: str, prompts: Sequence[str]) -> Generated:
@@ -139,7 +143,7 @@ class SelfTest:
                 raise _Failed(f"it {hung}") from hung
             message = next((json.loads(line) for line in lines if line.startswith(('{"engine"', '{"failed"'))), None)
             if message is None:
-                raise _Failed(f"its process ended with status {status}: {last_words(log.fileno())}")
+                raise _Failed(f"its process ended with status {status}: {log_tail(log.fileno())}")
         if "failed" in message:
             raise _Failed(message["failed"])
         generated = Generated(**message)
@@ -154,7 +158,7 @@ class SelfTest:
             return
         paths = CyclePaths(self.folder / "cycle")
         paths.root.mkdir()
-        write_examples(paths.examples, [Example(tuple(p.encode()), tuple(_LESSON.encode())) for p in PROMPTS])
+        write_examples(paths.examples, [Example(tuple(p.encode()), tuple(_TAUGHT_ANSWER.encode())) for p in PROMPTS])
         stages: list[str] = []
         try:
             figures = self._train(paths, stages)
@@ -170,7 +174,7 @@ class SelfTest:
         yield Check("training", last < first / 2, loss, on_gpu)
         gap = "" if figures.logit_gap is None else f"; log-probabilities differ by {figures.logit_gap:.1g}"
         yield Check("merging", True, f"every layer is base plus adapter{gap}", on_gpu)
-        yield self.checked("trained model", partial(self._has_learned, paths.final_model))
+        yield self.run_check("trained model", partial(self._has_learned, paths.final_model))
 
     def _train(self, paths: CyclePaths, stages: list[str]) -> TrainFigures:
         def on_event(event: object) -> None:
@@ -186,29 +190,30 @@ class SelfTest:
 
     def _has_learned(self, trained: Path) -> str:
         generated = self._generate(trained, AUTO, PROMPTS)
-        right = sum(text.startswith(_LESSON) for text in generated.texts)
-        found = f"{right} of {len(PROMPTS)} answers as learned; engine {generated.engine} on {generated.device}"
+        right = sum(text.startswith(_TAUGHT_ANSWER) for text in generated.texts)
+        detail = f"{right} of {len(PROMPTS)} answers as learned; engine {generated.engine} on {generated.device}"
         if right < len(PROMPTS):
-            raise _Failed(found)
-        return found
+            raise _Failed(detail)
+        return detail
 
     def _note_leftovers(self, who: str, pids: list[int]) -> None:
         """Wait until the processes of a phase are gone and the GPU has their memory back. Record what remains."""
-        until = time.monotonic() + _RELEASE_S
+        deadline = time.monotonic() + _RELEASE_S
         while True:
             running = [pid for pid in pids if _is_running(pid)]
             now, before = _gpu_bytes(), self._gpu_bytes_before
-            kept = 0 if now is None or before is None else now - before
-            if (not running and kept <= _KEPT_BYTES) or time.monotonic() > until:
+            extra_bytes = 0 if now is None or before is None else now - before
+            if (not running and extra_bytes <= _MEMORY_TOLERANCE_BYTES) or time.monotonic() > deadline:
                 break
             time.sleep(0.1)
         if running:
             self._leftovers.append(f"after {who}, process {running[0]} still runs")
-        if kept > _KEPT_BYTES:
-            self._leftovers.append(f"after {who}, {kept / 2**30:.1f} GB more of the GPU's memory are in use")
+        if extra_bytes > _MEMORY_TOLERANCE_BYTES:
+            self._leftovers.append(f"after {who}, {extra_bytes / 2**30:.1f} GB more of the GPU's memory are in use")
             self._gpu_bytes_before = now
 
     def handover(self) -> str:
+        """Check that each phase has freed its processes and its GPU memory for the next one."""
         if self._leftovers:
             raise _Failed("; ".join(self._leftovers))
         memory = "" if self._gpu_bytes_before is None else ", and the GPU had its memory back"
@@ -248,9 +253,9 @@ def _hardware(sessions: list[Session], has_gpu: bool) -> str:
     figures = compute_figures([Part(sessions[-1])], reasons).model_dump()
     has_readings = any(log.info.kind is DeviceKind.GPU for log in sessions[-1].devices)
     names = [name for name in figures if name.startswith("gpu_")] if has_gpu or has_readings else ["peak_memory_gb"]
-    found = ", ".join(
+    detail = ", ".join(
         f"{name} null ({reasons[name]})" if figures[name] is None else f"{name} {figures[name]:.3g}" for name in names
     )
     if figures["gpu_power_avg_w" if "gpu_power_avg_w" in names else "peak_memory_gb"] is None:
-        raise _Failed(found)
-    return found
+        raise _Failed(detail)
+    return detail

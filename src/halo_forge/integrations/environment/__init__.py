@@ -1,7 +1,7 @@
 """`Environment` opens the tasks of a problem set for a trainer (docs/reference/agent-training.md).
 
-This module is the caller's side, and holds no sandbox. `process` does the work in a child process, with the parts of a
-run. `trl` fits an environment into TRL's trainers, and `halo_forge.integrations.serve.sessions` offers one over HTTP.
+This module is the caller's side, and holds no sandbox. `process` does the work in a child process, with the same code
+as a run. `trl` adapts an environment to TRL, and `halo_forge.integrations.serve.sessions` offers one over HTTP.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ SETTINGS = (
     *(name for name in VERDICT_SETTINGS if name != "verifier"),
 )
 """The settings of a run that an environment takes too."""
-OVER = "The episode is over, so the command was not run."
+EPISODE_OVER = "The episode is over, so the command was not run."
 
 
 class Description(NamedTuple):
@@ -40,13 +40,13 @@ class Description(NamedTuple):
 
     Attributes:
         prompts: the system message and the task, by the ids of the problems that can be judged.
-        room: the most open episodes; ``None`` on a Ray cluster.
+        max_episodes: how many may be open at once; ``None`` on a Ray cluster.
     """
 
     prompts: dict[str, tuple[str, str]]
     tools: list[JSONObject]
     max_steps: int
-    room: int | None
+    max_episodes: int | None
 
 
 class Environment:
@@ -85,7 +85,7 @@ class Environment:
             raise UserError(f"allow_in_process is {allow_in_process!r:.60}; give True or False")
         with errors_about_keywords(self._KEYWORDS):
             spec = RunSpec.model_validate({"prompts": prompts, "model": "the trainer's", "agent": True, **settings})
-            self._opening = (spec, allow_in_process)
+            self._opening = (spec, allow_in_process)  # the arguments of `process.open_episodes`
             self._directory = os.getcwd()  # a copy finds the same files, wherever it is used
             self._forget_process()
             remote = self._process()
@@ -98,7 +98,7 @@ class Environment:
     def _forget_process(self) -> None:
         self._remote: RemoteObject | None = None
         self._rollouts: TrlRollouts | None = None
-        self._keys = itertools.count()
+        self._episode_keys = itertools.count()
         self._is_closed = False
 
     def __getstate__(self) -> dict[str, object]:
@@ -138,7 +138,7 @@ class Environment:
     @property
     def max_episodes(self) -> int | None:
         """How many episodes this machine can keep open at once; ``None`` on a Ray cluster."""
-        return self._description.room
+        return self._description.max_episodes
 
     def rows(self) -> list[JSONObject]:
         """One row of a data set for each problem: its ``problem_id``, and its first messages as ``prompt``."""
@@ -173,7 +173,7 @@ class Environment:
         """Like `open`, but return at once. If the workspace can't be opened, the episode's methods raise the error."""
         self.check_id(problem_id)
         first_messages = self._description.prompts[problem_id]
-        return OpenEpisode(self, self._process(), next(self._keys), problem_id, *first_messages)
+        return OpenEpisode(self, self._process(), next(self._episode_keys), problem_id, *first_messages)
 
     def check_id(self, problem_id: object) -> None:
         """Raise `UserError` unless this is one of `problem_ids`."""
@@ -193,14 +193,14 @@ class Environment:
 
     def close(self) -> None:
         """Remove all workspaces, and end the environment's processes. May be called twice."""
-        with _starting:
+        with _process_lock:
             self._is_closed, remote, self._remote = True, self._remote, None
         if remote is not None:
             remote.close()
 
     def _process(self) -> RemoteObject:
         """The environment's process. A copy starts its own, and one that has ended is replaced."""
-        with _starting:
+        with _process_lock:
             if self._is_closed:
                 raise UserError("this environment is closed; make another one")
             if self._remote is None or not self._remote.is_alive:
@@ -231,7 +231,7 @@ class OpenEpisode:
         self._environment = environment  # which would otherwise be collected, and end the episode
         self._remote = remote
         self._key = key
-        self._numbers = itertools.count()  # of its commands
+        self._command_numbers = itertools.count()
         self._finalizer = weakref.finalize(self, remote.notify, "close_episode", key)
         self._opened = self._submit("open", problem_id)
 
@@ -303,7 +303,7 @@ class OpenEpisode:
         """Start a command, and kill it if the caller stops waiting for it."""
         if not isinstance(command, str):
             raise UserError(f"a command has to be a string, not {type(command).__name__}")
-        number = next(self._numbers)
+        number = next(self._command_numbers)
         running = self._submit("run", number, command)
         try:
             yield running
@@ -321,10 +321,10 @@ def _messages(system_prompt: str, prompt: str) -> list[JSONObject]:
     return [{"role": "system", "content": system_prompt}, {"role": "user", "content": prompt}]
 
 
-_starting = threading.Lock()
+_process_lock = threading.Lock()
 
 
 @after_fork
 def _replace_lock() -> None:
-    global _starting
-    _starting = threading.Lock()  # another thread may have held it
+    global _process_lock
+    _process_lock = threading.Lock()  # another thread may have held it

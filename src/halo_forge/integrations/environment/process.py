@@ -14,7 +14,7 @@ from dataclasses import dataclass
 
 from halo_forge._util.remote import sendable
 from halo_forge.errors import Cancelled, JudgeError, UserError
-from halo_forge.integrations.environment import OVER, Description
+from halo_forge.integrations.environment import EPISODE_OVER, Description
 from halo_forge.judge.hosts.capacity import room
 from halo_forge.judge.hosts.host import Host
 from halo_forge.problems.gaps import refuse_gaps
@@ -38,7 +38,7 @@ _log = logging.getLogger(__name__)
 
 
 @dataclass(slots=True)
-class _State:
+class _EpisodeState:
     """An open episode. Its calls come one after the other."""
 
     problem: Problem
@@ -59,16 +59,16 @@ class Episodes:
         self._verifier = judging.verifier
         self._host = host
         self._problems = {problem.id: problem for problem in judging.problems.problems if problem.fault is None}
-        self._room = room(judging.local_workers) if judging.nodes is None else None
-        self._judging = threading.Semaphore(judging.workers)
+        self._capacity = room(judging.local_workers) if judging.nodes is None else None
+        self._judging_slots = threading.Semaphore(judging.workers)
         self._lock = threading.Lock()
-        self._states: dict[int, _State] = {}
-        self._holders: set[int] = set()  # the episodes that count against the room
+        self._states: dict[int, _EpisodeState] = {}
+        self._open_keys: set[int] = set()  # the episodes that count against the capacity
 
     def description(self) -> Description:
         prompts = {name: self._first_messages(problem) for name, problem in self._problems.items()}
         tools = [BASH.as_dict()] if self._config.format is AgentFormat.TOOLS else []
-        return Description(prompts, tools, self._max_steps, None if self._room is None else self._room.episodes)
+        return Description(prompts, tools, self._max_steps, None if self._capacity is None else self._capacity.episodes)
 
     def _first_messages(self, problem: Problem) -> tuple[str, str]:
         kind, system_prompt = kind_of(problem), self._sampling.of(problem).system_prompt
@@ -77,24 +77,24 @@ class Episodes:
     def open(self, key: int, problem_id: str) -> None:
         if problem_id not in self._problems:
             raise JudgeError("the set has changed since the environment was made, and no longer has this problem")
-        self._states[key] = _State(self._problems[problem_id], time.monotonic())
-        with self._working(key) as state:
+        self._states[key] = _EpisodeState(self._problems[problem_id], time.monotonic())
+        with self._healthy_state(key) as state:
             with self._lock:
-                if self._room is not None and len(self._holders) >= self._room.episodes:
-                    raise JudgeError(f"{len(self._holders)} episodes are open already, and {self._room.limit}")
-                self._holders.add(key)
+                if self._capacity is not None and len(self._open_keys) >= self._capacity.episodes:
+                    raise JudgeError(f"{len(self._open_keys)} episodes are open already, and {self._capacity.limit}")
+                self._open_keys.add(key)
             config = self._config
             try:
                 self._host.open(key, state.problem, config.path, config.env, config.command_cpu_s)
             except BaseException:
-                self._holders.discard(key)
+                self._open_keys.discard(key)
                 raise
 
     def run(self, key: int, number: int, command: str) -> tuple[str, bool]:
         """The observation, and whether the episode is over. For `number`, see `Host.run`."""
-        with self._working(key) as state:
+        with self._healthy_state(key) as state:
             if state.submitted is not None or state.steps >= self._max_steps:
-                return OVER, True
+                return EPISODE_OVER, True
             state.steps += 1
             try:
                 result = self._host.run(key, number, command)
@@ -106,38 +106,38 @@ class Episodes:
             if state.submitted is not None:
                 return "", True
             task, seconds = kind_of(state.problem).describe(state.problem), time.monotonic() - state.started
-            told = self._config.observation(command, result, **template_variables(task, state.steps, seconds=seconds))
-            return told, state.steps >= self._max_steps
+            variables = template_variables(task, state.steps, seconds=seconds)
+            return self._config.observation(command, result, **variables), state.steps >= self._max_steps
 
     def interrupt(self, key: int, number: int) -> None:
         self._host.interrupt(key, number)
 
     def patch(self, key: int) -> str:
-        with self._working(key) as state:
+        with self._healthy_state(key) as state:
             return self._answer(key, state).text
 
     def verdict(self, key: int) -> Verdict:
-        with self._working(key) as state:
+        with self._healthy_state(key) as state:
             answer = self._answer(key, state)
             episode = Episode(self._config.format, "", "", left_out=answer.left_out)
             sample = Sample(state.problem.id, 0, answer.text, answer.form, episode=episode)
-            with self._judging:
+            with self._judging_slots:
                 verdict = judge(self._verifier, state.problem, sample)
             if verdict.score is None:
                 raise JudgeError(verdict.detail)
             return verdict
 
-    def _answer(self, key: int, state: _State) -> Answer:
+    def _answer(self, key: int, state: _EpisodeState) -> Answer:
         return self._host.answer(key, self._config.submitting.patch(state.submitted))
 
     def close_episode(self, key: int) -> None:
         self._states.pop(key, None)
-        self._holders.discard(key)
+        self._open_keys.discard(key)
         self._host.close_episode(key)
 
     @contextmanager
-    def _working(self, key: int) -> Iterator[_State]:
-        """An episode that has not failed. After a failure, its files may not be what the model believes."""
+    def _healthy_state(self, key: int) -> Iterator[_EpisodeState]:
+        """Yield an episode's state. After one exception, all later calls fail: its files may be in any state."""
         state = self._states.get(key)
         if state is None:
             raise JudgeError("the episode is closed")

@@ -24,12 +24,12 @@ _FAILED = "The shell is no longer available. Reply without a command."
 class TrlRollouts:
     """The rollouts of one environment.
 
-    ``GRPOTrainer`` asks for one reward after the other, when all rollouts have ended. So the first question starts all
-    verdicts. A trainer whose rollouts continue after that would waste those verdicts, and gets them one by one.
+    ``GRPOTrainer`` asks for one reward after the other, when all rollouts have ended. So the first request starts
+    judging them all. If a rollout continues after that, its verdict was wasted, and from then on each is judged alone.
     """
 
     def __init__(self) -> None:
-        self.end_together = True
+        self.judge_together = True
         self.members: WeakSet[Agent] = WeakSet()
 
     def add(self, environment: Environment) -> Agent:
@@ -48,7 +48,7 @@ class Agent:
         self._reward: asyncio.Future[float | str] | None = None  # or why there is none
 
     def reset(self, problem_id: str | None = None, **_: object) -> None:
-        """Start an episode for a row of `Environment.rows`, which has the prompt. Workspaces open side by side."""
+        """Start an episode for a row of `Environment.rows`, which has the prompt. It does not wait for it."""
         if problem_id is None:
             raise UserError("the data set has no column 'problem_id'; make it from the environment's rows()")
         if self._episode is not None:
@@ -64,9 +64,9 @@ class Agent:
 
         Args:
             command: The bash command to execute
-        """  # the model reads this, so it has the words of `halo_forge.types.episode.TOOL_PARAMETERS`
+        """  # the model reads this, so it has the text of `halo_forge.types.episode.TOOL_PARAMETERS`
         if self._reward is not None:
-            self._reward, self._rollouts.end_together = None, False
+            self._reward, self._rollouts.judge_together = None, False
         try:
             return _FAILED if self._episode is None else await self._episode.arun(command)
         except (JudgeError, UserError):  # the episode has no reward now, so nothing is learnt from this text
@@ -78,7 +78,7 @@ class Agent:
 
     async def get_reward(self) -> float | None:
         """1.0 if the work passes and 0.0 if not; ``None``, which TRL ignores, after a failure of halo-forge."""
-        for agent in (self, *self._rollouts.members) if self._rollouts.end_together else (self,):
+        for agent in (self, *self._rollouts.members) if self._rollouts.judge_together else (self,):
             if agent._reward is None and agent._episode is not None:
                 agent._reward = asyncio.ensure_future(_reward_of(agent._episode))
         if self._reward is None or self._episode is None:

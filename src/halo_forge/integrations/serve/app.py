@@ -31,14 +31,14 @@ from halo_forge._util.json_size import BYTES_PER_VALUE, count_values
 from halo_forge.errors import JudgeError, ToolchainError, UserError
 from halo_forge.integrations.serve import Refused, run_code
 from halo_forge.integrations.serve.nemo_gym import bodies
-from halo_forge.integrations.serve.programs import Programs
+from halo_forge.integrations.serve.programs import ProgramRunner
 from halo_forge.integrations.serve.sessions import COOKIE, Sessions
 from halo_forge.judge import Judge
 from halo_forge.judge.cluster.node import Installation, installed_version
 from halo_forge.problems.wire import WireProblem
 from halo_forge.rewards import answer_of, problem_of
 from halo_forge.rewards.episodes import to_judge
-from halo_forge.rewards.settings import Settings
+from halo_forge.rewards.settings import RewardSettings
 from halo_forge.tasks.dependencies.store import installed
 from halo_forge.types import JSONObject, Language, Problem, Sample, SampleForm, Verdict
 from halo_forge.version import __version__
@@ -49,8 +49,9 @@ MAX_OPEN_BYTES = 256 * 1024 * 1024  # of all open requests: their bodies, or the
 _RUN_CODE_MARGIN_S = 8.0  # verl's client waits 10 s longer than both time limits
 _JUDGE_DEADLINE_S = 110.0  # slime waits for 120 s, OpenRLHF for 180 s
 _CLIENT_LEFT = 499  # nginx's status for this case; only the metrics see it
+_BUCKETS = (0.01, 0.03, 0.1, 0.3, 1, 3, 10, 30, 100)  # seconds, for the histogram of response times
 _WRONG_TOKEN = "the token is missing or wrong"
-_UNSHOWN = ("problem_id", "index", "program", "same_as", "errors")  # fields of a verdict that only runs need
+_INTERNAL_FIELDS = ("problem_id", "index", "program", "same_as", "errors")  # fields of a verdict that only runs need
 
 Handler = Callable[[bytes], Awaitable[Any]]
 """Takes a request's body, and returns a response or its JSON."""
@@ -84,12 +85,12 @@ class ToolsRequest(BaseModel):
 
 
 class JudgeServer:
-    """Answers HTTP requests, using a `Judge` and a `Programs` runner. The caller closes both."""
+    """Answers HTTP requests, using a `Judge` and a `ProgramRunner`. The caller closes both."""
 
     def __init__(
         self,
         judge: Judge,
-        programs: Programs,
+        programs: ProgramRunner,
         *,
         workers: int,
         queue: int,
@@ -107,35 +108,25 @@ class JudgeServer:
         self._judge = judge
         self._programs = programs
         self._workers = workers
-        self._limit = workers + queue
+        self._max_requests = workers + queue
         self._token = token
         self._sessions = sessions
-        self._open = 0
+        self._open_requests = 0
         self._open_bytes = 0
-        self._registry = CollectorRegistry()
+        self._registry = registry = CollectorRegistry()
         self._requests = Counter(
-            "halo_forge_requests", "Requests by HTTP status.", ["path", "status"], registry=self._registry
+            "halo_forge_requests", "Requests by HTTP status.", ["path", "status"], registry=registry
         )
         self._results = Counter(
-            "halo_forge_results",
-            "Programs and answers by what became of them.",
-            ["path", "result"],
-            registry=self._registry,
+            "halo_forge_results", "Programs and answers by what became of them.", ["path", "result"], registry=registry
         )
         self._seconds = Histogram(
-            "halo_forge_request_seconds",
-            "Time to answer, with waiting.",
-            ["path"],
-            registry=self._registry,
-            buckets=(0.01, 0.03, 0.1, 0.3, 1, 3, 10, 30, 100),
+            "halo_forge_request_seconds", "Time to answer, with waiting.", ["path"], registry=registry, buckets=_BUCKETS
         )
-        Gauge("halo_forge_open_requests", "Requests that wait or are worked on.", registry=self._registry).set_function(
-            lambda: self._open
-        )
+        open_requests = Gauge("halo_forge_open_requests", "Requests that wait or are worked on.", registry=registry)
+        open_requests.set_function(lambda: self._open_requests)
         if sessions is not None:
-            Gauge("halo_forge_open_sessions", "Episodes of agents.", registry=self._registry).set_function(
-                sessions.__len__
-            )
+            Gauge("halo_forge_open_sessions", "Episodes of agents.", registry=registry).set_function(sessions.__len__)
 
     def app(self) -> Starlette:
         """The ASGI application."""
@@ -192,12 +183,12 @@ class JudgeServer:
             return await self._respond("/verify", request, self._handle(request, handler))
 
         async def call(request: Request) -> Response:
-            name = request.cookies.get(COOKIE)
-            handler = partial(_call_tool, sessions, name, request.path_params["tool"])
+            session_id = request.cookies.get(COOKIE)
+            handler = partial(_call_tool, sessions, session_id, request.path_params["tool"])
             response = await self._respond("/TOOL", request, self._handle(request, handler))
             if response.status_code not in (HTTPStatus.OK, HTTPStatus.UNAUTHORIZED):
-                said = bytes(response.body).decode() or "the client did not wait for it"
-                sessions.fail(name, f"a tool call got HTTP status {response.status_code}: {said}")
+                message = bytes(response.body).decode() or "the client did not wait for it"
+                sessions.fail(session_id, f"a tool call got HTTP status {response.status_code}: {message}")
             return response
 
         return [
@@ -218,12 +209,12 @@ class JudgeServer:
         response.set_cookie(COOKIE, await _until_client_leaves(request, sessions.seed(problem_id)))
         return response
 
-    async def _verify(self, sessions: Sessions, name: str | None, body: bytes) -> Response:
+    async def _verify(self, sessions: Sessions, session_id: str | None, body: bytes) -> Response:
         shortened = bodies.without_token_ids(body)
         row = _json_object(shortened)
         if not bodies.is_rollout(row):
-            return await _call_tool(sessions, name, "verify", b"")
-        verdict = await sessions.verify(name, row)
+            return await _call_tool(sessions, session_id, "verify", b"")
+        verdict = await sessions.verify(session_id, row)
         self._results.labels("/verify", verdict.outcome).inc()
         fields = {"reward": verdict.score, "outcome": verdict.outcome}  # NeMo Gym wants the request back with them
         if len(shortened) == len(body):
@@ -253,10 +244,10 @@ class JudgeServer:
         """
         if not self._is_allowed(request):
             raise Refused(HTTPStatus.UNAUTHORIZED, _WRONG_TOKEN)
-        if self._open >= self._limit:
+        if self._open_requests >= self._max_requests:
             async for _ in request.stream():  # clients do not read the response until they have sent everything
                 pass
-            raise Refused(when_full, f"{self._limit} requests are open already; try again")
+            raise Refused(when_full, f"{self._max_requests} requests are open already; try again")
         reserved = 0
 
         def reserve(size: int) -> bool:
@@ -268,7 +259,7 @@ class JudgeServer:
             return reserved == size
 
         full = f"the open requests may have {MAX_OPEN_BYTES // 1024**2} MB together; try again"
-        self._open += 1
+        self._open_requests += 1
         try:
             received, fits = io.BytesIO(), True
             async for chunk in request.stream():  # to its end, as for a full queue
@@ -288,7 +279,7 @@ class JudgeServer:
                 raise Refused(when_full, full)
             yield body
         finally:
-            self._open -= 1
+            self._open_requests -= 1
             self._open_bytes -= reserved
 
     def _is_allowed(self, request: Request) -> bool:
@@ -298,83 +289,85 @@ class JudgeServer:
         """
         if self._token is None:
             return True
-        scheme, _, given = request.headers.get("authorization", "").partition(" ")
+        scheme, _, credentials = request.headers.get("authorization", "").partition(" ")
         if scheme.lower() == "basic":
             try:
-                given = base64.b64decode(given).decode().partition(":")[2]
+                credentials = base64.b64decode(credentials).decode().partition(":")[2]
             except ValueError:
                 return False
-        return hmac.compare_digest(given.encode(), self._token.encode())
+        return hmac.compare_digest(credentials.encode(), self._token.encode())
 
     async def _run_code(self, body: bytes) -> JSONObject:
-        asked = run_code.RunCodeRequest.model_validate_json(body)
-        async with asyncio.timeout(asked.compile_timeout + asked.run_timeout + _RUN_CODE_MARGIN_S):
-            response = await run_code.run_code(self._programs, asked)
+        request = run_code.RunCodeRequest.model_validate_json(body)
+        async with asyncio.timeout(request.compile_timeout + request.run_timeout + _RUN_CODE_MARGIN_S):
+            response = await run_code.run_code(self._programs, request)
         self._results.labels("/run_code", response.status).inc()
         return response.model_dump()
 
     async def _judge_answer(self, body: bytes) -> JSONObject:
         """Handle ``/judge``. The body has ``answer``, the keys of the problem format, and optionally ``feedback``."""
-        asked = _json_object(body)
-        if not isinstance(answer := asked.pop("answer", None), str):
+        request = _json_object(body)
+        if not isinstance(answer := request.pop("answer", None), str):
             raise UserError("'answer' is missing, or not a string")
         feedback_field = {}
-        if (kind := asked.pop("feedback", None)) in (None, False):
-            (verdict,) = await self._verdicts("/judge", [answer], [asked])
+        if (kind := request.pop("feedback", None)) in (None, False):
+            (verdict,) = await self._verdicts("/judge", [answer], [request])
         else:
             async with asyncio.timeout(_JUDGE_DEADLINE_S):
-                verdict, feedback_field["feedback"] = await self._judge.afeedback(answer, **{**asked, "kind": kind})
+                verdict, feedback_field["feedback"] = await self._judge.afeedback(answer, **{**request, "kind": kind})
             self._results.labels("/judge", verdict.outcome).inc()
-        shown = {name: value for name, value in asdict(verdict).items() if name not in _UNSHOWN} | feedback_field
+        shown = {name: value for name, value in asdict(verdict).items() if name not in _INTERNAL_FIELDS}
         return {
             "passed": None if verdict.score is None else verdict.passed,
             "score": verdict.score,
             "partial_score": verdict.partial_score,
             **shown,
+            **feedback_field,
         }
 
     async def _judge_samples(self, body: bytes) -> JSONObject:
         """Judge answers to one problem for a run on another machine (`halo_forge.judge.cluster.servers`)."""
-        asked = VerdictsRequest.model_validate(_json_object(body))
-        problem = asked.whole_problem()
-        samples = [Sample(problem.id, index, answer.text, answer.form) for index, answer in enumerate(asked.answers)]
-        verdicts = [self._judge.submit_sample(problem, sample) for sample in samples]
+        request = VerdictsRequest.model_validate(_json_object(body))
+        problem = request.whole_problem()
+        samples = [Sample(problem.id, index, answer.text, answer.form) for index, answer in enumerate(request.answers)]
+        futures = [self._judge.submit_sample(problem, sample) for sample in samples]
         try:
-            found = await asyncio.gather(*map(asyncio.wrap_future, verdicts))
+            verdicts = await asyncio.gather(*map(asyncio.wrap_future, futures))
         finally:
-            for verdict in verdicts:
-                verdict.cancel()
-        return {"verdicts": [asdict(verdict) for verdict in found]}
+            for future in futures:
+                future.cancel()
+        return {"verdicts": [asdict(verdict) for verdict in verdicts]}
 
     async def _tools(self, body: bytes) -> JSONObject:
         """Handle ``/tools``: this machine's versions, sandbox and workers, for a run on another machine."""
         languages = ToolsRequest.model_validate(_json_object(body)).languages
         # A request never causes dependencies to be prepared.
         tools = await self._programs.tools(languages) | installed()
-        there = Installation(installed_version(), tools, self._programs.packages)
+        installation = Installation(installed_version(), tools, self._programs.packages)
         return {
             "workers": self._workers,
-            "installation": asdict(there),
+            "installation": asdict(installation),
             "sandbox": self._programs.tier,
             "compile_flags": self._programs.config.compile_flags,
             "settings": self._programs.config.changed(),
         }
 
     async def _get_reward(self, body: bytes) -> JSONObject | float:
-        asked = RewardRequest.model_validate(_json_object(body))
-        if asked.response is not None:
-            return (await self._rewards([asked.response], [asked.label]))[0]
-        if asked.query is None or not len(asked.query) == len(asked.prompts) == len(asked.labels):
+        request = RewardRequest.model_validate(_json_object(body))
+        if request.response is not None:
+            return (await self._rewards([request.response], [request.label]))[0]
+        if request.query is None or not len(request.query) == len(request.prompts) == len(request.labels):
             raise UserError("give 'query', 'prompts' and 'labels' of the same length, or 'response' and 'label'")
-        answers = list(map(answer_of, asked.query, asked.prompts))
-        rewards = await self._rewards(answers, asked.labels)
+        answers = list(map(answer_of, request.query, request.prompts))
+        rewards = await self._rewards(answers, request.labels)
         return {"rewards": rewards, "scores": rewards, "extra_logs": {}}
 
     async def _rewards(self, answers: list[str], labels: list[Any]) -> list[float]:
         rewards = []
-        problems = (Settings().problem(problem_of(label)) for label in labels)
+        problems = (RewardSettings().problem(problem_of(label)) for label in labels)
         pairs = list(map(to_judge, answers, problems))
-        for verdict in await self._verdicts("/get_reward", [one[0] for one in pairs], [one[1] for one in pairs]):
+        codes = [code for code, _ in pairs]
+        for verdict in await self._verdicts("/get_reward", codes, [problem for _, problem in pairs]):
             if verdict.score is None:
                 raise JudgeError(verdict.detail)
             rewards.append(verdict.score)
@@ -389,7 +382,7 @@ class JudgeServer:
         return verdicts
 
     async def _health(self, _: Request) -> Response:
-        return _json_response({"status": "ok", "version": __version__, "open_requests": self._open})
+        return _json_response({"status": "ok", "version": __version__, "open_requests": self._open_requests})
 
     async def _metrics(self, request: Request) -> Response:
         if not self._is_allowed(request):
@@ -421,20 +414,20 @@ async def _response_of(work: Awaitable[Response]) -> Response:
         return _error(HTTPStatus.SERVICE_UNAVAILABLE, f"no verdict, and so no reward: {error}")
 
 
-async def _aggregate(sessions: Sessions, name: str | None, body: bytes) -> Response:
+async def _aggregate(sessions: Sessions, session_id: str | None, body: bytes) -> Response:
     rollouts = _json_object(body).get("verify_responses")
     if isinstance(rollouts, list):
         return _json_response(bodies.aggregate(rollouts))
-    if name is None:
+    if session_id is None:
         raise UserError("'verify_responses' is missing, or not a list")
-    return await _call_tool(sessions, name, "aggregate_metrics", b"")
+    return await _call_tool(sessions, session_id, "aggregate_metrics", b"")
 
 
-async def _call_tool(sessions: Sessions, name: str | None, tool: str, body: bytes) -> Response:
+async def _call_tool(sessions: Sessions, session_id: str | None, tool: str, body: bytes) -> Response:
     arguments = None
     with suppress(UserError):  # the model has written them
         arguments = _json_object(body)
-    return PlainTextResponse((await sessions.call(name, tool, arguments)).encode(errors="replace"))
+    return PlainTextResponse((await sessions.call(session_id, tool, arguments)).encode(errors="replace"))
 
 
 async def _until_client_leaves(request: Request, work: Awaitable[Any]) -> Any:
@@ -453,12 +446,12 @@ async def _until_client_leaves(request: Request, work: Awaitable[Any]) -> Any:
 
 def _json_object(text: str | bytes) -> JSONObject:
     try:
-        found = json.loads(text)
+        value = json.loads(text)
     except (ValueError, RecursionError) as error:
         raise UserError(f"this is no JSON: {json_fault(error)}") from None
-    if not isinstance(found, dict):
+    if not isinstance(value, dict):
         raise UserError("this is no JSON object")
-    return found
+    return value
 
 
 def _json_response(content: object, status: HTTPStatus = HTTPStatus.OK) -> Response:

@@ -1,4 +1,4 @@
-"""Runs plain programs for the server, and returns their output and exit status. It gives no verdicts.
+"""Runs programs for the server's ``/run_code``, and returns their output and exit status. It gives no verdicts.
 
 A program that has to be compiled is compiled once for all its inputs, even if they arrive at the same time.
 """
@@ -30,6 +30,7 @@ from halo_forge.verifiers.registry import AutoVerifier
 
 _MAX_BUILDS = 64  # compiled programs that are kept; each has up to a few megabytes
 _MAIN, _PREAMBLE = "main.py", "preamble.py"
+# Arguments: a file descriptor, the files to fetch, and the command. Runs it, and writes the files there as a tar.
 _RUN_AND_FETCH = """\
 result=$1 fetched=$2; shift 2; "$@"; status=$?
 eval "tar -P --ignore-failed-read -cf /proc/self/fd/$result -- $fetched" 2>/dev/null; exit $status
@@ -81,7 +82,7 @@ class BuildResult:
 Build = BuildResult  # the released name
 
 
-class Programs:
+class ProgramRunner:
     """Builds and runs programs in the sandbox, one in each of `workers` threads."""
 
     def __init__(self, config: JudgeConfig, workers: int) -> None:
@@ -168,7 +169,7 @@ class Programs:
         problem = Problem("-", "", program.language, limits=overrides)
         if program.language is Language.PYTHON:
             limits = self._context.run_limits(problem, program.code, address_space=self._python.packages is None)
-            return BuildResult(_fetching(self._python_command(program, _with_wall_limit(limits)), program.fetched))
+            return BuildResult(_with_fetching(self._python_command(program, _with_wall_limit(limits)), program.fetched))
         programs = self._judge.tasks.programs
         assert isinstance(programs, AutoVerifier)
         verifier = programs.by_language[program.language]
@@ -184,13 +185,13 @@ class Programs:
             compiling = replace(self._context, limits=replace(self._context.limits, compile_cpu_s=program.compile_s))
             started = time.monotonic()
             try:
-                made, _ = replace(verifier, context=compiling).compile(toolchain, names, files)
+                built, _ = replace(verifier, context=compiling).compile(toolchain, names, files)
             except CompileError as error:
                 return BuildResult(None, time.monotonic() - started, str(error), error.killed_by)
             wall_s = time.monotonic() - started
-            files = {**dict(program.files), **made}
+            files = {**dict(program.files), **built}
         return BuildResult(
-            _fetching(run_command(toolchain, names, files, "", _with_wall_limit(limits)), program.fetched), wall_s
+            _with_fetching(run_command(toolchain, names, files, "", _with_wall_limit(limits)), program.fetched), wall_s
         )
 
     def _prepare(self, language: Language) -> None:
@@ -225,15 +226,15 @@ def fetched_files(execution: Execution) -> dict[str, bytes]:
 
     The archive is untrusted: the program can write to it.
     """
-    found = {}
+    files = {}
     with suppress(tarfile.TarError), tarfile.open(fileobj=io.BytesIO(execution.result), mode="r:") as archive:
         for member in archive:
             if member.isreg() and not member.issparse() and (file := archive.extractfile(member)) is not None:
-                found[member.name] = file.read()
-    return found
+                files[member.name] = file.read()
+    return files
 
 
-def _fetching(command: Command, names: tuple[str, ...]) -> Command:
+def _with_fetching(command: Command, names: tuple[str, ...]) -> Command:
     """Wrap `command` so that it also returns the files `names` as a tar archive."""
     if not names:
         return command

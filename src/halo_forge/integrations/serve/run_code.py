@@ -1,7 +1,7 @@
 """Implements SandboxFusion's ``/run_code`` API, which trainers such as verl call, on halo-forge's sandbox.
 
-Differences: the time limit leaves out the time that a program waits for a CPU. If the request sets no memory
-limit, it is 4 GB. Languages that halo-forge does not have are a `SandboxError`, never a failure of the program.
+Unlike in SandboxFusion, the time limit leaves out the time that a program waits for a CPU. If the request sets no
+memory limit, it is 4 GB. Languages that halo-forge does not have are a `SandboxError`, never a failure of the program.
 """
 
 from __future__ import annotations
@@ -14,24 +14,24 @@ from typing import Annotated
 from pydantic import AfterValidator, BaseModel, Field
 
 from halo_forge.errors import HaloForgeError, UserError, quote
-from halo_forge.integrations.serve.programs import BuildResult, Programs, ProgramToRun, fetched_files
+from halo_forge.integrations.serve.programs import BuildResult, ProgramRunner, ProgramToRun, fetched_files
 from halo_forge.problems.jsonl import MAX_MEMORY_MB, MAX_TIME_S
 from halo_forge.types import Execution, KilledBy
 from halo_forge.types.languages import NAMES, Language
 from halo_forge.verifiers.base import SIGKILL
 
-_NAMES = {**NAMES, "nodejs": Language.JAVASCRIPT}
+_LANGUAGES = {**NAMES, "nodejs": Language.JAVASCRIPT}
 _DEFAULT_MEMORY_MB, _MIN_MEMORY_MB = 4096, 16
 _TIME_LIMITS = (KilledBy.CPU, KilledBy.WALL)
 
 
-def _inside(path: str) -> str:
+def _relative_path(path: str) -> str:
     if not path or "\0" in path or path.startswith("/") or ".." in PurePosixPath(path).parts:
         raise ValueError("has to be a path below the working directory")
     return path
 
 
-_Path = Annotated[str, AfterValidator(_inside)]
+_Path = Annotated[str, AfterValidator(_relative_path)]
 _Seconds = Annotated[float, Field(gt=0, le=MAX_TIME_S)]
 
 
@@ -90,7 +90,7 @@ class Response(BaseModel):
     files: dict[str, str] = {}
 
 
-async def run_code(programs: Programs, request: RunCodeRequest) -> Response:
+async def run_code(programs: ProgramRunner, request: RunCodeRequest) -> Response:
     """Compile and run a program. Cancelling this ends it."""
     try:
         program = _program(request)
@@ -101,19 +101,17 @@ async def run_code(programs: Programs, request: RunCodeRequest) -> Response:
     except HaloForgeError as error:
         return Response(status=RunCodeStatus.SANDBOX_ERROR, message=str(error))
     result = _run_result(execution)
+    files = fetched_files(execution) if program.fetched else {}
     return Response(
         status=RunCodeStatus.SUCCESS if result.return_code == 0 else RunCodeStatus.FAILED,
         compile_result=None if build.wall_s is None else _compile_result(build),
         run_result=result,
-        files={
-            name: base64.b64encode(content).decode()
-            for name, content in (fetched_files(execution) if program.fetched else {}).items()
-        },
+        files={name: base64.b64encode(content).decode() for name, content in files.items()},
     )
 
 
 def _program(request: RunCodeRequest) -> ProgramToRun:
-    language = _NAMES.get(request.language.lower())
+    language = _LANGUAGES.get(request.language.lower())
     if language is None:
         known = ", ".join(sorted({"nodejs", *Language} - {Language.JAVASCRIPT}))
         raise UserError(f"no language {quote(request.language)} here; there are {known}")

@@ -1,7 +1,7 @@
 """Offers an `Environment` as the sessions of a NeMo Gym resources server. `app` has the HTTP routes.
 
-Clients show the model the body of any response to a tool call, even of an error. And one of them takes the reward of
-``/verify`` whatever else the response says. So after a failure of ours, ``/verify`` answers with an HTTP error.
+Clients show the model the body of any response to a tool call, even of an error. One client also takes the reward of
+``/verify`` whatever else the response says. So if halo-forge has failed, ``/verify`` answers with an HTTP error.
 """
 
 from __future__ import annotations
@@ -15,14 +15,14 @@ from dataclasses import dataclass
 from http import HTTPStatus
 
 from halo_forge.errors import JudgeError, UserError, quote
-from halo_forge.integrations.environment import OVER, Environment, OpenEpisode
+from halo_forge.integrations.environment import EPISODE_OVER, Environment, OpenEpisode
 from halo_forge.integrations.serve import Refused
 from halo_forge.types import JSONObject, Verdict
 from halo_forge.types.episode import TOOL_ARGUMENT, TOOL_NAME
 
 COOKIE = "halo_forge_session"
 _CHECKS_PER_EXPIRY = 10
-MAX_WAITING = 4096  # for a session; each holds a connection
+MAX_WAITING = 4096  # requests that wait for a free slot; each holds a connection
 _MAX_ENDED = 10_000  # sessions whose result is kept for a repeated request
 
 
@@ -30,7 +30,7 @@ _MAX_ENDED = 10_000  # sessions whose result is kept for a repeated request
 class _Session:
     episode: OpenEpisode
     used_at: float
-    requests: int = 0  # under way
+    open_requests: int = 0
     failure: str | None = None
     verdict: asyncio.Future[Verdict | str] | None = None  # or why there is none
 
@@ -38,17 +38,17 @@ class _Session:
 class Sessions:
     """The sessions of a server, by the values of their cookies. Use it from one event loop."""
 
-    def __init__(self, environment: Environment, *, most: int, idle_s: float, wait_s: float) -> None:
-        """At most `most` sessions are open at once, and further ones wait for up to `wait_s` seconds.
+    def __init__(self, environment: Environment, *, max_open: int, idle_s: float, wait_s: float) -> None:
+        """At most `max_open` sessions are open at once, and further ones wait for up to `wait_s` seconds.
 
         One without a request for `idle_s` seconds is closed.
         """
         self.max_steps = environment.max_steps
         self._environment = environment
-        self._most = most
+        self._max_open = max_open
         self._idle_s = idle_s
         self._wait_s = wait_s
-        self._room = asyncio.Semaphore(most)
+        self._free_slots = asyncio.Semaphore(max_open)  # also the queue of those who wait
         self._waiting = 0
         self._open: dict[str, _Session] = {}
         self._ended: dict[str, _Session] = {}
@@ -70,97 +70,97 @@ class Sessions:
         return str(row["problem_id"])
 
     async def seed(self, problem_id: str) -> str:
-        """Start a session once there is room, and return its name. The workspace is opened meanwhile."""
-        await self._wait_for_room()
+        """Wait for a free slot, start a session, and return its id. Its workspace opens in the background."""
+        await self._wait_for_slot()
         try:
             episode = self._environment.start(problem_id)
         except BaseException:
-            self._room.release()
+            self._free_slots.release()
             raise
-        name = secrets.token_urlsafe()
-        self._open[name] = _Session(episode, time.monotonic())
-        return name
+        session_id = secrets.token_urlsafe()
+        self._open[session_id] = _Session(episode, time.monotonic())
+        return session_id
 
-    async def _wait_for_room(self) -> None:
-        full = f"{self._most} sessions are open already"
+    async def _wait_for_slot(self) -> None:
+        full = f"{self._max_open} sessions are open already"
         if self._waiting >= MAX_WAITING:
             raise Refused(HTTPStatus.SERVICE_UNAVAILABLE, f"{full}, and {MAX_WAITING:,} more wait; try again")
         self._waiting += 1
         try:
             async with asyncio.timeout(self._wait_s):
-                await self._room.acquire()
+                await self._free_slots.acquire()
         except TimeoutError:
             why = f"{full}, and this one got no turn within {self._wait_s:g} s (--session-wait); try again"
             raise Refused(HTTPStatus.SERVICE_UNAVAILABLE, why) from None
         finally:
             self._waiting -= 1
 
-    async def call(self, name: str | None, tool: str, arguments: object) -> str:
+    async def call(self, session_id: str | None, tool: str, arguments: object) -> str:
         """The text that the model gets for a tool call. A wrong call is the model's mistake, and gets a text too."""
-        with self._using(name) as session:
+        with self._using(session_id) as session:
             command = arguments.get(TOOL_ARGUMENT) if isinstance(arguments, dict) else None
             if tool != TOOL_NAME:
                 return f"There is no tool {tool[:100]!r}."
             if not isinstance(command, str):
                 return f"The tool call has no text as its argument '{TOOL_ARGUMENT}'."
-            return OVER if session.verdict is not None else await session.episode.arun(command)
+            return EPISODE_OVER if session.verdict is not None else await session.episode.arun(command)
 
-    def fail(self, name: str | None, why: str) -> None:
+    def fail(self, session_id: str | None, why: str) -> None:
         """Give a session no reward, because its model has not got the result of a call."""
-        if name in self._open and self._open[name].verdict is None:
-            self._open[name].failure = self._open[name].failure or why
+        if session_id in self._open and self._open[session_id].verdict is None:
+            self._open[session_id].failure = self._open[session_id].failure or why
 
-    async def verify(self, name: str | None, row: JSONObject) -> Verdict:
+    async def verify(self, session_id: str | None, row: JSONObject) -> Verdict:
         """End a session, and return its verdict. A repeated request gets the same one.
 
         Raises:
             JudgeError: it has none.
         """
-        with self._using(name) as session:
-            assert name is not None
+        with self._using(session_id) as session:
+            assert session_id is not None
             if row.get("problem_id", session.episode.problem_id) != session.episode.problem_id:
                 raise UserError(f"the session is of problem {quote(session.episode.problem_id)}, and this row is not")
-            session.verdict = session.verdict or asyncio.ensure_future(self._judge(name, session))
+            session.verdict = session.verdict or asyncio.ensure_future(self._judge(session_id, session))
             verdict = await asyncio.shield(session.verdict)
         if isinstance(verdict, str):
             raise JudgeError(verdict)
         return verdict
 
-    async def _judge(self, name: str, session: _Session) -> Verdict | str:
+    async def _judge(self, session_id: str, session: _Session) -> Verdict | str:
         try:
             return session.failure or await session.episode.averdict()
         except JudgeError as error:
             return str(error)
         finally:
-            self._close(name)
-            self._ended[name] = session
+            self._close(session_id)
+            self._ended[session_id] = session
             if len(self._ended) > _MAX_ENDED:
                 del self._ended[next(iter(self._ended))]
 
-    def _close(self, name: str) -> None:
-        self._open.pop(name).episode.abandon()
-        self._room.release()
+    def _close(self, session_id: str) -> None:
+        self._open.pop(session_id).episode.abandon()
+        self._free_slots.release()
 
     async def expire(self) -> None:
         """Close idle sessions, until this is cancelled."""
         while True:
             await asyncio.sleep(self._idle_s / _CHECKS_PER_EXPIRY)
             now = time.monotonic()
-            for name, session in list(self._open.items()):
-                if not session.requests and session.verdict is None and now - session.used_at > self._idle_s:
-                    self._close(name)
+            for session_id, session in list(self._open.items()):
+                if not session.open_requests and session.verdict is None and now - session.used_at > self._idle_s:
+                    self._close(session_id)
 
     @contextmanager
-    def _using(self, name: str | None) -> Iterator[_Session]:
-        if name is None:
+    def _using(self, session_id: str | None) -> Iterator[_Session]:
+        if session_id is None:
             raise UserError("the session's cookie is missing; start with POST /seed_session")
-        session = self._open.get(name) or self._ended.get(name)
+        session = self._open.get(session_id) or self._ended.get(session_id)
         if session is None:
             why = f"there is no such session; one ends after {self._idle_s:g} s without a request"
             raise Refused(HTTPStatus.GONE, why)
-        session.requests += 1
+        session.open_requests += 1
         try:
             yield session
         finally:
-            session.requests -= 1
+            session.open_requests -= 1
             session.used_at = time.monotonic()

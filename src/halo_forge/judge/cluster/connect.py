@@ -1,4 +1,4 @@
-"""Opens the judges of a cluster for one run."""
+"""Connects a run to the machines that ``--cluster`` names: a Ray cluster, or servers of ``halo-forge serve``."""
 
 from __future__ import annotations
 

@@ -25,7 +25,7 @@ from halo_forge.verifiers.registry import judges_by_program
 
 _log = logging.getLogger(__name__)
 
-BATCHES = 2  # batches in flight for each judge
+BATCHES_IN_FLIGHT = 2  # for each judge
 _MAX_LOST_JUDGES = 3  # a sample gets no verdict after this many judges were lost while judging it alone
 _CHECK_EVERY_S = 2.0  # between checks for new judges, and between probes of one that does not answer
 _POLL_S = 0.1  # how soon callers notice that the run was cancelled
@@ -42,7 +42,7 @@ class JudgeLost(Exception):
     """A judge does not answer. Its samples have to be judged by others."""
 
 
-class ProcessorsBusy(Exception):
+class CpusBusy(Exception):
     """A judge cannot start, or take samples, because other work uses its CPUs."""
 
 
@@ -113,11 +113,11 @@ class Cluster(Protocol):
 
 
 @dataclass(slots=True)
-class _Waiting:
+class _QueuedSample:
     answer: SampleToJudge
     verdict: Future[Verdict]
     is_alone: bool = False  # a judge was lost while it had this sample, so it is sent alone in case it was the cause
-    lost: list[str] = field(default_factory=list)  # machines that were lost while it was alone
+    lost_machines: list[str] = field(default_factory=list)  # machines that were lost while it was alone
 
 
 class ClusterVerifier:
@@ -143,19 +143,19 @@ class ClusterVerifier:
         self._cluster = cluster
         self._cancel = cancel
         self._closed = threading.Event()
-        self._waiting: queue.SimpleQueue[_Waiting | None] = queue.SimpleQueue()  # `None` wakes a thread at the end
+        self._queue: queue.SimpleQueue[_QueuedSample | None] = queue.SimpleQueue()  # `None` wakes a thread at the end
         self._watcher = threading.Thread(target=self._watch, name="halo-forge-cluster", daemon=True)
         self._threads: list[threading.Thread] = []  # one for each judge that was started
-        self._why_lost: str | None = None  # the whole cluster
-        self._asked: set[Future[Verdict]] = set()
+        self._why_lost: str | None = None  # why the whole cluster was lost, if it was
+        self._pending: set[Future[Verdict]] = set()
         self._changed = threading.Condition()  # guards everything below
         self._starting: set[RemoteJudge] = set()
         self._ready: set[RemoteJudge] = set()
         self._suspected_lost: set[RemoteJudge] = set()  # have to answer before they get samples again
         self._is_busy = False  # whether a judge could not start because no CPUs were free
-        self._given_up = Counter[str]()  # judges that did not start because their CPUs were busy, by machine
+        self._busy_failures = Counter[str]()  # judges that did not start because their CPUs were busy, by machine
         self._batch_sizes: dict[RemoteJudge, int] = {}  # as many samples as a judge manages in `_BATCH_S`
-        self._judged: dict[str, int] = {}  # samples by machine
+        self._samples_by_machine: dict[str, int] = {}
         self._warned: dict[str, str] = {}  # machine -> the last warning, because it may have many judges
 
     def open(self) -> None:
@@ -188,8 +188,8 @@ class ClusterVerifier:
             judges = self._ready | self._starting
         for judge in judges:  # closing a judge interrupts its current work
             judge.close()
-            for _ in range(BATCHES):
-                self._waiting.put(None)
+            for _ in range(BATCHES_IN_FLIGHT):
+                self._queue.put(None)
         end = time.monotonic() + _END_TIMEOUT_S
         for thread in self._threads:
             thread.join(max(0.0, end - time.monotonic()))
@@ -202,7 +202,7 @@ class ClusterVerifier:
     def description(self) -> JSONObject:
         """The cluster for the result file, with the number of samples that each machine has judged in this session."""
         with self._changed:
-            return {**self._cluster.description(), "machines": dict(sorted(self._judged.items()))}
+            return {**self._cluster.description(), "machines": dict(sorted(self._samples_by_machine.items()))}
 
     def prepare(self, languages: frozenset[Language]) -> Mapping[str, str]:
         """Check that the tools for these languages are installed. All machines have the same tools."""
@@ -211,16 +211,16 @@ class ClusterVerifier:
     def verify(self, problem: Problem, sample: Sample) -> Verdict:
         """Have a machine of the cluster judge one sample, and wait for the verdict."""
         sample = replace(sample, episode=None)  # it is large, and no verifier reads it
-        waiting = _Waiting(SampleToJudge(sample, problem.history if problem.wants_errors else None), Future())
-        self._asked.add(waiting.verdict)
-        self._waiting.put(waiting)
+        queued = _QueuedSample(SampleToJudge(sample, problem.history if problem.wants_errors else None), Future())
+        self._pending.add(queued.verdict)
+        self._queue.put(queued)
         try:
-            return waiting.verdict.result()
+            return queued.verdict.result()
         except CancelledError:
             self.check_connection()
             raise Cancelled("stopped") from None
         finally:
-            self._asked.discard(waiting.verdict)
+            self._pending.discard(queued.verdict)
 
     def check_connection(self) -> None:
         """Raise `ClusterLost` if there will never be a judge again."""
@@ -249,7 +249,7 @@ class ClusterVerifier:
         checked_at, had_judges = time.monotonic(), True
         while not self._closed.wait(_POLL_S):
             if self._cancel.is_set() or self._why_lost is not None:
-                for verdict in tuple(self._asked):
+                for verdict in tuple(self._pending):
                     verdict.cancel()
             elif time.monotonic() - checked_at > _CHECK_EVERY_S:
                 checked_at = time.monotonic()
@@ -270,11 +270,11 @@ class ClusterVerifier:
         while self._cpu_count() < _MAX_CPUS and (judge := next(judges, None)) is not None:
             with self._changed:
                 self._starting.add(judge)
-            thread = threading.Thread(target=self._use, args=(judge,), name="halo-forge-judge", daemon=True)
+            thread = threading.Thread(target=self._run_judge, args=(judge,), name="halo-forge-judge", daemon=True)
             self._threads = [*(other for other in self._threads if other.is_alive()), thread]
             thread.start()
 
-    def _use(self, judge: RemoteJudge) -> None:
+    def _run_judge(self, judge: RemoteJudge) -> None:
         """Open a judge, and send it batches until it is lost."""
         is_ready = self._open_judge(judge)
         with self._changed:
@@ -285,7 +285,7 @@ class ClusterVerifier:
             self._changed.notify_all()
         if not is_ready:
             return
-        feeders = [threading.Thread(target=self._feed, args=(judge,), daemon=True) for _ in range(BATCHES)]
+        feeders = [threading.Thread(target=self._feed, args=(judge,), daemon=True) for _ in range(BATCHES_IN_FLIGHT)]
         for feeder in feeders:
             feeder.start()
         for feeder in feeders:
@@ -306,7 +306,7 @@ class ClusterVerifier:
         except HaloForgeError as error:
             self._warn(judge, f"is left out: {error}")
             return False
-        except ProcessorsBusy:
+        except CpusBusy:
             self._is_busy = True
         except Exception as error:
             self._warn(judge, f"cannot judge: {first_line(error)}")
@@ -318,18 +318,19 @@ class ClusterVerifier:
     def _open_when_free(self, judge: RemoteJudge) -> str:
         """Open a judge, and keep waiting while its machine is busy: a new judge would only start from the beginning.
 
-        It is given up only if the cluster may have other CPUs that are free, and each time later than before.
+        The judge is given up only if the cluster has more CPUs than this run uses, so that others may be free. Each
+        time a machine's judge is given up, the next one waits a round longer.
         """
         for waits in itertools.count():
-            with suppress(ProcessorsBusy):
+            with suppress(CpusBusy):
                 return judge.open()
             if not self._ready:
                 self._warn(judge, "is busy with other work; the run starts when CPUs are free")
-            has_alternatives = self._cpu_count() >= _MAX_CPUS and waits >= self._given_up[judge.machine]
+            has_alternatives = self._cpu_count() >= _MAX_CPUS and waits >= self._busy_failures[judge.machine]
             if has_alternatives or self._closed.wait(_CHECK_EVERY_S):
                 break
-        self._given_up[judge.machine] += 1
-        raise ProcessorsBusy
+        self._busy_failures[judge.machine] += 1
+        raise CpusBusy
 
     def _warn(self, judge: RemoteJudge, what: str) -> None:
         with self._changed:
@@ -352,13 +353,13 @@ class ClusterVerifier:
             if judge in self._suspected_lost:  # its machine was lost meanwhile
                 self._put_back(batch)
             elif batch:
-                self._judge(judge, batch)
+                self._judge_batch(judge, batch)
 
-    def _judge(self, judge: RemoteJudge, batch: Sequence[_Waiting]) -> None:
+    def _judge_batch(self, judge: RemoteJudge, batch: Sequence[_QueuedSample]) -> None:
         started = time.monotonic()
         try:
-            verdicts = judge.judge([waiting.answer for waiting in batch])
-        except ProcessorsBusy:
+            verdicts = judge.judge([queued.answer for queued in batch])
+        except CpusBusy:
             self._put_back(batch)
             self._closed.wait(_CHECK_EVERY_S)
         except JudgeLost as error:
@@ -375,49 +376,49 @@ class ClusterVerifier:
             rate = len(batch) / max(time.monotonic() - started, 0.001)
             with self._changed:
                 self._batch_sizes[judge] = max(1, min(_MAX_BATCH, int(_BATCH_S * rate)))
-                self._judged[judge.machine] = self._judged.get(judge.machine, 0) + len(batch)
-            for waiting, verdict in zip(batch, verdicts, strict=True):
+                self._samples_by_machine[judge.machine] = self._samples_by_machine.get(judge.machine, 0) + len(batch)
+            for queued, verdict in zip(batch, verdicts, strict=True):
                 with suppress(InvalidStateError):  # the run was cancelled
-                    waiting.verdict.set_result(verdict)
+                    queued.verdict.set_result(verdict)
 
-    def _next_batch(self, judge: RemoteJudge) -> list[_Waiting]:
+    def _next_batch(self, judge: RemoteJudge) -> list[_QueuedSample]:
         """The next batch of samples for `judge`; empty if none are waiting.
 
         A batch is never more than a fair share, so that no judge is idle while others have the last samples.
         """
-        batch: list[_Waiting] = []
-        most = 1
+        batch: list[_QueuedSample] = []
+        max_size = 1
         with suppress(queue.Empty):
-            while len(batch) < most:
-                waiting = self._waiting.get(timeout=0.0 if batch else _CHECK_EVERY_S)
-                if waiting is None:
+            while len(batch) < max_size:
+                queued = self._queue.get(timeout=0.0 if batch else _CHECK_EVERY_S)
+                if queued is None:
                     break
-                if batch and waiting.is_alone:
-                    self._waiting.put(waiting)
+                if batch and queued.is_alone:
+                    self._queue.put(queued)
                     break
-                batch.append(waiting)
-                if not waiting.is_alone:
+                batch.append(queued)
+                if not queued.is_alone:
                     # One share stays in the queue, for the judge that is done next.
-                    share = len(self._asked) // (BATCHES * len(self._ready) + 1)
-                    most = max(most, min(share, self._batch_sizes.get(judge, 1)))
+                    share = len(self._pending) // (BATCHES_IN_FLIGHT * len(self._ready) + 1)
+                    max_size = max(max_size, min(share, self._batch_sizes.get(judge, 1)))
         return batch
 
-    def _put_back(self, batch: Iterable[_Waiting]) -> None:
-        for waiting in batch:
-            self._waiting.put(waiting)
+    def _put_back(self, batch: Iterable[_QueuedSample]) -> None:
+        for queued in batch:
+            self._queue.put(queued)
 
-    def _requeue_lost(self, batch: Iterable[_Waiting], judge: RemoteJudge) -> None:
+    def _requeue_lost(self, batch: Iterable[_QueuedSample], judge: RemoteJudge) -> None:
         """Queue the samples of a lost judge again. A sample that seems to crash every judge fails instead."""
-        for waiting in batch:
-            if waiting.is_alone:
-                waiting.lost.append(judge.machine)
-            waiting.is_alone = True
-            if len(waiting.lost) < _MAX_LOST_JUDGES:
-                self._waiting.put(waiting)
+        for queued in batch:
+            if queued.is_alone:
+                queued.lost_machines.append(judge.machine)
+            queued.is_alone = True
+            if len(queued.lost_machines) < _MAX_LOST_JUDGES:
+                self._queue.put(queued)
             else:
-                self._fail([waiting], f"machines were lost while they judged it: {', '.join(waiting.lost)}")
+                self._fail([queued], f"machines were lost while they judged it: {', '.join(queued.lost_machines)}")
 
-    def _fail(self, batch: Iterable[_Waiting], why: str) -> None:
-        for waiting in batch:
+    def _fail(self, batch: Iterable[_QueuedSample], why: str) -> None:
+        for queued in batch:
             with suppress(InvalidStateError):
-                waiting.verdict.set_exception(JudgeError(why))
+                queued.verdict.set_exception(JudgeError(why))

@@ -1,4 +1,7 @@
-"""The judges of a Ray cluster as hosts of episodes. Only an episode's calls cross the network."""
+"""Runs the workspaces of an agent's episodes on the nodes of a Ray cluster.
+
+The model and the agent's loop stay in the run's process. Only the commands and their output cross the network.
+"""
 
 from __future__ import annotations
 
@@ -13,8 +16,8 @@ from typing import Any, Protocol, cast
 from halo_forge.errors import Cancelled, HostLost, JudgeError, ToolchainError, first_line
 from halo_forge.judge.cluster.dispatch import ClusterVerifier, JudgeLost, RemoteJudge
 from halo_forge.judge.hosts.capacity import EpisodeCapacity
-from halo_forge.judge.hosts.concurrency import Turns
-from halo_forge.judge.hosts.placing import Place
+from halo_forge.judge.hosts.concurrency import CommandSlots
+from halo_forge.judge.hosts.placing import HostHandle
 from halo_forge.types import Problem
 
 _log = logging.getLogger(__name__)
@@ -26,15 +29,15 @@ class HostingJudge(RemoteJudge, Protocol):
     """A judge that also keeps workspaces.
 
     Attributes:
-        room: for its episodes, or why it can have none.
-        turns: see `Place`.
+        capacity: how many episodes it can keep open, and what limits that.
+        slots: see `HostHandle`.
     """
 
-    room: EpisodeCapacity
-    turns: Turns
+    capacity: EpisodeCapacity
+    slots: CommandSlots
 
     def call_host(self, cancel: threading.Event, method: str, *arguments: object) -> Any:
-        """See `Place.call`, but a problem is given by its id. Raises `JudgeLost` if the judge no longer answers."""
+        """Like `HostHandle.call`, with a problem's id for the problem. Raises `JudgeLost` if the judge is lost."""
 
 
 class NodeHosts:
@@ -56,7 +59,7 @@ class NodeHosts:
             return dict(sorted(self._commands.items()))
 
     @contextmanager
-    def place(self, problem: Problem) -> Iterator[Place]:
+    def place(self, problem: Problem) -> Iterator[HostHandle]:
         """The least busy judge, until the context ends. If none is left, wait for one."""
         with self._changed:
             while (judge := self._choose()) is None:
@@ -65,7 +68,7 @@ class NodeHosts:
                 self._changed.wait(_POLL_S)
             self._episodes[judge] += 1
         try:
-            yield Place(partial(self._call, judge), judge.turns, self._cancel)
+            yield HostHandle(partial(self._call, judge), judge.slots, self._cancel)
         finally:
             with self._changed:
                 self._episodes[judge] -= 1
@@ -74,21 +77,22 @@ class NodeHosts:
     def _choose(self) -> HostingJudge | None:
         self._cluster.check_connection()
         judges = cast(list[HostingJudge], self._cluster.usable_judges())
-        full = [judge for judge in judges if self._episodes[judge] >= judge.room.episodes]
+        full = [judge for judge in judges if self._episodes[judge] >= judge.capacity.episodes]
         for judge in full:
             if judge.machine not in self._warned:
                 self._warned.add(judge.machine)
-                _log.warning("%s takes no more episodes, because %s", judge.machine, judge.room.limit)
+                _log.warning("%s takes no more episodes, because %s", judge.machine, judge.capacity.limit)
         if judges and len(full) == len(judges):
-            if not any(judge.room.episodes for judge in judges):
-                raise ToolchainError(f"no node can run episodes: {judges[0].room.limit}")
+            if not any(judge.capacity.episodes for judge in judges):
+                raise ToolchainError(f"no node can run episodes: {judges[0].capacity.limit}")
             if not self._waits_for_room:
-                raise JudgeError(f"no node has room for another episode, because {judges[0].room.limit}")
+                raise JudgeError(f"no node has room for another episode, because {judges[0].capacity.limit}")
         free = (judge for judge in judges if judge not in full)
         return min(free, key=lambda judge: self._episodes[judge] / judge.cpus, default=None)
 
     def _call(self, judge: HostingJudge, method: str, *arguments: object) -> Any:
-        sent = (one.id if isinstance(one, Problem) else one for one in arguments)  # every node has the problems
+        # Every node has the problems already.
+        sent = (value.id if isinstance(value, Problem) else value for value in arguments)
         try:
             value = judge.call_host(self._cancel, method, *sent)
         except JudgeLost as error:

@@ -31,7 +31,7 @@ from halo_forge.verifiers.registry import default_judges
 from halo_forge.verifiers.verdict import judge
 from halo_forge.version import __version__
 
-WAITING_PER_CPU = 16  # commands that only wait, beside those that work; Ray starts a thread for each in advance
+WAITING_PER_CPU = 16  # idle commands, on top of the working ones; Ray starts a thread for each in advance
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,7 +86,7 @@ class NodeJudge:
         """Open the sandbox and the verifier, and prepare the dependencies.
 
         Returns:
-            The versions, the sandbox's tier, and this process's share of the room for episodes.
+            The versions, the sandbox's tier, and this process's share of the capacity for episodes.
 
         Raises:
             HaloForgeError: one of them does not work on this machine.
@@ -103,10 +103,10 @@ class NodeJudge:
         check_installed_packages(opened.tasks, problems.values())
         try:
             self._host = Host(AgentWorkspaces(opened.tasks), cancel)
-            for_episodes = room(threads, memory_share=min(1.0, threads / len(os.sched_getaffinity(0))))
+            capacity = room(threads, memory_share=min(1.0, threads / len(os.sched_getaffinity(0))))
         except ToolchainError as error:  # it can still judge
-            for_episodes = EpisodeCapacity(0, str(error))
-        return Installation(installed_version(), tools, opened.packages), opened.sandbox.tier, for_episodes
+            capacity = EpisodeCapacity(0, str(error))
+        return Installation(installed_version(), tools, opened.packages), opened.sandbox.tier, capacity
 
     def call_host(self, method: str, key: int, *arguments: Any) -> Any:
         """Call a method of the `Host`, with a problem's id in place of the problem. An error is returned."""
@@ -119,9 +119,9 @@ class NodeJudge:
 
     def judge(self, answers: Sequence[SampleToJudge]) -> list[Verdict]:
         """A verdict for each answer, in order."""
-        return list(
-            self._threads.map(lambda one: judge(self._verifier, one.problem(self._problems), one.sample), answers)
-        )
+        problems = [answer.problem(self._problems) for answer in answers]
+        samples = [answer.sample for answer in answers]
+        return list(self._threads.map(functools.partial(judge, self._verifier), problems, samples))
 
     def ping(self) -> None:
         """Do nothing. A successful call shows that the process is alive."""

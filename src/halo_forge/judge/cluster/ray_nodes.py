@@ -1,4 +1,4 @@
-"""The machines of a Ray cluster. The process of the run has to be on one of them.
+"""Starts a judge as a Ray actor on each machine of a cluster. The run's process has to be on one of the machines.
 
 Up to four CPUs of a machine share a judge, because one Python process cannot keep more of them busy with short
 programs. Ray is not asked to restart or retry anything: it waits 15 seconds to be sure that a machine is gone, while we
@@ -25,7 +25,7 @@ from ray.exceptions import ActorUnavailableError, GetTimeoutError, RayError, Ray
 from ray.util.scheduling_strategies import NodeAffinitySchedulingStrategy
 
 from halo_forge.errors import HaloForgeError, ToolchainError, UserError, first_line, quote
-from halo_forge.judge.cluster.dispatch import BATCHES, JudgeLost, ProcessorsBusy, SampleToJudge
+from halo_forge.judge.cluster.dispatch import BATCHES_IN_FLIGHT, CpusBusy, JudgeLost, SampleToJudge
 from halo_forge.judge.cluster.node import WAITING_PER_CPU, Installation, NodeJob, NodeJudge, NodeReport, report
 from halo_forge.judge.hosts.capacity import EpisodeCapacity
 from halo_forge.judge.hosts.placing import COMMANDS_PER_CPU
@@ -33,9 +33,9 @@ from halo_forge.types import JSONObject, Problem, Verdict
 
 AUTO = "auto"
 _CPUS_PER_JUDGE = 4
-_CONNECT_S = 10.0
-_REPORT_S = 120.0
-_PLACING_S = 30.0  # after which a judge whose process has not started is called busy
+_CONNECT_TIMEOUT_S = 10.0
+_REPORT_TIMEOUT_S = 120.0
+_START_TIMEOUT_S = 30.0  # if a judge's process has not started by then, its CPUs count as busy
 _SPARE_CALLS = 4  # for a probe, and for asking about a command, interrupting it and closing its episode
 
 
@@ -74,7 +74,7 @@ def _check_address(address: str) -> None:
     if not (host and colon and port.isdecimal()) or "/" in address:
         raise UserError(f"--cluster {quote(address)}: give HOST:PORT of the cluster's head, or auto")
     try:
-        socket.create_connection((host.strip("[]"), int(port)), _CONNECT_S).close()
+        socket.create_connection((host.strip("[]"), int(port)), _CONNECT_TIMEOUT_S).close()
     except (OSError, OverflowError) as error:
         raise UserError(f"--cluster {quote(address)}: nothing answers there ({error}); see 'ray status'") from None
 
@@ -84,23 +84,22 @@ class _CpuGroup:
     """The CPUs of one node that one judge uses."""
 
     node: str
-    first: int
+    first_cpu: int
     machine: str = field(compare=False)
     cpus: int = field(compare=False)
 
 
 class RayCluster:
-    """The Ray cluster to which `joined` has connected, as a source of judges."""
+    """Implements `dispatch.Cluster` for the Ray cluster to which `joined` has connected."""
 
     def __init__(self, job: NodeJob, problems: Mapping[str, Problem], here: Installation) -> None:
-        """Create the source of judges. Machines whose installation differs from `here` are left out."""
+        """Machines whose installation differs from `here` are left out."""
         self._job = job
         self._problems = ray.put(problems)  # sent to each machine once
         self._here = here
         self._in_use: set[_CpuGroup] = set()
 
     def new_judges(self) -> Iterator[RayJudge]:
-        """Judges for the CPUs of the Ray cluster that have none yet."""
         groups = list(_cpu_groups())
         random.shuffle(groups)  # other runs may use the same cluster, and would all start with the first CPUs
         for group in groups:
@@ -109,7 +108,6 @@ class RayCluster:
                 yield RayJudge(group, self._job, self._problems, self._here, self._in_use.discard)
 
     def description(self) -> JSONObject:
-        """What the result file records about the Ray cluster."""
         return {"ray": ray.__version__}
 
 
@@ -128,11 +126,11 @@ class RayJudge:
         self._release = release
         self.machine = group.machine
         self.cpus = group.cpus
-        self._opening = (job, problems, group.cpus)
+        self._open_arguments = (job, problems, group.cpus)
         self._here = here
         options = {
             "num_cpus": group.cpus if job.reserves_cpus else 0,
-            "max_concurrency": BATCHES + (COMMANDS_PER_CPU + WAITING_PER_CPU) * group.cpus + _SPARE_CALLS,
+            "max_concurrency": BATCHES_IN_FLIGHT + (COMMANDS_PER_CPU + WAITING_PER_CPU) * group.cpus + _SPARE_CALLS,
             "scheduling_strategy": NodeAffinitySchedulingStrategy(group.node, soft=False),
             # Ray would kill the sandbox's guard process, and then nothing would kill the judge's other descendants.
             "runtime_env": {"env_vars": {"RAY_kill_child_processes_on_worker_exit": "false"}},
@@ -140,26 +138,25 @@ class RayJudge:
         self._actor = ray.remote(NodeJudge).options(**options).remote()
 
     def open(self) -> tuple[str, EpisodeCapacity]:
-        """Prepare this Ray actor for judging, and return the tier of its sandbox and its room for episodes."""
+        """Prepare this Ray actor for judging, and return the tier of its sandbox and its capacity for episodes."""
         try:
-            ray.get(self._actor.ping.remote(), timeout=_PLACING_S)
-            there, tier, room = ray.get(self._actor.open.remote(*self._opening))
+            ray.get(self._actor.ping.remote(), timeout=_START_TIMEOUT_S)
+            there, tier, capacity = ray.get(self._actor.open.remote(*self._open_arguments))
         except RayTaskError as error:
             ray.kill(self._actor)
             if isinstance(error.cause, HaloForgeError):
                 raise error.cause from None
             raise ToolchainError(first_line(error.cause)) from error
         except GetTimeoutError as error:
-            raise ProcessorsBusy from error
+            raise CpusBusy from error
         except RayError as error:
             raise JudgeLost(_last_line(error)) from error
         if (difference := self._here.difference(there)) is not None:
             ray.kill(self._actor)
             raise ToolchainError(difference)
-        return str(tier), room
+        return str(tier), capacity
 
     def judge(self, answers: Sequence[SampleToJudge]) -> list[Verdict]:
-        """Judge a batch of samples in this Ray actor."""
         try:
             verdicts: list[Verdict] = ray.get(self._actor.judge.remote(answers))
         except RayError as error:
@@ -177,7 +174,6 @@ class RayJudge:
         return value
 
     def is_reachable(self) -> bool | None:
-        """Whether this judge, which was lost, can judge again; ``None`` if that is not known yet."""
         try:
             ray.get(self._actor.ping.remote())
         except ActorUnavailableError:
@@ -199,7 +195,7 @@ def reports() -> Iterator[tuple[str, int, NodeReport | str]]:
     groups = list(_cpu_groups())
     nodes = {group.node: group.machine for group in groups}
     cpus = {name: sum(group.cpus for group in groups if group.node == name) for name in nodes}
-    asked = {
+    pending = {
         name: ray.remote(report)
         .options(num_cpus=0, max_retries=0, scheduling_strategy=NodeAffinitySchedulingStrategy(name, soft=False))
         .remote()
@@ -207,7 +203,7 @@ def reports() -> Iterator[tuple[str, int, NodeReport | str]]:
     }
     for name, machine in nodes.items():
         try:
-            yield machine, cpus[name], ray.get(asked[name], timeout=_REPORT_S)
+            yield machine, cpus[name], ray.get(pending[name], timeout=_REPORT_TIMEOUT_S)
         except RayError as error:
             yield machine, cpus[name], _last_line(error)
 
@@ -215,9 +211,9 @@ def reports() -> Iterator[tuple[str, int, NodeReport | str]]:
 def _cpu_groups() -> Iterator[_CpuGroup]:
     for node in ray.nodes():
         cpus = int(node["Resources"].get("CPU", 0)) if node["Alive"] else 0
-        for first in range(0, cpus, _CPUS_PER_JUDGE):
-            count = min(_CPUS_PER_JUDGE, cpus - first)
-            yield _CpuGroup(node["NodeID"], first, node["NodeManagerHostname"], count)
+        for first_cpu in range(0, cpus, _CPUS_PER_JUDGE):
+            count = min(_CPUS_PER_JUDGE, cpus - first_cpu)
+            yield _CpuGroup(node["NodeID"], first_cpu, node["NodeManagerHostname"], count)
 
 
 def _last_line(error: RayError) -> str:

@@ -18,10 +18,10 @@ from typing import Any
 
 from halo_forge._util.remote import RemoteObject
 from halo_forge.errors import ClusterLost, HostLost, UserError, pip_install, quote
-from halo_forge.judge.cluster.dispatch import Cluster, JudgeLost, ProcessorsBusy, RemoteJudge, SampleToJudge
+from halo_forge.judge.cluster.dispatch import Cluster, CpusBusy, JudgeLost, RemoteJudge, SampleToJudge
 from halo_forge.judge.cluster.node import WAITING_PER_CPU, Installation, NodeJob
 from halo_forge.judge.hosts.capacity import EpisodeCapacity
-from halo_forge.judge.hosts.concurrency import Turns
+from halo_forge.judge.hosts.concurrency import CommandSlots
 from halo_forge.judge.hosts.placing import COMMANDS_PER_CPU
 from halo_forge.types import JSONObject, Problem, Verdict
 
@@ -52,8 +52,8 @@ class RayProcess:
         try:
             # It is asked for now, because the result needs it even if the cluster is gone by then.
             self._description = self._description or self._child.call("description", cancel=self._cancel)
-            while (found := self._child.call("new_judge", cancel=self._cancel)) is not None:
-                yield _ChildsJudge(self._child, *found)
+            while (identity := self._child.call("new_judge", cancel=self._cancel)) is not None:
+                yield _JudgeProxy(self._child, *identity)
         except HostLost as error:
             raise ClusterLost(
                 f"the connection to the Ray cluster {quote(self._address)} has ended. Finished work is kept: to "
@@ -68,19 +68,19 @@ class RayProcess:
         self._child.close(_END_TIMEOUT_S)
 
 
-class _ChildsJudge:
-    """A `RayJudge` of the child, as a `halo_forge.judge.cluster.episodes.HostingJudge`."""
+class _JudgeProxy:
+    """Forwards calls to a `RayJudge` in the child. It implements `halo_forge.judge.cluster.episodes.HostingJudge`."""
 
     def __init__(self, child: RemoteObject, number: int, machine: str, cpus: int) -> None:
         self._child = child
         self._number = number
         self.machine = machine
         self.cpus = cpus
-        self.room = EpisodeCapacity(0, "it is not open yet")
-        self.turns = Turns(COMMANDS_PER_CPU * cpus, max_waiting=WAITING_PER_CPU * cpus)
+        self.capacity = EpisodeCapacity(0, "it is not open yet")
+        self.slots = CommandSlots(COMMANDS_PER_CPU * cpus, max_waiting=WAITING_PER_CPU * cpus)
 
     def open(self) -> str:
-        tier, self.room = self._call("open")
+        tier, self.capacity = self._call("open")
         return str(tier)
 
     def judge(self, answers: Sequence[SampleToJudge]) -> list[Verdict]:
@@ -104,13 +104,13 @@ class _ChildsJudge:
             value = self._child.call("call_judge", self._number, method, *arguments, cancel=cancel)
         except HostLost as error:
             raise JudgeLost("Ray's client has ended") from error
-        if isinstance(value, JudgeLost | ProcessorsBusy):
+        if isinstance(value, JudgeLost | CpusBusy):
             raise value
         return value
 
 
-class _Client:
-    """The child's side. It knows its judges by their numbers."""
+class _Judges:
+    """The object in the child process. It keeps the judges, which the parent refers to by number."""
 
     def __init__(self, cluster: Cluster) -> None:
         self.description = cluster.description
@@ -121,7 +121,8 @@ class _Client:
     def new_judge(self) -> tuple[int, str, int] | None:
         if (judge := next(iter(self._cluster.new_judges()), None)) is None:
             return None
-        self._judges[number := next(self._numbers)] = judge
+        number = next(self._numbers)
+        self._judges[number] = judge
         return number, judge.machine, judge.cpus
 
     def call_judge(self, number: int, method: str, *arguments: object) -> Any:
@@ -130,7 +131,7 @@ class _Client:
             return JudgeLost("it was closed")
         try:
             return getattr(judge, method)(*arguments)
-        except (JudgeLost, ProcessorsBusy) as error:
+        except (JudgeLost, CpusBusy) as error:
             return error
 
     def close_judge(self, number: int) -> None:
@@ -139,8 +140,8 @@ class _Client:
 
 
 @contextmanager
-def open_client(address: str, job: NodeJob, problems: Mapping[str, Problem], here: Installation) -> Iterator[_Client]:
+def open_client(address: str, job: NodeJob, problems: Mapping[str, Problem], here: Installation) -> Iterator[_Judges]:
     """Join the cluster, in the child."""
     ray_nodes = import_ray_nodes()
     with ray_nodes.joined(address):
-        yield _Client(ray_nodes.RayCluster(job, problems, here))
+        yield _Judges(ray_nodes.RayCluster(job, problems, here))

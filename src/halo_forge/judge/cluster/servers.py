@@ -1,4 +1,4 @@
-"""Servers of ``halo-forge serve`` that judge for a run, without Ray.
+"""Judges a run's samples on servers of ``halo-forge serve``, over HTTP. This is ``--cluster URL,URL``, without Ray.
 
 Limits: a server judges with the default `VerdictSettings`, and prepares no dependencies. Every request carries its
 problem, so large tests are judged faster on a Ray cluster.
@@ -16,7 +16,7 @@ from urllib.parse import urlsplit
 import httpx
 
 from halo_forge.errors import JudgeError, ToolchainError, UserError, first_line, option_of
-from halo_forge.judge.cluster.dispatch import JudgeLost, ProcessorsBusy, SampleToJudge
+from halo_forge.judge.cluster.dispatch import CpusBusy, JudgeLost, SampleToJudge
 from halo_forge.judge.cluster.node import Installation, NodeJob
 from halo_forge.problems.wire import to_wire
 from halo_forge.tasks.registry import kind_of
@@ -33,7 +33,7 @@ _KEEP_ALIVE = (  # a machine that is switched off is noticed after 20 s
 
 
 class ServerCluster:
-    """A cluster that consists of ``halo-forge serve`` servers at the given addresses."""
+    """Implements `dispatch.Cluster` for the ``halo-forge serve`` servers at the given addresses."""
 
     def __init__(
         self, addresses: Sequence[str], job: NodeJob, problems: Mapping[str, Problem], here: Installation
@@ -58,13 +58,11 @@ class ServerCluster:
         self._unused = set(addresses)
 
     def new_judges(self) -> Iterator[ServerJudge]:
-        """Judges for the servers that have none yet."""
         for address in tuple(self._unused):
             self._unused.discard(address)
             yield ServerJudge(address, self._languages, self._problems, self._here, self._unused)
 
     def description(self) -> JSONObject:
-        """What the result file records about the judging servers."""
         return {}
 
 
@@ -99,27 +97,27 @@ class ServerJudge:
         response = self._post("/tools", {"languages": sorted(self._languages)})
         if response.is_error:
             raise self._refused(f"it refuses: {response.text}")
-        about = response.json()
-        if (difference := self._here.difference(Installation(**about["installation"]))) is not None:
+        server = response.json()
+        if (difference := self._here.difference(Installation(**server["installation"]))) is not None:
             raise self._refused(difference)
-        if (option := _unsupported_option(about["settings"])) is not None:
+        if (option := _unsupported_option(server["settings"])) is not None:
             raise self._refused(f"it was started with {option}")
-        self.cpus = about["workers"]
-        return str(about["sandbox"])
+        self.cpus = server["workers"]
+        return str(server["sandbox"])
 
     def judge(self, answers: Sequence[SampleToJudge]) -> list[Verdict]:
         """Send a batch of samples to the server, and return its verdicts."""
         verdicts: dict[SampleKey, Verdict] = {}
-        groups: dict[object, list[SampleToJudge]] = {}
+        groups: dict[object, list[SampleToJudge]] = {}  # one request for each problem and history
         for answer in answers:
             groups.setdefault((answer.sample.problem_id, answer.history), []).append(answer)
         for group in groups.values():
-            problem, same = group[0].problem(self._problems), [answer.sample for answer in group]
-            texts = [{"text": sample.text, "form": sample.form} for sample in same]
+            problem, samples = group[0].problem(self._problems), [answer.sample for answer in group]
+            texts = [{"text": sample.text, "form": sample.form} for sample in samples]
             response = self._post("/verdicts", {**to_wire(problem), "answers": texts})
             if response.is_error:
                 raise JudgeError(f"{self.machine} refuses it: {response.text}")
-            for sample, verdict in zip(same, response.json()["verdicts"], strict=True):
+            for sample, verdict in zip(samples, response.json()["verdicts"], strict=True):
                 own = {"problem_id": problem.id, "index": sample.index, "outcome": Outcome(verdict["outcome"])}
                 verdicts[sample.key] = Verdict(**{**verdict, **own})
         return [verdicts[answer.sample.key] for answer in answers]
@@ -136,14 +134,13 @@ class ServerJudge:
         return False
 
     def close(self) -> None:
-        """Stop using the server."""
         self._client.close()
         self._unused.add(self._address)
 
     def _post(self, path: str, body: JSONObject) -> httpx.Response:
         """Post `body` and return the response.
 
-        Raises `JudgeLost` or `ProcessorsBusy` if the server cannot judge now.
+        Raises `JudgeLost` or `CpusBusy` if the server cannot judge now.
         """
         content = json.dumps(body).encode()  # ASCII, because answers may have half a surrogate pair
         try:
@@ -151,7 +148,7 @@ class ServerJudge:
         except httpx.HTTPError as error:
             raise JudgeLost(first_line(error)) from error
         if response.status_code == httpx.codes.SERVICE_UNAVAILABLE:
-            raise ProcessorsBusy
+            raise CpusBusy
         if response.is_server_error and response.status_code != httpx.codes.NOT_IMPLEMENTED:
             raise JudgeLost(f"HTTP {response.status_code}")
         return response
@@ -166,9 +163,9 @@ def _unsupported_option(changed: JSONObject) -> str | None:
     return next((option_of(name) for name in changed if name != "limits"), None)
 
 
-def _with_own_limits(problem: Problem, of_run: Limits) -> Problem:
+def _with_own_limits(problem: Problem, run_limits: Limits) -> Problem:
     """The problem with the run's limits where it has none, because a server does not know the run."""
-    own, limits = problem.limits, kind_of(problem).limits(of_run)
+    own, limits = problem.limits, kind_of(problem).limits(run_limits)
     if limits is None:
         return problem
     return replace(

@@ -19,7 +19,7 @@ from halo_forge.sandbox.environment import MEBIBYTE, most_open_files
 _SPARE_FILES = 128  # for the run's own files, and for its engine
 _FILES_PER_WORKER = 32  # for two commands and a verdict at once
 _SPARE_MB = 512
-# For version 2 and version 1: the folder, the files of the limit and of the usage, and the key of the page cache.
+# For cgroups v2 and v1: the folder, the files of the limit and of the usage, and the key of the page cache.
 _CGROUP_FILES = (
     ("", "memory.max", "memory.current", "file"),
     ("memory", "memory.limit_in_bytes", "memory.usage_in_bytes", "total_cache"),
@@ -27,28 +27,27 @@ _CGROUP_FILES = (
 
 
 class EpisodeFootprint(NamedTuple):
-    """What an open episode holds, in the sandbox that needs more."""
+    """The open files and the memory of one episode, in whichever sandbox needs more."""
 
     files: int
     memory_mb: int
 
 
 OF_A_SHELL = EpisodeFootprint(files=10, memory_mb=16)
-OF_A_PROGRAM = EpisodeFootprint(
-    files=24, memory_mb=200
-)  # a program in Node.js or Python, before its conversation grows
+# With an agent program in Node.js or Python, before its conversation grows.
+OF_A_PROGRAM = EpisodeFootprint(files=24, memory_mb=200)
 
 
 @dataclass(frozen=True, slots=True)
 class EpisodeCapacity:
-    """The most episodes at once, and what limits them, with the remedy."""
+    """How many episodes fit at once. `limit` says why, such as "only 900 MB of memory are free"."""
 
     episodes: int
     limit: str
 
 
 def room(workers: int, needs: EpisodeFootprint = OF_A_SHELL, *, memory_share: float = 1.0) -> EpisodeCapacity:
-    """The room for episodes on this machine, if `workers` of them are judged at once. One episode always fits.
+    """How many episodes fit on this machine, if `workers` of them are judged at once. One episode always fits.
 
     Args:
         memory_share: the part of the memory that is this process's, if others keep episodes too.

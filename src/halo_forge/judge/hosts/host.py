@@ -1,5 +1,6 @@
-"""`Host` keeps the open workspaces of one process. Its methods take and return plain data, so they can be called from
-another process or machine.
+"""`Host` keeps the open workspaces of one process.
+
+Its methods take and return plain data, so they can be called from another process or machine.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ from halo_forge.verifiers.config import JudgeConfig
 class _Episode:
     has_started: bool = False
     shell: Shell | None = None
-    held: ExitStack = field(default_factory=ExitStack)
+    resources: ExitStack = field(default_factory=ExitStack)
     lock: threading.Lock = field(default_factory=threading.Lock)
     is_closing: threading.Event = field(default_factory=threading.Event)
     interrupted: set[int | None] = field(default_factory=set)  # the numbers of commands
@@ -55,13 +56,13 @@ class Host:
     def open(self, key: int, problem: Problem, path: str, env: Mapping[str, str], cpu_s: float) -> str:
         """Open a workspace as `Workspaces.open` does, and return its path. Close the episode even if this fails."""
         self._episodes.setdefault(key, _Episode()).has_started = True
-        with self._turn(key) as episode:
-            episode.shell = episode.held.enter_context(self._workspaces.open(problem, path, env, cpu_s))
+        with self._locked(key) as episode:
+            episode.shell = episode.resources.enter_context(self._workspaces.open(problem, path, env, cpu_s))
             return episode.shell.path
 
     def run(self, key: int, number: int, command: str) -> CommandResult:
         """See `Shell.run`. The caller gives each command of an episode another `number`."""
-        with self._turn(key, number) as episode:
+        with self._locked(key, number) as episode:
             assert episode.shell is not None
             return episode.shell.run(command)
 
@@ -77,7 +78,7 @@ class Host:
 
     def answer(self, key: int, submitted: str | None) -> Answer:
         """See `Shell.answer`."""
-        with self._turn(key) as episode:
+        with self._locked(key) as episode:
             assert episode.shell is not None
             return episode.shell.answer(submitted)
 
@@ -86,7 +87,7 @@ class Host:
         episode = self._episodes.setdefault(key, _Episode())
         episode.is_closing.set()
         with episode.lock:
-            episode.held.close()
+            episode.resources.close()
             if episode.has_started:  # otherwise this call has overtaken `open`, which has to find the episode closed
                 self._episodes.pop(key, None)
 
@@ -97,7 +98,8 @@ class Host:
             self.close_episode(key)
 
     @contextmanager
-    def _turn(self, key: int, number: int | None = None) -> Iterator[_Episode]:
+    def _locked(self, key: int, number: int | None = None) -> Iterator[_Episode]:
+        """Hold an episode's lock for one call. Closing the episode, or interrupting command `number`, cancels it."""
         episode = self._episodes.get(key)
         if episode is None:
             raise JudgeError("the episode is closed")

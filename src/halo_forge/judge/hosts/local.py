@@ -16,9 +16,9 @@ from functools import partial
 from typing import Any
 
 from halo_forge._util.remote import RemoteObject
-from halo_forge.judge.hosts.concurrency import Turns
+from halo_forge.judge.hosts.concurrency import CommandSlots
 from halo_forge.judge.hosts.host import Host
-from halo_forge.judge.hosts.placing import COMMANDS_PER_CPU, Place
+from halo_forge.judge.hosts.placing import COMMANDS_PER_CPU, HostHandle
 from halo_forge.sandbox.base import AUTO, Tier
 from halo_forge.sandbox.environment import speedups_enabled
 from halo_forge.tasks.registry import Tasks
@@ -26,7 +26,7 @@ from halo_forge.tasks.shell import AgentWorkspaces
 from halo_forge.types import Problem
 from halo_forge.verifiers.config import JudgeConfig
 
-FEW_EPISODES = 8  # what this process keeps, and what a child has before another one is started
+FEW_EPISODES = 8  # this process keeps this many; a further child starts when all others have as many
 _CPUS_PER_CHILD = 2
 
 
@@ -44,31 +44,31 @@ class LocalHosts:
         """
         self._tasks = tasks
         self._cancel = cancel
-        self._own = Host(AgentWorkspaces(tasks))
-        self._max_own = FEW_EPISODES if expected is None or expected <= FEW_EPISODES else 0
+        self._local_host = Host(AgentWorkspaces(tasks))
+        self._max_local = FEW_EPISODES if expected is None or expected <= FEW_EPISODES else 0
         self._max_children = math.ceil(workers / _CPUS_PER_CHILD)
         tier = tasks.context.judge.sandbox.tier
         # A child judges nothing, so it needs no plug-in. It must not fall back to another sandbox.
         self._config = replace(config, verifier=AUTO, sandbox=AUTO if tier is Tier.UNSAFE else tier.value)
-        self._turns = Turns(COMMANDS_PER_CPU * workers)
+        self._slots = CommandSlots(COMMANDS_PER_CPU * workers)
         self._lock = threading.Lock()
         self._children: list[RemoteObject] = []
         self._episodes = Counter[RemoteObject | None]()  # `None` is this process
 
     @contextmanager
-    def place(self, problem: Problem) -> Iterator[Place]:
+    def place(self, problem: Problem) -> Iterator[HostHandle]:
         """The host for an episode of `problem`, until the context ends."""
         with self._lock:
             child = self._choose()
             self._episodes[child] += 1
         try:
             if child is None:
-                yield Place(self._call_own, self._turns, self._cancel)
+                yield HostHandle(self._call_local, self._slots, self._cancel)
                 return
-            # Here, where the verdict needs the result too, so that no child runs the reference again.
-            with self._turns.take(self._cancel):
+            # Check the reference in this process, whose judge needs the result too. Then no child has to run it again.
+            with self._slots.take(self._cancel):
                 self._tasks.of(problem).check(problem)
-            yield Place(partial(child.call, cancel=self._cancel), self._turns, self._cancel)
+            yield HostHandle(partial(child.call, cancel=self._cancel), self._slots, self._cancel)
         finally:
             with self._lock:
                 self._episodes[child] -= 1
@@ -81,7 +81,7 @@ class LocalHosts:
             child.close()
 
     def _choose(self) -> RemoteObject | None:
-        if self._episodes[None] < self._max_own or not speedups_enabled():
+        if self._episodes[None] < self._max_local or not speedups_enabled():
             return None
         self._children = [child for child in self._children if child.is_alive]
         are_full = all(self._episodes[child] >= FEW_EPISODES for child in self._children)
@@ -89,5 +89,5 @@ class LocalHosts:
             self._children.append(RemoteObject("halo_forge.judge.hosts.host:open_host", self._config))
         return min(self._children, key=self._episodes.__getitem__)
 
-    def _call_own(self, method: str, *arguments: object) -> Any:
-        return getattr(self._own, method)(*arguments)
+    def _call_local(self, method: str, *arguments: object) -> Any:
+        return getattr(self._local_host, method)(*arguments)

@@ -1,4 +1,7 @@
-"""Offers hosts as the `Workspaces` of an agent. Which host gets an episode is decided elsewhere."""
+"""Gives an agent its `Workspaces`, each of which lives in a `host.Host` in this process or another one.
+
+`local.LocalHosts` or `cluster.episodes.NodeHosts` chooses the host of each episode.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +13,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from halo_forge.errors import Cancelled, JudgeError
-from halo_forge.judge.hosts.concurrency import Turns
+from halo_forge.judge.hosts.concurrency import CommandSlots
 from halo_forge.tasks.registry import kind_of
 from halo_forge.types import Answer, CommandResult, Problem
 
@@ -18,25 +21,25 @@ COMMANDS_PER_CPU = 2  # a command may wait instead of computing
 
 
 @dataclass(frozen=True, slots=True)
-class Place:
+class HostHandle:
     """The host of one episode.
 
     Attributes:
         call: calls a method of `host.Host`, given its name and its arguments. It raises `HostLost` if
             the host has ended.
-        turns: limits how many episodes set up a workspace or run a command at once, because each needs memory.
-        cancel: ends a call, or the wait for a turn.
+        slots: limits how many episodes set up a workspace or run a command at once, because each needs memory.
+        cancel: ends a call, or the wait for a slot.
     """
 
     call: Callable[..., Any]
-    turns: Turns
+    slots: CommandSlots
     cancel: threading.Event
 
 
 class HostedWorkspaces:
     """Implements `halo_forge.solvers.episodes.workspaces.Workspaces`. Safe to use from several threads at once."""
 
-    def __init__(self, place: Callable[[Problem], AbstractContextManager[Place]]) -> None:
+    def __init__(self, place: Callable[[Problem], AbstractContextManager[HostHandle]]) -> None:
         """`place` chooses the host of an episode, for as long as the episode lasts."""
         self._place = place
         self._keys = itertools.count()
@@ -47,40 +50,40 @@ class HostedWorkspaces:
     @contextmanager
     def open(self, problem: Problem, path: str, env: Mapping[str, str], cpu_s: float) -> Iterator[_HostedShell]:
         key = next(self._keys)
-        with self._place(problem) as place:
+        with self._place(problem) as host:
             try:
-                with place.turns.take(place.cancel):
-                    real_path = place.call("open", key, problem, path, dict(env), cpu_s)
-                yield _HostedShell(place, key, real_path)
+                with host.slots.take(host.cancel):
+                    real_path = host.call("open", key, problem, path, dict(env), cpu_s)
+                yield _HostedShell(host, key, real_path)
             finally:
                 with suppress(JudgeError, Cancelled):  # the workspace ends with its host at the latest
-                    place.call("close_episode", key)
+                    host.call("close_episode", key)
 
 
 @dataclass(frozen=True, slots=True)
 class _HostedShell:
-    place: Place
+    host: HostHandle
     key: int
     path: str
     numbers: Iterator[int] = field(default_factory=itertools.count)
 
     def run(self, command: str) -> CommandResult:
         number = next(self.numbers)
-        with self.place.turns.take(self.place.cancel, self._is_waiting):
+        with self.host.slots.take(self.host.cancel, self._is_waiting):
             try:
-                result: CommandResult = self.place.call("run", self.key, number, command)
-            except Cancelled:  # that ends only the wait for another process
+                result: CommandResult = self.host.call("run", self.key, number, command)
+            except Cancelled:  # only our wait has ended, and the command may still run in another process
                 with suppress(JudgeError, Cancelled):
-                    self.place.call("interrupt", self.key, number)
+                    self.host.call("interrupt", self.key, number)
                 raise
         return result
 
     def _is_waiting(self) -> bool:
         with suppress(JudgeError, Cancelled):  # the command's own call reports that
-            return bool(self.place.call("is_waiting", self.key))
+            return bool(self.host.call("is_waiting", self.key))
         return False
 
     def answer(self, submitted: str | None = None) -> Answer:
-        with self.place.turns.take(self.place.cancel):
-            answer: Answer = self.place.call("answer", self.key, submitted)
+        with self.host.slots.take(self.host.cancel):
+            answer: Answer = self.host.call("answer", self.key, submitted)
         return answer

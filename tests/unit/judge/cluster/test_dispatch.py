@@ -13,7 +13,7 @@ import pytest
 
 from halo_forge.errors import Cancelled, JudgeError, ToolchainError
 from halo_forge.judge.cluster import dispatch
-from halo_forge.judge.cluster.dispatch import ClusterVerifier, JudgeLost, ProcessorsBusy, SampleToJudge
+from halo_forge.judge.cluster.dispatch import ClusterVerifier, CpusBusy, JudgeLost, SampleToJudge
 from halo_forge.types import JSONObject, Language, Outcome, Problem, Sample, Verdict
 
 PROBLEM = Problem("p", "", Language.PYTHON)
@@ -132,7 +132,7 @@ def test_busy_processors_are_waited_for() -> None:
 
     def judge_later(answers: Sequence[SampleToJudge]) -> list[Verdict]:
         if next(busy, False):
-            raise ProcessorsBusy
+            raise CpusBusy
         return accept(answers)
 
     assert len(judged([Judge("a", judge_later)])) == 200
@@ -143,7 +143,7 @@ def test_a_judge_that_starts_slowly_is_not_started_again(caplog: pytest.LogCaptu
 
     def open_later() -> None:
         if next(busy, False):
-            raise ProcessorsBusy
+            raise CpusBusy
 
     assert len(judged([Judge("a", open=open_later)], 5)) == 5  # this cluster has no second judge to offer
     assert caplog.messages == ["a is busy with other work; the run starts when CPUs are free"]
@@ -151,7 +151,7 @@ def test_a_judge_that_starts_slowly_is_not_started_again(caplog: pytest.LogCaptu
 
 def test_a_large_cluster_replaces_a_busy_judge_by_one_on_other_cpus() -> None:
     def never() -> None:
-        raise ProcessorsBusy
+        raise CpusBusy
 
     assert len(judged([Judge("a", cpus=256, open=never), Judge("b")], 5)) == 5
 

@@ -9,7 +9,7 @@ import pytest
 
 from halo_forge.errors import Cancelled
 from halo_forge.judge.hosts import concurrency
-from halo_forge.judge.hosts.concurrency import Turns
+from halo_forge.judge.hosts.concurrency import CommandSlots
 
 NEVER = threading.Event()
 
@@ -17,7 +17,7 @@ NEVER = threading.Event()
 @pytest.fixture(autouse=True)
 def quick(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(concurrency, "_POLL_S", 0.001)
-    monkeypatch.setattr(concurrency, "_MIN_TURN_S", -1)
+    monkeypatch.setattr(concurrency, "_MIN_HOLD_S", -1)
 
 
 class Impatient(threading.Event):
@@ -30,7 +30,7 @@ class Impatient(threading.Event):
         return self.asked > 20
 
 
-def has_free_turn(of: Turns) -> bool:
+def has_free_turn(of: CommandSlots) -> bool:
     try:
         with of.take(Impatient()):
             return True
@@ -40,7 +40,7 @@ def has_free_turn(of: Turns) -> bool:
 
 @pytest.mark.parametrize("is_waiting", [True, False])
 def test_only_a_holder_that_waits_loses_its_turn(is_waiting: bool) -> None:
-    one = Turns(1)
+    one = CommandSlots(1)
     with one.take(NEVER, lambda: is_waiting):
         assert has_free_turn(one) == is_waiting
     with one.take(NEVER):  # the lost turn was not given back a second time
@@ -48,7 +48,7 @@ def test_only_a_holder_that_waits_loses_its_turn(is_waiting: bool) -> None:
 
 
 def test_the_holders_that_wait_without_a_turn_are_limited() -> None:
-    one = Turns(1, max_waiting=2)
+    one = CommandSlots(1, max_waiting=2)
     with ExitStack() as held:
         for _ in range(3):
             held.enter_context(one.take(NEVER, lambda: True))

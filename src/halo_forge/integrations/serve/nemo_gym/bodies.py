@@ -1,4 +1,4 @@
-"""Reads and answers the bodies of ``/verify`` and ``/aggregate_metrics``."""
+"""Reads NeMo Gym's requests to ``/verify`` and ``/aggregate_metrics``, and builds the responses, for `serve.app`."""
 
 from __future__ import annotations
 
@@ -25,13 +25,13 @@ def is_rollout(body: JSONObject) -> bool:
 
 
 def with_fields(body: bytes, fields: JSONObject) -> bytes:
-    """A JSON object in UTF-8 that has keys, with more of them. Of two equal keys, parsers take the later one."""
+    """Append `fields` to a non-empty JSON object without parsing it. Of two equal keys, parsers take the later one."""
     return b"".join((memoryview(body)[: body.rindex(b"}")], b", ", json.dumps(fields).encode()[1:]))
 
 
 def aggregate(rollouts: list[object]) -> JSONObject:
     """The mean reward, in the form of NeMo Gym's ``AggregateMetrics``. A rollout that is masked does not count."""
-    rewards = [one.get("reward") for one in rollouts if isinstance(one, dict) and not one.get("mask_sample")]
+    rewards = [item.get("reward") for item in rollouts if isinstance(item, dict) and not item.get("mask_sample")]
     valid = [reward for reward in rewards if isinstance(reward, int | float) and 0 <= reward <= 1]
     metrics = {"mean/reward": statistics.fmean(valid)} if valid else {}
     return {"agent_metrics": metrics, "key_metrics": metrics, "group_level_metrics": []}
