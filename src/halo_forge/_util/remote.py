@@ -183,20 +183,26 @@ def _forget_children() -> None:
         _open_objects.pop()._forget()
 
 
-class _Parent(logging.Handler):
-    """The child's side of the connection. Warnings that are logged here are logged again in the parent."""
+class ParentConnection(logging.Handler):
+    """The child's end of the pipe of `start_connected`. It gets halo-forge's warnings, which `emit` has to send."""
 
-    def __init__(self, connection: Connection) -> None:
+    def __init__(self, descriptor: int) -> None:
         super().__init__(logging.WARNING)
-        self._connection = connection
+        os.set_inheritable(descriptor, False)
+        self.connection = Connection(descriptor)
         self._sending = threading.Lock()
+        logging.getLogger("halo_forge").addHandler(self)
+
+    def send(self, message: object) -> None:
+        with self._sending, suppress(OSError):  # the parent has ended
+            self.connection.send(message)
+
+
+class _Parent(ParentConnection):
+    """Sends the parent ``(call number, value, error)``. A warning has no number, and is logged again there."""
 
     def emit(self, record: logging.LogRecord) -> None:
-        self.send(None, self.format(record), None)
-
-    def send(self, number: int | None, value: object, error: HaloForgeError | None) -> None:
-        with self._sending, suppress(OSError):  # the parent has ended
-            self._connection.send((number, value, error))
+        self.send((None, self.format(record), None))
 
     def answer(
         self,
@@ -214,7 +220,7 @@ class _Parent(logging.Handler):
         except BaseException as raised:  # the caller waits for an answer, whatever has happened
             error = sendable(raised)
         if number is not None:
-            self.send(number, value, error)
+            self.send((number, value, error))
 
 
 def sendable(error: BaseException) -> HaloForgeError:
@@ -226,23 +232,20 @@ def sendable(error: BaseException) -> HaloForgeError:
 
 
 def _serve(descriptor: int, factory: str) -> None:
-    os.set_inheritable(descriptor, False)
-    connection = Connection(descriptor)
-    parent = _Parent(connection)
-    logging.getLogger("halo_forge").addHandler(parent)
+    parent = _Parent(descriptor)
     for number in (signal.SIGINT, signal.SIGTERM):  # a scheduler sends them to every process, and the parent decides
         signal.signal(number, lambda *_: None)
     threads = ThreadPoolExecutor(_MAX_THREADS)
     last_calls = WeakValueDictionary[int, Future[None]]()  # the latest call for each value of `in_order_with`
     try:
-        with resolve_name(factory)(*connection.recv()) as target, suppress(EOFError, OSError):
-            while message := connection.recv_bytes():
+        with resolve_name(factory)(*parent.connection.recv()) as target, suppress(EOFError, OSError):
+            while message := parent.connection.recv_bytes():
                 order, *call = pickle.loads(message)
                 answering = threads.submit(parent.answer, target, last_calls.get(order), *call)
                 if order is not None:
                     last_calls[order] = answering
     except Exception as error:
-        parent.send(_FACTORY_CALL, None, sendable(error))
+        parent.send((_FACTORY_CALL, None, sendable(error)))
     os._exit(0)  # without waiting for calls that are under way
 
 

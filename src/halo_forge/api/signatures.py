@@ -146,12 +146,10 @@ def _with_keywords(function: Callable[..., Any], settings: Any, excluded: Sequen
     for name, field in settings.model_fields.items():
         if name not in excluded:
             default = inspect.Parameter.empty if field.is_required() else field.default
-            kind = inspect.Parameter.KEYWORD_ONLY
-            keywords.append(inspect.Parameter(name, kind, default=default, annotation=_shown_type(field.annotation)))
+            # `PathName` would show its validators.
+            annotation = PathLike | None if PathName in get_args(field.annotation) else field.annotation
+            keywords.append(
+                inspect.Parameter(name, inspect.Parameter.KEYWORD_ONLY, default=default, annotation=annotation)
+            )
     function.__signature__ = signature.replace(parameters=[*own, *keywords])  # type: ignore[attr-defined]
     return function
-
-
-def _shown_type(kind: Any) -> Any:
-    """The type to show in a signature: ``PathLike | None`` for an optional `PathName`, to hide its validators."""
-    return PathLike | None if PathName in get_args(kind) else kind

@@ -2,12 +2,17 @@
 
 from __future__ import annotations
 
+import codecs
+import io
 import os
 import sys
 
 from halo_forge.cli import STOPPED
 
 _STDERR = 2
+_ERROR_HANDLER = "halo-forge-plain"
+# The symbols of our own output. Any other character may be part of a name or a path, so it becomes an exact escape.
+_ASCII_FORMS = {"█": "#", "─": "-", "│": "|", "·": "-", "…": "...", "±": "+/-", "★": "*", "≈": "~", "→": "->"}
 
 try:
     import signal
@@ -21,9 +26,8 @@ def main() -> None:
         signal.signal(number, _stop)
     _open_standard_streams()
     from halo_forge.cli.app import run  # takes most of the first tenth of a second
-    from halo_forge.cli.encoding import print_any_character
 
-    print_any_character()
+    _print_any_character()
     sys.exit(run())
 
 
@@ -43,3 +47,18 @@ def _open_standard_streams() -> None:
     while (fd := os.open(os.devnull, os.O_RDWR)) <= _STDERR:
         pass
     os.close(fd)
+
+
+def _print_any_character() -> None:
+    """Make standard output and standard error replace the characters that their encoding lacks, if it is not UTF-8."""
+    codecs.register_error(_ERROR_HANDLER, _replacement)
+    for stream in (sys.stdout, sys.stderr):
+        if isinstance(stream, io.TextIOWrapper) and codecs.lookup(stream.encoding).name != "utf-8":
+            stream.reconfigure(errors=_ERROR_HANDLER)
+
+
+def _replacement(error: UnicodeError) -> tuple[str, int]:
+    if not isinstance(error, UnicodeEncodeError):
+        raise error
+    unencodable = error.object[error.start : error.end]
+    return "".join(_ASCII_FORMS.get(character) or ascii(character)[1:-1] for character in unencodable), error.end

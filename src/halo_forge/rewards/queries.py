@@ -26,7 +26,8 @@ def answer_of(query: str, prompt: str) -> str:
     # If the tokenizer lost the prompt's last characters, those before them are looked for.
     for lost in range(0, len(backwards), _TAIL):
         if (end := _end_of(backwards[lost:], normalized_query)) is not None:
-            return _without_prompt_whitespace(query[ends[end - 1] :], prompt)
+            trailing_whitespace = prompt[len(prompt.rstrip()) :]
+            return query[ends[end - 1] :].removeprefix(trailing_whitespace)
     return query
 
 
@@ -44,10 +45,6 @@ def _end_of(backwards: str, text: str) -> int | None:
         matched[end] = sum(takewhile(bool, are_equal))
         start = text.find(tail, start + 1)
     return max(matched, key=matched.__getitem__, default=None)
-
-
-def _without_prompt_whitespace(rest: str, prompt: str) -> str:
-    return rest.removeprefix(prompt[len(prompt.rstrip()) :])
 
 
 @cache

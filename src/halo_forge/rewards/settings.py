@@ -68,7 +68,6 @@ class RewardSettings:
         return problem if self.partial_credit else replace(problem, stop_at_first_failure=True)
 
     def reward(self, verdict: Verdict) -> float | None:
-        """The reward for a verdict."""
         score = verdict.partial_score if self.partial_credit else verdict.score
         return float(self.no_verdict) if score is None and self.no_verdict is not None else score
 

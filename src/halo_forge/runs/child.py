@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import contextlib
 import logging
-import os
 import queue
 import signal
 import subprocess
@@ -18,12 +17,12 @@ from multiprocessing.connection import Connection
 from pkgutil import resolve_name
 from typing import Any, NamedTuple
 
-from halo_forge._util.remote import sendable, start_connected
+from halo_forge._util.remote import ParentConnection, sendable, start_connected
 from halo_forge.errors import Cancelled, HaloForgeError, RunKilled, UserError, require_linux
 from halo_forge.models.function import ModelFunction
 from halo_forge.results.schema import Result
 from halo_forge.runs.spec import RunSpec
-from halo_forge.types.events import Event, Listener, Note
+from halo_forge.types.events import Listener, Note
 
 _POLL_S = 0.1  # how quickly a cancellation is forwarded to the child
 _END_TIMEOUT_S = 10.0  # for the process to end after its last message
@@ -134,26 +133,20 @@ def _killed(status: int) -> RunKilled:
     return RunKilled(f"the run's process ended without a result (exit status {status})")
 
 
-class _Caller(logging.Handler):
+class _Caller(ParentConnection):
     """The child's side of the connection. Warnings that are logged here reach the caller as notes."""
 
-    def __init__(self, connection: Connection) -> None:
-        super().__init__(logging.WARNING)
+    def __init__(self, descriptor: int) -> None:
+        super().__init__(descriptor)
         self.cancel = threading.Event()
-        self._connection = connection
-        self._sending = threading.Lock()
         self._answers: queue.SimpleQueue[str | None] = queue.SimpleQueue()
-
-    def send(self, message: Event | _ChatMessages | tuple[Any, HaloForgeError | None]) -> None:
-        with self._sending, contextlib.suppress(OSError):  # the caller has ended
-            self._connection.send(message)
 
     def emit(self, record: logging.LogRecord) -> None:
         self.send(Note(self.format(record)))
 
     def receive_all(self) -> None:
         with contextlib.suppress(EOFError, OSError):
-            while (answer := self._connection.recv()) is not None:
+            while (answer := self.connection.recv()) is not None:
                 self._answers.put(answer)
         self.stop()
 
@@ -171,13 +164,10 @@ class _Caller(logging.Handler):
 
 def _serve(descriptor: int, task: str) -> None:
     call = resolve_name(task)
-    os.set_inheritable(descriptor, False)
-    connection = Connection(descriptor)
-    argument = connection.recv()
-    caller = _Caller(connection)
+    caller = _Caller(descriptor)
+    argument = caller.connection.recv()
     if isinstance(argument, RunSpec) and argument.model is None and argument.samples_file is None:
         argument = argument.model_copy(update={"model": caller.ask})
-    logging.getLogger("halo_forge").addHandler(caller)
     for number in (signal.SIGINT, signal.SIGTERM):  # a scheduler sends them to every process of a job
         signal.signal(number, lambda *_: caller.stop())
     threading.Thread(target=caller.receive_all, daemon=True).start()

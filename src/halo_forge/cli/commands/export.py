@@ -27,8 +27,6 @@ Exit status: 0 the file is written, 1 no row is left, 2 a mistake in the command
 
 
 class DataExportOptions(ProblemOptions):
-    """The options of ``data export``."""
-
     COMMON = (
         "format",
         "output",

@@ -22,8 +22,6 @@ Exit status: 0 the set has problems, 1 nothing makes one, 2 a mistake in the com
 
 
 class FromRepoOptions(JudgingOptions):
-    """The options of ``data from-repo``."""
-
     COMMON = (
         "commits",
         "output",

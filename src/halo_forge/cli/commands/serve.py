@@ -26,8 +26,6 @@ Exit status: 2 a mistake in the command, 130 stopped.
 
 
 class ServeOptions(JudgingOptions):
-    """The options of ``serve``."""
-
     COMMON = ("port", "host", "token", "queue")
     LEFT_OUT: ClassVar = {
         "verifier": "each request names its language",

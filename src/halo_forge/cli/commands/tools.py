@@ -26,8 +26,6 @@ SHOW_HELP = "Show the problems of a set, or one of them."
 
 
 class ShowOptions(Options):
-    """The arguments of ``data show``."""
-
     problem_set: SetArgument
     problem_id: Annotated[str | None, typer.Argument(metavar="ID", help="One problem, whole.")] = None
 
@@ -44,8 +42,6 @@ command or its files, 3 something could not be judged, 130 stopped.
 
 
 class CheckOptions(ProblemOptions, JudgingOptions):
-    """The options of ``data check``."""
-
     COMMON = ("output", "mutants", "fresh")
     LEFT_OUT: ClassVar = {
         "prompts": "the set is the command's argument",
@@ -70,8 +66,6 @@ For SWE-bench, it installs and checks the selected instances, so that a later ru
 
 
 class PrepareOptions(ProblemOptions, JudgingOptions):
-    """The options of ``data prepare``."""
-
     COMMON = ("limit", "only", "fresh")
     LEFT_OUT: ClassVar = {
         "prompts": "the set is the command's argument",
@@ -89,8 +83,6 @@ PULL_HELP = "Fetch a built-in model, or one from the hub."
 
 
 class PullOptions(Options):
-    """The argument of ``models pull``."""
-
     name: Annotated[
         str, typer.Argument(metavar="MODEL", help="A built-in one, a hub id, or OWNER/NAME:TYPE for a GGUF file.")
     ]
@@ -110,8 +102,6 @@ What a running halo-forge uses is not removed. Models and data sets of the Huggi
 
 
 class CacheOptions(Options):
-    """The options of ``cache``."""
-
     clear: Annotated[
         list[str] | None,
         typer.Option(
@@ -133,8 +123,6 @@ Exit status: 0 a sandbox works, 1 none does. With --gpu: 0 all parts work, 1 one
 
 
 class DoctorOptions(Options):
-    """The options of ``doctor``."""
-
     gpu: Annotated[
         bool, typer.Option("--gpu", help="Instead, generate, train and measure with a tiny model. Takes a few minutes.")
     ] = False

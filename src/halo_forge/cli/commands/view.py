@@ -26,8 +26,6 @@ Exit status: 2 a mistake in the command, 130 stopped.
 
 
 class ViewOptions(Options):
-    """The options of ``view``."""
-
     path: Annotated[
         str | None,
         typer.Argument(metavar="[PATH]", help="A result, a run, or a folder.", show_default="results, or else ."),

@@ -20,7 +20,8 @@ _ALL = "all"
 def run_cache(options: CacheOptions) -> None:
     """Clear the parts of the cache that the options name, and then show what is left."""
     for name in _parts_to_clear(options.clear or ()):
-        _clear(name)
+        if kept := sum(not _remove(entry) for entry in _entries(name)):
+            note(f"{name}: {pluralise(kept, 'entry is', 'entries are')} in use or not yours, and stayed")
     table = plain_table("part", "size", "entries", "holds")
     table.columns[1].justify = table.columns[2].justify = "right"
     total = 0
@@ -42,11 +43,6 @@ def _parts_to_clear(named: Sequence[str]) -> list[str]:
         if name != _ALL and name not in PARTS:
             raise UserError(f"--clear {quote(name)}: the cache has no such part; give {', '.join(PARTS)} or all")
     return [name for name, part in PARTS.items() if name in named or (_ALL in named and part.kept_because is None)]
-
-
-def _clear(name: str) -> None:
-    if kept := sum(not _remove(entry) for entry in _entries(name)):
-        note(f"{name}: {pluralise(kept, 'entry is', 'entries are')} in use or not yours, and stayed")
 
 
 def _entries(name: str) -> list[Path]:

@@ -64,7 +64,6 @@ def _print_unwrapped(title: str, table: Table) -> None:
 
 
 def show(options: ShowOptions) -> None:
-    """Print the problems of a set, or one of them."""
     if options.problem_id is None:
         show_set(options.problem_set)
     else:

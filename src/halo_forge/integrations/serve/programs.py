@@ -59,9 +59,6 @@ class ProgramToRun:
     fetched: tuple[str, ...] = ()
 
 
-Program = ProgramToRun  # the released name
-
-
 @dataclass(frozen=True, slots=True)
 class BuildResult:
     """The result of building a program: the command that runs it, or the compiler's error.
@@ -77,9 +74,6 @@ class BuildResult:
     wall_s: float | None = None
     error: str = ""
     killed_by: KilledBy | None = None
-
-
-Build = BuildResult  # the released name
 
 
 class ProgramRunner:

@@ -48,18 +48,12 @@ class RunCodeRequest(BaseModel):
     fetch_files: list[_Path] = []
 
 
-Request = RunCodeRequest  # the released name
-
-
 class RunCodeStatus(StrEnum):
     """The overall status of a ``/run_code`` request."""
 
     SUCCESS = "Success"
     FAILED = "Failed"  # the program does not compile, does not end in time, or ends with another status than 0
     SANDBOX_ERROR = "SandboxError"  # nothing is known about the program
-
-
-Status = RunCodeStatus  # the released name
 
 
 class CommandStatus(StrEnum):

@@ -58,9 +58,6 @@ class SampleToJudge(NamedTuple):
         return problem if self.history is None else problem.in_try(self.history)
 
 
-Answer = SampleToJudge  # the released name
-
-
 class RemoteJudge(Protocol):
     """A process on another machine that judges batches of samples."""
 

@@ -164,7 +164,6 @@ class RayJudge:
         return verdicts
 
     def call_host(self, method: str, *arguments: object) -> Any:
-        """Call a method of the host of episodes in this Ray actor."""
         try:
             value = ray.get(self._actor.call_host.remote(method, *arguments))
         except RayError as error:

@@ -106,7 +106,6 @@ class ServerJudge:
         return str(server["sandbox"])
 
     def judge(self, answers: Sequence[SampleToJudge]) -> list[Verdict]:
-        """Send a batch of samples to the server, and return its verdicts."""
         verdicts: dict[SampleKey, Verdict] = {}
         groups: dict[object, list[SampleToJudge]] = {}  # one request for each problem and history
         for answer in answers:
