@@ -45,7 +45,7 @@ class Judge:
     judge: Callable[[Sequence[SampleToJudge]], list[Verdict]] = accept
     cpus: int = 1
     open: Callable[[], None] = lambda: None
-    answers: Callable[[], bool | None] = lambda: None
+    is_reachable: Callable[[], bool | None] = lambda: None
     close: Callable[[], None] = lambda: None
 
 
@@ -109,7 +109,7 @@ def test_a_sample_that_ends_its_judges_has_no_verdict() -> None:
             raise JudgeLost("killed")
         return accept(answers)
 
-    judge = Judge("a", fails, answers=lambda: True)
+    judge = Judge("a", fails, is_reachable=lambda: True)
     with closing(ClusterVerifier(Local(), {}, Cluster([judge]), threading.Event())) as verifier:
         verifier.open()
         with ThreadPoolExecutor(32) as threads:
