@@ -37,7 +37,7 @@ def test_each_shipped_program_says_how_to_install_it_and_is_in_the_help(on_path:
     assert len(shipped_programs()) == 7
     os.environ["PATH"] = str(on_path)
     for name in shipped_programs():
-        assert name in AgentOptions.__annotations__["agent_program"]
+        assert name in AgentOptions.__annotations__["agent_program"].__metadata__[0].help
         with pytest.raises(UserError, match=r"on PATH; install it \((npm|pipx) install"):
             find_installation(read_program(name))
 
