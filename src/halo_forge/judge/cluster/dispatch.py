@@ -75,7 +75,7 @@ class RemoteJudge(Protocol):
         Raises:
             HaloForgeError: this machine must not judge; the message says why, and is shown after its name.
             JudgeLost: the judge no longer answers.
-            ProcessorsBusy: other work uses its CPUs.
+            CpusBusy: other work uses its CPUs.
         """
 
     def judge(self, answers: Sequence[SampleToJudge]) -> list[Verdict]:
@@ -83,7 +83,7 @@ class RemoteJudge(Protocol):
 
         Raises:
             JudgeLost: the judge no longer answers.
-            ProcessorsBusy: other work uses its CPUs.
+            CpusBusy: other work uses its CPUs.
         """
 
     def is_reachable(self) -> bool | None:
