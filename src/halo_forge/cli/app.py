@@ -95,6 +95,13 @@ class _Group(TyperGroup):
         super().__init__(name=name, **settings)
         self.commands = LazyCommands({**_COMMANDS[name], **self.commands})  # the latter are its subgroups
 
+    def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
+        # Typer's own flags default to None. It would import pydantic to check that, which doubles the time of --help.
+        for parameter in self.get_params(ctx):
+            if getattr(parameter, "is_flag", False):
+                parameter.default = False
+        return super().parse_args(ctx, args)
+
     def resolve_command(self, ctx: Any, args: list[str]) -> Any:
         name, root = args[0], ctx.find_root().command
         if name not in self.commands and not ctx.resilient_parsing:  # which is set while a shell completes

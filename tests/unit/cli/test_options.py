@@ -121,7 +121,7 @@ def test_the_help_of_one_command_imports_neither_the_library_nor_other_commands(
     assert packages == {"_compat", "cli", "errors", "version"}
     of_commands = [name for name in modules if name.startswith(("halo_forge.cli.commands.", "halo_forge.cli.handlers"))]
     assert of_commands == ["halo_forge.cli.commands.benchmark"]
-    assert "rich" not in modules
+    assert {"rich", "pydantic"}.isdisjoint(modules)
 
 
 @pytest.mark.parametrize(
