@@ -10,6 +10,7 @@ from __future__ import annotations
 import inspect
 import os
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from inspect import Parameter
 from typing import TYPE_CHECKING, Any, Literal, ParamSpec, Protocol, get_args, overload
 
 from halo_forge.data.from_repo.spec import NOT_FOR_FROM_REPO, RepositorySet
@@ -145,11 +146,9 @@ def _with_keywords(function: Callable[..., Any], settings: Any, excluded: Sequen
     keywords = []
     for name, field in settings.model_fields.items():
         if name not in excluded:
-            default = inspect.Parameter.empty if field.is_required() else field.default
+            default = Parameter.empty if field.is_required() else field.default
             # `PathName` would show its validators.
             annotation = PathLike | None if PathName in get_args(field.annotation) else field.annotation
-            keywords.append(
-                inspect.Parameter(name, inspect.Parameter.KEYWORD_ONLY, default=default, annotation=annotation)
-            )
+            keywords.append(Parameter(name, Parameter.KEYWORD_ONLY, default=default, annotation=annotation))
     function.__signature__ = signature.replace(parameters=[*own, *keywords])  # type: ignore[attr-defined]
     return function

@@ -196,8 +196,6 @@ Examples:
 
 
 class OutputFormat(StrEnum):
-    """The formats for standard output."""
-
     TABLE = "table"
     JSON = "json"
     CSV = "csv"

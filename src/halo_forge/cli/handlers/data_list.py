@@ -90,7 +90,6 @@ def show_set(problem_set: str) -> None:
 
 
 def show_problem(problem_set: str, problem_id: str) -> None:
-    """Print one problem in full."""
     problem = next((p for p in load_problems(problem_set).problems if p.id == problem_id), None)
     if problem is None:
         raise UserError(f"{problem_set} has no problem '{problem_id}'; halo-forge data show {problem_set} lists them")

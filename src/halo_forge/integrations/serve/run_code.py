@@ -49,8 +49,6 @@ class RunCodeRequest(BaseModel):
 
 
 class RunCodeStatus(StrEnum):
-    """The overall status of a ``/run_code`` request."""
-
     SUCCESS = "Success"
     FAILED = "Failed"  # the program does not compile, does not end in time, or ends with another status than 0
     SANDBOX_ERROR = "SandboxError"  # nothing is known about the program
