@@ -99,10 +99,10 @@ def run_child(
     command: Sequence[str], tick: Callable[[], None], *, stdin: bytes = b"", env: Mapping[str, str] | None = None
 ) -> subprocess.CompletedProcess[bytes]:
     """Run a `Child` to its end, and capture its output. `tick` is called several times a second, and may raise."""
-    with tempfile.TemporaryFile() as given:
-        given.write(stdin)
-        given.seek(0)
-        child = Child(command, stdin=given, stdout=subprocess.PIPE, stderr=subprocess.PIPE, env=env)
+    with tempfile.TemporaryFile() as input_file:
+        input_file.write(stdin)
+        input_file.seek(0)
+        child = Child(command, stdin=input_file, stdout=subprocess.PIPE, stderr=subprocess.PIPE, env=env)
     with child.process, child:
         while True:
             with suppress(subprocess.TimeoutExpired):
@@ -133,6 +133,14 @@ def _start_watchdog(grace_s: int) -> tuple[subprocess.Popen[bytes], int]:
     return watchdog, writing
 
 
+def after_fork(function: Callable[[], None]) -> Callable[[], None]:
+    """A decorator that has `function` called in every fork of this process."""
+    if hasattr(os, "register_at_fork"):  # Windows has no fork
+        os.register_at_fork(after_in_child=function)
+    return function
+
+
+@after_fork
 def _close_pipes() -> None:
     """Close the watchdogs' pipes in a forked process, such as a data loader's worker.
 
@@ -140,7 +148,3 @@ def _close_pipes() -> None:
     """
     while _pipes:
         os.close(_pipes.pop())
-
-
-if hasattr(os, "register_at_fork"):  # Windows has no fork
-    os.register_at_fork(after_in_child=_close_pipes)

@@ -23,17 +23,29 @@ from typing import Any
 from weakref import WeakValueDictionary
 
 from halo_forge import errors
-from halo_forge._util.child import Child, python_module
+from halo_forge._util.child import Child, after_fork, python_module
 from halo_forge.errors import Cancelled, HaloForgeError, HostLost, JudgeError, first_line
 
 _POLL_S = 0.1  # how soon a caller notices that it was cancelled
 _END_TIMEOUT_S = 30  # for the child to remove its files and stop its own children
 _GRACE_S = 5  # the same, after the parent has ended; the sandbox's guards do the rest
 _MAX_THREADS = 65_536  # a call never waits for a thread, because the call that it would wait for may wait for it
-_OPENING = 0  # the number of the call that makes the object
+_FACTORY_CALL = 0  # the number under which the child reports that it could not make the object
 _END = b""
 
 _log = logging.getLogger(__name__)
+
+
+def start_connected(module: str, *arguments: str, grace_s: int = 0, cwd: str | None = None) -> tuple[Child, Connection]:
+    """Start ``python -m module DESCRIPTOR arguments``, and return the child with our end of a pipe to it.
+
+    Raises:
+        OSError: the process cannot be started.
+    """
+    ours, theirs = Pipe()
+    with theirs:
+        command = python_module(module, str(theirs.fileno()), *arguments)
+        return Child(command, grace_s=grace_s, pass_fds=[theirs.fileno()], stdout=subprocess.DEVNULL, cwd=cwd), ours
 
 
 class RemoteObject:
@@ -55,17 +67,12 @@ class RemoteObject:
         """
         self.is_alive = True
         self._lock = threading.Lock()
-        self._numbers = itertools.count(_OPENING + 1)
+        self._numbers = itertools.count(_FACTORY_CALL + 1)
         self._pending: dict[int, Future[Any]] = {}
         self._error: HaloForgeError | None = None  # why the child has ended, if that is known
         self._outgoing: queue.SimpleQueue[bytes] = queue.SimpleQueue()
         try:
-            self._connection, theirs = Pipe()
-            with theirs:
-                command = python_module(__name__, str(theirs.fileno()), factory)
-                self._child = Child(
-                    command, grace_s=_GRACE_S, pass_fds=[theirs.fileno()], stdout=subprocess.DEVNULL, cwd=cwd
-                )
+            self._child, self._connection = start_connected(__name__, factory, grace_s=_GRACE_S, cwd=cwd)
         except OSError as error:
             raise JudgeError(f"no process can be started for the episodes: {error.strerror}") from error
         _open_objects.add(self)
@@ -135,7 +142,7 @@ class RemoteObject:
     def _receive_all(self) -> None:
         with suppress(EOFError, OSError):
             while True:
-                self._take(*self._connection.recv())
+                self._handle_message(*self._connection.recv())
         with suppress(subprocess.TimeoutExpired):
             self._child.process.wait(_END_TIMEOUT_S)
         self._child.close()
@@ -148,10 +155,10 @@ class RemoteObject:
         _open_objects.discard(self)
         self._connection.close()
 
-    def _take(self, number: int | None, value: Any, error: HaloForgeError | None) -> None:
-        if number is None:
+    def _handle_message(self, number: int | None, value: Any, error: HaloForgeError | None) -> None:
+        if number is None:  # a warning that the child has logged
             _log.warning("%s", value)
-        elif number == _OPENING:
+        elif number == _FACTORY_CALL:
             self._error = error
         elif error is None:
             self._pending.pop(number).set_result(value)
@@ -170,46 +177,54 @@ class RemoteObject:
 _open_objects: set[RemoteObject] = set()
 
 
-def _after_fork() -> None:
+@after_fork
+def _forget_children() -> None:
     while _open_objects:
         _open_objects.pop()._forget()
 
 
-if hasattr(os, "register_at_fork"):  # Windows has no fork
-    os.register_at_fork(after_in_child=_after_fork)
+class ParentConnection(logging.Handler):
+    """The child's end of the pipe of `start_connected`. It gets halo-forge's warnings, which `emit` has to send."""
 
-
-class _Parent(logging.Handler):
-    """The child's side of the connection. Warnings that are logged here are logged again in the parent."""
-
-    def __init__(self, connection: Connection) -> None:
+    def __init__(self, descriptor: int) -> None:
         super().__init__(logging.WARNING)
-        self._connection = connection
+        os.set_inheritable(descriptor, False)
+        self.connection = Connection(descriptor)
         self._sending = threading.Lock()
+        logging.getLogger("halo_forge").addHandler(self)
+
+    def send(self, message: object) -> None:
+        with self._sending, suppress(OSError):  # the parent has ended
+            self.connection.send(message)
+
+
+class _Parent(ParentConnection):
+    """Sends the parent ``(call number, value, error)``. A warning has no number, and is logged again there."""
 
     def emit(self, record: logging.LogRecord) -> None:
-        self.send(None, self.format(record), None)
-
-    def send(self, number: int | None, value: object, error: HaloForgeError | None) -> None:
-        with self._sending, suppress(OSError):  # the parent has ended
-            self._connection.send((number, value, error))
+        self.send((None, self.format(record), None))
 
     def answer(
-        self, target: object, after: Future[None] | None, number: int | None, method: str, arguments: tuple[object, ...]
+        self,
+        target: object,
+        previous_call: Future[None] | None,
+        number: int | None,
+        method: str,
+        arguments: tuple[object, ...],
     ) -> None:
-        if after is not None:
-            wait([after])
+        if previous_call is not None:
+            wait([previous_call])
         value, error = None, None
         try:
             value = getattr(target, method)(*arguments)
         except BaseException as raised:  # the caller waits for an answer, whatever has happened
             error = sendable(raised)
         if number is not None:
-            self.send(number, value, error)
+            self.send((number, value, error))
 
 
 def sendable(error: BaseException) -> HaloForgeError:
-    """An exception as one of `halo_forge.errors`, which another process can unpickle without importing more."""
+    """An exception as one of `halo_forge.errors`, for another process. A library's class may not survive pickling."""
     if not isinstance(error, HaloForgeError):
         return JudgeError(f"{type(error).__name__}: {first_line(error)}")
     public: type[HaloForgeError] = next(kind for kind in type(error).__mro__ if kind.__module__ == errors.__name__)
@@ -217,23 +232,20 @@ def sendable(error: BaseException) -> HaloForgeError:
 
 
 def _serve(descriptor: int, factory: str) -> None:
-    os.set_inheritable(descriptor, False)
-    connection = Connection(descriptor)
-    parent = _Parent(connection)
-    logging.getLogger("halo_forge").addHandler(parent)
+    parent = _Parent(descriptor)
     for number in (signal.SIGINT, signal.SIGTERM):  # a scheduler sends them to every process, and the parent decides
         signal.signal(number, lambda *_: None)
     threads = ThreadPoolExecutor(_MAX_THREADS)
-    latest = WeakValueDictionary[int, Future[None]]()  # of the calls that are in order with each other
+    last_calls = WeakValueDictionary[int, Future[None]]()  # the latest call for each value of `in_order_with`
     try:
-        with resolve_name(factory)(*connection.recv()) as target, suppress(EOFError, OSError):
-            while message := connection.recv_bytes():
+        with resolve_name(factory)(*parent.connection.recv()) as target, suppress(EOFError, OSError):
+            while message := parent.connection.recv_bytes():
                 order, *call = pickle.loads(message)
-                answering = threads.submit(parent.answer, target, latest.get(order), *call)
+                answering = threads.submit(parent.answer, target, last_calls.get(order), *call)
                 if order is not None:
-                    latest[order] = answering
+                    last_calls[order] = answering
     except Exception as error:
-        parent.send(_OPENING, None, sendable(error))
+        parent.send((_FACTORY_CALL, None, sendable(error)))
     os._exit(0)  # without waiting for calls that are under way
 
 

@@ -1,42 +1,52 @@
 """The groups of options that commands share: problems, model, sampling, agent, judging and output.
 
 A command inherits whole groups (see `typer_adapter`). Values are not checked here, but by the command's spec.
+An option whose default is ``None`` gets its real default there too, and `show_default` only names it in the help.
 """
 
-from __future__ import annotations
-
 import os
-from dataclasses import dataclass, fields
+from dataclasses import fields
 from functools import partial
-from typing import Annotated, Literal
+from typing import Annotated, Any, Literal
 
 import typer
 from typer import Option
 
 from halo_forge.cli import completion
 from halo_forge.cli.typer_adapter import Options
-from halo_forge.types import PromptStyle
 
 SCRIPTED = "scripted:"
 
 
-def typed_path(text: str) -> str:
+def expand_home(text: str) -> str:
     """Expand a ``~`` that the shell did not, as in ``--output=~/x.json``. Every option with a path uses this."""
     if text.startswith(SCRIPTED):
         return SCRIPTED + os.path.expanduser(text.removeprefix(SCRIPTED))
     return os.path.expanduser(text)
 
 
-path_option = partial(Option, parser=typed_path)
+path_option = partial(Option, parser=expand_home)
+
+
+def output_option(metavar: str, help_text: str, default: str | None = None) -> Any:
+    """``--output``, which each command describes in its own way. `default` is only shown in the help."""
+    return path_option("--output", "-o", metavar=metavar, help=help_text, show_default=default or False)
+
+
+def set_option(*names: str, **settings: Any) -> Any:
+    """An option whose value is a problem set."""
+    return path_option(*names, metavar="SET", autocompletion=completion.problem_sets, **settings)
+
+
+def model_option(*names: str, **settings: Any) -> Any:
+    """An option whose value is a model."""
+    return path_option(*names, metavar="MODEL", autocompletion=completion.models, **settings)
+
 
 # Options that a command may take without their group, or with another default.
 
-PROMPTS = path_option(
-    "--prompts",
-    "-p",
-    metavar="SET",
-    help="The problems: demo, humaneval, composed, mbpp+, … (see `halo-forge data list`), or a file.",
-    autocompletion=completion.problem_sets,
+PROMPTS = set_option(
+    "--prompts", "-p", help="The problems: demo, humaneval, composed, mbpp+, … (see `halo-forge data list`), or a file."
 )
 Metrics = Annotated[
     str | None,
@@ -44,19 +54,17 @@ Metrics = Annotated[
 ]
 Output = Annotated[
     str | None,
-    path_option(
-        "--output",
-        "-o",
-        metavar="FILE",
-        help="The result file; its samples are kept beside it. '-' writes the JSON to standard output.",
-        show_default="results/NAME.json",
+    output_option(
+        "FILE",
+        "The result file; its samples are kept beside it. '-' writes the JSON to standard output.",
+        "results/NAME.json",
     ),
 ]
 AsJson = Annotated[bool, Option("--json", help="Print the result as JSON, and all else to standard error.")]
 Html = Annotated[str | None, path_option(metavar="FILE", help="Also write a report as one HTML file.")]
 Figures = Annotated[str | None, path_option(metavar="DIR", help="Also draw charts for papers, as SVG and PNG.")]
 Results = Annotated[
-    list[str], typer.Argument(metavar="RESULT", parser=typed_path, help="Result files, or folders of them.")
+    list[str], typer.Argument(metavar="RESULT", parser=expand_home, help="Result files, or folders of them.")
 ]
 Baseline = Annotated[
     str | None, path_option(metavar="RESULT", help="The result to compare the others with.", show_default="the first")
@@ -75,6 +83,13 @@ Cluster = Annotated[
         metavar="ADDRESS", help="Judge on other machines: a Ray cluster's HOST:PORT, auto, or URLs of halo-forge serve."
     ),
 ]
+AgentConfig = Annotated[
+    str | None, path_option(metavar="FILE", help="Take prompts and limits from a YAML file of mini-swe-agent.")
+]
+AllowInProcess = Annotated[
+    bool, Option("--allow-in-process", help="Allow problems whose tests run in the answer's process.")
+]
+MaxSamples = Annotated[int | None, Option(metavar="N", help="The most samples for each problem.", show_default="20")]
 Fresh = Annotated[bool, Option("--fresh", help="Start over. The stored run is renamed, not deleted.")]
 DryRun = Annotated[
     bool,
@@ -96,10 +111,12 @@ Protocol = Annotated[
         autocompletion=completion.protocols,
     ),
 ]
-Style = Annotated[PromptStyle, Option(help="Prompt the model with a chat, or with a text to continue.")]
+# The values of `PromptStyle`. Importing `halo_forge.types` for them would slow down --help.
+Style = Annotated[
+    Literal["auto", "chat", "completion"], Option(help="Prompt the model with a chat, or with a text to continue.")
+]
 
 
-@dataclass(frozen=True, kw_only=True)
 class ProblemOptions(Options):
     """Which problems count."""
 
@@ -125,7 +142,6 @@ class ProblemOptions(Options):
     ] = None
 
 
-@dataclass(frozen=True, kw_only=True)
 class ModelOptions(Options):
     """Which model answers, and how it is run."""
 
@@ -133,13 +149,11 @@ class ModelOptions(Options):
 
     model: Annotated[
         str | None,
-        path_option(
+        model_option(
             "--model",
             "-m",
-            metavar="MODEL",
             help="smollm2-135m (built in), a .gguf file, OWNER/NAME:Q4_K_M, a directory, a hub id, a server's URL or "
             "URL#NAME, or scripted:FILE.",
-            autocompletion=completion.models,
         ),
     ] = None
     model_name: Annotated[
@@ -165,7 +179,6 @@ class ModelOptions(Options):
     ] = None
 
 
-@dataclass(frozen=True, kw_only=True)
 class SamplingOptions(Options):
     """How the model is prompted, and how its answers are sampled."""
 
@@ -231,7 +244,7 @@ class SamplingOptions(Options):
     system_prompt: Annotated[
         str | None, Option(metavar="TEXT", help="The system message of a chat.", show_default="the model's own")
     ] = None
-    prompt_style: Style = PromptStyle.AUTO
+    prompt_style: Style = "auto"
     prompt_revision: Annotated[
         int | None,
         Option(metavar="N", help="1 gives the prompts of version 1.0.", show_default="the newest, or a stored run's"),
@@ -250,18 +263,12 @@ class SamplingOptions(Options):
             show_default="by the model's tokens",
         ),
     ] = None
-    few_shot: Annotated[
-        str | None,
-        path_option(
-            metavar="SET", help="Problems with a solution, to use as examples.", autocompletion=completion.problem_sets
-        ),
-    ] = None
+    few_shot: Annotated[str | None, set_option(help="Problems with a solution, to use as examples.")] = None
     n_few_shot: Annotated[
         int | None, Option(metavar="N", help="How many of these examples precede each problem.", show_default="0")
     ] = None
 
 
-@dataclass(frozen=True, kw_only=True)
 class AgentOptions(Options):
     """Whether and how the model works in a shell."""
 
@@ -279,9 +286,7 @@ class AgentOptions(Options):
         Literal["tools", "text"] | None,
         Option(help="How the model asks for a command: by a tool call, or by a code block.", show_default="tools"),
     ] = None
-    agent_config: Annotated[
-        str | None, path_option(metavar="FILE", help="Take prompts and limits from a YAML file of mini-swe-agent.")
-    ] = None
+    agent_config: AgentConfig = None
     agent_program: Annotated[
         str | None,
         path_option(
@@ -301,7 +306,6 @@ class AgentOptions(Options):
     ] = None
 
 
-@dataclass(frozen=True, kw_only=True)
 class JudgingOptions(Options):
     """What decides verdicts, and where programs run."""
 
@@ -354,7 +358,6 @@ VERDICT_OPTIONS = tuple(option.name for option in fields(JudgingOptions) if opti
 """The options that a command leaves out if it runs programs, but judges no answer."""
 
 
-@dataclass(frozen=True, kw_only=True)
 class OutputOptions(Options):
     """What is reported, and where it is written."""
 
