@@ -15,7 +15,7 @@ from halo_forge.types.events import Listener, Note
 
 
 def program_solver(spec: RunSpec, listener: Listener) -> Solver | None:
-    """An agent program; ``None`` if the run does not ask for one."""
+    """The solver for an external agent program; ``None`` if the run does not ask for one."""
     if spec.agent_program is None:
         return None
     from halo_forge.solvers.program.definition import read_program
@@ -23,26 +23,26 @@ def program_solver(spec: RunSpec, listener: Listener) -> Solver | None:
     from halo_forge.solvers.program.solver import ProgramSolver
 
     program = read_program(str(spec.agent_program))
-    with_tests = [name for name in (spec.prompts, spec.output or "results") if isinstance(name, str)]
-    installation = find_installation(program, with_tests)
+    paths_with_tests = [name for name in (spec.prompts, spec.output or "results") if isinstance(name, str)]
+    installation = find_installation(program, paths_with_tests)
     max_steps = DEFAULT_MAX_STEPS if spec.max_steps is None else spec.max_steps
-    limits = AgentSettings(
+    settings = AgentSettings(
         AgentFormat.TOOLS, max_steps, program.digest, program=program.name, program_version=installation.version
     )
-    return ProgramSolver(program, installation, limits)
+    return ProgramSolver(program, installation, settings)
 
 
 def agent_solver(spec: RunSpec, listener: Listener) -> AgentSolver | None:
-    """halo-forge's own loop; ``None`` if the run does not ask for it."""
+    """The solver for halo-forge's own agent loop; ``None`` if the run does not ask for it."""
     if not spec.is_agent:
         return None
     config = agent_config(spec)
     if "temperature" in spec.chosen_sampling():
         config = replace(config, temperature=None)
-    limits = _limits(spec, config)
+    settings = _agent_settings(spec, config)
     for note in _notes(spec, config):
         listener(Note(f"note: --agent-config: {note}"))
-    return AgentSolver(config, limits)
+    return AgentSolver(config, settings)
 
 
 def agent_config(spec: RunSpec) -> AgentConfig:
@@ -51,36 +51,36 @@ def agent_config(spec: RunSpec) -> AgentConfig:
     Raises:
         UserError: the configuration can't be used.
     """
-    wanted = None if spec.agent_format is None else AgentFormat(spec.agent_format)
+    chosen_format = None if spec.agent_format is None else AgentFormat(spec.agent_format)
     if spec.agent_config is None:
-        return own_config(wanted or (AgentFormat.TEXT if callable(spec.model) else AgentFormat.TOOLS))
+        return own_config(chosen_format or (AgentFormat.TEXT if callable(spec.model) else AgentFormat.TOOLS))
     from halo_forge.solvers.agent.mini import read_config
 
     config = read_config(str(spec.agent_config))
-    if wanted not in (None, config.format):
+    if chosen_format not in (None, config.format):
         raise UserError(
             f"--agent-config {spec.agent_config} is for the format {config.format}; leave --agent-format out"
         )
     return config
 
 
-def _limits(spec: RunSpec, config: AgentConfig) -> AgentSettings:
+def _agent_settings(spec: RunSpec, config: AgentConfig) -> AgentSettings:
     max_steps = config.max_steps if spec.max_steps is None else spec.max_steps
     names_limit = config.names_limit(max_steps, spec.sampling_settings().system_prompt)
-    limits = AgentSettings(config.format, max_steps, config.name, names_limit=names_limit)
+    settings = AgentSettings(config.format, max_steps, config.name, names_limit=names_limit)
     if config.max_cost is not None and spec.prices is not None:
-        limits = replace(limits, max_cost=config.max_cost, prices=spec.prices)
-    if limits.max_steps is None and limits.max_cost is None:
+        settings = replace(settings, max_cost=config.max_cost, prices=spec.prices)
+    if settings.max_steps is None and settings.max_cost is None:
         raise UserError(
             f"--agent-config {spec.agent_config} has no step limit, so an episode may never end; add --max-steps N"
         )
-    return limits
+    return settings
 
 
 def _notes(spec: RunSpec, config: AgentConfig) -> Iterator[str]:
     yield from config.notes
-    is_left_open = config.temperature is None and "temperature" not in spec.chosen_sampling()
-    if spec.agent_config is not None and is_left_open and spec.sampling != "model":
+    has_no_temperature = config.temperature is None and "temperature" not in spec.chosen_sampling()
+    if spec.agent_config is not None and has_no_temperature and spec.sampling != "model":
         yield "it sets no temperature; add --sampling model to use the model's own, as mini-swe-agent does"
     if config.max_cost is not None and spec.prices is None:
         yield f"its cost limit of ${config.max_cost:g} applies only with --price-in and --price-out"

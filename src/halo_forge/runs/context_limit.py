@@ -1,4 +1,4 @@
-"""Leaves the problems that are long on purpose (`Problem.prompt_tokens`) out of a run whose model cannot hold them."""
+"""Leaves out the long-context problems (those with `Problem.prompt_tokens`) that do not fit the model's context."""
 
 from __future__ import annotations
 
@@ -11,8 +11,8 @@ from halo_forge.problems import ProblemSet
 from halo_forge.types import SamplingOverrides
 from halo_forge.types.events import Listener, Note
 
-_ANSWER_TOKENS = 32  # at least so many have to be left for the answer
-_FIRST_PROMPT = Prompt("a test", (Message("user", "?"),), "?", sampling=SamplingOverrides(max_tokens=1))
+_ANSWER_TOKENS = 32  # the context must leave at least this many for the answer
+_WARM_UP_PROMPT = Prompt("a test", (Message("user", "?"),), "?", sampling=SamplingOverrides(max_tokens=1))
 
 
 def fitting_problems(
@@ -30,7 +30,7 @@ def fitting_problems(
     if not lengths:
         return problems
     if cancel is not None and capabilities(model).tells_context_later and not isinstance(model, Sampler):
-        list(model.reply([Request(_FIRST_PROMPT)], cancel))  # Ollama has a context only once the model is loaded
+        list(model.reply([Request(_WARM_UP_PROMPT)], cancel))  # Ollama has a context only once the model is loaded
     context = capabilities(model).context
     if context is None or max(lengths) + _ANSWER_TOKENS <= context:
         return problems
@@ -38,6 +38,6 @@ def fitting_problems(
     if not fitting.problems:
         raise UserError(f"no problem of {problems.name} fits the context of {context:,} tokens; give a longer context")
     too_long = [length for length in lengths if length + _ANSWER_TOKENS > context]
-    which = f"{pluralise(len(too_long), 'problem')} of {min(too_long):,} tokens or more"
-    listener(Note(f"note: left out, because the context has {context:,} tokens: {which}"))
+    left_out = f"{pluralise(len(too_long), 'problem')} of {min(too_long):,} tokens or more"
+    listener(Note(f"note: left out, because the context has {context:,} tokens: {left_out}"))
     return fitting

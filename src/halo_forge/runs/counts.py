@@ -19,14 +19,14 @@ from halo_forge.types.episode import Ending, EpisodeProgress
 from halo_forge.types.events import Done, InterimResults, Listener, Progress
 
 _REPORT_EVERY_S = 0.2
-_FIRST_ESTIMATE_S = 3.0
-_SHORTEST_OUTAGE_S = 2.0  # that is shown; one retried request is no outage
+_FIRST_ESTIMATE_S = 3.0  # before this, the speed is too uncertain for an estimate of the time left
+_SHORTEST_OUTAGE_S = 2.0  # shorter ones are not shown, because one retried request is no outage
 _COMMAND_CHARS = 300  # more than a terminal's line; a command may hold a whole file
 _INTERIM_MAX_AGE_S = 1.0  # an `InterimResults` is reused for this long
 
 
 @dataclass(slots=True)
-class _Problem:
+class _ProblemCounts:
     """Counts for one problem: samples with a verdict, samples that passed, timed samples and their total seconds."""
 
     n: int = 0
@@ -52,7 +52,7 @@ class Counts:
         outage_s: for how long the model's server has been down; ``None`` while it works.
         activities: what is being set up for judging now, in words.
         try_number: the try that is being counted, from 1.
-        endings: of the episodes so far, including those of earlier sessions.
+        endings: how the episodes so far ended, including those of earlier sessions.
     """
 
     total: int
@@ -75,7 +75,7 @@ class Counts:
     endings: Counter[Ending] = field(default_factory=Counter)
     _playing: dict[SampleKey, EpisodeProgress] = field(default_factory=dict)
     _outcomes: dict[Outcome, int] = field(default_factory=lambda: dict.fromkeys(Outcome, 0))
-    _problems: defaultdict[str, _Problem] = field(default_factory=lambda: defaultdict(_Problem))
+    _problems: defaultdict[str, _ProblemCounts] = field(default_factory=lambda: defaultdict(_ProblemCounts))
     _interim_results: tuple[float, InterimResults] | None = None
     _lock: threading.Lock = field(default_factory=threading.Lock)
 
@@ -159,7 +159,7 @@ class Counts:
         if not fresh and self._interim_results is not None and now - self._interim_results[0] <= _INTERIM_MAX_AGE_S:
             return self._interim_results[1]
         with self._lock:  # held only briefly, because the judging threads wait for it
-            problems = [(name, one.n, one.passed, one.timed, one.seconds) for name, one in self._problems.items()]
+            problems = [(name, p.n, p.passed, p.timed, p.seconds) for name, p in self._problems.items()]
             outcomes = tuple((outcome, count) for outcome, count in self._outcomes.items() if count)
         counts = {name: (n, passed) for name, n, passed, _, _ in problems if n}
         groups = [self.groups.get(name, name) for name in counts] if self.groups else None

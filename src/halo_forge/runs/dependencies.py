@@ -20,9 +20,9 @@ def mark_unavailable(problems: ProblemSet) -> ProblemSet:
     marked = tuple(map(_marked, problems.problems))
     if all(new is old for new, old in zip(marked, problems.problems, strict=True)):
         return problems
-    counted = caveats_of(problems.findings, problems.problems)
-    others = (caveat for caveat in problems.caveats if caveat not in counted)
-    return replace(problems, problems=marked, caveats=(*others, *caveats_of(problems.findings, marked)))
+    outdated = caveats_of(problems.findings, problems.problems)
+    kept = (caveat for caveat in problems.caveats if caveat not in outdated)
+    return replace(problems, problems=marked, caveats=(*kept, *caveats_of(problems.findings, marked)))
 
 
 def _marked(problem: Problem) -> Problem:
@@ -40,7 +40,7 @@ def with_faults(problems: ProblemSet, faults: Mapping[str, str]) -> ProblemSet:
         return problems
     if len(faults) == len(problems.problems):
         raise DependencyError(next(iter(faults.values())))
-    marked = (replace(one, fault=faults[one.id]) if one.id in faults else one for one in problems.problems)
+    marked = (replace(p, fault=faults[p.id]) if p.id in faults else p for p in problems.problems)
     return replace(problems, problems=tuple(marked))
 
 
@@ -52,7 +52,8 @@ def dependency_versions(tasks: Tasks, problems: ProblemSet, listener: Listener) 
     """
     needed = list(tasks.dependencies(problems.problems))
     versions = store.versions(needed, problems.source)
-    if replaced := [one.name for one in needed if (state := one.state()) is not None and state.remark]:
+    states = ((dependency.name, dependency.state()) for dependency in needed)
+    if replaced := [name for name, state in states if state is not None and state.remark]:
         subject = pluralise(len(replaced), "dependency is", "dependencies are")
         listener(Note(f"note: {subject} Debian's, in other versions: {replaced[0]} is {versions[replaced[0]]}"))
     return versions

@@ -43,13 +43,14 @@ def dry_run(spec: RunSpec, listener: Listener, cancel: threading.Event) -> DryRu
 
 def checked_plan(source: FromModel, spec: RunSpec, chosen: ChosenProblems, judging: Judging) -> RunPlan:
     """Check a run's model, its files and its stored samples, and return its plan."""
-    model = source.missing_download()
-    with source.preview(can_open=model is None):
+    download = source.missing_download()
+    with source.preview(can_open=download is None):
         judging = source.within_context(judging, dry_run=True)
         _check_outputs(spec, source.output)
         source.check_without_generating({**judging.identity(), **chosen.shard_settings}, judging)
         run = source.plan(judging.problems)
-    return _with_set_up(with_downloads(run, [] if model is None else [model]), judging.problems.problems, spec, judging)
+    run = with_downloads(run, [] if download is None else [download])
+    return _with_set_up(run, judging.problems.problems, spec, judging)
 
 
 def _scoring_plan(spec: RunSpec, chosen: ChosenProblems, listener: Listener, cancel: threading.Event) -> RunPlan:
@@ -59,9 +60,9 @@ def _scoring_plan(spec: RunSpec, chosen: ChosenProblems, listener: Listener, can
     with opening as judging:
         _check_outputs(spec, source.output)
         source.check_without_judging({**judging.identity(), **chosen.shard_settings}, judging)
-        asked = [problem for problem in judging.problems.problems if problem.id in answered]
-        run = source.plan(sum(problem.fault is None for problem in asked))
-        return _with_set_up(run, asked, spec, judging)
+        problems = [problem for problem in judging.problems.problems if problem.id in answered]
+        run = source.plan(sum(problem.fault is None for problem in problems))
+        return _with_set_up(run, problems, spec, judging)
 
 
 def _check_outputs(spec: RunSpec, output: Path) -> None:
@@ -96,6 +97,6 @@ def unopened_plan(specs: Mapping[str, RunSpec], alpha: float, cancel: threading.
 
 def with_downloads(run: RunPlan, downloads: list[Download]) -> RunPlan:
     """`run` with these downloads, and a warning for each that the disk has no room for."""
-    too_large = [one for one in downloads if (one.size_bytes or 0) > free_bytes(Path(one.directory))]
-    warnings = (f"{one.directory} has no room for {one.what}; make room there" for one in too_large)
+    too_large = [item for item in downloads if (item.size_bytes or 0) > free_bytes(Path(item.directory))]
+    warnings = (f"{item.directory} has no room for {item.what}; make room there" for item in too_large)
     return replace(run, downloads=(*run.downloads, *downloads), warnings=(*run.warnings, *warnings))

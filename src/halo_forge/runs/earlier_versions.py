@@ -40,16 +40,16 @@ class EarlierProblems:
     are_corrected: bool
 
 
-def with_earlier_model_hash(wanted: JSONObject, files: RunFiles, weights: Path) -> JSONObject:
-    """Adapt the run settings `wanted` so that an earlier version's run of a split GGUF model can be resumed.
+def with_earlier_model_hash(requested: JSONObject, files: RunFiles, weights: Path) -> JSONObject:
+    """Adapt the `requested` run settings so that an earlier version's run of a split GGUF model can be resumed.
 
     If the stored hash of the model is that of only the first part, `weights`, it replaces the hash in the returned
-    settings. Otherwise `wanted` is returned unchanged.
+    settings. Otherwise `requested` is returned unchanged.
     """
     stored = as_object(as_object(read_identity(files)).get("model")).get("sha256")
-    if stored in (None, wanted["model"]["sha256"]) or stored != file_sha256(weights):
-        return wanted
-    return {**wanted, "model": {**wanted["model"], "sha256": stored}}
+    if stored in (None, requested["model"]["sha256"]) or stored != file_sha256(weights):
+        return requested
+    return {**requested, "model": {**requested["model"], "sha256": stored}}
 
 
 def earlier_problems(
@@ -58,27 +58,27 @@ def earlier_problems(
     """Match `problems` with the problems of the stored run; ``None`` if there is none, or it has the current format."""
     if stored is None or stored.get("format") == FORMAT:
         return None
-    described = as_object(stored.get("problems"))
+    stored_problems = as_object(stored.get("problems"))
     if "format" in stored:  # the first format has no number, and one hash for all problems
-        return _by_each_hash(described, problems)
-    return _by_one_hash(files, described, problems, spec)
+        return _by_each_hash(stored_problems, problems)
+    return _by_one_hash(files, stored_problems, problems, spec)
 
 
-def _by_each_hash(described: Mapping[str, Any], problems: ProblemSet) -> EarlierProblems:
-    hashes, prompts = (dict(as_object(described.get(name))) for name in ("hashes", "prompts"))
+def _by_each_hash(stored: Mapping[str, Any], problems: ProblemSet) -> EarlierProblems:
+    hashes, prompts = (dict(as_object(stored.get(name))) for name in ("hashes", "prompts"))
     former_ids = {new_id: old_id for old_id, new_id in problems.earlier_ids.items()}
-    found = {}
+    recognised = {}  # by stored id
     for problem in problems.problems:
         old_id = former_ids.get(problem.id, problem.id)
         if old_id in prompts and prompts[old_id] in map(prompt_hash, _former_readings(replace(problem, id=old_id))):
-            found[old_id] = problem
-    are_corrected = any(hashes.get(old_id) != problem.hash for old_id, problem in found.items())
+            recognised[old_id] = problem
+    are_corrected = any(hashes.get(old_id) != problem.hash for old_id, problem in recognised.items())
+    renamed = {old_id: problem.id for old_id, problem in recognised.items() if old_id != problem.id}
     kept = {
-        "hashes": {found[name].id if name in found else name: value for name, value in hashes.items()},
-        "prompts": {name: value for name, value in prompts.items() if name not in found}
-        | {problem.id: prompt_hash(problem) for problem in found.values()},
+        "hashes": {renamed.get(name, name): value for name, value in hashes.items()},
+        "prompts": {name: value for name, value in prompts.items() if name not in recognised}
+        | {problem.id: prompt_hash(problem) for problem in recognised.values()},
     }
-    renamed = {old_id: problem.id for old_id, problem in found.items() if old_id != problem.id}
     return EarlierProblems(kept, renamed, are_corrected)
 
 
@@ -95,27 +95,27 @@ def _former_readings(problem: Problem) -> Iterator[Problem]:
         yield Problem(problem.id, prompt, Language.CPP)
 
 
-def _by_one_hash(files: RunFiles, described: Mapping[str, Any], problems: ProblemSet, spec: RunSpec) -> EarlierProblems:
+def _by_one_hash(files: RunFiles, stored: Mapping[str, Any], problems: ProblemSet, spec: RunSpec) -> EarlierProblems:
     unknown = EarlierProblems(None, {}, are_corrected=False)
-    count = described.get("count")
+    count = stored.get("count")
     if type(count) is not int or count < 1 or not isinstance(spec.prompts, str):
         return unknown
     candidates = [problems, problems.limited(count)]
     with contextlib.suppress(UserError):  # the file has changed since then
         candidates.append(load_problems(spec.prompts, count))  # the current selection may differ from the stored one
-    candidates = [one for one in candidates if len(one.problems) == count]
-    for one in candidates:
-        if one.hash == described.get("hash"):
-            return EarlierProblems(problem_hashes(one), {}, are_corrected=False)
+    candidates = [candidate for candidate in candidates if len(candidate.problems) == count]
+    for candidate in candidates:
+        if candidate.hash == stored.get("hash"):
+            return EarlierProblems(problem_hashes(candidate), {}, are_corrected=False)
     # A single hash cannot show whether the tests or the prompts changed. So the file has to be older than the
     # unfinished run, or the user has to confirm it with --rejudge.
     is_trusted = spec.rejudge or (not files.result.exists() and _is_older(spec.prompts, files))
-    for one in candidates:
-        former_ids = {new_id: old_id for old_id, new_id in one.earlier_ids.items()}
-        with_old_ids = [replace(problem, id=former_ids.get(problem.id, problem.id)) for problem in one.problems]
-        if problems_hash(with_old_ids) == described.get("hash") or (is_trusted and one.name == described.get("name")):
-            renamed = {former_ids[problem.id]: problem.id for problem in one.problems if problem.id in former_ids}
-            return EarlierProblems(problem_hashes(one), renamed, are_corrected=True)
+    for candidate in candidates:
+        former_ids = {new_id: old_id for old_id, new_id in candidate.earlier_ids.items()}
+        with_old_ids = [replace(problem, id=former_ids.get(problem.id, problem.id)) for problem in candidate.problems]
+        if problems_hash(with_old_ids) == stored.get("hash") or (is_trusted and candidate.name == stored.get("name")):
+            renamed = {former_ids[problem.id]: problem.id for problem in candidate.problems if problem.id in former_ids}
+            return EarlierProblems(problem_hashes(candidate), renamed, are_corrected=True)
     return unknown
 
 

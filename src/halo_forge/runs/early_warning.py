@@ -9,8 +9,8 @@ from halo_forge.types import FinishReason, Sample
 from halo_forge.types.events import Listener, Note
 from halo_forge.types.thinking import advised_budget, is_thinking_still
 
-_MIN_CUT_SAMPLES = 4  # samples without an answer
-_MIN_CUT_SHARE = 0.25  # of the samples so far
+_MIN_CUT_SAMPLES = 4  # the warning needs this many samples that were cut off while thinking,
+_MIN_CUT_SHARE = 0.25  # and they must be this share of the samples so far
 
 
 def warning_of_cut_thinking(

@@ -1,7 +1,7 @@
-"""Estimates what an agent's episodes typically take. A plan's upper bound is often a thousand times as much.
+"""Estimates an agent's typical tokens and cost for a run's plan, whose upper bound is often a thousand times as high.
 
-The figures for each step, and the steps of an instance of SWE-bench, fit the means of 500 published trajectories
-(docs/reference/watching.md). The steps of other problems are an assumption.
+The tokens per step, and the number of steps for SWE-bench, are fitted to the means of 500 published trajectories
+(docs/reference/watching.md). The number of steps for other problems is an assumption.
 """
 
 from __future__ import annotations
@@ -25,9 +25,9 @@ def with_typical(plan: RunPlan, workload: Workload) -> RunPlan:
     if workload.agent is None or not remaining:
         return plan
     episodes = [_episode(problem, workload, plan) for problem in workload.problems]
-    repeats = remaining / len(episodes)
-    prompt_tokens = round(repeats * sum(prompt for prompt, _ in episodes))
-    completion_tokens = round(repeats * sum(completion for _, completion in episodes))
+    per_problem = remaining / len(episodes)
+    prompt_tokens = round(per_problem * sum(prompt for prompt, _ in episodes))
+    completion_tokens = round(per_problem * sum(completion for _, completion in episodes))
     prices = workload.spec.prices
     cost = None if prices is None else prices.cost(Usage(prompt_tokens, completion_tokens))
     if cost is not None and plan.cost is not None:
@@ -39,8 +39,8 @@ def _episode(problem: Problem, workload: Workload, plan: RunPlan) -> tuple[int, 
     """The prompt tokens and the generated tokens of one typical episode."""
     kind = kind_of(problem)
     steps = min(kind.typical_steps, plan.max_steps or kind.typical_steps)
-    first = _SYSTEM_TOKENS + estimated_tokens(kind.describe(problem))
-    prompts = [first + number * _ADDED_TOKENS for number in range(steps)]
+    first_prompt = _SYSTEM_TOKENS + estimated_tokens(kind.describe(problem))
+    prompts = [first_prompt + number * _ADDED_TOKENS for number in range(steps)]
     if plan.engine.context is not None:
         prompts = [tokens for tokens in prompts if tokens <= plan.engine.context]
     reply = min(_REPLY_TOKENS, workload.sampling.of(problem).max_total_tokens)

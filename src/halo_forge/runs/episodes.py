@@ -14,21 +14,20 @@ from halo_forge.runs.spec import RunSpec
 from halo_forge.solvers.base import AgentSettings
 from halo_forge.types.plan import EpisodePlan
 
-_DEFAULT_MOST = 32  # of our own loop; each has a workspace
+_DEFAULT_AT_ONCE = 32  # episodes of halo-forge's own agent loop; each has a workspace
 _PROGRAMS_PER_WORKER = 2  # by default. A program takes up to 1 GB, and times its commands by the clock
 
 
 def plan_episodes(spec: RunSpec, agent: AgentSettings, lanes: int | None, episodes: int) -> EpisodePlan:
-    """How the remaining `episodes` are played, on an engine that takes `lanes` conversations if that is known."""
+    """Plan the remaining `episodes`. `lanes` is how many conversations the engine runs in parallel, if it is known."""
     is_program = agent.program is not None
-    on_nodes = spec.uses_ray and not is_program
-    wanted = spec.concurrency or (_PROGRAMS_PER_WORKER * spec.worker_count if is_program else _DEFAULT_MOST)
-    wanted = min(wanted, episodes, lanes or wanted)
-    if on_nodes:
-        return EpisodePlan(wanted, on_nodes=True)
-    here = room(spec.worker_count, OF_A_PROGRAM if is_program else OF_A_SHELL)
-    fewer = f"fewer than {wanted}, because {here.limit}" if here.episodes < wanted else None
-    return EpisodePlan(min(wanted, here.episodes), others_only_judge=spec.cluster is not None, why_fewer=fewer)
+    default = _PROGRAMS_PER_WORKER * spec.worker_count if is_program else _DEFAULT_AT_ONCE
+    at_once = min(spec.concurrency or default, episodes, lanes or episodes)
+    if spec.uses_ray and not is_program:
+        return EpisodePlan(at_once, on_nodes=True)
+    capacity = room(spec.worker_count, OF_A_PROGRAM if is_program else OF_A_SHELL)
+    why_fewer = f"fewer than {at_once}, because {capacity.limit}" if capacity.episodes < at_once else None
+    return EpisodePlan(min(at_once, capacity.episodes), others_only_judge=spec.cluster is not None, why_fewer=why_fewer)
 
 
 @contextmanager

@@ -108,8 +108,8 @@ def _try_again(source: FromModel, store: RunStore, judging: Judging, listener: L
 def _note_missing_predictions(problems: ProblemSet, answered: set[str], listener: Listener) -> None:
     """Explain a low official rate, if the predictions cover only a part of the instances."""
     if missing := len(set(instance_ids(problems.problems)) - answered):
-        counted = f"the official rate counts {pluralise(missing, 'instance')} without a prediction as not resolved"
-        listener(Note(f"note: {counted}; to score a part of the set, give --only"))
+        fact = f"the official rate counts {pluralise(missing, 'instance')} without a prediction as not resolved"
+        listener(Note(f"note: {fact}; to score a part of the set, give --only"))
 
 
 def _what_is_kept(store: RunStore) -> str:

@@ -35,8 +35,8 @@ from halo_forge.report.tracking.base import TRACKERS
 
 SCRIPTED = "scripted:"
 _MAX_SHARDS = 100_000
-_WORD = re.compile(r"[A-Za-z][\w./:-]*")
-_OWN_REQUEST_FIELDS = {
+_WORD = re.compile(r"[A-Za-z][\w./:-]*")  # such as flex or openai/gpt-5, which need no JSON quotes
+_OWN_REQUEST_FIELDS = {  # the fields that halo-forge sets itself, each with the option to use instead
     **{name: option_of(name) for name in ("model", "temperature", "top_p", "seed")},
     **dict.fromkeys(("max_tokens", "max_completion_tokens", "max_output_tokens"), "--max-tokens"),
     **dict.fromkeys(("messages", "prompt", "input"), "--prompts and --system-prompt"),
@@ -54,23 +54,23 @@ class Settings(BaseModel, frozen=True):
 
     @model_validator(mode="wrap")
     @classmethod
-    def _as_user_error(cls, given: Any, validate: ModelWrapValidatorHandler[Self]) -> Self:
-        if not isinstance(given, dict):
-            return validate(given)
-        for name in given:
+    def _as_user_error(cls, values: Any, validate: ModelWrapValidatorHandler[Self]) -> Self:
+        if not isinstance(values, dict):
+            return validate(values)
+        for name in values:
             if name not in cls.model_fields:
                 raise UserError(f"there is no setting {quote(str(name))}{did_you_mean(str(name), cls.model_fields)}")
         try:
-            settings = validate(given)
+            settings = validate(values)
         except ValidationError as error:
             first = error.errors()[0]
             name, why = str(first["loc"][0]), first["msg"].replace("Input should be", "give")
-            if any(one["type"] == "path_type" and one["loc"][0] == name for one in error.errors()):
+            if any(detail["type"] == "path_type" and detail["loc"][0] == name for detail in error.errors()):
                 why = "give the path of a file with one id on each line" if name == "only" else "give a path"
             if first["type"] == "missing":
                 raise UserError(f"{option_of(name)} is missing") from None
-            raise UserError(f"{option_of(name)} {given[name]!r:.60}: {why}") from None
-        for name, value in given.items():
+            raise UserError(f"{option_of(name)} {values[name]!r:.60}: {why}") from None
+        for name, value in values.items():
             if isinstance(value, bool) and type(getattr(settings, name)) in (int, float):  # pydantic converts True to 1
                 raise UserError(f"{option_of(name)} {value}: give a number")
         return settings
@@ -139,7 +139,8 @@ def path_or_rows(value: Any) -> Any:
 def _row(number: int, row: object) -> Any:
     if not isinstance(row, Mapping):
         raise UserError(f"--prompts: item {number} is a {type(row).__name__}; give a dict, with a 'prompt'")
-    filled = {key: one for key, one in row.items() if not (one is None or (isinstance(one, float) and math.isnan(one)))}
+    nan_keys = {key for key, cell in row.items() if isinstance(cell, float) and math.isnan(cell)}  # pandas' empty cell
+    filled = {key: cell for key, cell in row.items() if cell is not None and key not in nan_keys}
     try:
         return json.loads(json.dumps(filled, default=_as_json_value))
     except (TypeError, ValueError, RecursionError) as error:
@@ -171,11 +172,11 @@ def ks_as_given(value: object) -> tuple[int, ...]:
     """The numbers in ``"1,5,10"`` or in a list, in their order and without repeats."""
     try:
         ks = tuple(dict.fromkeys(int(part) for part in _parts(value)))
-        least = min(ks)
+        smallest = min(ks)
     except ValueError:
         raise UserError(f"--k {value!r} is not a list of numbers; write for example --k 1,5,10") from None
-    if least < 1:
-        raise UserError(f"--k {least}: k counts samples, so it starts at 1")
+    if smallest < 1:
+        raise UserError(f"--k {smallest}: k counts samples, so it starts at 1")
     return ks
 
 

@@ -34,13 +34,13 @@ _SAMPLES = ".samples.jsonl"
 
 
 def _model_of_run(samples: Path) -> str | None:
-    """The name of the model, if `samples` is the file of a run whose result or settings are beside it."""
+    """The name of the model, if `samples` is the file of a run whose result or settings are in the same folder."""
     if not samples.name.endswith(_SAMPLES):
         return None
     for suffix in (".json", ".run.json"):
-        beside = samples.with_name(samples.name.removesuffix(_SAMPLES) + suffix)
+        sibling = samples.with_name(samples.name.removesuffix(_SAMPLES) + suffix)
         with contextlib.suppress(OSError, ValueError, RecursionError):
-            match json.loads(beside.read_bytes()) if beside.is_file() else None:
+            match json.loads(sibling.read_bytes()) if sibling.is_file() else None:
                 case {"run": {"model": {"name": str(name)}}} | {"model": {"name": str(name)}}:
                     return name
     return None
@@ -57,7 +57,7 @@ class FromFile:
         self.output = result_file(spec.output, chosen.run_name(stem(self._path)))
         self._files = RunFiles.of(self.output)
         self._stored = None if spec.fresh else read_identity(self._files)
-        self._is_earlier = predates_format_3(self._stored)
+        self._has_old_format = predates_format_3(self._stored)
         self._counted = self._counted_before() or CountedSamples.count(self._path, self._problems)
         if Path(self._path).resolve() in {path.resolve() for path in self._files.all()}:
             raise UserError(f"{self._path} is among the files of the result {self.output}; give another --output")
@@ -68,7 +68,7 @@ class FromFile:
         """The count that the resumed run has stored; ``None`` if it has none, or the samples or problems changed."""
         match self._stored:
             case {"samples_file": {"sha256": str(sha256), "samples": int(total), "problems": self._problems.hash}}:
-                if not self._is_earlier:
+                if not self._has_old_format:
                     return CountedSamples.counted_before(self._path, sha256, total)
         return None
 
@@ -89,13 +89,13 @@ class FromFile:
 
     def open_store(self, settings: JSONObject, judging: Judging, on_verdict: OnVerdict) -> RunStore:
         """Create the stored run, or resume it. Samples may have been added to the file since, but not changed."""
-        wanted, spec, others = self._request(settings, judging)
-        return open_run(self.output, wanted, spec, judging.problems, on_verdict, self._listener, others)
+        identity, spec, differences = self._request(settings, judging)
+        return open_run(self.output, identity, spec, judging.problems, on_verdict, self._listener, differences)
 
     def check_without_judging(self, judging_settings: JSONObject, judging: Judging) -> None:
         """Raise the error that `open_store` would raise. Nothing is written."""
-        wanted, spec, others = self._request({**self.settings(), **judging_settings}, judging)
-        check_resumable(self.output, wanted, spec, judging.problems, others)
+        identity, spec, differences = self._request({**self.settings(), **judging_settings}, judging)
+        check_resumable(self.output, identity, spec, judging.problems, differences)
 
     def plan(self, problems: int) -> RunPlan:
         """The plan of judging the samples, which answer this many `problems` that can be judged."""
@@ -118,19 +118,19 @@ class FromFile:
 
     def _request(self, settings: JSONObject, judging: Judging) -> tuple[JSONObject, RunSpec, tuple[str, ...]]:
         """The identity and the spec with which the run is opened, and how the file differs from the stored run's."""
-        wanted = stored_settings(settings, judging.problems)
-        # The problems decide the count.
-        wanted["samples_file"] = {**settings["samples_file"], "problems": self._problems.hash}
-        others: tuple[str, ...] = ()
+        identity = stored_settings(settings, judging.problems)
+        # The count of samples is only valid for these problems, so their hash is stored with it.
+        identity["samples_file"] = {**settings["samples_file"], "problems": self._problems.hash}
+        differences: tuple[str, ...] = ()
         spec = self._spec
         match self._stored:
             case {"samples_file": {"sha256": str(sha256)}} if sha256 != self._counted.sha256:
                 if changed := changed_sample(self._path, self._problems, self._files.samples):
-                    others = (f"samples_file: sample {changed[1]} of '{changed[0]}' has changed",)
-            case {"samples_file": _} if self._is_earlier:
+                    differences = (f"samples_file: sample {changed[1]} of '{changed[0]}' has changed",)
+            case {"samples_file": _} if self._has_old_format:
                 if changed_sample(self._path, self._problems, self._files.samples):  # its lines were read differently
                     spec = spec.model_copy(update={"fresh": True})
-        return wanted, spec, others
+        return identity, spec, differences
 
     @contextlib.contextmanager
     def work(self, store: RunStore, judging: Judging, counts: Counts) -> Iterator[RemainingWork]:
@@ -155,8 +155,8 @@ class FromFile:
     def description(self, store: RunStore) -> JSONObject:
         """The model's description for the result. It has a name, and the name that predictions give."""
         described = {"name": _model_of_run(Path(self._path)) or Path(self._path).name}
-        if given := next(iter(self.model_names.values()), None):
-            described[MODEL_KEY] = given
+        if predicted_by := next(iter(self.model_names.values()), None):
+            described[MODEL_KEY] = predicted_by
         return described
 
     @cached_property
@@ -164,13 +164,13 @@ class FromFile:
         """The model that the first prediction for each problem names, by the problem's id. A file may mix models."""
         if not any(problem.is_tree for problem in self._problems.problems):
             return {}
-        given: dict[str, object] = {}
-        for found in islice(raw_samples(self._path, self._problems), self.total):
-            given.setdefault(found.sample.problem_id, found.record.get(MODEL_KEY))
-        return {problem: name for problem, name in given.items() if isinstance(name, str) and name}
+        names: dict[str, object] = {}
+        for raw in islice(raw_samples(self._path, self._problems), self.total):
+            names.setdefault(raw.sample.problem_id, raw.record.get(MODEL_KEY))
+        return {problem: name for problem, name in names.items() if isinstance(name, str) and name}
 
     def result_lines(self, store: RunStore) -> Iterator[JSONObject]:
         """The lines of ``--results-jsonl``: the samples in the order of their file, each with its outcome."""
         verdicts = {judged.sample.key: to_human_eval(judged.verdict) for judged in store.read_judged()}
-        for found in islice(raw_samples(self._path, self._problems), self.total):
-            yield {**found.record, **verdicts[found.sample.key]}
+        for raw in islice(raw_samples(self._path, self._problems), self.total):
+            yield {**raw.record, **verdicts[raw.sample.key]}

@@ -80,7 +80,7 @@ from halo_forge.types.plan import Download, DryRun, EnginePlan, EpisodePlan, Run
 from halo_forge.verifiers import feedback
 from halo_forge.version import PROMPT_REVISION
 
-_BYTES_PER_TOKEN = 2  # as many as engines assume at most when they size their context
+_SIZING_BYTES_PER_TOKEN = 2  # engines assume at most this many when they size their context from a prompt's bytes
 
 
 class FromModel:
@@ -99,44 +99,44 @@ class FromModel:
     _gguf_file: Path | None = None
     _request: EngineRequest | None = None  # for `_engine`, unless the model is a function
     _is_open = _is_loaded = False
-    _warnings: Sequence[str] = ()  # of the solver's checks
-    _announced: EpisodePlan | None = None
-    _why_engine: str | None = None  # for the first lines, until they are shown
+    _warnings: Sequence[str] = ()  # from the solver's checks, for the plan
+    _announced: EpisodePlan | None = None  # as it was shown before the model was loaded
+    _why_engine: str | None = None  # why this engine was chosen, for the user
     _keeps_stored_revision = False
     _fim_note: Note | None = None
     _weights_note: Note | None = None
-    _other_weights: tuple[str, ...] = ()
+    _other_weights: tuple[str, ...] = ()  # how a server's weights differ from those of the stored run
 
     def __init__(self, spec: RunSpec, chosen: ChosenProblems, listener: Listener, cancel: threading.Event) -> None:
         """Check what can be checked without loading the model."""
         spec = spec.for_problems(chosen.problems.problems)
         self._spec, self._chosen, self._listener, self._cancel = spec, chosen, listener, cancel
         self._model = spec.model if callable(spec.model) else find_model(str(spec.model), spec.engine)
-        self._check_own_settings()
+        self._check_overrides()
         sampling = replace(spec.sampling_settings(), few_shot=load_few_shot(spec, chosen.problems, listener))
         self._solver = choose_solver(spec, listener)
         self._sampling = self._solver.sampling(sampling)
-        self._ask_for(chosen)
+        self._set_problems(chosen)
 
-    def _ask_for(self, chosen: ChosenProblems) -> None:
+    def _set_problems(self, chosen: ChosenProblems) -> None:
         spec, problems, self._chosen = self._spec, chosen.problems.problems, chosen
-        self._asked = Scope({problem.id for problem in problems if problem.fault is None}, spec.samples_each)
+        self._judgeable = Scope({problem.id for problem in problems if problem.fault is None}, spec.samples_each)
         self.scope = Scope({problem.id for problem in problems}, spec.samples_each)
         self.wanted = spec.samples_each * len(problems)
-        self.total = spec.samples_each * len(self._asked.problems)
+        self.total = spec.samples_each * len(self._judgeable.problems)
 
-    def _check_own_settings(self) -> None:
+    def _check_overrides(self) -> None:
         """Tell the user if some problems override the run's sampling settings, and refuse a conflict with --greedy."""
         problems = self._chosen.problems.problems
-        own = [problem for problem in problems if problem.sampling != SamplingOverrides()]
-        not_greedy = next((problem for problem in own if problem.sampling.temperature), None)
+        custom = [problem for problem in problems if problem.sampling != SamplingOverrides()]
+        not_greedy = next((problem for problem in custom if problem.sampling.temperature), None)
         if self._spec.greedy and not_greedy is not None:
             raise UserError(
                 f"--greedy is temperature 0, and problem '{not_greedy.id}' has a temperature of "
                 f"{not_greedy.sampling.temperature:g} of its own; leave --greedy out, or take it out of the file"
             )
-        if own:
-            self._listener(Note(f"note: {len(own)} of {len(problems)} problems have their own sampling settings"))
+        if custom:
+            self._listener(Note(f"note: {len(custom)} of {len(problems)} problems have their own sampling settings"))
 
     def check(self, output: Path) -> JSONObject:
         """Run early the checks of `open` and `open_store` that need no loaded model, for a caller that loads it later.
@@ -162,8 +162,8 @@ class FromModel:
                 sampling.setdefault("fim_template", chosen_template)
             stored_sampling = identity.generation_settings({"sampling": stored.get("sampling")})
             requested_sampling = identity.generation_settings({"sampling": sampling})
-            if found := differences(stored_sampling, requested_sampling):
-                raise different_run(files, found)
+            if changes := differences(stored_sampling, requested_sampling):
+                raise different_run(files, changes)
         return sampling
 
     @contextlib.contextmanager
@@ -179,19 +179,19 @@ class FromModel:
                 self._engine = self._open_model(dry_run)
             self._keep_stored_engine()
             if dry_run:
-                self._introduce()
+                self._report_engine_and_prompts()
             yield
         finally:
             self._engine.close()
 
     def within_context(self, judging: Judging, *, dry_run: bool = False) -> Judging:
-        """Leave out the problems that are long on purpose, and too long for the open model. Returns the others."""
+        """Return `judging` without the long-context problems that do not fit the open model's context."""
         if not self._is_open:
             return judging
         fitting = fitting_problems(judging.problems, self._engine, self._listener, None if dry_run else self._cancel)
         if fitting is judging.problems:
             return judging
-        self._ask_for(replace(self._chosen, problems=fitting))
+        self._set_problems(replace(self._chosen, problems=fitting))
         return replace(judging, problems=fitting)
 
     def _result_file(self) -> Path:
@@ -202,7 +202,7 @@ class FromModel:
         return self._open_engine(model, dry_run) if isinstance(model, ModelSource) else self._open_function(model)
 
     def _take_stored_revision(self, output: Path) -> bool:
-        """Take the stored run's prompts, unless the user has chosen some. Returns whether that changed the settings."""
+        """Use the stored run's prompt revision, unless the user chose one. Returns whether the settings changed."""
         if self._spec.fresh or self._spec.prompt_revision is not None:
             return False
         revision = stored_prompt_revision([output]) or PROMPT_REVISION
@@ -210,8 +210,7 @@ class FromModel:
         before, self._sampling = self._sampling, replace(self._sampling, prompt_revision=revision)
         return revision != before.prompt_revision
 
-    def _introduce(self) -> None:
-        """Name the engine and the prompts."""
+    def _report_engine_and_prompts(self) -> None:
         if self._why_engine is not None:
             self._listener(opening_notes.engine_note(self._engine, self._why_engine))
         choice, is_stored = prompt_choice(self._engine), self._keeps_stored_revision
@@ -221,14 +220,14 @@ class FromModel:
             self._listener(self._fim_note)
 
     def _keep_stored_engine(self) -> None:
-        """Resume with the second choice of ``auto`` if the stored run has it, as it does if the first did not start."""
-        other = None if self._request is None or self._spec.fresh else fallback(self._request)
-        if other is None or other.source.engine in (self._engine.info.engine, *GGUF_ENGINES):
+        """Switch to the fallback engine if the stored run used it, for example because the first did not start."""
+        second = None if self._request is None or self._spec.fresh else fallback(self._request)
+        if second is None or second.source.engine in (self._engine.info.engine, *GGUF_ENGINES):
             return
         with store_errors(self.output):
             stored = read_identity(RunFiles.of(self.output)) or {}
-        if identity.as_object(stored.get("model")).get("engine") == other.source.engine:
-            self._change_engine(other, "the stored run has it")
+        if identity.as_object(stored.get("model")).get("engine") == second.source.engine:
+            self._change_engine(second, "the stored run has it")
 
     def _change_engine(self, request: EngineRequest, why: str) -> None:
         self._engine.close()
@@ -251,14 +250,14 @@ class FromModel:
         if not self._is_open:
             self.check(self.output)
             return
-        wanted, others = self._stored_settings({**self.settings(), **judging_settings}, judging)
-        check_resumable(self.output, wanted, self._spec, judging.problems, others)
+        requested, changes = self._stored_settings({**self.settings(), **judging_settings}, judging)
+        check_resumable(self.output, requested, self._spec, judging.problems, changes)
         self._warnings = self._solver.check(self._engine, partial(_workspaces, judging))
 
     def workload(self, problems: ProblemSet) -> Workload:
-        """The samples that are asked of `problems`, which are this run's as they are judged."""
-        asked = [one for one in problems.problems if one.fault is None and one.id in self.scope.problems]
-        return Workload(self._spec, self._sampling, asked, self._solver.agent)
+        """The samples that the run requests. `problems` is `Judging.problems`, which may have further faults."""
+        judgeable = [p for p in problems.problems if p.fault is None and p.id in self.scope.problems]
+        return Workload(self._spec, self._sampling, judgeable, self._solver.agent)
 
     def plan(self, problems: ProblemSet, store: RunStore | None = None) -> RunPlan:
         """The plan of the remaining work. Without the open `store`, the stored run is only read."""
@@ -292,9 +291,9 @@ class FromModel:
     def _to_reopen(self, files: RunFiles) -> Iterator[SampleKey]:
         """The stored samples that opening the run will take out of it."""
         if self._spec.retry_refused:
-            yield from (one.sample.key for one in stored_samples(files, is_refused))
+            yield from (stored.sample.key for stored in stored_samples(files, is_refused))
         if step_limit.raises_limit(read_identity(files), self._spec):
-            yield from (one.sample.key for one in stored_samples(files, step_limit.ended_at_limit))
+            yield from (stored.sample.key for stored in stored_samples(files, step_limit.ended_at_limit))
 
     @property
     def _name(self) -> str:
@@ -317,7 +316,8 @@ class FromModel:
         return self._engine.info if self._solver.agent is None else replace(self._engine.info, deterministic=False)
 
     def _open_function(self, function: ModelFunction) -> Engine:
-        unknown = tuple(name for name in ITS_OWN_SETTINGS if name not in self._spec.chosen_sampling())  # if greedy
+        # A function does its own sampling, so only a setting that --greedy implies is known.
+        unknown = tuple(name for name in ITS_OWN_SETTINGS if name not in self._spec.chosen_sampling())
         self._sampling = replace(self._sampling, left_to_server=unknown)
         return FunctionEngine(function, self._sampling, self._spec.model_name or "function")
 
@@ -331,7 +331,7 @@ class FromModel:
             self._listener(Note(described(self._sampling)))
         prompt = longest_prompt(problems, self._sampling)
         answer = longest_answer(problems, self._sampling)
-        prompt += (spec.most_tries - 1) * (_BYTES_PER_TOKEN * answer + feedback.MAX_BYTES)
+        prompt += (spec.most_tries - 1) * (_SIZING_BYTES_PER_TOKEN * answer + feedback.MAX_BYTES)
         self._request = EngineRequest(
             source,
             self._sampling,
@@ -356,9 +356,9 @@ class FromModel:
 
     def _with_fim_template(self, engine: Engine, request: EngineRequest) -> Engine | Sampler:
         """The engine, with the user's template for fill-in-the-middle, or else with the one that its model shows."""
-        name, given = engine.info.name, self._spec.fim_template
-        if given is not None:
-            self._fim_note = opening_notes.fim_note(given, fim.missing_tokens(engine, given), is_given=True)
+        name, chosen = engine.info.name, self._spec.fim_template
+        if chosen is not None:
+            self._fim_note = opening_notes.fim_note(chosen, fim.missing_tokens(engine, chosen), is_given=True)
             return engine
         with contextlib.closing(engine):  # it has loaded nothing yet
             template = fim.choose(engine, name)
@@ -397,45 +397,45 @@ class FromModel:
 
     def open_store(self, settings: JSONObject, judging: Judging, on_verdict: OnVerdict) -> RunStore:
         """Create the stored run, or resume it."""
-        wanted, others = self._stored_settings(settings, judging)
-        return open_run(self.output, wanted, self._spec, judging.problems, on_verdict, self._listener, others)
+        requested, changes = self._stored_settings(settings, judging)
+        return open_run(self.output, requested, self._spec, judging.problems, on_verdict, self._listener, changes)
 
     def _stored_settings(self, settings: JSONObject, judging: Judging) -> tuple[JSONObject, tuple[str, ...]]:
         """The run's identity, and how a server's weights differ from those of the stored run."""
-        wanted, files = identity.stored_settings(settings, judging.problems), RunFiles.of(self.output)
+        requested, files = identity.stored_settings(settings, judging.problems), RunFiles.of(self.output)
         if isinstance(self._engine, ServesWeights):
-            wanted["model"] = {**wanted["model"], FINGERPRINT: self._engine.fingerprint()}
+            requested["model"] = {**requested["model"], FINGERPRINT: self._engine.fingerprint()}
         if self._spec.fresh:
-            return wanted, ()
-        others: tuple[str, ...] = ()
+            return requested, ()
+        changes: tuple[str, ...] = ()
         with store_errors(self.output):
             if self._gguf_file is not None:
-                wanted = with_earlier_model_hash(wanted, files, self._gguf_file)
-            if FINGERPRINT in wanted["model"]:
-                others, self._weights_note = check_weights(files, wanted["model"][FINGERPRINT])
+                requested = with_earlier_model_hash(requested, files, self._gguf_file)
+            if FINGERPRINT in requested["model"]:
+                changes, self._weights_note = check_weights(files, requested["model"][FINGERPRINT])
         if self._spec.rejudge:  # that needs no model, so `work` refuses only if something is left to generate
-            self._other_weights, others = others, ()
-        return wanted, others
+            self._other_weights, changes = changes, ()
+        return requested, changes
 
     @contextlib.contextmanager
     def work(self, store: RunStore, judging: Judging, counts: Counts) -> Iterator[RemainingWork]:
         """Yield the stored texts that wait for a verdict, and a function that generates the missing ones."""
-        unjudged = self._asked.count(store.waiting_keys)
-        counts.already_generated = self._asked.count(store.judged_keys) + unjudged
+        unjudged = self._judgeable.count(store.waiting_keys)
+        counts.already_generated = self._judgeable.count(store.judged_keys) + unjudged
         counts.to_generate = self.total - counts.already_generated
-        counts.endings.update(ending for key, ending in store.endings.items() if self._asked.has(key))
+        counts.endings.update(ending for key, ending in store.endings.items() if self._judgeable.has(key))
         if self._other_weights and (counts.to_generate or self._spec.most_tries > 1):
             raise different_run(store.files, list(self._other_weights))
         if counts.to_generate or unjudged:
             store.ensure_writable()
         if self.total and not counts.to_generate and self._spec.most_tries == 1:
             self._listener(opening_notes.nothing_generated_note(store, self.total))
-        self._introduce()
+        self._report_engine_and_prompts()
         if self._weights_note is not None:
             self._listener(self._weights_note)
         self._announce(store, judging.problems)
         with contextlib.ExitStack() as stack:
-            # also if the run ends early
+            # Record the settings that a server refused, even if the run ends early.
             stack.callback(lambda: identity.add_omitted_settings(store, omitted_settings(self._engine)))
             generate = None
             if counts.to_generate:
@@ -444,12 +444,13 @@ class FromModel:
                 self._load(store)
                 counts.outage_s = lambda: outage_s(self._engine)
                 sampler = stack.enter_context(self._open_solver(store, judging, counts))
-                problems = [problem for problem in judging.problems.problems if problem.id in self._asked.problems]
+                problems = [problem for problem in judging.problems.problems if problem.id in self._judgeable.problems]
                 generate = partial(generate_missing, sampler, problems, self._spec.samples_each, store, self._cancel)
                 generate = partial(warning_of_cut_thinking, generate, self._sampling, self._listener)
                 generate = partial(self._generating, store, judging, generate)
-            backlog = (one for one in store.waiting() if self._asked.has(one.sample.key))
-            yield RemainingWork(backlog, generate, None if self._spec.most_tries == 1 else lambda sample: ())
+            backlog = (stored for stored in store.waiting() if self._judgeable.has(stored.sample.key))
+            history = None if self._spec.most_tries == 1 else lambda sample: ()  # a first try has no earlier tries
+            yield RemainingWork(backlog, generate, history)
 
     def _load(self, store: RunStore) -> None:
         """Load the model, so that the time does not count as generation, and record where it runs."""
@@ -477,14 +478,14 @@ class FromModel:
 
     def _open_solver(self, store: RunStore, judging: Judging, counts: Counts) -> AbstractContextManager[Sampler]:
         episodes = self._episode_plan(counts.to_generate)
-        lanes = 1 if episodes is None else episodes.at_once
-        if episodes is not None and self._announced is not None and lanes != self._announced.at_once:
+        at_once = 1 if episodes is None else episodes.at_once
+        if episodes is not None and self._announced is not None and at_once != self._announced.at_once:
             self._listener(Note(f"note: with the model loaded, {format_episodes(episodes)}"))
         session = SolverSession(
             store,
-            lanes=lanes,
+            lanes=at_once,
             has_prices=self._spec.prices is not None,
-            workspaces=partial(open_workspaces, judging, self._cancel, lanes),
+            workspaces=partial(open_workspaces, judging, self._cancel, at_once),
             local_workspaces=partial(_workspaces, judging),
             on_step=counts.stepped,
             on_episode=counts.played,
@@ -513,7 +514,7 @@ class FromModel:
                 kind, load = self._spec.feedback_kind, partial(self._load, store)
                 outage = partial(outage_s, self._engine)
                 later = LaterTries(kind, generate, judging, store, self._listener, self._cancel, load, outage)
-                return later.run(self._asked.of(store.read_judged()), self._spec.most_tries)
+                return later.run(self._judgeable.of(store.read_judged()), self._spec.most_tries)
         finally:
             identity.add_omitted_settings(store, omitted_settings(self._engine))
 
@@ -545,9 +546,9 @@ class FromModel:
 
     def result_lines(self, store: RunStore) -> Iterator[JSONObject]:
         """Yield one JSON object per judged sample for ``--results-jsonl``: its problem id, text and verdict."""
-        for one in self.scope.of(store.read_judged()):
-            sample = one.sample
-            yield {"task_id": sample.problem_id, sample.form.value: sample.text, **to_human_eval(one.verdict)}
+        for judged in self.scope.of(store.read_judged()):
+            sample = judged.sample
+            yield {"task_id": sample.problem_id, sample.form.value: sample.text, **to_human_eval(judged.verdict)}
 
 
 def _workspaces(judging: Judging) -> AgentWorkspaces:

@@ -24,14 +24,14 @@ from halo_forge.types.events import Listener, Note
 from halo_forge.verifiers.config import read_record
 
 FORMAT = 5  # increase it when a reader of problems is fixed, see `halo_forge.runs.earlier_versions`
-_VERSION = re.compile(r"(\S+ )?v?\d\S*")
+_VERSION = re.compile(r"(\S+ )?v?\d\S*")  # such as "4.57" or "torch 2.8"
 # Runs with Ollama's models from other registries were stored as those of an unknown server.
 _MAY_BE_OLLAMA = ("server: Ollama", "server: unknown")
-_THEN = ", then "
+_THEN = ", then "  # joins the engine versions of a run's sessions
 OMITTED = "omitted_settings"
 DEVICES, _LOAD_TIME = "devices", "load_time"
 GROWING = ("engine_version", OMITTED, DEVICES)  # what a run's sessions add to the description of its model
-_MAY_CHANGE = ("samples", "problems", "shard", "tries", "feedback")  # within one run
+_MAY_CHANGE = ("samples", "problems", "shard", "tries", "feedback")  # a resumed run may have other values for these
 _SHOWN_PACKAGES = 3
 
 
@@ -127,7 +127,7 @@ def generation_settings(settings: JSONObject) -> JSONObject:
     model = settings.get("model")
     if isinstance(model, dict):
         keys = ("engine", "sha256", "config_sha256") if model.get("sha256") else ("engine", "name")
-        # What must not change within a run: ``cpu float32`` for ``4.57, torch 2.8, cpu float32``.
+        # Versions may change within a run, but the rest must not: "cpu float32" in "4.57, torch 2.8, cpu float32".
         parts = str(model.get("engine_version")).split(_THEN)[0].split(", ")
         runs_as = [part for part in parts if not _VERSION.fullmatch(part) and part not in _MAY_BE_OLLAMA]
         model = {**{key: model.get(key) for key in keys}, "runs as": runs_as}
@@ -160,4 +160,5 @@ def judging_differences(stored: JSONObject, requested: JSONObject) -> list[str]:
 
 
 def as_object(value: Any) -> Mapping[str, Any]:
+    """`value` if it is a JSON object, or else an empty one. Stored settings may have any shape."""
     return value if isinstance(value, dict) else {}

@@ -64,8 +64,8 @@ def choose_problems(spec: RunSpec) -> ChosenProblems:
     problems = mark_unavailable(problems)
     chosen = ChosenProblems(problems, None, {})
     if spec.shard is not None:
-        shard, where = Shard.parse(spec.shard), spec.prompts if isinstance(spec.prompts, str) else problems.name
-        settings = {"number": shard.number, "count": shard.parts, "prompts": where, "hash": problems.hash}
+        shard, source = Shard.parse(spec.shard), spec.prompts if isinstance(spec.prompts, str) else problems.name
+        settings = {"number": shard.number, "count": shard.parts, "prompts": source, "hash": problems.hash}
         if spec.shuffle is not None:
             settings["shuffle"] = spec.shuffle
         chosen = ChosenProblems(problems.shard(*shard), shard, {"shard": settings})
@@ -109,7 +109,7 @@ def _download_progress(name: str, total_bytes: int, listener: Listener) -> Itera
         yield report
 
 
-def pulled(model: BuiltInModel, listener: Listener, cancel: threading.Event) -> Path:
+def _built_in_file(model: BuiltInModel, listener: Listener, cancel: threading.Event) -> Path:
     """The file with a built-in model's weights, downloaded unless it is cached."""
     if (path := cached(model)) is not None:
         return path
@@ -117,7 +117,7 @@ def pulled(model: BuiltInModel, listener: Listener, cancel: threading.Event) -> 
         return fetch(model, lambda done, total: report(done), cancel)
 
 
-def _pulled_from_hub(model: HubGGUF, listener: Listener, cancel: threading.Event) -> Path:
+def _hub_file(model: HubGGUF, listener: Listener, cancel: threading.Event) -> Path:
     download = hub.find_gguf(model)
     if (path := download.cached) is not None:
         return path
@@ -128,18 +128,18 @@ def _pulled_from_hub(model: HubGGUF, listener: Listener, cancel: threading.Event
 def fetched(source: ModelSource, listener: Listener, cancel: threading.Event) -> ModelSource:
     """`source` with the path of its GGUF file, downloaded if necessary. A built-in model may become its fallback."""
     if source.hub_gguf is not None and source.path is None:
-        return with_file(source, _pulled_from_hub(source.hub_gguf, listener, cancel))
+        return with_file(source, _hub_file(source.hub_gguf, listener, cancel))
     model = source.built_in
     if model is None:
         return source
     try:
-        return replace(source, path=pulled(model, listener, cancel))
+        return replace(source, path=_built_in_file(model, listener, cancel))
     except ModelError as error:
         if model.fallback is None:
             raise
         other = MODELS[model.fallback]
         try:
-            path = pulled(other, listener, cancel)
+            path = _built_in_file(other, listener, cancel)
         except ModelError:
             raise error from None
     listener(Note(f"note: {model.name} could not be fetched; using {other.name} instead, made from {other.repository}"))
@@ -151,27 +151,27 @@ def load_few_shot(spec: RunSpec, problems: ProblemSet, listener: Listener) -> Fe
     if spec.few_shot is None or spec.n_few_shot is None:
         return None
     file, count = str(spec.few_shot), spec.n_few_shot
-    found = load_problems(file)
-    refuse_gaps(found.problems, "--few-shot")
-    for line in found.notes:
+    examples = load_problems(file)
+    refuse_gaps(examples.problems, "--few-shot")
+    for line in examples.notes:
         listener(Note(f"note: --few-shot {file}: {line}"))
-    pool = tuple(problem for problem in found.problems if problem.solution is not None)
+    pool = tuple(problem for problem in examples.problems if problem.solution is not None)
     if not pool:
         raise UserError(f"--few-shot {file}: no problem in it has a solution; add the key 'solution'")
     if len(pool) < count:
         raise UserError(f"--n-few-shot {count} is more than the {len(pool)} problems of {file} that have a solution")
-    asked = {problem.language for problem in problems.problems}
-    shown = {problem.language for problem in pool}
-    if asked.isdisjoint(shown):
+    languages = {problem.language for problem in problems.problems}
+    example_languages = {problem.language for problem in pool}
+    if languages.isdisjoint(example_languages):
         raise UserError(
-            f"--few-shot {file} is {', '.join(sorted(shown))}, and the problems are {', '.join(sorted(asked))}; "
+            f"--few-shot {file} is {', '.join(sorted(example_languages))}, and the problems are {', '.join(sorted(languages))}; "
             "take other examples, or add the key 'language' to them"
         )
-    few_shot = FewShot(found.name, count, pool)
+    few_shot = FewShot(examples.name, count, pool)
     for problem in problems.problems:
-        if (got := len(few_shot.shots_for(problem))) < count:
+        if (available := len(few_shot.shots_for(problem))) < count:
             raise UserError(
-                f"--n-few-shot {count}: problem '{problem.id}' is in {file} itself and would get {got} others; "
+                f"--n-few-shot {count}: problem '{problem.id}' is in {file} itself and would get {available} others; "
                 "add examples, or lower it"
             )
     return few_shot if count else None

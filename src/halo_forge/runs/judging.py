@@ -62,15 +62,15 @@ class Judging:
     sandbox: FairSandbox
     tools: dict[str, str]
     workers: int  # samples that are judged at the same time
-    tasks: Tasks  # those of this machine, even if `verifier` is a cluster
+    tasks: Tasks  # they run on this machine, even if `verifier` is a cluster
     config: JudgeConfig
     local_workers: int  # `workers` without a cluster
     cluster: ClusterVerifier | None = None  # the same object as `verifier`, if other machines judge
-    nodes: NodeHosts | None = None  # of a Ray cluster
+    nodes: NodeHosts | None = None  # the hosts for an agent's workspaces, on a Ray cluster
     protocol: HarnessProtocol | None = None  # another harness's rules for finding the program in an answer
 
     @property
-    def of_answers(self) -> Verifier:
+    def answer_verifier(self) -> Verifier:
         """The verifier for raw model answers. With a protocol, it applies that protocol's extraction rules first."""
         return self.verifier if self.protocol is None else ProtocolVerifier(self.verifier, self.protocol)
 
@@ -94,8 +94,8 @@ class Judging:
         if self.problems.revision is not None:
             problems = {**problems, "source": self.problems.source, "revision": self.problems.revision}
         if self.protocol is not None:
-            of_judge = {name: value for name, value in self.config.changed().items() if name not in ALWAYS_RECORDED}
-            changed = self.protocol.changes(identity) | of_judge
+            options = {name: value for name, value in self.config.changed().items() if name not in ALWAYS_RECORDED}
+            changed = self.protocol.changes(identity) | options
             protocol = {"protocol": {**self.protocol.identity(), "changed": changed}}
         sandbox = with_tiers(identity["sandbox"], () if self.cluster is None else tuple(self.cluster.tiers))
         return {
@@ -165,8 +165,8 @@ def open_judging(
         special_judge.prepare(problems.problems)
         workers = settings.worker_count
         builds = settings.cluster is None
-        asked = [problem for problem in problems.problems if answered is None or problem.id in answered]
-        set_up = opened.tasks.set_up(asked, listener, builds=builds, dry_run=dry_run)
+        to_set_up = [problem for problem in problems.problems if answered is None or problem.id in answered]
+        set_up = opened.tasks.set_up(to_set_up, listener, builds=builds, dry_run=dry_run)
         problems = with_faults(problems, set_up.faults)
         versions = {**tools, **set_up.versions}
         judging = Judging(
@@ -191,12 +191,12 @@ def _check_commands(problems: ProblemSet, verifier_name: str) -> None:
     project = next((problem.id for problem in problems.problems if problem.is_tree), None)
     if project is not None and verifier_name != AUTO:
         raise UserError(f"problem '{project}' is a project with its own commands; leave --verifier out")
-    own = [problem.id for problem in problems.problems if problem.custom is not None]
-    if own and verifier_name not in (AUTO, CUSTOM):
+    with_command = [problem.id for problem in problems.problems if problem.custom is not None]
+    if with_command and verifier_name not in (AUTO, CUSTOM):
         raise UserError(
-            f"problem '{own[0]}' is judged by its own 'command', not by {verifier_name}; leave --verifier out"
+            f"problem '{with_command[0]}' is judged by its own 'command', not by {verifier_name}; leave --verifier out"
         )
-    if verifier_name == CUSTOM and len(own) < len(problems.problems):
+    if verifier_name == CUSTOM and len(with_command) < len(problems.problems):
         without = next(problem.id for problem in problems.problems if problem.custom is None)
         raise UserError(f"problem '{without}' has no 'command' for --verifier custom; add one, or leave --verifier out")
 
@@ -210,8 +210,8 @@ def as_judged(problems: ProblemSet, verifier_name: str, listener: Listener) -> P
     if has_no_tests or not compiles_only(verifier_name):
         return problems
     listener(Note(f"note: {verifier_name} compiles for another system, so no test is run: what compiles passes"))
-    if own := next((p.id for p in problems.problems if p.test_style is TestStyle.PROGRAM), None):
-        raise UserError(f"problem '{own}' is a function for its tests, which {verifier_name} can't run; leave it out")
+    if name := next((p.id for p in problems.problems if p.test_style is TestStyle.PROGRAM), None):
+        raise UserError(f"problem '{name}' is a function for its tests, which {verifier_name} can't run; leave it out")
     bare = (
         replace(problem, cases=(), tests=None, entry_point=None, checker=None, interactor=None)
         for problem in problems.problems
@@ -245,7 +245,7 @@ def judge_all(
 ) -> str | None:
     """Generate and judge the samples of `work`, and report progress. Returns the error message if generation failed."""
     by_id = {problem.id: problem for problem in judging.problems.problems}
-    verifier = judging.of_answers
+    verifier = judging.answer_verifier
     digest = verifier.digest if isinstance(verifier, ProtocolVerifier) else program_digest
     counts.started = time.monotonic()  # the model has been loaded since
     counts.is_busy = lambda: judging.sandbox.is_busy

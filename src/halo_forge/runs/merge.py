@@ -116,8 +116,8 @@ def merge(
     if merged.resolve() in {part.files.result.resolve() for part in parts}:
         raise ResultFileError(f"{merged} is one of the parts; choose another --output")
     stored = read_identity(files)
-    if stored is not None and (found := run_differences(stored, identity)):
-        raise different_run(files, found)
+    if stored is not None and (changes := run_differences(stored, identity)):
+        raise different_run(files, changes)
     page = checked_page(html, files.all(), merged.stem)
     cost = parts[0].result.cost
     prices = None if cost is None else cost.prices
@@ -138,7 +138,7 @@ def merge(
             measured=measured_sessions(store),
             load_s=load_time(*(part.identity for part in parts)),
         )
-        result = deliver(add_tries(result, problems, store, prices), problems, store, listener, go_on=_RESUME_ADVICE)
+        result = deliver(add_tries(result, problems, store, prices), problems, store, listener, advice=_RESUME_ADVICE)
     if page is not None:
         write_page(page, merged, listener)
     return result
@@ -182,15 +182,15 @@ def _problems(parts: Sequence[_ShardResult], prompts: str | None, listener: List
         if part.result.setting("shard", "hash") != shard["hash"]:
             this, that = quote_path(part.result.path), quote_path(parts[0].result.path)
             raise ResultFileError(f"{this} and {that} are parts of different problems, or of different choices of them")
-    where = os.path.expanduser(shard["prompts"]) if prompts is None else prompts
+    source = os.path.expanduser(shard["prompts"]) if prompts is None else prompts
     advice = "name the set that was judged with --prompts"
     try:
         ids = [name for part in parts for name in part.ids]
-        problems = load_problems(where, shuffle=shard.get("shuffle"), only=ids)
+        problems = load_problems(source, shuffle=shard.get("shuffle"), only=ids)
     except ProblemFileError as error:
         raise ResultFileError(f"the problems of these results cannot be read ({error}); {advice}") from error
     if problems.hash != shard["hash"]:
-        raise ResultFileError(f"the problems of {quote_path(where)} have changed since they were judged; {advice}")
+        raise ResultFileError(f"the problems of {quote_path(source)} have changed since they were judged; {advice}")
     return as_judged(problems, parts[0].identity["verifier"], listener)
 
 
@@ -203,18 +203,18 @@ def _identity(parts: Sequence[_ShardResult], problems: ProblemSet) -> JSONObject
     first = parts[0]
     merged = first.identity
     for part in parts[1:]:
-        found = differences(_summary_settings(first), _summary_settings(part))
-        if found := [*found, *run_differences(merged, part.identity)]:
+        changes = differences(_summary_settings(first), _summary_settings(part))
+        changes += run_differences(merged, part.identity)
+        if changes:
             this, that = quote_path(part.result.path), quote_path(first.result.path)
-            raise ResultFileError(f"{this} does not belong to {that}: {summarized(found)}")
+            raise ResultFileError(f"{this} does not belong to {that}: {summarized(changes)}")
         merged = {**merged, "sandbox": with_tiers(merged["sandbox"], tiers_of(part.identity["sandbox"]))}
         merged = {**merged, "tools": {**merged["tools"], **part.identity["tools"]}}
-    known = {
-        kind: {name: found for part in parts for name, found in part.identity["problems"][kind].items()}
-        for kind in ("hashes", "prompts")
-    }
-    own = {kind: {problem.id: found[problem.id] for problem in problems.problems} for kind, found in known.items()}
-    merged = {**merged, "problems": {"name": merged["problems"]["name"], **own}}
+    described = {"name": merged["problems"]["name"]}
+    for kind in ("hashes", "prompts"):
+        by_id = {name: digest for part in parts for name, digest in part.identity["problems"][kind].items()}
+        described[kind] = {problem.id: by_id[problem.id] for problem in problems.problems}
+    merged = {**merged, "problems": described}
     if merged.get("samples_file"):
         samples = sum(part.wanted for part in parts)
         merged["samples_file"] = {**merged["samples_file"], "samples": samples, "problems": problems.hash}
@@ -240,11 +240,12 @@ def _run_settings(parts: Sequence[_ShardResult], problems: ProblemSet, listener:
     run = {name: value for name, value in parts[0].result.run.items() if name != "shard"}
     if any(part.result.setting("model", "engine_version") != run["model"].get("engine_version") for part in parts):
         listener(Note("note: the engine's version differs between the parts; the result names that of the first"))
-    if devices := [one for part in parts for one in part.result.setting("model", DEVICES) or ()]:
+    if devices := [device for part in parts for device in part.result.setting("model", DEVICES) or ()]:
         run["model"] = {**run["model"], DEVICES: distinct(devices)}
     run["problems"] = {**run["problems"], **problems.summary()}
     run["tools"] = {name: version for part in parts for name, version in part.result.run["tools"].items()}
-    run["sandbox"] = with_tiers(run["sandbox"], (t for part in parts for t in tiers_of(part.result.run["sandbox"])))
+    tiers = [tier for part in parts for tier in tiers_of(part.result.run["sandbox"])]
+    run["sandbox"] = with_tiers(run["sandbox"], tiers)
     if "samples_file" in run:
         run["samples_file"] = {**run["samples_file"], "samples": sum(part.wanted for part in parts)}
     clusters = [cluster for part in parts if (cluster := part.result.setting("cluster")) is not None]

@@ -1,4 +1,4 @@
-"""Words the first lines of a run from a model: its engine, its prompts, and whether it generates anything."""
+"""The notes that `FromModel` shows at the start of a run: its engine, its prompts, and if nothing is generated."""
 
 from __future__ import annotations
 
@@ -32,8 +32,8 @@ def prompt_notes(
     if choice is not None:
         thinking = ""
         if choice.thinking is not None:
-            by = "by default" if settings.thinking is None else "as asked"
-            thinking = f"; thinking is {'on' if choice.thinking else 'off'} {by}"
+            reason = "by default" if settings.thinking is None else "as asked"
+            thinking = f"; thinking is {'on' if choice.thinking else 'off'} {reason}"
         yield Note(f"prompts: {choice.style}, because {choice.reason}{thinking}")
         if choice.warning is not None:
             yield Note(f"WARNING: {choice.warning}", alarming=True)
@@ -49,9 +49,8 @@ def fim_note(template: str, missing_tokens: Sequence[str], *, is_given: bool) ->
     if missing_tokens:
         lacks = f"the model has no token {missing_tokens[0]}, so expect a low score"
         return Note(f"WARNING: fill-in-the-middle with the template {named}: {lacks}", alarming=True)
-    return Note(
-        f"template: {named}, because {'--fim-template asks for it' if is_given else 'the model has its tokens'}"
-    )
+    reason = "--fim-template asks for it" if is_given else "the model has its tokens"
+    return Note(f"template: {named}, because {reason}")
 
 
 def kept_revision_note(revision: int) -> Note:

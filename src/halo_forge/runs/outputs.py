@@ -169,11 +169,11 @@ def result_file(typed: str | Path | None, name: str) -> Path:
         return Path("results", f"{name}.json")
     path = Path(typed)
     is_device = path.exists() and not path.is_file() and not path.is_dir()  # such as /dev/null, which is refused later
-    named = path if path.suffix or not path.name or is_device else path.with_name(f"{path.name}.json")
-    if path.name and named.with_suffix(".run.json").exists():
-        return named  # resume this run, even if a directory of the same name exists by now
-    found = file_or_in_folder(str(typed), f"{name}.json")
-    return named if found == path else found
+    with_extension = path if path.suffix or not path.name or is_device else path.with_name(f"{path.name}.json")
+    if path.name and with_extension.with_suffix(".run.json").exists():
+        return with_extension  # resume this run, even if a directory of the same name exists by now
+    target = file_or_in_folder(str(typed), f"{name}.json")
+    return with_extension if target == path else target
 
 
 def refuse_inputs(output: str | Path | None, inputs: Iterable[str | None]) -> None:

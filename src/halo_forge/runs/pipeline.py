@@ -234,7 +234,7 @@ def with_unjudgeable(
     Such samples are neither generated nor stored, so they are generated once their problem is fixed.
     """
     faults = {problem.id: problem.fault for problem in problems if problem.fault is not None}
-    yield from (one for one in judged if one.sample.problem_id not in faults)
+    yield from (stored for stored in judged if stored.sample.problem_id not in faults)
     for name, fault in faults.items():
         for index in range(samples):
             sample = Sample(name, index, "", n_tokens=0, prompt_tokens=0, think_tokens=0)

@@ -1,4 +1,4 @@
-"""Computes the plan of a run from its settings and its stored samples: the most tokens, their cost, and warnings.
+"""Computes the plan of a run from its settings and stored samples: upper bounds on tokens and cost, and warnings.
 
 Nothing is opened or written here. Tokens of prompts and references are estimated from their bytes, because a server's
 tokenizer is not known.
@@ -29,13 +29,13 @@ from halo_forge.verifiers import feedback
 
 BYTES_PER_TOKEN = 3  # of code; prose has more
 _TEMPLATE_TOKENS = 30  # what a typical chat template adds, with its default system prompt
-_ANSWER_ROOM = 1.5  # an answer may be longer than the reference, and may explain itself
+_ANSWER_MARGIN = 1.5  # an answer may be longer than the reference, and may explain itself
 _STORED_PER_SAMPLE, _STORED_PER_TOKEN = 2_000, 10  # bytes: a verdict, and a token's text and id
 
 
 @dataclass(frozen=True, slots=True)
 class TokenUpperBound:
-    """The most that some samples can take."""
+    """The most tokens and disk space that some samples can take; ``None`` if there is no known bound."""
 
     prompt_tokens: int | None
     completion_tokens: int | None
@@ -52,20 +52,20 @@ class Workload:
     agent: AgentSettings | None = None
 
     def plan(self, title: str, output: Path, engine: EnginePlan, stored: StoredProgress) -> RunPlan:
-        """The plan of what is left to do beside the `stored` samples."""
-        spec, agent, each = self.spec, self.agent, self.spec.samples_each
-        scope = Scope({problem.id for problem in self.problems}, each)
+        """The plan of what is left to do, given the `stored` samples."""
+        spec, agent, count = self.spec, self.agent, self.spec.samples_each
+        scope = Scope({problem.id for problem in self.problems}, count)
         generated = Counter(key[0] for keys in (stored.judged, stored.waiting) for key in keys if scope.has(key))
         prompts = [self._prompt_tokens(problem) for problem in self.problems]
         if agent is None:
             settled = self._settled_tries(RunFiles.of(output), scope, stored)
             settled.update({(name, 1): count for name, count in generated.items()})
-            parts = list(self._of_answers(prompts, settled))
+            bounds = list(self._answer_bounds(prompts, settled))
         else:
-            parts = [self._of_episodes(one, each - generated[one.id], agent, engine.context) for one in self.problems]
-        samples = each * len(self.problems)
-        prompt_tokens = total(part.prompt_tokens for part in parts)
-        completion_tokens = total(part.completion_tokens for part in parts)
+            bounds = [self._episode_bound(p, count - generated[p.id], agent, engine.context) for p in self.problems]
+        samples = count * len(self.problems)
+        prompt_tokens = total(bound.prompt_tokens for bound in bounds)
+        completion_tokens = total(bound.completion_tokens for bound in bounds)
         return RunPlan(
             title=title,
             output=str(output),
@@ -77,7 +77,7 @@ class Workload:
             prompt_tokens=prompt_tokens,
             completion_tokens=completion_tokens,
             cost=self._cost(prompt_tokens, completion_tokens, samples - generated.total()),
-            disk_bytes=total(part.disk_bytes for part in parts),
+            disk_bytes=total(bound.disk_bytes for bound in bounds),
             tries=spec.most_tries,
             is_agent=agent is not None,
             max_steps=None if agent is None else agent.max_steps,
@@ -99,35 +99,35 @@ class Workload:
         return _TEMPLATE_TOKENS + sum(estimated_tokens(message["content"]) for message in messages)
 
     def _settled_tries(self, files: RunFiles, scope: Scope, stored: StoredProgress) -> Counter[tuple[str, int]]:
-        """By problem and number of a later try, the samples that have had this try or have passed before it."""
-        settled, most = Counter[tuple[str, int]](), self.spec.most_tries
-        if most == 1 or not stored.judged:
+        """For each (problem, try number), how many samples need no such try, because they had it or passed before."""
+        settled, max_tries = Counter[tuple[str, int]](), self.spec.most_tries
+        if max_tries == 1 or not stored.judged:
             return settled
-        first = scope.of(one for _, one in decode_lines(files.samples, decode_judged) if one is not None)
-        for number, one in read_tries(files, self.spec.feedback_kind, most, first):
-            last = most if one.verdict.passed else number
-            if one.sample.error is None:
-                settled.update((one.sample.problem_id, later) for later in range(max(2, number), last + 1))
+        first = scope.of(judged for _, judged in decode_lines(files.samples, decode_judged) if judged is not None)
+        for number, judged in read_tries(files, self.spec.feedback_kind, max_tries, first):
+            last = max_tries if judged.verdict.passed else number
+            if judged.sample.error is None:
+                settled.update((judged.sample.problem_id, later) for later in range(max(2, number), last + 1))
         return settled
 
-    def _of_answers(self, prompts: Sequence[int], settled: Counter[tuple[str, int]]) -> Iterator[TokenUpperBound]:
-        """The most that each try of each problem can take, which it does if every answer is long and wrong."""
+    def _answer_bounds(self, prompts: Sequence[int], settled: Counter[tuple[str, int]]) -> Iterator[TokenUpperBound]:
+        """A bound for each try of each problem. It is reached if every answer is wrong and of maximum length."""
         for problem, prompt in zip(self.problems, prompts, strict=True):
             answer = self.sampling.of(problem).max_total_tokens
-            turn = answer + feedback.MAX_BYTES // BYTES_PER_TOKEN
+            earlier_try = answer + feedback.MAX_BYTES // BYTES_PER_TOKEN
             for number in range(1, self.spec.most_tries + 1):
                 left = max(0, self.spec.samples_each - settled[problem.id, number])
                 if left and callable(self.spec.model):  # no token limit reaches a function
                     yield TokenUpperBound(None, None, None)
                 else:
                     yield TokenUpperBound(
-                        left * (prompt + (number - 1) * turn), left * answer, left * _stored_bytes(answer)
+                        left * (prompt + (number - 1) * earlier_try), left * answer, left * _stored_bytes(answer)
                     )
 
-    def _of_episodes(
+    def _episode_bound(
         self, problem: Problem, episodes: int, agent: AgentSettings, context: int | None
     ) -> TokenUpperBound:
-        """The most that episodes can take: each step sends the whole conversation, which may fill the context."""
+        """A bound for a problem's episodes. Each step sends the whole conversation, which may fill the context."""
         if not episodes:
             return TokenUpperBound(0, 0, 0)
         if agent.max_steps is None or callable(self.spec.model):
@@ -147,13 +147,13 @@ class Workload:
     def _long_references(self) -> Iterator[str]:
         if self.agent is not None or callable(self.spec.model):
             return
-        solved = [(one, estimated_tokens(one.solution)) for one in self.problems if one.solution is not None]
-        if too_long := [(one, tokens) for one, tokens in solved if tokens > self.sampling.of(one).max_tokens]:
+        references = [(p, estimated_tokens(p.solution)) for p in self.problems if p.solution is not None]
+        if too_long := [(p, tokens) for p, tokens in references if tokens > self.sampling.of(p).max_tokens]:
             longest, tokens = max(too_long, key=lambda pair: pair[1])
             has_own_limit = longest.sampling.max_tokens is not None
             advice = "raise its max_tokens" if has_own_limit else f"give --max-tokens {suitable_max_tokens(tokens)}"
             yield (
-                f"references longer than the token limit: about {len(too_long)} of {len(solved)} ('{longest.id}' has "
+                f"references longer than the token limit: about {len(too_long)} of {len(references)} ('{longest.id}' has "
                 f"about {tokens:,} tokens, and may take {self.sampling.of(longest).max_tokens:,}); a right answer may "
                 f"be cut off, so {advice}"
             )
@@ -161,17 +161,17 @@ class Workload:
     def _long_prompts(self, prompts: Sequence[int], context: int | None) -> Iterator[str]:
         if context is None:
             return
-        # Problems that are long on purpose fit, or they are left out.
-        sized = [(one, tokens) for one, tokens in zip(self.problems, prompts, strict=True) if one.prompt_tokens is None]
-        needs = [tokens + self.sampling.of(problem).max_total_tokens for problem, tokens in sized]
-        advice = f"give the model a context of about {max(needs, default=0):,}, or leave these problems out with --only"
+        # Problems with `prompt_tokens` need no warning, because the run leaves them out if they do not fit.
+        sized = [(p, tokens) for p, tokens in zip(self.problems, prompts, strict=True) if p.prompt_tokens is None]
+        sums = [tokens + self.sampling.of(problem).max_total_tokens for problem, tokens in sized]
+        advice = f"give the model a context of about {max(sums, default=0):,}, or leave these problems out with --only"
         if too_long := sum(tokens >= context for _, tokens in sized):
             longest, tokens = max(sized, key=lambda pair: pair[1])
             yield (
                 f"prompts longer than the context of {context:,} tokens: about {too_long} of {len(prompts)} "
                 f"('{longest.id}' has about {tokens:,}); they get no answer, so {advice}"
             )
-        elif self.agent is None and (tight := sum(need > context for need in needs)):
+        elif self.agent is None and (tight := sum(needed > context for needed in sums)):
             yield (
                 f"prompts that leave less than the token limit in the context of {context:,} tokens: about {tight} of "
                 f"{len(prompts)}; their answers may be cut off, so {advice}"
@@ -185,7 +185,7 @@ def estimated_tokens(text: str) -> int:
 
 def suitable_max_tokens(longest_reference: int) -> int:
     """A token limit with room for an answer like the longest reference: a power of two."""
-    return 1 << math.ceil(_ANSWER_ROOM * longest_reference - 1).bit_length()
+    return 1 << math.ceil(_ANSWER_MARGIN * longest_reference - 1).bit_length()
 
 
 def _stored_bytes(tokens: int) -> int:

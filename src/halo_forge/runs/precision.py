@@ -1,6 +1,6 @@
-"""How precise pass@1 will be before any sample exists: its interval, and the smallest difference that can be settled.
+"""Predicts for a run's plan how wide the interval of pass@1 will be, and the smallest detectable difference.
 
-The interval's width is a bound. The difference is an estimate, because it depends on how much two models disagree.
+The width is an upper bound. The difference is an estimate, because it depends on how much two models disagree.
 """
 
 from __future__ import annotations

@@ -56,7 +56,7 @@ def deliver(
     listener: Listener,
     *,
     failure: str | None = None,
-    go_on: str = HOW_TO_RESUME,
+    advice: str = HOW_TO_RESUME,
     model_names: Mapping[str, str] | None = None,
 ) -> Result:
     """Write the result file, send the `Finished` event, and report samples that are missing or not judged.
@@ -65,7 +65,7 @@ def deliver(
 
     Args:
         failure: why generating ended early, if it did.
-        go_on: what the user can do about samples that are missing or not judged.
+        advice: what the user can do about samples that are missing or not judged.
         model_names: see `FromFile.model_names`.
     """
     written, path = without_home(result.model_dump(mode="json")), store.files.result
@@ -82,7 +82,7 @@ def deliver(
         again = f"repeat the command that judged them with {rejudging_option(result)}"
         listener(Note(f"note: the stored verdicts come from {judges_in_words(result)}; for new ones, {again}"))
     if failure is not None:
-        listener(Note(f"generating stopped early: {failure}; {go_on}"))
+        listener(Note(f"generating stopped early: {failure}; {advice}"))
     if result.all_unscored:
         stored = read_tries(store.files, result.feedback, result.most_tries, store.read_judged())
         verdicts = (judged.verdict for _, judged in stored)
@@ -92,8 +92,8 @@ def deliver(
             listener(Note(f"not judged, {count}: {reason}"))
         if others := sum(count for _, count in reasons[_MAX_REASONS:]):
             listener(Note(f"not judged, {others}: other reasons, which are in {store.files.samples}"))
-        advice = f"fix the cause, or ask halo-forge doctor; {go_on}"
-        listener(Note(f"{pluralise(result.all_unscored, 'sample')} could not be judged; {advice}"))
+        remedy = f"fix the cause, or ask halo-forge doctor; {advice}"
+        listener(Note(f"{pluralise(result.all_unscored, 'sample')} could not be judged; {remedy}"))
     return result
 
 
@@ -101,9 +101,9 @@ def _write_official_files(
     result: Result, problems: ProblemSet, store: RunStore, model_names: Mapping[str, str] | None
 ) -> None:
     folder = official_folder(store.files.result)
-    asked = instance_ids(problems.problems)
+    instances = instance_ids(problems.problems)
     model = result.setting("model", MODEL_KEY) or result.model or "unknown"
-    for name, content in official_files(asked, store.read_judged(), model, model_names).items():
+    for name, content in official_files(instances, store.read_judged(), model, model_names).items():
         write_file(folder / name, content)
 
 
@@ -144,7 +144,7 @@ def write_page(page: Path, result: Path, listener: Listener) -> None:
 
 
 def write_comparison_page(page: Path, comparison: Comparison | Leaderboard, listener: Listener) -> None:
-    """Write the HTML report of one or more results, with the samples that are stored beside them."""
+    """Write the HTML report of one or more results, with the samples that are stored in their folders."""
     from halo_forge.report.html import evidences_of, to_html
 
     write_file(page, to_html(comparison, evidences_of(comparison)))

@@ -4,7 +4,7 @@ A run's *identity* is its stored settings (`halo_forge.runs.identity`). Three qu
 
 1. Would the current settings generate the same texts? If not, it is a different run.
 2. Would they give the same verdicts? If not, the texts have to be judged again.
-3. Do they add problems or samples? Then the identity grows.
+3. Do they add problems or samples? Then they are added to the identity.
 """
 
 from __future__ import annotations
@@ -50,7 +50,7 @@ def open_run(
 
     Args:
         problems: the problems as they are judged now.
-        other_differences: what the caller has found that makes the stored run a different one.
+        other_differences: further differences from the stored run, which the caller has found.
 
     Raises:
         StoreError: `output` belongs to a run with other settings, or cannot be written.
@@ -134,45 +134,45 @@ class _Resumption:
         if is_empty(files):
             return requested
         raises_limit = step_limit.raises_limit(stored, self.spec)
-        allowed = step_limit.with_limit(stored, self.spec.max_steps) if raises_limit else stored
-        hashes = self._check_same_texts(files, allowed, requested)
-        has_other_judging = self._check_same_verdicts(files, allowed, requested, hashes)
+        resumed = step_limit.with_limit(stored, self.spec.max_steps) if raises_limit else stored
+        hashes = self._check_same_texts(files, resumed, requested)
+        has_other_judging = self._check_same_verdicts(files, resumed, requested, hashes)
         if raises_limit:
             step_limit.check_continuable(files, stored, requested)
 
         adds_problems = not requested["problems"]["hashes"].keys() <= hashes["hashes"].keys()
         adds_samples = requested.get("samples_file") != stored.get("samples_file")
         if not (adds_problems or adds_samples or self.rejudges):
-            return allowed
-        return self._grown(allowed, requested, hashes, has_other_judging=has_other_judging)
+            return resumed
+        return self._extended(resumed, requested, hashes, has_other_judging=has_other_judging)
 
     def _check_same_texts(self, files: RunFiles, stored: JSONObject, requested: JSONObject) -> _Hashes:
         """Raise `StoreError` if the stored texts do not answer what is asked now. Returns the stored hashes."""
         hashes = self._stored_hashes(stored)
         if hashes is None:
-            found = ["other problems; if only their tests changed, --rejudge keeps the texts"]
+            changes = ["other problems; if only their tests changed, --rejudge keeps the texts"]
         else:
-            found = _changed("prompt or sampling", hashes["prompts"], requested["problems"]["prompts"])
-        found += self.other_differences
-        found += differences(generation_settings(stored), generation_settings(requested))
-        if found or hashes is None:
-            raise different_run(files, [*found, *judging_differences(stored, requested)])
+            changes = _changed("prompt or sampling", hashes["prompts"], requested["problems"]["prompts"])
+        changes += self.other_differences
+        changes += differences(generation_settings(stored), generation_settings(requested))
+        if changes or hashes is None:
+            raise different_run(files, [*changes, *judging_differences(stored, requested)])
         return hashes
 
     def _check_same_verdicts(self, files: RunFiles, stored: JSONObject, requested: JSONObject, hashes: _Hashes) -> bool:
         """Raise `StoreError` if verdicts of other settings would be kept. Returns whether those settings differ."""
-        found = judging_differences(stored, requested)
-        found += _changed("tests", hashes["hashes"], requested["problems"]["hashes"])
-        if not found or self.rejudges:
-            return bool(found)
-        what = f"the run of {files.run} was judged with other settings ({summarized(found)})"
+        changes = judging_differences(stored, requested)
+        changes += _changed("tests", hashes["hashes"], requested["problems"]["hashes"])
+        if not changes or self.rejudges:
+            return bool(changes)
+        what = f"the run of {files.run} was judged with other settings ({summarized(changes)})"
         if "samples_file" in requested:
             raise StoreError(f"{what}; judge all its samples again with --fresh, which keeps the old verdicts")
         raise JudgedDifferently(
             f"{what}; start over with --fresh, or judge its texts again with --rejudge, which costs no token"
         )
 
-    def _grown(
+    def _extended(
         self, stored: JSONObject, requested: JSONObject, hashes: _Hashes, *, has_other_judging: bool
     ) -> JSONObject:
         """The requested identity, with what only the stored one knows about the samples that are kept."""

@@ -23,7 +23,7 @@ from halo_forge.store import read_samples_file
 from halo_forge.types import SampleKey
 
 _BLOCK = 1 << 20
-_Status = tuple[int, int, int, int]
+_Status = tuple[int, int, int, int]  # a file's inode, size, mtime and ctime
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,12 +94,13 @@ def changed_sample(path: str, problems: ProblemSet, judged: Path) -> SampleKey |
         return None
     chosen = {problem.id for problem in problems.problems}
     known = {
-        (sys.intern(one.sample.problem_id), one.sample.index): hash((one.sample.form, one.sample.text))
-        for one in read_samples_file(judged)
-        if one.sample.problem_id in chosen
+        (sys.intern(stored.sample.problem_id), stored.sample.index): hash((stored.sample.form, stored.sample.text))
+        for stored in read_samples_file(judged)
+        if stored.sample.problem_id in chosen
     }
     for sample in read_samples(path, problems):
-        if known.pop(sample.key, text := hash((sample.form, sample.text))) != text:
+        text_hash = hash((sample.form, sample.text))
+        if known.pop(sample.key, text_hash) != text_hash:
             return sample.key
     return next(iter(known), None)
 

@@ -50,7 +50,7 @@ from halo_forge.version import FIRST_PROMPT_REVISION, PROMPT_REVISION
 
 DEFAULT_SAMPLES = 20
 AGENT_MAX_TOKENS = 4096  # of one reply, which may have to write a whole file
-ONE_LINE_MAX_TOKENS = 64  # for gaps of a single line
+ONE_LINE_MAX_TOKENS = 64  # for fill-in-the-middle, if every reference is a single line
 DEFAULT_KS = (1, 5, 10)
 _PRICE = allowed(lambda price: 0 <= price < math.inf, "give US dollars for a million tokens, 0 or more", "is not valid")
 _SANDBOX = allowed(lambda name: name in SANDBOX_NAMES, f"give one of {', '.join(SANDBOX_NAMES)}", "is no sandbox")
@@ -58,12 +58,12 @@ _AS_STYLE = AfterValidator(lambda name: PromptStyle(name))  # from Python 3.12, 
 StyleName = Annotated[PromptStyle | Literal["auto", "chat", "completion"], _AS_STYLE]
 AGENT_SETTINGS = ("agent_format", "agent_config", "agent_program", "max_steps")
 _NOT_FOR_AGENTS = ("tries", "protocol", "few_shot", "stop", "stop_after_code")
-_NOT_FOR_GAPS = (
+_NOT_FOR_FIM = (
     "agent", *AGENT_SETTINGS, "tries", "few_shot", "system_prompt", "thinking", "reasoning_effort", "think_budget",
     "stop_after_code",
 )  # fmt: skip
 _NOT_FOR_PROGRAMS = ("agent_format", "agent_config", "system_prompt")
-_NOT_PLAIN = ("protocol", "few_shot", "tries")  # `SamplingSettings` has these in another form than the spec
+_CONVERTED = ("protocol", "few_shot", "tries")  # `SamplingSettings` has these in another form than the spec
 
 
 class JudgingSettings(Settings, VerdictSettings, frozen=True):
@@ -121,7 +121,7 @@ class ScoreSettings(JudgingSettings, frozen=True):
     shuffle: Annotated[int | None, at_least(0)] = None
     shard: Annotated[str | None, parsed_by(lambda text: str(Shard.parse(text)))] = None
     k: Annotated[Sequence[int] | None, parsed_by(lambda ks: tuple(sorted(ks_as_given(ks))))] = None
-    metrics: Annotated[Sequence[str], parsed_by(lambda names: tuple(one.name for one in parse_metrics(names)))] = ()
+    metrics: Annotated[Sequence[str], parsed_by(lambda names: tuple(m.name for m in parse_metrics(names)))] = ()
     price_in: Annotated[float | None, _PRICE] = None
     price_out: Annotated[float | None, _PRICE] = None
     price_cached: Annotated[float | None, _PRICE] = None
@@ -292,7 +292,7 @@ class RunSettings(ScoreSettings, frozen=True):
         return DEFAULT_SAMPLES if self.harness is None else self.harness.samples
 
     def _given_sampling(self) -> dict[str, Any]:
-        names = {field.name for field in fields(SamplingSettings)}.difference(_NOT_PLAIN)
+        names = {field.name for field in fields(SamplingSettings)}.difference(_CONVERTED)
         given = {name: value for name, value in self.given().items() if name in names}
         if self.request_field:
             given["request_fields"] = self.request_field
@@ -345,9 +345,9 @@ class RunSpec(RunSettings, frozen=True):
     def _check_function(self) -> None:
         if inspect.iscoroutinefunction(self.model):
             raise UserError("the model's function is async; give a plain one that returns the answer's text")
-        of_engines = ("protocol", "sampling", "engine", "engine_option", "concurrency", *self._given_sampling())
+        for_engines = ("protocol", "sampling", "engine", "engine_option", "concurrency", *self._given_sampling())
         for name in self.given():
-            if name in of_engines and name not in ("system_prompt", "prompt_revision"):
+            if name in for_engines and name not in ("system_prompt", "prompt_revision"):
                 raise UserError(f"{option_of(name)} cannot be applied to a model that is a function; leave it out")
 
     def _check_samples_each(self) -> None:
@@ -368,7 +368,7 @@ class RunSpec(RunSettings, frozen=True):
     def for_problems(self, problems: Sequence[Problem]) -> RunSpec:
         """The spec with the defaults that depend on the problems: a model works on SWE-bench as an agent."""
         if any(problem.suffix is not None for problem in problems):
-            return self._for_gaps(problems)
+            return self._for_fim(problems)
         if self.fim_template is not None:
             raise UserError("--fim-template is for problems with a suffix, and these have none; leave it out")
         is_scripted = str(self.model).startswith("scripted:")  # a file of answers holds no conversation
@@ -376,7 +376,7 @@ class RunSpec(RunSettings, frozen=True):
             return RunSpec(**{**dict(self), "agent": True})
         return self
 
-    def _for_gaps(self, problems: Sequence[Problem]) -> RunSpec:
+    def _for_fim(self, problems: Sequence[Problem]) -> RunSpec:
         """The spec for fill-in-the-middle, which has raw prompts."""
         if (other := next((problem for problem in problems if problem.suffix is None), None)) is not None:
             advice = "give it one (it may be empty), or run the two kinds apart with --only"
@@ -384,20 +384,20 @@ class RunSpec(RunSettings, frozen=True):
         given = self.given()
         if self.agent is False:
             del given["agent"]
-        if (name := next((name for name in _NOT_FOR_GAPS if name in given), None)) is not None:
+        if (name := next((name for name in _NOT_FOR_FIM if name in given), None)) is not None:
             raise UserError(f"{option_of(name)} is not for fill-in-the-middle, whose prompts are raw; leave it out")
         if self.prompt_style is PromptStyle.CHAT or callable(self.model):
             what = "a model that is a function gets a chat" if callable(self.model) else "--prompt-style is chat"
             raise UserError(f"fill-in-the-middle needs raw prompts, and {what}")
         defaults: dict[str, Any] = {"prompt_style": PromptStyle.COMPLETION}
-        is_one_line = all(one.solution is not None and "\n" not in one.solution.rstrip() for one in problems)
-        if self.max_tokens is None and is_one_line and not any(one.is_tree for one in problems):
+        is_one_line = all(p.solution is not None and "\n" not in p.solution.rstrip() for p in problems)
+        if self.max_tokens is None and is_one_line and not any(p.is_tree for p in problems):
             defaults["max_tokens"] = ONE_LINE_MAX_TOKENS
         return RunSpec(**{**dict(self), **defaults})
 
     @property
     def inputs(self) -> list[str]:
         """The files that the run may read."""
-        of_agent = (self.agent_config, self.agent_program)
-        named = (self.prompts, self.only, self.few_shot, *of_agent, self.model, self.samples_file)
+        agent_files = (self.agent_config, self.agent_program)
+        named = (self.prompts, self.only, self.few_shot, *agent_files, self.model, self.samples_file)
         return [name for name in named if isinstance(name, str)]

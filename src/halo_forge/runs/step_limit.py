@@ -1,4 +1,4 @@
-"""Decides whether a stored run can continue at a higher ``--max-steps``. `halo_forge.store.reopening` moves its files.
+"""Decides whether a stored run can continue at a higher ``--max-steps``. `halo_forge.store.reopening` edits its files.
 
 All episodes that ended at the limit continue, also those that passed. Choosing them by their verdicts would give
 failures a second chance, and so inflate the result.
@@ -51,8 +51,8 @@ def check_continuable(files: RunFiles, stored: JSONObject, requested: JSONObject
         raise StoreError(f"{start}: an agent program can't continue an episode; {advice}")
     if stored.get(NAMES_LIMIT) or requested.get(NAMES_LIMIT):
         raise StoreError(f"{start}: its prompts name the step limit, so the model has planned for that one; {advice}")
-    at_limit = stored_samples(files, ended_at_limit)
-    if lacking := {one.sample.key for one in at_limit if one.sample.episode and not one.sample.episode.can_continue}:
+    at_limit = (line.sample for line in stored_samples(files, ended_at_limit))
+    if lacking := {sample.key for sample in at_limit if sample.episode and not sample.episode.can_continue}:
         raise StoreError(
             f"{start}: an earlier version stored {pluralise(len(lacking), 'episode')} without the thinking and the "
             f"signatures that the server needs back; {advice}"

@@ -1,4 +1,4 @@
-"""Judges the programs whose verdicts are published with their problems, and compares our verdicts with those."""
+"""For ``data check``: judges the programs that a problem set publishes with verdicts, and compares the verdicts."""
 
 from __future__ import annotations
 
@@ -32,8 +32,8 @@ class JudgedSubmission:
     @property
     def may_be_too_slow(self) -> bool:
         """Whether our verdict is a time limit, or the published outcomes include one."""
-        is_here = self.verdict is not None and self.verdict.outcome is Outcome.TIME_LIMIT
-        return is_here or Outcome.TIME_LIMIT in self.submission.expected
+        timed_out = self.verdict is not None and self.verdict.outcome is Outcome.TIME_LIMIT
+        return timed_out or Outcome.TIME_LIMIT in self.submission.expected
 
     @property
     def difference(self) -> str:
@@ -60,8 +60,8 @@ class SubmissionJudge:
         if missing := self._prepare(submission.language):
             return JudgedSubmission(problem.id, submission, skipped=missing)
         preamble = problem.preamble if submission.language is problem.language else None
-        own = replace(problem, language=submission.language, preamble=preamble, stop_at_first_failure=True)
-        verdict = judge(self._verifier, own, Sample(problem.id, 0, submission.source, SampleForm.PROGRAM))
+        adapted = replace(problem, language=submission.language, preamble=preamble, stop_at_first_failure=True)
+        verdict = judge(self._verifier, adapted, Sample(problem.id, 0, submission.source, SampleForm.PROGRAM))
         return JudgedSubmission(problem.id, submission, verdict)
 
     def _prepare(self, language: Language) -> str:

@@ -65,7 +65,7 @@ class LaterTries:
         Returns the error message if generation failed.
         """
         self.store.finish()  # sync first, so that a later try is never on disk without the try before it
-        failures = {one.sample.key: _failure((), one) for one in first if one.verdict.score == 0}
+        failures = {judged.sample.key: _failure((), judged) for judged in first if judged.verdict.score == 0}
         for number in range(2, tries + 1):
             if not failures:
                 break
@@ -74,18 +74,18 @@ class LaterTries:
                 store.finish()
                 if error is not None:
                     return error
-                failures = {
-                    key: _failure(failures[key].answered_with(one.sample.feedback), one)
-                    for one in store.read_judged()
-                    if (key := one.sample.key) in failures and one.verdict.score == 0
-                }
+                previous, failures = failures, {}
+                for judged in store.read_judged():
+                    key = judged.sample.key
+                    if key in previous and judged.verdict.score == 0:
+                        failures[key] = _failure(previous[key].answered_with(judged.sample.feedback), judged)
         return None
 
     def _round(self, number: int, failures: dict[SampleKey, _Failure], store: RunStore) -> str | None:
         counts = Counts(total=len(failures), to_generate=0, try_number=number, outage_s=self.outage_s)
-        for one in store.read_judged():
-            if one.sample.key in failures:
-                counts.resumed(one.sample.key, one.verdict.outcome, one.verdict.wall_s)
+        for stored in store.read_judged():
+            if stored.sample.key in failures:
+                counts.resumed(stored.sample.key, stored.verdict.outcome, stored.verdict.wall_s)
         if counts.already_judged == counts.total:
             return None
         self.listener(Note(f"try {number}: for the {pluralise(len(failures), 'sample')} that failed"))
@@ -106,23 +106,23 @@ class LaterTries:
         def history(sample: Sample) -> tuple[Turn, ...]:
             return failures[sample.key].answered_with(sample.feedback)
 
-        backlog = (one for one in store.waiting() if one.sample.key in failures)
+        backlog = (stored for stored in store.waiting() if stored.sample.key in failures)
         work = RemainingWork(backlog, generate if messages else None, history)
         return judge_all(self.judging, store, counts, work, self.listener, self.cancel)
 
     def _messages(self, failures: list[_Failure], problems: dict[str, Problem]) -> dict[SampleKey, str]:
         """The feedback for each failure. A failure without feedback is left out, so its next try counts as missing."""
-        verdicts: dict[SampleKey, Verdict | None] = {one.sample.key: one.verdict for one in failures}
-        unknown = [one for one in failures if one.verdict.errors is None and self.kind is Feedback.ERRORS]
-        if unknown:
-            title = f"finding the errors of {pluralise(len(unknown), 'sample')}"
+        verdicts: dict[SampleKey, Verdict | None] = {failure.sample.key: failure.verdict for failure in failures}
+        unexplained = [failure for failure in failures if failure.verdict.errors is None]
+        if unexplained and self.kind is Feedback.ERRORS:
+            title = f"finding the errors of {pluralise(len(unexplained), 'sample')}"
             with waiting(self.listener, title), ThreadPoolExecutor(self.judging.workers) as pool:
-                found = pool.map(partial(self._with_errors, problems), unknown)
-                verdicts.update(zip((one.sample.key for one in unknown), found, strict=True))
+                rejudged = pool.map(partial(self._with_errors, problems), unexplained)
+                verdicts.update(zip((failure.sample.key for failure in unexplained), rejudged, strict=True))
         return {
-            one.sample.key: feedback(problems[one.sample.problem_id], one.sample, verdict, self.kind)
-            for one in failures
-            if (verdict := verdicts[one.sample.key]) is not None
+            failure.sample.key: feedback(problems[failure.sample.problem_id], failure.sample, verdict, self.kind)
+            for failure in failures
+            if (verdict := verdicts[failure.sample.key]) is not None
         }
 
     def _with_errors(self, problems: dict[str, Problem], failure: _Failure) -> Verdict | None:
@@ -131,7 +131,7 @@ class LaterTries:
         A run with one try does not store the errors.
         """
         problem = problems[failure.sample.problem_id].in_try(failure.history)
-        again = judge(self.judging.of_answers, problem, failure.sample)
+        again = judge(self.judging.answer_verifier, problem, failure.sample)
         if again.score is None:
             reason = again.detail.partition("\n")[0]
             self.listener(Note(f"no feedback for sample {again.index} of '{problem.id}': {reason}"))

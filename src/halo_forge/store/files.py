@@ -125,7 +125,7 @@ def lock(path: Path) -> int:
             fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
             with suppress(FileNotFoundError):
                 if os.path.samestat(os.fstat(fd), path.stat()):
-                    _show_lock(fd, fcntl.F_RDLCK)
+                    _set_visible_lock(fd, fcntl.F_RDLCK)
                     return fd
         except BlockingIOError:
             os.close(fd)
@@ -143,13 +143,13 @@ def unlock(fd: int) -> None:
     import fcntl
 
     try:
-        _show_lock(fd, fcntl.F_UNLCK)
+        _set_visible_lock(fd, fcntl.F_UNLCK)
         fcntl.flock(fd, fcntl.LOCK_UN)
     finally:
         os.close(fd)
 
 
-def _show_lock(fd: int, kind: int) -> None:
+def _set_visible_lock(fd: int, kind: int) -> None:
     """Set or release a second lock, for `is_locked`. Unlike a ``flock``, it can be tested without being taken."""
     import fcntl
 
@@ -173,7 +173,7 @@ def is_locked(path: Path) -> bool:
 
 
 def _is_listed_as_locked(file: os.stat_result) -> bool:
-    """Find the ``flock`` of an earlier release. The kernel's list lacks those of other containers and machines."""
+    """Find the plain ``flock`` that earlier releases took. /proc/locks lacks those of other containers and machines."""
     name = f" {os.major(file.st_dev):02x}:{os.minor(file.st_dev):02x}:{file.st_ino} "
     return name in Path("/proc/locks").read_text()
 

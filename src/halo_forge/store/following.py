@@ -1,4 +1,4 @@
-"""Follows the files of a run that another process may be writing. It takes no lock, and writes nothing.
+"""Follows a run that another process may be writing, for its live views. It takes no lock, and writes nothing.
 
 Each line is read once. Texts stay on disk: memory holds byte offsets, from which single samples are read when they are
 wanted. A line without its newline is left for the next time, and damaged lines are skipped.
@@ -23,7 +23,7 @@ from halo_forge.types.episode import EpisodeProgress, Step
 T = TypeVar("T")
 
 _BUFFER_BYTES = 1 << 18
-_CHECKED_BYTES = 256
+_CHECKED_BYTES = 256  # compared to tell whether a file is still the one that was read
 
 
 class Tail:
@@ -33,7 +33,7 @@ class Tail:
         self._path = path
         self._offset = 0
         self._inode: int | None = None
-        self._end = b""  # of what was read
+        self._end = b""  # the last bytes that were read
 
     def was_replaced(self) -> bool:
         """Whether the lines that were read are no longer the start of the file."""
@@ -70,7 +70,7 @@ class Tail:
         # File systems give the number of a deleted inode to the next file, so the content has to match too.
         os.lseek(fd, self._offset - len(self._end), os.SEEK_SET)
         is_same = os.read(fd, len(self._end)) == self._end
-        os.lseek(fd, 0, os.SEEK_SET)  # where the buffered reader takes it to be
+        os.lseek(fd, 0, os.SEEK_SET)  # the buffered reader assumes this position
         return is_same
 
 
@@ -84,7 +84,7 @@ def line_at(path: Path, offset: int, decode: Callable[[bytes], T]) -> T | None:
         return None
 
 
-class _Head(msgspec.Struct):
+class _KeyFields(msgspec.Struct):
     """The keys that say which sample a line belongs to. Skipping the others is much faster than decoding them."""
 
     problem_id: str
@@ -95,10 +95,10 @@ class _Head(msgspec.Struct):
 def _key_of(raw: bytes) -> SampleKey | None:
     """The sample of a line; ``None`` if the line is damaged, or has a server's error in place of a text."""
     try:
-        head = msgspec.json.decode(raw, type=_Head)
+        keys = msgspec.json.decode(raw, type=_KeyFields)
     except (ValueError, RecursionError):
         return None
-    return (head.problem_id, head.index) if head.error is None else None
+    return (keys.problem_id, keys.index) if keys.error is None else None
 
 
 @dataclass(slots=True)
@@ -139,18 +139,18 @@ class StoreFollower:
     def read_new(self) -> Iterator[JudgedSample]:
         """Yield the samples that were judged since the last call, and then update `waiting` and `playing`."""
         for offset, raw in self._samples.new_lines():
-            if (named := _key_of(raw)) is not None and not self._covers(named):
+            if (quick_key := _key_of(raw)) is not None and not self._covers(quick_key):
                 continue
             try:
-                one = decode_judged(raw)
+                judged = decode_judged(raw)
             except ValueError:
                 continue
-            key = one.sample.key
+            key = judged.sample.key
             if key not in self.judged and self._covers(key):
                 self.judged[key] = offset
                 self.waiting.pop(key, None)
                 self._episodes.pop(key, None)
-                yield one
+                yield judged
         self._read_generated()
         self._read_steps()
 
@@ -161,7 +161,7 @@ class StoreFollower:
             self._forget_steps()  # some were skipped because their sample was waiting
         for offset, raw in self._generated.new_lines():
             key = _key_of(raw)
-            if key is not None and self._is_open(key):
+            if key is not None and self._awaits_text(key):
                 self.waiting[key] = offset
                 self._episodes.pop(key, None)
 
@@ -170,14 +170,14 @@ class StoreFollower:
             self._forget_steps()
         for offset, raw in self._steps.new_lines():
             key = _key_of(raw)
-            if key is not None and self._is_open(key):
+            if key is not None and self._awaits_text(key):
                 self._add_step(key, offset, raw)
 
     def _forget_steps(self) -> None:
         self._steps = Tail(self._files.steps)
         self._episodes.clear()
 
-    def _is_open(self, key: SampleKey) -> bool:
+    def _awaits_text(self, key: SampleKey) -> bool:
         return key not in self.judged and key not in self.waiting and self._covers(key)
 
     def _add_step(self, key: SampleKey, offset: int, raw: bytes) -> None:
@@ -203,13 +203,13 @@ class StoreFollower:
 
     def judged_sample(self, key: SampleKey) -> JudgedSample | None:
         """Read one sample of `judged`; ``None`` if it is not there, or no longer."""
-        one = line_at(self._files.samples, self.judged[key], decode_judged) if key in self.judged else None
-        return one if one is not None and one.sample.key == key else None
+        line = line_at(self._files.samples, self.judged[key], decode_judged) if key in self.judged else None
+        return line if line is not None and line.sample.key == key else None
 
     def waiting_sample(self, key: SampleKey) -> Sample | None:
         """Read one sample of `waiting`; ``None`` if it is not there, or no longer."""
-        one = line_at(self._files.generated, self.waiting[key], decode_generated) if key in self.waiting else None
-        return one.sample if one is not None and one.sample.key == key else None
+        line = line_at(self._files.generated, self.waiting[key], decode_generated) if key in self.waiting else None
+        return line.sample if line is not None and line.sample.key == key else None
 
     def steps(self, key: SampleKey) -> tuple[Step, ...]:
         """Read the steps so far of an episode of `playing`. A call without an output has not ended yet."""

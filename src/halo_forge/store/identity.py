@@ -21,7 +21,7 @@ _SHOWN_CHARACTERS = 80
 _ABSENT = object()
 
 EARLIER_TIMES = "earlier_times"
-"""A key that is no setting: the times of episodes that were continued, whose earlier samples are gone."""
+"""Not a setting: the time that episodes took before they were continued, which their new samples do not include."""
 
 Reconcile = Callable[[RunFiles, JSONObject, JSONObject], JSONObject]
 """Called as ``(files, stored, requested)``; returns the run's new identity, or raises `StoreError` if runs differ."""
@@ -59,24 +59,24 @@ def earlier_times(identity: JSONObject) -> list[Times]:
 
 def require_equal(files: RunFiles, stored: JSONObject, requested: JSONObject) -> JSONObject:
     """Return the `stored` settings of a run if they equal the `requested` ones; otherwise raise an error."""
-    if found := differences(stored, requested):
-        raise different_run(files, found)
+    if changes := differences(stored, requested):
+        raise different_run(files, changes)
     return stored
 
 
-def different_run(files: RunFiles, found: list[str]) -> StoreError:
+def different_run(files: RunFiles, changes: list[str]) -> StoreError:
     """The error that lists how the run on disk differs from the requested one."""
     return StoreError(
-        f"{files.run} belongs to a run with other settings ({summarized(found)}); "
+        f"{files.run} belongs to a run with other settings ({summarized(changes)}); "
         "start over with --fresh, which keeps a backup of the stored run, or choose another --output"
     )
 
 
-def summarized(found: list[str]) -> str:
+def summarized(changes: list[str]) -> str:
     """Differences joined for a message. Only the first ones are shown if there are many."""
-    shown = found[:_SHOWN_DIFFERENCES]
-    if len(found) > len(shown):
-        shown.append(f"and {len(found) - len(shown)} more")
+    shown = changes[:_SHOWN_DIFFERENCES]
+    if len(changes) > len(shown):
+        shown.append(f"and {len(changes) - len(shown)} more")
     return "; ".join(shown)
 
 

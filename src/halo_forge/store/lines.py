@@ -25,7 +25,7 @@ from halo_forge.version import JUDGE_REVISION, UNRECORDED_REVISION
 
 T = TypeVar("T")
 
-_SURROGATE = re.compile("[\ud800-\udfff]")
+_SURROGATE = re.compile("[\ud800-\udfff]")  # half of a UTF-16 pair, which a server's JSON may contain alone
 _BUFFER_BYTES = 1 << 18  # the default holds only a few lines
 _MAX = 1e15  # more than any time in seconds; excludes infinities and NaN
 Count = Annotated[int, Field(ge=0), msgspec.Meta(ge=0)]
@@ -153,13 +153,13 @@ class GeneratedLine(BaseModel):
         try:
             return cls.model_validate_json(raw)
         except ValidationError:
-            values = decode_line(raw)
-            odd = {name: text for name, text in values.items() if isinstance(text, str) and _SURROGATE.search(text)}
-            if not odd:
+            parsed = decode_line(raw)
+            unsafe = {name: text for name, text in parsed.items() if isinstance(text, str) and _SURROGATE.search(text)}
+            if not unsafe:
                 raise
         # Pydantic rejects texts with lone surrogates, so they are inserted after validation.
-        line = cls.model_validate_json(json.dumps({**values, **dict.fromkeys(odd, "")}))
-        return line.model_copy(update=odd)
+        line = cls.model_validate_json(json.dumps({**parsed, **dict.fromkeys(unsafe, "")}))
+        return line.model_copy(update=unsafe)
 
 
 class JudgedLine(GeneratedLine):
@@ -182,7 +182,7 @@ class JudgedLine(GeneratedLine):
     judge_revision: Count = UNRECORDED_REVISION
 
 
-_NAMES: dict[type, list[str]] = {kind: [field.name for field in fields(kind)] for kind in (Sample, Verdict)}
+_FIELD_NAMES: dict[type, list[str]] = {kind: [field.name for field in fields(kind)] for kind in (Sample, Verdict)}
 # These fields are written only if they are not None.
 _OPTIONAL_FIELDS = frozenset(
     {"think_tokens", "token_ids", "reasoning", "model", "anomalies", "error", "case", "stdout", "program", "same_as"}
@@ -206,8 +206,8 @@ def _decoder(model: type[GeneratedLine]) -> msgspec.json.Decoder[Any]:
 def phase_spans(times: Iterable[Times]) -> PhaseSpans:
     """The first start and the last end of each phase in each session. Memory use does not grow with the samples."""
     spans = PhaseSpans({}, {})
-    for one in times:
-        spans.add(one)
+    for sample_times in times:
+        spans.add(sample_times)
     return spans
 
 
@@ -294,18 +294,18 @@ def _without_defaults(pairs: list[tuple[str, Any]]) -> JSONObject:
 def decode_generated(raw: bytes) -> GeneratedSample:
     """The generated sample in a line. Raises `ValueError` if the line is not one."""
     line = GeneratedLine.read(raw)
-    return GeneratedSample(_part(line, Sample), line.times)
+    return GeneratedSample(_extract(line, Sample), line.times)
 
 
 def decode_judged(raw: bytes) -> JudgedSample:
     """The judged sample in a line. Raises `ValueError` if the line is not one."""
     line = JudgedLine.read(raw)
-    return JudgedSample(_part(line, Sample), _part(line, Verdict), line.times, line.judge_revision)
+    return JudgedSample(_extract(line, Sample), _extract(line, Verdict), line.times, line.judge_revision)
 
 
-def _part(line: GeneratedLine, kind: type[T]) -> T:
+def _extract(line: GeneratedLine, kind: type[T]) -> T:
     """Build an object of the class `kind`, a sample or a verdict, from the fields of a stored line."""
-    return kind(**{name: getattr(line, name) for name in _NAMES[kind]})
+    return kind(**{name: getattr(line, name) for name in _FIELD_NAMES[kind]})
 
 
 def encode_line(value: JSONObject, indent: int | None = None) -> bytes:

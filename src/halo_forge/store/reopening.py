@@ -1,7 +1,7 @@
 """Takes samples out of a run, so that they are generated again: refused ones, and episodes at a raised step limit.
 
 An episode keeps its steps, and continues with its next request. Its steps are stored before its sample is removed, and
-a later try is removed before the try that it continues. So a kill in between loses nothing. Nothing is asked here.
+a later try is removed before the try that it continues. So nothing is lost if the process is killed in between.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from halo_forge.store.lines import GeneratedSample, PhaseSpans, decode_generated
 from halo_forge.store.steps import StepLog
 from halo_forge.types import Feedback, Sample, SampleKey
 
-Chooses = Callable[[Sample], bool]
+SampleFilter = Callable[[Sample], bool]
 
 
 def is_refused(sample: Sample) -> bool:
@@ -23,39 +23,39 @@ def is_refused(sample: Sample) -> bool:
     return sample.refusal is not None
 
 
-def stored_samples(files: RunFiles, chooses: Chooses) -> Iterator[GeneratedSample]:
+def stored_samples(files: RunFiles, is_chosen: SampleFilter) -> Iterator[GeneratedSample]:
     """The chosen samples of one try, judged or not. A sample may come twice."""
     for path in (files.samples, files.generated):
         for _, line in decode_lines(path, decode_generated):
-            if line is not None and chooses(line.sample):
+            if line is not None and is_chosen(line.sample):
                 yield line
 
 
-def reopen(files: RunFiles, problem_hashes: Mapping[str, str], chooses: Chooses) -> PhaseSpans:
+def reopen(files: RunFiles, problem_hashes: Mapping[str, str], is_chosen: SampleFilter) -> PhaseSpans:
     """Make the chosen samples of a locked run missing again, with the tries that followed them. Returns their times."""
     keys: set[SampleKey] = set()
     spans = PhaseSpans({}, {})
     with closing(StepLog(files.steps, lambda key: False)) as log:
-        for one in stored_samples(files, chooses):
-            sample = one.sample
-            spans.add(one.times)
+        for stored in stored_samples(files, is_chosen):
+            sample = stored.sample
+            spans.add(stored.times)
             if sample.episode is not None and sample.key not in keys:
                 log.restore(sample.key, problem_hashes[sample.problem_id], sample.episode.steps)
             keys.add(sample.key)
     for feedback in Feedback:
-        _remove_from_tries(files, feedback, 2, keys, chooses)
+        _remove_from_tries(files, feedback, 2, keys, is_chosen)
     _remove(files, keys)
     return spans
 
 
 def _remove_from_tries(
-    files: RunFiles, feedback: Feedback, number: int, removed_before: set[SampleKey], chooses: Chooses
+    files: RunFiles, feedback: Feedback, number: int, removed_before: set[SampleKey], is_chosen: SampleFilter
 ) -> None:
-    of_try = files.of_try(feedback, number)
-    if of_try.run.exists():
-        keys = removed_before | {one.sample.key for one in stored_samples(of_try, chooses)}
-        _remove_from_tries(files, feedback, number + 1, keys, chooses)
-        _remove(of_try, keys)
+    try_files = files.of_try(feedback, number)
+    if try_files.run.exists():
+        keys = removed_before | {stored.sample.key for stored in stored_samples(try_files, is_chosen)}
+        _remove_from_tries(files, feedback, number + 1, keys, is_chosen)
+        _remove(try_files, keys)
 
 
 def _remove(files: RunFiles, keys: set[SampleKey]) -> None:

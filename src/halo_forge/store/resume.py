@@ -77,7 +77,7 @@ class StoredProgress:
         judged: samples with a verdict.
         waiting: samples that are generated but not judged.
         session: number of the next session.
-        endings: of the episodes among these samples.
+        endings: how the episodes among these samples ended.
     """
 
     judged: SampleKeys = field(default_factory=SampleKeys)
@@ -167,9 +167,9 @@ def requeue_judged(files: RunFiles) -> None:
     """
     disk.repair_tail(files.samples, decode_judged)
     disk.repair_tail(files.generated, decode_generated)
-    judged = (one.sample.key for _, one in decode_lines(files.samples, decode_judged) if one is not None)
-    texts = (one for _, one in decode_lines(files.generated, decode_generated) if one is not None)
-    waiting = (one.sample.key for one in texts if one.sample.error is None)
+    judged = (line.sample.key for _, line in decode_lines(files.samples, decode_judged) if line is not None)
+    texts = (line for _, line in decode_lines(files.generated, decode_generated) if line is not None)
+    waiting = (line.sample.key for line in texts if line.sample.error is None)
     _requeue(files, SampleKeys(judged) - SampleKeys(waiting))
     disk.back_up(files, [files.samples])
 
@@ -178,10 +178,10 @@ def rename_waiting(files: RunFiles, renamed: Mapping[str, str]) -> None:
     """Update the problem ids of the texts that wait for a verdict, using `renamed`. The run has to be locked."""
 
     def lines() -> Iterator[bytes]:
-        for _, one in decode_lines(files.generated, decode_generated):
-            if one is not None:
-                name = one.sample.problem_id
-                yield encode_generated(replace(one, sample=replace(one.sample, problem_id=renamed.get(name, name))))
+        for _, line in decode_lines(files.generated, decode_generated):
+            if line is not None:
+                name = line.sample.problem_id
+                yield encode_generated(replace(line, sample=replace(line.sample, problem_id=renamed.get(name, name))))
 
     if renamed and files.generated.exists():
         disk.atomic_write(files.generated, lines())
@@ -242,13 +242,13 @@ class Scope:
             timed: keep the samples' times. The times of a subset mean nothing if other samples were generated in
                 between.
         """
-        first: set[str | None] = set()
-        for one in judged:
-            if not self.has(one.sample.key):
+        seen_programs: set[str | None] = set()
+        for stored in judged:
+            if not self.has(stored.sample.key):
                 continue
-            verdict = one.verdict
-            outside = verdict.same_as is not None and not self.has((verdict.problem_id, verdict.same_as))
-            if outside and verdict.program not in first:
-                first.add(verdict.program)
-                one = replace(one, verdict=replace(verdict, same_as=None))
-            yield one if timed else replace(one, times=Times())
+            verdict = stored.verdict
+            original_is_outside = verdict.same_as is not None and not self.has((verdict.problem_id, verdict.same_as))
+            if original_is_outside and verdict.program not in seen_programs:
+                seen_programs.add(verdict.program)
+                stored = replace(stored, verdict=replace(verdict, same_as=None))
+            yield stored if timed else replace(stored, times=Times())

@@ -1,4 +1,4 @@
-"""`RunStore`: one run, opened exclusively by this process."""
+"""`RunStore` locks a run's files, and adds samples and verdicts to them. `halo_forge.store` lists the files."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ from halo_forge.store.lines import (
     read_samples_file,
 )
 from halo_forge.store.pending import PendingResult
-from halo_forge.store.reopening import Chooses, is_refused, reopen, stored_samples
+from halo_forge.store.reopening import SampleFilter, is_refused, reopen, stored_samples
 from halo_forge.store.resume import OnVerdict, StoredProgress, rename_waiting, requeue_judged, resume
 from halo_forge.types import Feedback, JSONObject, Sample, SampleKey, SampleKeys, Verdict
 
@@ -94,7 +94,7 @@ class RunStore:
         rejudge: bool = False,
         renamed: Mapping[str, str] | None = None,
         retry_refused: bool = False,
-        continues: Chooses | None = None,
+        continues: SampleFilter | None = None,
     ) -> RunStore:
         """Start the run whose result will be `output`, or resume it.
 
@@ -115,15 +115,15 @@ class RunStore:
             StoreError: another process has the run open, `output` belongs to a different run, or it cannot be written.
         """
         files = RunFiles.of(output)
-        now: JSONObject = json.loads(encode_document(identity))  # as it will be read back, with lists instead of tuples
+        requested: JSONObject = json.loads(encode_document(identity))  # as it will be read back: tuples become lists
         with disk.store_errors(output):
             files.refuse_other_kinds()
             output.parent.mkdir(parents=True, exist_ok=True)
-            lock, now = _claim(files, now, fresh, reconcile, rejudge, renamed or {}, continues)
+            lock, requested = _claim(files, requested, fresh, reconcile, rejudge, renamed or {}, continues)
             try:
                 if retry_refused:
-                    reopen(files, now["problems"]["hashes"], is_refused)
-                return cls(files, lock, now, resume(files, on_verdict or (lambda *_: None)))
+                    reopen(files, requested["problems"]["hashes"], is_refused)
+                return cls(files, lock, requested, resume(files, on_verdict or (lambda *_: None)))
             except BaseException:
                 disk.unlock(lock)
                 raise
@@ -229,10 +229,10 @@ class RunStore:
             last = max(last, offset + session)
             return offset + session
 
-        for one in judged:
-            generation, judging = moved(one.times.generation_session), moved(one.times.judging_session)
-            times = replace(one.times, generation_session=generation, judging_session=judging)
-            self._append(replace(one, times=times))
+        for stored in judged:
+            generation, judging = moved(stored.times.generation_session), moved(stored.times.judging_session)
+            times = replace(stored.times, generation_session=generation, judging_session=judging)
+            self._append(replace(stored, times=times))
         if added := [{**measured, "session": moved(measured["session"])} for measured in hardware]:
             disk.atomic_write(self.files.hardware, map(encode_line, [*self.read_hardware(), *added]))
         self.session = last + 1
@@ -246,11 +246,11 @@ class RunStore:
         if not files.run.exists():
             self.open_try(feedback, number).close()
         with closing(Appender(files.samples)) as samples:
-            for one in judged:
-                samples.append(encode_judged(one))
+            for stored in judged:
+                samples.append(encode_judged(stored))
 
     def find_verdict(self, program: str) -> Verdict | None:
-        """The first verdict that today's judge gave the program with this digest; ``None`` if there is none."""
+        """The first verdict that the current judge gave the program with this digest; ``None`` if there is none."""
         with self._mutex:
             offset = self._verdicts.find(program)
         if offset is None:
@@ -338,37 +338,37 @@ def _claim(
     reconcile: Reconcile,
     rejudge: bool,
     renamed: Mapping[str, str],
-    continues: Chooses | None,
+    continues: SampleFilter | None,
 ) -> tuple[int, JSONObject]:
     """Lock the run and make sure that its identity is on disk. Returns the lock and the identity."""
     if not fresh:
         resumed_identity(files, identity, reconcile)  # check before locking too, so that a refused run creates no files
     lock = disk.lock(files.run)
     try:
-        known = None if fresh else resumed_identity(files, identity, reconcile)
-        if known is None:
-            # The identity stays in place until it is replaced, so that samples never lie beside another run's identity.
+        resumed = None if fresh else resumed_identity(files, identity, reconcile)
+        if resumed is None:
+            # The identity stays in place until it is replaced, so that samples are never stored with another identity.
             # The list of trackers goes first, so that no tracker ever receives another run's samples.
             texts = [files.tries, files.samples, files.generated, files.steps]
             disk.back_up(files, [files.trackers, *texts, files.hardware, files.result, files.problems, files.pending])
-            known = identity
+            resumed = identity
         elif files.tries.exists() and not (files.samples.exists() or files.generated.exists()):
             disk.back_up(files, [files.tries])  # the first tries that they continue were deleted
         elif rejudge:  # before the new identity is written, so that old verdicts never appear under it
-            for one in (*files.of_all_tries(), files):
-                requeue_judged(one)
-                rename_waiting(one, renamed)
-        elif known == read_identity(files):
-            return lock, known
+            for try_files in (*files.of_all_tries(), files):
+                requeue_judged(try_files)
+                rename_waiting(try_files, renamed)
+        elif resumed == read_identity(files):
+            return lock, resumed
         if continues is not None:  # also before the new identity: under the old one, these episodes just end again
-            known = _continue_episodes(files, known, continues)
-        return _replace_identity(files, known, lock), known
+            resumed = _continue_episodes(files, resumed, continues)
+        return _replace_identity(files, resumed, lock), resumed
     except BaseException:
         disk.unlock(lock)
         raise
 
 
-def _continue_episodes(files: RunFiles, identity: JSONObject, continues: Chooses) -> JSONObject:
+def _continue_episodes(files: RunFiles, identity: JSONObject, continues: SampleFilter) -> JSONObject:
     """Reopen the chosen episodes of a locked run. Returns `identity` with the times that they have taken."""
     if next(stored_samples(files, continues), None) is None:
         return identity
@@ -380,6 +380,6 @@ def _continue_episodes(files: RunFiles, identity: JSONObject, continues: Chooses
 def _replace_identity(files: RunFiles, identity: JSONObject, lock: int) -> int:
     """Write the identity of a locked run. Returns the lock on the new file and releases the old one."""
     disk.atomic_write(files.run, [encode_document(identity)])
-    ours = disk.lock(files.run)
+    new_lock = disk.lock(files.run)
     disk.unlock(lock)
-    return ours
+    return new_lock

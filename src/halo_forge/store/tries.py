@@ -24,25 +24,25 @@ def read_tries(
     judged = first
     for number in range(1, tries + 1):
         failed = SampleKeys()
-        for one in judged:
-            if one.verdict.score == 0:
-                failed.add(one.sample.key)
-            yield number, one
-        judged = _of_keys(files.of_try(feedback, number + 1), failed)
+        for stored in judged:
+            if stored.verdict.score == 0:
+                failed.add(stored.sample.key)
+            yield number, stored
+        judged = _read_selected(files.of_try(feedback, number + 1), failed)
 
 
 def with_histories(tries: Iterable[tuple[int, JudgedSample]]) -> Iterator[tuple[tuple[Turn, ...], JudgedSample]]:
     """Pair each try that `read_tries` yields with the earlier tries of the same sample."""
     latest: dict[SampleKey, tuple[tuple[Turn, ...], Sample]] = {}
-    for number, one in tries:
+    for number, stored in tries:
         history: tuple[Turn, ...] = ()
         if number > 1:
-            earlier, before = latest[one.sample.key]
-            history = (*earlier, Turn(before.text, one.sample.feedback or "", before.finish_reason))
-        latest[one.sample.key] = history, one.sample
-        yield history, one
+            earlier, before = latest[stored.sample.key]
+            history = (*earlier, Turn(before.text, stored.sample.feedback or "", before.finish_reason))
+        latest[stored.sample.key] = history, stored.sample
+        yield history, stored
 
 
-def _of_keys(files: RunFiles, keys: SampleKeys) -> Iterator[JudgedSample]:
+def _read_selected(files: RunFiles, keys: SampleKeys) -> Iterator[JudgedSample]:
     if files.samples.exists():
-        yield from (one for one in read_samples_file(files.samples) if one.sample.key in keys)
+        yield from (stored for stored in read_samples_file(files.samples) if stored.sample.key in keys)

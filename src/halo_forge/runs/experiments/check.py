@@ -1,4 +1,4 @@
-"""Checks several specs before any of them runs, and plans them. No model is loaded, and nothing is written."""
+"""Checks and plans all runs of a suite or a decision before the first starts. It loads no model and writes nothing."""
 
 from __future__ import annotations
 
@@ -28,8 +28,8 @@ from halo_forge.types.events import Listener, ignore
 from halo_forge.types.plan import DryRun, RunPlan
 from halo_forge.version import JUDGE_REVISION, __version__
 
-_CHOOSING = ("prompts", "limit", "only", "shard", "since", "until", "shuffle", "protocol")
-_NEVER_MATTER = ("fresh", "rejudge", "retry_refused", "workers", "cluster", "concurrency", "hardware_metrics", "output")
+_SELECTS_PROBLEMS = ("prompts", "limit", "only", "shard", "since", "until", "shuffle", "protocol")
+_NOT_DIGESTED = ("fresh", "rejudge", "retry_refused", "workers", "cluster", "concurrency", "hardware_metrics", "output")
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,24 +48,24 @@ class CheckRequest:
 
 
 @dataclass(frozen=True, slots=True)
-class Checked:
+class CheckedRuns:
     """The plan of all runs, and for each title a digest that changes whenever the run might give another result."""
 
     plan: DryRun
     digests: dict[str, str]
 
 
-def check_in_child(request: CheckRequest, listener: Listener, cancel: threading.Event) -> Checked:
+def check_in_child(request: CheckRequest, listener: Listener, cancel: threading.Event) -> CheckedRuns:
     """Run `check` in a child process, because it opens a sandbox."""
     sent = dict(request.specs)
     for title, spec in request.specs.items():
         if callable(spec.model):  # the check calls no model function, and not every function can be pickled
             sent[title] = spec.model_copy(update={"model": str})
-    checked: Checked = call_in_child(f"{__name__}:check", replace(request, specs=sent), listener, cancel)
+    checked: CheckedRuns = call_in_child(f"{__name__}:check", replace(request, specs=sent), listener, cancel)
     return checked
 
 
-def check(request: CheckRequest, listener: Listener, cancel: threading.Event) -> Checked:
+def check(request: CheckRequest, listener: Listener, cancel: threading.Event) -> CheckedRuns:
     """Validate several runs without starting them.
 
     Raises:
@@ -74,7 +74,7 @@ def check(request: CheckRequest, listener: Listener, cancel: threading.Event) ->
     specs = request.specs
     benchmarks: dict[str, list[str]] = {}  # loading problems and trying the judges is slow, so each is done once
     for title, spec in specs.items():
-        key = repr([getattr(spec, name) for name in (*_CHOOSING, *JudgingSettings.model_fields)])
+        key = repr([getattr(spec, name) for name in (*_SELECTS_PROBLEMS, *JudgingSettings.model_fields)])
         benchmarks.setdefault(key, []).append(title)
     digests, runs, precisions = {}, {}, []
     for titles in benchmarks.values():
@@ -84,7 +84,7 @@ def check(request: CheckRequest, listener: Listener, cancel: threading.Event) ->
                 chosen = choose_problems(first)
                 opening = open_judging(chosen.problems, first, ignore, cancel, first.harness, dry_run=request.dry_run)
                 judging = stack.enter_context(opening)
-            of_models = []
+            per_model = []
             for title in titles:
                 if cancel.is_set():
                     raise Cancelled("stopped")
@@ -94,9 +94,10 @@ def check(request: CheckRequest, listener: Listener, cancel: threading.Event) ->
                     run = _plan(source, spec, chosen, judging, dry_run=request.dry_run)
                 runs[title] = replace(run, title=title)
                 digests[title] = _digest(spec, {**judging.identity(), "sampling": sampling})
-                of_models.append(source.workload(judging.problems).precision(chosen.problems.name, request.alpha))
-            precisions.append(max(of_models, key=lambda one: one.smallest_difference or math.inf))
-    return Checked(DryRun(tuple(runs[title] for title in specs), tuple(precisions)), digests)
+                per_model.append(source.workload(judging.problems).precision(chosen.problems.name, request.alpha))
+            # The plan shows the precision of the least precise model.
+            precisions.append(max(per_model, key=lambda precision: precision.smallest_difference or math.inf))
+    return CheckedRuns(DryRun(tuple(runs[title] for title in specs), tuple(precisions)), digests)
 
 
 def _checked_source(spec: RunSpec, chosen: ChosenProblems, cancel: threading.Event) -> tuple[FromModel, JSONObject]:
@@ -118,7 +119,7 @@ def _plan(source: FromModel, spec: RunSpec, chosen: ChosenProblems, judging: Jud
 
 
 def _digest(spec: RunSpec, identity: JSONObject) -> str:
-    settings = {name: value for name, value in spec.given().items() if name not in _NEVER_MATTER}
+    settings = {name: value for name, value in spec.given().items() if name not in _NOT_DIGESTED}
     content = [__version__, JUDGE_REVISION, settings, identity, _file_states(spec.model)]
     return hashlib.sha256(json.dumps(content, sort_keys=True, default=repr).encode()).hexdigest()
 

@@ -28,7 +28,8 @@ from halo_forge.types import Problem
 from halo_forge.types.events import Event, Finished, Listener, Note
 
 _IDS = "problems.txt"
-_LATER_LOOKS = {"fresh": False, "rejudge": False, "retry_refused": False}  # or each look would redo the one before it
+# These options apply only to the first stage. Otherwise each stage would redo the one before it.
+_LATER_STAGES = {"fresh": False, "rejudge": False, "retry_refused": False}
 
 
 @dataclass(slots=True)
@@ -57,7 +58,7 @@ class SampledModel:
         settings = self.spec.given() | {"only": only, "samples": samples}
         is_first, self._has_run = not self._has_run, True
         if not is_first:
-            return self._execute(settings | _LATER_LOOKS)
+            return self._execute(settings | _LATER_STAGES)
         reused = None if self.spec.fresh else _copy_earlier_run(self.earlier, files)
         return self._execute(settings) if reused is None else self._resume_copy(settings, files, reused)
 

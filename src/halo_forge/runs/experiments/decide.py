@@ -1,9 +1,9 @@
 """`decide`: sample two models in stages, until it is clear how they compare or more samples would not help.
 
-Each stage ends with an interim analysis, and is called a "look".
+Each stage ends with an interim analysis, which statisticians call a "look". `halo_forge.comparison.interim` has the
+stopping rule. Each model has one ordinary run, which first gets more problems and then more samples per problem.
 
-A look is two ordinary runs, which grow by problems and then by samples. The rule is `halo_forge.comparison.interim`.
-Nothing but the runs is needed to resume: the looks are made again, and find their samples.
+Only these two runs are needed to resume: the analyses are repeated on their stored samples.
 """
 
 from __future__ import annotations
@@ -45,7 +45,7 @@ from halo_forge.types.plan import DryRun
 from halo_forge.version import PROMPT_REVISION
 
 DECISION_FILE = "decision.json"
-_LEAST_JUDGED = 0.9  # the share of a look's samples that has to have a verdict
+_MIN_JUDGED_SHARE = 0.9  # the share of a look's samples that has to have a verdict
 Contender = SampledModel | StoredResult
 
 
@@ -69,7 +69,7 @@ def decide(
     planned = plan_looks(len(ids), _max_samples(sides, settings, listener))
     _check_enough_problems(question, planned[-1], listener)
     listener(Planned(_plan(sides, ids, planned, listener, cancel, dry_run=False)))
-    made: list[Evidence] = []
+    evidence: list[Evidence] = []
     for number, look in enumerate(planned, 1):
         size = f"{pluralise(look.problems, 'problem')}, {pluralise(look.samples, 'sample')} each"
         results = []
@@ -80,17 +80,17 @@ def decide(
             _check_complete(result, look)
         names = _comparable_problems(results)
         baseline, candidate = (_counts(result, names, settings.most_tries) for result in results)
-        made.append(examine(baseline, candidate, look, planned[-1], question))
-        if question.is_over(made[-1]):
+        evidence.append(examine(baseline, candidate, look, planned[-1], question))
+        if question.is_over(evidence[-1]):
             break
-        listener(Note(f"not settled: {format_points(made[-1].low)} to {format_points(made[-1].high)} pts"))
-    more = None
-    if not question.is_settled(made[-1].low, made[-1].high):
+        listener(Note(f"not settled: {format_points(evidence[-1].low)} to {format_points(evidence[-1].high)} pts"))
+    more_problems = None
+    if not question.is_settled(evidence[-1].low, evidence[-1].high):
         gaps = [c / n - base_c / base_n for (base_n, base_c), (n, c) in zip(baseline, candidate, strict=True)]
         needed = margin.problems_to_settle(gaps, question.is_settled, planned[-1].alpha)
-        more = None if needed is None else needed - len(gaps)
+        more_problems = None if needed is None else needed - len(gaps)
     comparison = side_by_side(results, ks=(1,), force=True, rule=question.rule, tries=settings.most_tries)
-    decision = Decision(question, planned, tuple(made), comparison, more)
+    decision = Decision(question, planned, tuple(evidence), comparison, more_problems)
     write_file(folder / DECISION_FILE, encode_document(to_json(decision)))
     if page is not None:
         write_comparison_page(page, comparison, listener)
@@ -124,9 +124,9 @@ def _plan(
 ) -> DryRun:
     first, last = looks[0], looks[-1]
     with id_file(ids) as only:
-        of_last_look = {"only": only, "samples": last.samples}
+        last_look = {"only": only, "samples": last.samples}
         specs = {
-            side.name: RunSpec(**side.spec.given() | of_last_look) for side in sides if isinstance(side, SampledModel)
+            side.name: RunSpec(**side.spec.given() | last_look) for side in sides if isinstance(side, SampledModel)
         }
         if not dry_run:
             return unopened_plan(specs, last.alpha, cancel)
@@ -152,53 +152,53 @@ def _prepare(
     """
     if len(models) != 2:
         raise UserError(f"a decision is between two models, not {len(models)}; give --model twice, the baseline first")
-    shared = settings.of_a_run() | {"prompts": path_or_rows(prompts), "samples": 1}  # rows may come only once
-    given = [_stored_result(model) or RunSpec(**shared, model=model) for model in models]
-    spec = next((one for one in given if isinstance(one, RunSpec)), None)
+    shared = settings.run_settings() | {"prompts": path_or_rows(prompts), "samples": 1}  # rows may come only once
+    entries = [_stored_result(model) or RunSpec(**shared, model=model) for model in models]
+    spec = next((entry for entry in entries if isinstance(entry, RunSpec)), None)
     if spec is None:
         raise UserError("both models are results, so nothing is left to sample; compare them with benchmark compare")
     problem_set = choose_problems(spec).problems
-    names = _names(given, settings.model_name, listener, cancel, dry_run=dry_run)
+    names = _names(entries, settings.model_name, listener, cancel, dry_run=dry_run)
     folder = _folder(settings.output, safe_name("decide", names[0], "vs", names[1], problem_set.name))
     seed = 0 if settings.seed is None else settings.seed
     problems = [problem for problem in problem_set.problems if problem.fault is None]
-    revision = _prompt_revision(given, [folder / f"{name}.json" for name in names], spec, listener)
+    revision = _prompt_revision(entries, [folder / f"{name}.json" for name in names], spec, listener)
     sides: list[Contender] = []
-    for one, name in zip(given, names, strict=True):
+    for entry, name in zip(entries, names, strict=True):
         output = folder / f"{name}.json"
-        if isinstance(one, Result):
-            _check_stored(one, spec.for_problems(problems), output)
-            if has_other_revision(one):  # said before any token is paid for; the decision says how to judge it again
-                judged = f"the verdicts of {name} come from {judges_in_words(one)}"
+        if isinstance(entry, Result):
+            _check_stored(entry, spec.for_problems(problems), output)
+            if has_other_revision(entry):  # said before any token is paid for; the decision says how to judge it again
+                judged = f"the verdicts of {name} come from {judges_in_words(entry)}"
                 listener(Note(f"WARNING: {judged}, so a difference may come from the judge", alarming=True))
-            sides.append(stored := StoredResult(name, one, output, seed))
+            sides.append(stored := StoredResult(name, entry, output, seed))
             problems = stored.shared_problems(problems)
         else:
-            named = {"model_name": name} if settings.model_name or callable(one.model) else {}
-            run = RunSpec(**one.given() | named | {"prompt_revision": revision}, output=output)
+            named = {"model_name": name} if settings.model_name or callable(entry.model) else {}
+            run = RunSpec(**entry.given() | named | {"prompt_revision": revision}, output=output)
             sides.append(
                 SampledModel(name, run, without_plans(listener), cancel, _earlier_runs(name, problem_set.name))
             )
     if not problems:
         raise UserError(f"no problem of {problem_set.name} can be judged; see why with halo-forge data check")
-    if left := len(problem_set.problems) - len(problems):
-        listener(Note(f"note: {pluralise(left, 'problem')} left out, which cannot be judged or which the result lacks"))
+    if lost := len(problem_set.problems) - len(problems):
+        listener(Note(f"note: {pluralise(lost, 'problem')} left out, which cannot be judged or which the result lacks"))
 
-    def place(name: str) -> bytes:
+    def shuffled_position(name: str) -> bytes:
         return hashlib.sha256(f"{seed}\0{name}".encode("utf-8", "surrogatepass")).digest()
 
-    return sides, sorted((problem.id for problem in problems), key=place), folder
+    return sides, sorted((problem.id for problem in problems), key=shuffled_position), folder
 
 
 def _prompt_revision(
-    given: Sequence[Result | RunSpec], outputs: Sequence[Path], spec: RunSpec, listener: Listener
+    entries: Sequence[Result | RunSpec], outputs: Sequence[Path], spec: RunSpec, listener: Listener
 ) -> int:
     """The revision of the prompts for both models: the user's, the started decision's, or a stored baseline's."""
     if spec.prompt_revision is not None:
         return spec.prompt_revision
     started = None if spec.fresh else stored_prompt_revision(outputs)
-    of_results = (prompt_revision_of(one.run) for one in given if isinstance(one, Result))
-    revision = min(started or next(of_results, None) or PROMPT_REVISION, PROMPT_REVISION)
+    in_results = (prompt_revision_of(entry.run) for entry in entries if isinstance(entry, Result))
+    revision = min(started or next(in_results, None) or PROMPT_REVISION, PROMPT_REVISION)
     if revision != PROMPT_REVISION:
         listener(Note(f"note: the prompts are of revision {revision}, like those of the stored samples"))
     return revision
@@ -214,7 +214,7 @@ def _stored_result(model: Any) -> Result | None:
 
 
 def _names(
-    given: Sequence[Result | RunSpec],
+    entries: Sequence[Result | RunSpec],
     chosen: Sequence[str],
     listener: Listener,
     cancel: threading.Event,
@@ -223,29 +223,29 @@ def _names(
 ) -> list[str]:
     """Distinct names for the two models that are safe as file names, based on the user's `chosen` names if given."""
 
-    def name_of(one: Result | RunSpec) -> str:
-        if isinstance(one, Result):
-            return one.name or "baseline"
-        if callable(one.model):  # nothing shows that it is the function of an earlier call
-            return f"{getattr(one.model, '__name__', 'function').strip('<>')}-{os.urandom(3).hex()}"
-        source = find_model(str(one.model), one.engine)
+    def name_of(entry: Result | RunSpec) -> str:
+        if isinstance(entry, Result):
+            return entry.name or "baseline"
+        if callable(entry.model):  # nothing shows that it is the function of an earlier call
+            return f"{getattr(entry.model, '__name__', 'function').strip('<>')}-{os.urandom(3).hex()}"
+        source = find_model(str(entry.model), entry.engine)
         return (source if dry_run else fetched(source, listener, cancel)).name
 
-    found = [name_of(one) for one in given]  # also if they are chosen, because it finds a wrong --model
-    if found[0] == found[1] and _at_server(given[0]) != _at_server(given[1]):
-        # A run knows a server's model only by its name, so with -a and -b the samples of one server would be taken for
-        # those of the server that stands in its place the next time.
-        found = [name + _at_server(one) for name, one in zip(found, given, strict=True)]
-    first, second = (safe_name(name) for name in chosen or found)
+    names = [name_of(entry) for entry in entries]  # also if they are chosen, because it finds a wrong --model
+    if names[0] == names[1] and _server_suffix(entries[0]) != _server_suffix(entries[1]):
+        # A run knows a server's model only by its name. With only -a and -b, a later decision between other servers
+        # would take these samples for its own.
+        names = [name + _server_suffix(entry) for name, entry in zip(names, entries, strict=True)]
+    first, second = (safe_name(name) for name in chosen or names)
     is_clash = first == second or Path(DECISION_FILE).stem in (first, second)
     return [f"{first}-a", f"{second}-b"] if is_clash else [first, second]
 
 
-def _at_server(one: Result | RunSpec) -> str:
+def _server_suffix(entry: Result | RunSpec) -> str:
     """A name suffix ``-HOST:PORT/PATH`` that identifies a model's server; empty if the model is not on a server."""
-    if isinstance(one, Result) or callable(one.model):
+    if isinstance(entry, Result) or callable(entry.model):
         return ""
-    address = find_model(str(one.model), one.engine).address
+    address = find_model(str(entry.model), entry.engine).address
     return "" if address is None else f"-{address.base.partition('://')[2].removesuffix('/v1')}"
 
 
@@ -277,13 +277,13 @@ def _check_stored(result: Result, other: RunSpec, output: Path) -> None:
 
 
 def _max_samples(sides: Sequence[Contender], settings: DecideSettings, listener: Listener) -> int:
-    most = DEFAULT_SAMPLES if settings.max_samples is None else settings.max_samples
+    limit = DEFAULT_SAMPLES if settings.max_samples is None else settings.max_samples
     for side in sides:
-        if isinstance(side, StoredResult) and side.samples_each < most:
-            most = side.samples_each
-            listener(Note(f"note: {side.name} has {pluralise(most, 'sample')} a problem, so the other gets no more"))
+        if isinstance(side, StoredResult) and side.samples_each < limit:
+            limit = side.samples_each
+            listener(Note(f"note: {side.name} has {pluralise(limit, 'sample')} a problem, so the other gets no more"))
     is_greedy = settings.sampling_settings().temperature == 0  # all samples would be the same
-    return 1 if is_greedy else most
+    return 1 if is_greedy else limit
 
 
 def _check_enough_problems(question: Question, last: Look, listener: Listener) -> None:
@@ -323,10 +323,10 @@ def _check_complete(result: Result, look: Look) -> None:
 
     Missing samples would bias the decision, because the longest answers finish last.
     """
-    wanted = look.problems * look.samples
-    if result.all_missing or result.all_unscored > (1 - _LEAST_JUDGED) * wanted:
+    expected = look.problems * look.samples
+    if result.all_missing or result.all_unscored > (1 - _MIN_JUDGED_SHARE) * expected:
         raise EngineError(
-            f"no decision: {result.all_missing + result.all_unscored} of {wanted} samples of {result.name} have no "
+            f"no decision: {result.all_missing + result.all_unscored} of {expected} samples of {result.name} have no "
             "verdict; run the same command to resume"
         )
 
@@ -335,8 +335,8 @@ def _comparable_problems(results: Sequence[Result]) -> list[str]:
     """The problems that both results have. Raises `UserError` if anything else stands against comparing them."""
     names = common_problems(results)
     shared = [r.model_copy(update={"problems": {name: (r.problems or {})[name] for name in names}}) for r in results]
-    if against := obstacles(shared):
-        raise UserError(f"not comparable: {'; '.join(against)}; give the options of the result that exists")
+    if reasons := obstacles(shared):
+        raise UserError(f"not comparable: {'; '.join(reasons)}; give the options of the result that exists")
     return names
 
 

@@ -1,4 +1,4 @@
-"""`DecideSettings`: everything that a user can say about a decision, apart from its models and problems."""
+"""`DecideSettings`: the options of ``benchmark decide``, validated, apart from its models and problems."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from halo_forge.errors import UserError, option_of
 from halo_forge.runs.fields import between, parsed_by, several
 from halo_forge.runs.spec import RunSettings
 
-# Settings of a run that the looks set themselves, or that are for a single result.
+# Settings of a run that `decide` sets itself for each stage, or that only make sense for a single result.
 NOT_FOR_DECIDE = ("samples", "k", "metrics", "shard", "track", "results_jsonl")
 
 
@@ -24,7 +24,7 @@ class DecideSettings(RunSettings, frozen=True):
     model_name: Annotated[Sequence[str], parsed_by(several)] = ()  # type: ignore[assignment]  # one for each model
 
     @model_validator(mode="after")
-    def _fits_looks(self) -> Self:
+    def _consistent_for_decide(self) -> Self:
         for name in self.given().keys() & NOT_FOR_DECIDE:
             advice = "give --max-samples" if name == "samples" else "leave it out"
             raise UserError(f"{option_of(name)} is for a single run; {advice}")
@@ -32,7 +32,7 @@ class DecideSettings(RunSettings, frozen=True):
             raise UserError("--model-name is for both models; give two names, the baseline's first")
         return self
 
-    def of_a_run(self) -> dict[str, Any]:
+    def run_settings(self) -> dict[str, Any]:
         """The settings that both runs get."""
-        own = ("require", "margin", "max_samples", "model_name", "output", "html")
-        return {name: value for name, value in self.given().items() if name not in own}
+        decision_only = ("require", "margin", "max_samples", "model_name", "output", "html")
+        return {name: value for name, value in self.given().items() if name not in decision_only}

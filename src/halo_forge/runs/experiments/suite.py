@@ -23,7 +23,7 @@ from halo_forge.models.registry import SERVER
 from halo_forge.results import load_results
 from halo_forge.results.schema import Result
 from halo_forge.runs.child import execute_in_child
-from halo_forge.runs.experiments.check import Checked, CheckRequest, check_in_child
+from halo_forge.runs.experiments.check import CheckedRuns, CheckRequest, check_in_child
 from halo_forge.runs.experiments.suite_file import Suite, within
 from halo_forge.runs.fields import parse_metrics
 from halo_forge.runs.opening_notes import kept_revision_note
@@ -106,7 +106,7 @@ def run_suite(
 
 
 def _with_common_prompts(specs: Mapping[_Cell, RunSpec], listener: Listener) -> dict[_Cell, RunSpec]:
-    """The cells of a suite that was started with earlier prompts: those that are still to start get them too."""
+    """If some cells were started with an earlier prompt revision, give it to the cells that have not started too."""
     unset = {cell: spec for cell, spec in specs.items() if spec.prompt_revision is None and not spec.fresh}
     stored = {cell: stored_prompt_revision([Path(str(spec.output))]) for cell, spec in unset.items()}
     revision = min(filter(None, stored.values()), default=PROMPT_REVISION)
@@ -139,7 +139,7 @@ def _check(
     cancel: threading.Event,
     *,
     dry_run: bool,
-) -> Checked:
+) -> CheckedRuns:
     pairs = max(1, math.comb(len({model for model, _ in specs}), 2))
     titled = {" on ".join(cell): spec for cell, spec in specs.items()}
     with waiting(listener, f"checking {len(specs)} runs"), within(suite.origin):
@@ -184,7 +184,9 @@ def _with_engine_errors(function: ModelFunction) -> ModelFunction:
 def _row_names(suite: Suite, results: Mapping[tuple[str, str], Result]) -> dict[str, str]:
     """For each model of the suite, the name of its row. Servers with the same model keep their addresses too."""
     names = {model: model for model in suite.models}
-    names |= {model: one.model or model for (model, _), one in results.items() if suite.is_named_by_server(model)}
+    for (model, _), result in results.items():
+        if suite.is_named_by_server(model):
+            names[model] = result.model or model
     uses = Counter(names.values())
     return {model: name if name == model or uses[name] == 1 else f"{name} ({model})" for model, name in names.items()}
 

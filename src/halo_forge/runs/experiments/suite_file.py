@@ -24,14 +24,15 @@ from halo_forge.runs.spec import RunSpec, ScoreSettings
 from halo_forge.solvers.program.definition import shipped_programs
 
 _KEYS = frozenset(RunSpec.model_fields) - {"samples_file"}
-_FILES = ("model", "prompts", "only", "few_shot", "python", "agent_config", "agent_program")
+_PATH_KEYS = ("model", "prompts", "only", "few_shot", "python", "agent_config", "agent_program")
 _COMMAND_LINE_ONLY = ("fresh", "rejudge")  # in a file they would discard the progress whenever the run is resumed
-_OF_THE_SUITE = frozenset({"output", "html"})
+_SUITE_KEYS = frozenset({"output", "html"})
 _PRICES = ("price_in", "price_out", "price_cached", "price_cache_write")
-_OF_EITHER = {"workers", "cluster", *_PRICES, "hardware_metrics", "results_jsonl", "track"}
+_MODEL_OR_BENCHMARK_KEYS = {"workers", "cluster", *_PRICES, "hardware_metrics", "results_jsonl", "track"}
 # Which problems count and how they are judged has to be the same for all models.
-_OF_A_BENCHMARK = {*ScoreSettings.model_fields, "prompts"} - _OF_EITHER
-_OF_A_MODEL = {"model", "model_name", "engine", "engine_option", "concurrency"}
+_BENCHMARK_KEYS = {*ScoreSettings.model_fields, "prompts"} - _MODEL_OR_BENCHMARK_KEYS
+_MODEL_KEYS = {"model", "model_name", "engine", "engine_option", "concurrency"}
+_Entries = dict[str, dict[str, Any]]  # the settings of each model or benchmark, by its name
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,7 +62,7 @@ class Suite:
 
     def cell(self, model: str, benchmark: str) -> dict[str, Any]:
         """The settings of one model on one benchmark."""
-        shared = {name: value for name, value in self.shared.items() if name not in _OF_THE_SUITE}
+        shared = {name: value for name, value in self.shared.items() if name not in _SUITE_KEYS}
         output = self.folder / safe_name(benchmark) / f"{safe_name(model)}.json"
         name = {} if self.is_named_by_server(model) else {"model_name": model}
         return _layered(shared, self.benchmarks[benchmark], name, self.models[model], {"output": output})
@@ -86,16 +87,18 @@ class Suite:
 
     def one_run(self, typed: Mapping[str, Any]) -> dict[str, Any]:
         """The settings of a single run. The command line (`typed`) overrides the file, and may select entries."""
-        model, benchmark = _named(self.models, "model", typed), _named(self.benchmarks, "prompts", typed)
-        own = {key: value for key, value in typed.items() if not {"model": model, "prompts": benchmark}.get(key)}
+        model = _selected_entry(self.models, "model", typed)
+        benchmark = _selected_entry(self.benchmarks, "prompts", typed)
+        selected = {"model": model, "prompts": benchmark}  # an option that selects an entry does not override it
+        overrides = {key: value for key, value in typed.items() if not selected.get(key)}
         if model is not None and benchmark is not None:
-            return _layered(self.cell(model, benchmark), own)
-        left_out = _OF_THE_SUITE if self.models or self.benchmarks else ()
+            return _layered(self.cell(model, benchmark), overrides)
+        left_out = _SUITE_KEYS if self.models or self.benchmarks else ()
         shared = {name: value for name, value in self.shared.items() if name not in left_out}
-        return _layered(shared, self.benchmarks.get(benchmark or "", {}), self.models.get(model or "", {}), own)
+        return _layered(shared, self.benchmarks.get(benchmark or "", {}), self.models.get(model or "", {}), overrides)
 
 
-def _named(entries: Mapping[str, Mapping[str, Any]], key: str, typed: Mapping[str, Any]) -> str | None:
+def _selected_entry(entries: Mapping[str, Mapping[str, Any]], key: str, typed: Mapping[str, Any]) -> str | None:
     """The name of the suite's model or benchmark that the command-line option `key` selects; ``None`` if none matches.
 
     Without that option, the only entry is selected. Raises `UserError` if there are several.
@@ -145,11 +148,11 @@ def read_suite(source: str | os.PathLike[str] | Mapping[str, Any]) -> Suite:
         shared = _settings(content, _KEYS, folder, "models", "benchmarks")
         if not isinstance(shared.get("output", ""), str) or not isinstance(shared.get("html", ""), str):
             raise UserError("output and html are paths; put them in quotes")
-        models = _entries(tables[0], "models", "model", _KEYS - _OF_A_BENCHMARK, folder)
-        benchmarks = _entries(tables[1], "benchmarks", "prompts", _KEYS - _OF_A_MODEL - _OF_THE_SUITE, folder)
+        models = _entries(tables[0], "models", "model", _KEYS - _BENCHMARK_KEYS, folder)
+        benchmarks = _entries(tables[1], "benchmarks", "prompts", _KEYS - _MODEL_KEYS - _SUITE_KEYS, folder)
         if any(tables):  # a single model or benchmark may stand at the top
-            models |= _single(shared, models, "models", "model")
-            benchmarks |= _single(shared, benchmarks, "benchmarks", "prompts")
+            models |= _top_level_entry(shared, models, "models", "model")
+            benchmarks |= _top_level_entry(shared, benchmarks, "benchmarks", "prompts")
     return Suite(origin, shared, models, benchmarks)
 
 
@@ -165,10 +168,10 @@ def _settings(table: Mapping[str, Any], allowed: frozenset[str], folder: str, *o
         if name not in _KEYS:
             raise UserError(f"there is no setting {quote(str(key))}{did_you_mean(name, [*_KEYS, *others])}")
         if name not in allowed:
-            owner = "the suite" if name in _OF_THE_SUITE else "a model" if name in _OF_A_MODEL else "a benchmark"
-            raise UserError(f"{name} is a setting of {owner}; move it there")
-        settings[name] = _path_in_folder(typed_path(value), folder) if name in _FILES else value
-        if name in _OF_THE_SUITE:
+            owners = dict.fromkeys(_SUITE_KEYS, "the suite") | dict.fromkeys(_MODEL_KEYS, "a model")
+            raise UserError(f"{name} is a setting of {owners.get(name, 'a benchmark')}; move it there")
+        settings[name] = _path_in_folder(typed_path(value), folder) if name in _PATH_KEYS else value
+        if name in _SUITE_KEYS:
             settings[name] = typed_path(value)
     return settings
 
@@ -184,16 +187,16 @@ def _path_in_folder(value: object, folder: str) -> object:
     return prefix + path if os.path.exists(path) else value
 
 
-def _entries(given: object, title: str, key: str, allowed: frozenset[str], folder: str) -> dict[str, dict[str, Any]]:
+def _entries(listed: object, title: str, key: str, allowed: frozenset[str], folder: str) -> _Entries:
     """The models or the benchmarks: a list of names or tables, or a table that has one of these for each name."""
-    if isinstance(given, Mapping):
-        given = [{"name": name, **(one if isinstance(one, Mapping) else {key: one})} for name, one in given.items()]
-    if isinstance(given, str) or not isinstance(given, Sequence):
+    if isinstance(listed, Mapping):
+        listed = [{"name": name, **(raw if isinstance(raw, Mapping) else {key: raw})} for name, raw in listed.items()]
+    if isinstance(listed, str) or not isinstance(listed, Sequence):
         raise UserError(f'{title} has to be a list; write {title} = ["…"], or [[{title}]] above each of them')
-    entries: dict[str, dict[str, Any]] = {}
-    for number, one in enumerate(given, 1):
+    entries: _Entries = {}
+    for number, raw in enumerate(listed, 1):
         with within(f"entry {number} of {title}"):
-            table = dict(one) if isinstance(one, Mapping) else {key: one}
+            table = dict(raw) if isinstance(raw, Mapping) else {key: raw}
             named = table.pop("name", None)
             entry = _settings(table, allowed, folder, "name")
             if key not in entry:
@@ -205,7 +208,7 @@ def _entries(given: object, title: str, key: str, allowed: frozenset[str], folde
     return entries
 
 
-def _single(shared: dict[str, Any], entries: Mapping[str, object], title: str, key: str) -> dict[str, dict[str, Any]]:
+def _top_level_entry(shared: dict[str, Any], entries: _Entries, title: str, key: str) -> _Entries:
     if key not in shared:
         return {}
     if entries:
@@ -214,7 +217,7 @@ def _single(shared: dict[str, Any], entries: Mapping[str, object], title: str, k
 
 
 def _default_name(entry: Mapping[str, Any], key: str) -> str:
-    """Rows may have the same model in different agent programs, so an entry's own program is a part of its name."""
+    """An entry's name with its agent program, because a suite may run the same model in several programs."""
     name, program = _name_of(entry, key), entry.get("agent_program")
     return f"{name} in {Path(program).stem}" if isinstance(program, str) and "model_name" not in entry else name
 
