@@ -36,7 +36,7 @@ def agent_solver(spec: RunSpec, listener: Listener) -> AgentSolver | None:
     """The solver for halo-forge's own agent loop; ``None`` if the run does not ask for it."""
     if not spec.is_agent:
         return None
-    config = agent_config(spec)
+    config = _config(spec)
     if "temperature" in spec.chosen_sampling():
         config = replace(config, temperature=None)
     settings = _agent_settings(spec, config)
@@ -45,12 +45,8 @@ def agent_solver(spec: RunSpec, listener: Listener) -> AgentSolver | None:
     return AgentSolver(config, settings)
 
 
-def agent_config(spec: RunSpec) -> AgentConfig:
-    """The prompts and rules for a run with ``--agent``.
-
-    Raises:
-        UserError: the configuration can't be used.
-    """
+def _config(spec: RunSpec) -> AgentConfig:
+    """The prompts and rules for a run with ``--agent``."""
     chosen_format = None if spec.agent_format is None else AgentFormat(spec.agent_format)
     if spec.agent_config is None:
         return own_config(chosen_format or (AgentFormat.TEXT if callable(spec.model) else AgentFormat.TOOLS))

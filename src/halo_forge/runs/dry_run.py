@@ -6,7 +6,7 @@ It generates nothing, writes no run, builds no environment and downloads no mode
 from __future__ import annotations
 
 import threading
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 
@@ -46,7 +46,7 @@ def checked_plan(source: FromModel, spec: RunSpec, chosen: ChosenProblems, judgi
     download = source.missing_download()
     with source.preview(can_open=download is None):
         judging = source.within_context(judging, dry_run=True)
-        _check_outputs(spec, source.output)
+        check_outputs(spec, source.output)
         source.check_without_generating({**judging.identity(), **chosen.shard_settings}, judging)
         run = source.plan(judging.problems)
     run = with_downloads(run, [] if download is None else [download])
@@ -58,14 +58,15 @@ def _scoring_plan(spec: RunSpec, chosen: ChosenProblems, listener: Listener, can
     answered = set(count_samples(str(spec.samples_file), chosen.problems))
     opening = open_judging(chosen.problems, spec, listener, cancel, spec.harness, dry_run=True, answered=answered)
     with opening as judging:
-        _check_outputs(spec, source.output)
+        check_outputs(spec, source.output)
         source.check_without_judging({**judging.identity(), **chosen.shard_settings}, judging)
         problems = [problem for problem in judging.problems.problems if problem.id in answered]
         run = source.plan(sum(problem.fault is None for problem in problems))
         return _with_set_up(run, problems, spec, judging)
 
 
-def _check_outputs(spec: RunSpec, output: Path) -> None:
+def check_outputs(spec: RunSpec, output: Path) -> None:
+    """Raise `UserError` if the run could not write the result `output`, or one of its other files."""
     check_writable(output.parent, str(output))
     with store_errors(output):
         RunFiles.of(output).refuse_other_kinds()
@@ -75,13 +76,11 @@ def _check_outputs(spec: RunSpec, output: Path) -> None:
 def _with_set_up(run: RunPlan, problems: Sequence[Problem], spec: RunSpec, judging: Judging) -> RunPlan:
     """`run` with what has to be downloaded and built to judge its `problems`, and with those that are left out."""
     downloads = [] if spec.cluster is not None else judging.tasks.downloads(problems)
-    return with_downloads(replace(run, warnings=(*_left_out(problems), *run.warnings)), downloads)
-
-
-def _left_out(problems: Sequence[Problem]) -> Iterator[str]:
     if faulty := [problem for problem in problems if problem.fault is not None]:
         count, first = f"{len(faulty)} of {len(problems)}", faulty[0]
-        yield f"problems that cannot be judged, and are left out: {count} ('{first.id}': {first.fault})"
+        warning = f"problems that cannot be judged, and are left out: {count} ('{first.id}': {first.fault})"
+        run = replace(run, warnings=(warning, *run.warnings))
+    return with_downloads(run, downloads)
 
 
 def unopened_plan(specs: Mapping[str, RunSpec], alpha: float, cancel: threading.Event) -> DryRun:

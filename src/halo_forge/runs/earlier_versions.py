@@ -18,7 +18,7 @@ from halo_forge._util.cache import file_sha256
 from halo_forge.errors import UserError
 from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.problems.base import problems_hash
-from halo_forge.runs.identity import FORMAT, as_object, problem_hashes, prompt_hash
+from halo_forge.runs.identity import FORMAT, Hashes, as_object, problem_hashes, prompt_hash, stored_hashes
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store import RunFiles
 from halo_forge.store.identity import read_identity
@@ -35,7 +35,7 @@ class EarlierProblems:
         are_corrected: whether the problems are now read differently, so that the texts have to be judged again.
     """
 
-    hashes: dict[str, dict[str, str]] | None
+    hashes: Hashes | None
     renamed: Mapping[str, str]
     are_corrected: bool
 
@@ -58,14 +58,12 @@ def earlier_problems(
     """Match `problems` with the problems of the stored run; ``None`` if there is none, or it has the current format."""
     if stored is None or stored.get("format") == FORMAT:
         return None
-    stored_problems = as_object(stored.get("problems"))
     if "format" in stored:  # the first format has no number, and one hash for all problems
-        return _by_each_hash(stored_problems, problems)
-    return _by_one_hash(files, stored_problems, problems, spec)
+        return _by_each_hash(problems, **stored_hashes(stored))
+    return _by_one_hash(files, as_object(stored.get("problems")), problems, spec)
 
 
-def _by_each_hash(stored: Mapping[str, Any], problems: ProblemSet) -> EarlierProblems:
-    hashes, prompts = (dict(as_object(stored.get(name))) for name in ("hashes", "prompts"))
+def _by_each_hash(problems: ProblemSet, hashes: Mapping[str, str], prompts: Mapping[str, str]) -> EarlierProblems:
     former_ids = {new_id: old_id for old_id, new_id in problems.earlier_ids.items()}
     recognised = {}  # by stored id
     for problem in problems.problems:

@@ -199,7 +199,7 @@ def parse_flags(value: object) -> Any:
 def parse_engine_options(value: object) -> dict[str, str]:
     """Engine options, given as a mapping or as texts ``KEY=VALUE``. The engine checks whether it knows the keys."""
     if isinstance(value, Mapping):
-        return {key: text if isinstance(text, str) else _as_json(text) for key, text in value.items()}
+        return {key: text if isinstance(text, str) else json.dumps(text, default=str) for key, text in value.items()}
     options: dict[str, str] = {}
     for text in several(value) if isinstance(value, Iterable) else (value,):
         key, equals, setting = str(text).partition("=")
@@ -232,10 +232,6 @@ def parse_request_fields(value: object) -> dict[str, Any]:
             example = """'provider={"only": ["deepinfra"], "allow_fallbacks": false}'"""
             raise UserError(f"--request-field {key}: its value is no JSON; write for example {example}") from None
     return fields
-
-
-def _as_json(value: object) -> str:
-    return json.dumps(value, default=str)
 
 
 def check_trackers(names: object) -> tuple[str, ...]:

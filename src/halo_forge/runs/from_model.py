@@ -50,19 +50,17 @@ from halo_forge.problems import ProblemSet
 from halo_forge.report.plan_text import format_episodes
 from halo_forge.results.schema import NAMES_LIMIT
 from halo_forge.runs import identity, opening_notes, step_limit
-from halo_forge.runs.context_limit import fitting_problems
 from halo_forge.runs.counts import Counts
 from halo_forge.runs.earlier_versions import with_earlier_model_hash
 from halo_forge.runs.early_warning import warning_of_cut_thinking
 from halo_forge.runs.episode_estimates import with_typical
 from halo_forge.runs.episodes import open_workspaces, plan_episodes
-from halo_forge.runs.inputs import ChosenProblems, fetched, load_few_shot
+from halo_forge.runs.inputs import ChosenProblems, fetched, fitting_problems, load_few_shot
 from halo_forge.runs.judging import Judging, RemainingWork
 from halo_forge.runs.outputs import result_file, to_human_eval
 from halo_forge.runs.pipeline import generate_missing, generate_requested, with_unjudgeable
 from halo_forge.runs.planning import Workload
-from halo_forge.runs.resume import check_resumable, open_run, stored_prompt_revision
-from halo_forge.runs.served_weights import FINGERPRINT, check_weights
+from halo_forge.runs.resume import FINGERPRINT, check_resumable, check_weights, open_run, stored_prompt_revision
 from halo_forge.runs.solvers import choose_solver
 from halo_forge.runs.spec import RunSpec
 from halo_forge.runs.tries import LaterTries
@@ -252,7 +250,7 @@ class FromModel:
             return
         requested, changes = self._stored_settings({**self.settings(), **judging_settings}, judging)
         check_resumable(self.output, requested, self._spec, judging.problems, changes)
-        self._warnings = self._solver.check(self._engine, partial(_workspaces, judging))
+        self._warnings = self._solver.check(self._engine, partial(AgentWorkspaces, judging.tasks))
 
     def workload(self, problems: ProblemSet) -> Workload:
         """The samples that the run requests. `problems` is `Judging.problems`, which may have further faults."""
@@ -486,7 +484,7 @@ class FromModel:
             lanes=at_once,
             has_prices=self._spec.prices is not None,
             workspaces=partial(open_workspaces, judging, self._cancel, at_once),
-            local_workspaces=partial(_workspaces, judging),
+            local_workspaces=partial(AgentWorkspaces, judging.tasks),
             on_step=counts.stepped,
             on_episode=counts.played,
             cancel=self._cancel,
@@ -549,7 +547,3 @@ class FromModel:
         for judged in self.scope.of(store.read_judged()):
             sample = judged.sample
             yield {"task_id": sample.problem_id, sample.form.value: sample.text, **to_human_eval(judged.verdict)}
-
-
-def _workspaces(judging: Judging) -> AgentWorkspaces:
-    return AgentWorkspaces(judging.tasks)

@@ -33,6 +33,7 @@ DEVICES, _LOAD_TIME = "devices", "load_time"
 GROWING = ("engine_version", OMITTED, DEVICES)  # what a run's sessions add to the description of its model
 _MAY_CHANGE = ("samples", "problems", "shard", "tries", "feedback")  # a resumed run may have other values for these
 _SHOWN_PACKAGES = 3
+Hashes = dict[str, dict[str, str]]  # see `problem_hashes`
 
 
 def stored_settings(settings: JSONObject, problems: ProblemSet) -> JSONObject:
@@ -46,12 +47,17 @@ def predates_format_3(stored: JSONObject | None) -> bool:
     return stored is not None and stored.get("format") in (None, 2)
 
 
-def problem_hashes(problems: ProblemSet) -> dict[str, dict[str, str]]:
+def problem_hashes(problems: ProblemSet) -> Hashes:
     """Two hashes for each problem id: of everything that decides its verdicts, and of what the model gets from it."""
     return {
         "hashes": {problem.id: problem.hash for problem in problems.problems},
         "prompts": {problem.id: prompt_hash(problem) for problem in problems.problems},
     }
+
+
+def stored_hashes(identity: JSONObject) -> Hashes:
+    """The `problem_hashes` in the identity of a stored run."""
+    return {kind: dict(as_object(as_object(identity.get("problems")).get(kind))) for kind in ("hashes", "prompts")}
 
 
 def prompt_hash(problem: Problem) -> str:

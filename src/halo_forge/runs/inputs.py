@@ -12,11 +12,12 @@ from pathlib import Path
 
 from halo_forge._util.files import Source, open_file, read_text
 from halo_forge._util.text import format_bytes
-from halo_forge.errors import ModelError, ProblemFileError, UserError
+from halo_forge.errors import ModelError, ProblemFileError, UserError, pluralise
 from halo_forge.models import hub
-from halo_forge.models.base import FewShot
+from halo_forge.models.base import Engine, FewShot, Sampler, capabilities
 from halo_forge.models.built_in import MODELS, BuiltInModel, cached, fetch
 from halo_forge.models.hub_gguf import HubGGUF
+from halo_forge.models.messages import Message, Prompt, Request
 from halo_forge.models.registry import ModelSource, with_file
 from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.problems.gaps import refuse_gaps
@@ -26,10 +27,12 @@ from halo_forge.runs.dependencies import mark_unavailable
 from halo_forge.runs.fields import Shard
 from halo_forge.runs.outputs import safe_name
 from halo_forge.runs.spec import RunSpec
-from halo_forge.types import JSONObject
+from halo_forge.types import JSONObject, SamplingOverrides
 from halo_forge.types.events import Listener, Note, Waiting, waiting
 
 _REPORT_EVERY_S = 0.1  # while a model is downloaded
+_ANSWER_TOKENS = 32  # the context must leave at least this many for the answer
+_WARM_UP_PROMPT = Prompt("a test", (Message("user", "?"),), "?", sampling=SamplingOverrides(max_tokens=1))
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,6 +76,36 @@ def choose_problems(spec: RunSpec) -> ChosenProblems:
         refuse_gaps(chosen.problems.problems, "--protocol")
         spec.harness.check(chosen.problems.problems)
     return chosen
+
+
+def fitting_problems(
+    problems: ProblemSet, model: Engine | Sampler, listener: Listener, cancel: threading.Event | None
+) -> ProblemSet:
+    """Leave out the long-context problems (those with `Problem.prompt_tokens`) that do not fit the model's context.
+
+    Returns `problems` itself if all fit, or if the context is unknown.
+
+    Args:
+        cancel: ``None`` if the model must not be asked anything.
+
+    Raises:
+        UserError: none fits.
+    """
+    lengths = [problem.prompt_tokens for problem in problems.problems if problem.prompt_tokens is not None]
+    if not lengths:
+        return problems
+    if cancel is not None and capabilities(model).tells_context_later and not isinstance(model, Sampler):
+        list(model.reply([Request(_WARM_UP_PROMPT)], cancel))  # Ollama has a context only once the model is loaded
+    context = capabilities(model).context
+    if context is None or max(lengths) + _ANSWER_TOKENS <= context:
+        return problems
+    fitting = problems.fitting(context - _ANSWER_TOKENS)
+    if not fitting.problems:
+        raise UserError(f"no problem of {problems.name} fits the context of {context:,} tokens; give a longer context")
+    too_long = [length for length in lengths if length + _ANSWER_TOKENS > context]
+    left_out = f"{pluralise(len(too_long), 'problem')} of {min(too_long):,} tokens or more"
+    listener(Note(f"note: left out, because the context has {context:,} tokens: {left_out}"))
+    return fitting
 
 
 def read_ids(file: str | Path | None, option: str = "--only") -> list[str] | None:
@@ -160,18 +193,18 @@ def load_few_shot(spec: RunSpec, problems: ProblemSet, listener: Listener) -> Fe
         raise UserError(f"--few-shot {file}: no problem in it has a solution; add the key 'solution'")
     if len(pool) < count:
         raise UserError(f"--n-few-shot {count} is more than the {len(pool)} problems of {file} that have a solution")
-    languages = {problem.language for problem in problems.problems}
-    example_languages = {problem.language for problem in pool}
-    if languages.isdisjoint(example_languages):
+    needed = {problem.language for problem in problems.problems}
+    offered = {problem.language for problem in pool}
+    if needed.isdisjoint(offered):
         raise UserError(
-            f"--few-shot {file} is {', '.join(sorted(example_languages))}, and the problems are {', '.join(sorted(languages))}; "
+            f"--few-shot {file} is {', '.join(sorted(offered))}, and the problems are {', '.join(sorted(needed))}; "
             "take other examples, or add the key 'language' to them"
         )
     few_shot = FewShot(examples.name, count, pool)
     for problem in problems.problems:
-        if (available := len(few_shot.shots_for(problem))) < count:
+        if (got := len(few_shot.shots_for(problem))) < count:
             raise UserError(
-                f"--n-few-shot {count}: problem '{problem.id}' is in {file} itself and would get {available} others; "
+                f"--n-few-shot {count}: problem '{problem.id}' is in {file} itself and would get {got} others; "
                 "add examples, or lower it"
             )
     return few_shot if count else None

@@ -41,10 +41,12 @@ class _ShardResult:
 
     Attributes:
         identity: the identity of its run, which may have more samples than the result.
+        path: its file, quoted for messages.
         ids: the problems that the result covers.
     """
 
     result: Result
+    path: str
     files: RunFiles
     identity: JSONObject
     ids: tuple[str, ...]
@@ -73,7 +75,7 @@ class _ShardResult:
         if result.all_missing:
             raise ResultFileError(f"{path} is not complete: {result.all_missing} samples are missing; {_RESUME_ADVICE}")
         ids = tuple(decode_line(line)["id"] for line in read_lines(files.problems))
-        return cls(result, files, identity, ids, number, count)
+        return cls(result, path, files, identity, ids, number, count)
 
     @property
     def wanted(self) -> int:
@@ -84,15 +86,12 @@ class _ShardResult:
         """Copy this shard's judged samples into the merged run `store`, with their times if these are known."""
         is_timed = self.result.timing.verification_time is not None and EARLIER_TIMES not in self.identity
         scope = Scope(frozenset(self.ids), self.result.setting("samples"))
-        hardware = [decode_line(line) for line in read_lines(self.files.hardware)] if self.has_hardware else []
+        has_hardware = self.result.hardware is not None and self.files.hardware.exists()
+        hardware = [decode_line(line) for line in read_lines(self.files.hardware)] if has_hardware else []
         store.add_run(scope.of(read_samples_file(self.files.samples), timed=is_timed), hardware)
         for number, tries in groupby(tries_of(self.result, self.files), itemgetter(0)):
             if number > 1:
                 store.add_try(self.result.feedback, number, (judged for _, judged in tries))
-
-    @property
-    def has_hardware(self) -> bool:
-        return self.result.hardware is not None and self.files.hardware.exists()
 
 
 def merge(
@@ -164,12 +163,11 @@ def _check_complete(parts: Sequence[_ShardResult]) -> None:
         raise ResultFileError("there is no result of a run with --shard I/N")
     count = parts[0].count
     if other := next((part for part in parts if part.count != count), None):
-        this, that = quote_path(other.result.path), quote_path(parts[0].result.path)
-        raise ResultFileError(f"{this} is one of {other.count} parts, and {that} one of {count}")
+        raise ResultFileError(f"{other.path} is one of {other.count} parts, and {parts[0].path} one of {count}")
     for previous, part in pairwise(parts):
         if previous.number == part.number:
-            this, that = quote_path(previous.result.path), quote_path(part.result.path)
-            raise ResultFileError(f"{this} and {that} are both part {part.number} of {count}; name one of them")
+            both = f"{previous.path} and {part.path} are both part {part.number} of {count}"
+            raise ResultFileError(f"{both}; name one of them")
     if missing := sorted(set(range(1, count + 1)) - {part.number for part in parts}):
         listed = ", ".join(map(str, missing[:10])) + (", …" if len(missing) > 10 else "")
         raise ResultFileError(f"of {count} parts, these are missing: {listed}; name the results of all")
@@ -180,8 +178,8 @@ def _problems(parts: Sequence[_ShardResult], prompts: str | None, listener: List
     shard = parts[0].result.setting("shard")
     for part in parts:
         if part.result.setting("shard", "hash") != shard["hash"]:
-            this, that = quote_path(part.result.path), quote_path(parts[0].result.path)
-            raise ResultFileError(f"{this} and {that} are parts of different problems, or of different choices of them")
+            both = f"{part.path} and {parts[0].path}"
+            raise ResultFileError(f"{both} are parts of different problems, or of different choices of them")
     source = os.path.expanduser(shard["prompts"]) if prompts is None else prompts
     advice = "name the set that was judged with --prompts"
     try:
@@ -206,8 +204,7 @@ def _identity(parts: Sequence[_ShardResult], problems: ProblemSet) -> JSONObject
         changes = differences(_summary_settings(first), _summary_settings(part))
         changes += run_differences(merged, part.identity)
         if changes:
-            this, that = quote_path(part.result.path), quote_path(first.result.path)
-            raise ResultFileError(f"{this} does not belong to {that}: {summarized(changes)}")
+            raise ResultFileError(f"{part.path} does not belong to {first.path}: {summarized(changes)}")
         merged = {**merged, "sandbox": with_tiers(merged["sandbox"], tiers_of(part.identity["sandbox"]))}
         merged = {**merged, "tools": {**merged["tools"], **part.identity["tools"]}}
     described = {"name": merged["problems"]["name"]}

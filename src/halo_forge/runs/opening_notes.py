@@ -14,8 +14,6 @@ from halo_forge.store import RunStore
 from halo_forge.types.events import Note
 from halo_forge.version import PROMPT_REVISION
 
-NOTHING_GENERATED = "nothing is generated"
-
 
 def engine_note(opened: Engine | Sampler, why: str) -> Note:
     """The engine and the reason for it, with its device and context as far as they are known."""
@@ -64,7 +62,7 @@ def nothing_generated_note(store: RunStore, samples: int) -> Note:
     started = None if first is None else first.times.generated_at
     date = datetime.fromtimestamp(store.files.run.stat().st_mtime if started is None else started)
     stored = f"the stored run of {date:%Y-%m-%d %H:%M} has {pluralise(samples, 'sample')} already"
-    return Note(f"{NOTHING_GENERATED}: {stored}; to ask the model again, add --fresh")
+    return Note(f"nothing is generated: {stored}; to ask the model again, add --fresh")
 
 
 def placement_note(placement: Placement) -> Note:

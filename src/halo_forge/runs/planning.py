@@ -9,16 +9,16 @@ from __future__ import annotations
 import math
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from pathlib import Path
 
 from halo_forge.models.base import SamplingSettings
-from halo_forge.runs.precision import ALPHA, precision
+from halo_forge.runs.precision import ALPHA, half_width, smallest_difference
 from halo_forge.runs.spec import RunSpec
 from halo_forge.solvers.base import AgentSettings
 from halo_forge.solvers.prompts import chat_messages
 from halo_forge.store import RunFiles, Scope
-from halo_forge.store.lines import decode_judged, decode_lines
+from halo_forge.store.lines import decode_judged, intact_lines
 from halo_forge.store.resume import StoredProgress
 from halo_forge.store.tries import read_tries
 from halo_forge.tasks.registry import kind_of
@@ -59,7 +59,7 @@ class Workload:
         prompts = [self._prompt_tokens(problem) for problem in self.problems]
         if agent is None:
             settled = self._settled_tries(RunFiles.of(output), scope, stored)
-            settled.update({(name, 1): count for name, count in generated.items()})
+            settled.update({(name, 1): done for name, done in generated.items()})
             bounds = list(self._answer_bounds(prompts, settled))
         else:
             bounds = [self._episode_bound(p, count - generated[p.id], agent, engine.context) for p in self.problems]
@@ -88,7 +88,8 @@ class Workload:
         """How precise the run's pass@1 will be. Greedy samples are all the same, so they count as one."""
         samples = 1 if self.sampling.temperature == 0 else self.spec.samples_each
         observations = len({problem.group or problem.id for problem in self.problems})
-        return replace(precision(benchmark, observations, samples, alpha), problems=len(self.problems))
+        difference = smallest_difference(observations, samples, alpha)
+        return Precision(benchmark, len(self.problems), half_width(observations), difference)
 
     def _prompt_tokens(self, problem: Problem) -> int:
         if self.agent is not None:
@@ -103,7 +104,7 @@ class Workload:
         settled, max_tries = Counter[tuple[str, int]](), self.spec.most_tries
         if max_tries == 1 or not stored.judged:
             return settled
-        first = scope.of(judged for _, judged in decode_lines(files.samples, decode_judged) if judged is not None)
+        first = scope.of(intact_lines(files.samples, decode_judged))
         for number, judged in read_tries(files, self.spec.feedback_kind, max_tries, first):
             last = max_tries if judged.verdict.passed else number
             if judged.sample.error is None:
@@ -153,9 +154,9 @@ class Workload:
             has_own_limit = longest.sampling.max_tokens is not None
             advice = "raise its max_tokens" if has_own_limit else f"give --max-tokens {suitable_max_tokens(tokens)}"
             yield (
-                f"references longer than the token limit: about {len(too_long)} of {len(references)} ('{longest.id}' has "
-                f"about {tokens:,} tokens, and may take {self.sampling.of(longest).max_tokens:,}); a right answer may "
-                f"be cut off, so {advice}"
+                f"references longer than the token limit: about {len(too_long)} of {len(references)} ('{longest.id}' "
+                f"has about {tokens:,} tokens, and may take {self.sampling.of(longest).max_tokens:,}); a right answer "
+                f"may be cut off, so {advice}"
             )
 
     def _long_prompts(self, prompts: Sequence[int], context: int | None) -> Iterator[str]:

@@ -8,18 +8,12 @@ from __future__ import annotations
 import math
 
 from halo_forge.metrics import wilson_interval
-from halo_forge.types.plan import Precision
 
 ALPHA = 0.05
 _POWER = 0.8
 # The variance of a problem's difference between two typical models: the part that stays with any number of samples,
 # and the part from sampling once. With one sample each, such models disagree on a quarter of the problems.
 _BETWEEN_MODELS, _FROM_SAMPLING = 0.05, 0.20
-
-
-def precision(benchmark: str, problems: int, samples: int, alpha: float = ALPHA) -> Precision:
-    """The precision with `samples` different samples of each problem, if two models are tested at the level `alpha`."""
-    return Precision(benchmark, problems, half_width(problems), smallest_difference(problems, samples, alpha))
 
 
 def half_width(problems: int) -> float | None:

@@ -15,11 +15,12 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from halo_forge.errors import JudgedDifferently, StoreError, pluralise
+from halo_forge.models.remote.fingerprint import Match, compare_fingerprints
 from halo_forge.problems import ProblemSet
 from halo_forge.results.revisions import prompt_revision_of
 from halo_forge.runs import step_limit
 from halo_forge.runs.earlier_versions import EarlierProblems, earlier_problems
-from halo_forge.runs.identity import FORMAT, as_object, generation_settings, judging_differences
+from halo_forge.runs.identity import FORMAT, Hashes, as_object, generation_settings, judging_differences, stored_hashes
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store import RunFiles, RunStore
 from halo_forge.store.files import store_errors
@@ -35,6 +36,8 @@ from halo_forge.store.lines import encode_document
 from halo_forge.store.resume import OnVerdict
 from halo_forge.types import JSONObject
 from halo_forge.types.events import Listener, Note
+
+FINGERPRINT = "fingerprint"  # the key for a server's weights in the stored description of the model
 
 
 def open_run(
@@ -98,13 +101,32 @@ def stored_prompt_revision(outputs: Iterable[Path]) -> int | None:
     for output in outputs:
         files = RunFiles.of(output)
         with store_errors(output):
-            if (stored := read_identity(files)) is not None and not is_empty(files):
+            if (stored := read_identity(files)) is not None and not _is_empty(files):
                 return prompt_revision_of(stored)
     return None
 
 
-_Hashes = dict[str, dict[str, str]]
-"""The hashes of a run's problems, as `halo_forge.runs.identity.problem_hashes` returns them."""
+def check_weights(files: RunFiles, now: JSONObject) -> tuple[tuple[str, ...], Note | None]:
+    """Check that a server still has the weights of the stored run. `now` is its current fingerprint.
+
+    Returns:
+        the difference that forbids resuming, if there is one, and a note for the user if the check is not conclusive.
+    """
+    stored = read_identity(files)
+    if stored is None or _is_empty(files):
+        return (), None
+    before = as_object(stored.get("model")).get(FINGERPRINT)
+    finding = compare_fingerprints(dict(as_object(before)), now)
+    advice = "if the model has changed, add --fresh"
+    if finding.match is Match.OTHER:
+        return (f"the server has other weights now: {finding.observed}",), None
+    if finding.match is Match.UNSURE:
+        causes = "another checkpoint or adapter does that, but so do other hardware, builds and options of the server"
+        return (), Note(f"WARNING: the server's model may have changed: {finding.observed}; {causes}; {advice}", True)
+    if finding.match is Match.UNKNOWN:
+        why = "an earlier version stored the run" if before is None and now else "the server does not show that"
+        return (), Note(f"note: whether the server still has the same weights was not checked, because {why}; {advice}")
+    return (), None
 
 
 @dataclass(frozen=True, slots=True)
@@ -131,7 +153,7 @@ class _Resumption:
 
     def reconcile(self, files: RunFiles, stored: JSONObject, requested: JSONObject) -> JSONObject:
         """The identity under which the run continues; see `halo_forge.store.identity.Reconcile`."""
-        if is_empty(files):
+        if _is_empty(files):
             return requested
         raises_limit = step_limit.raises_limit(stored, self.spec)
         resumed = step_limit.with_limit(stored, self.spec.max_steps) if raises_limit else stored
@@ -146,9 +168,9 @@ class _Resumption:
             return resumed
         return self._extended(resumed, requested, hashes, has_other_judging=has_other_judging)
 
-    def _check_same_texts(self, files: RunFiles, stored: JSONObject, requested: JSONObject) -> _Hashes:
+    def _check_same_texts(self, files: RunFiles, stored: JSONObject, requested: JSONObject) -> Hashes:
         """Raise `StoreError` if the stored texts do not answer what is asked now. Returns the stored hashes."""
-        hashes = self._stored_hashes(stored)
+        hashes = stored_hashes(stored) if self.earlier is None else self.earlier.hashes
         if hashes is None:
             changes = ["other problems; if only their tests changed, --rejudge keeps the texts"]
         else:
@@ -159,7 +181,7 @@ class _Resumption:
             raise different_run(files, [*changes, *judging_differences(stored, requested)])
         return hashes
 
-    def _check_same_verdicts(self, files: RunFiles, stored: JSONObject, requested: JSONObject, hashes: _Hashes) -> bool:
+    def _check_same_verdicts(self, files: RunFiles, stored: JSONObject, requested: JSONObject, hashes: Hashes) -> bool:
         """Raise `StoreError` if verdicts of other settings would be kept. Returns whether those settings differ."""
         changes = judging_differences(stored, requested)
         changes += _changed("tests", hashes["hashes"], requested["problems"]["hashes"])
@@ -173,7 +195,7 @@ class _Resumption:
         )
 
     def _extended(
-        self, stored: JSONObject, requested: JSONObject, hashes: _Hashes, *, has_other_judging: bool
+        self, stored: JSONObject, requested: JSONObject, hashes: Hashes, *, has_other_judging: bool
     ) -> JSONObject:
         """The requested identity, with what only the stored one knows about the samples that are kept."""
         problems = requested["problems"]
@@ -190,14 +212,8 @@ class _Resumption:
             "tools": {**earlier_tools, **requested["tools"]},
         }
 
-    def _stored_hashes(self, stored: JSONObject) -> _Hashes | None:
-        """The hashes of the stored run's problems; ``None`` if they are unknown, which counts as different."""
-        if self.earlier is not None:
-            return self.earlier.hashes
-        return {kind: dict(as_object(as_object(stored.get("problems")).get(kind))) for kind in ("hashes", "prompts")}
 
-
-def is_empty(files: RunFiles) -> bool:
+def _is_empty(files: RunFiles) -> bool:
     """Whether a run ended before its first sample, for example because a server refused an option."""
     kept = (files.samples, files.generated, files.steps, files.result, files.trackers)
     return not any(path.exists() and path.stat().st_size for path in kept)

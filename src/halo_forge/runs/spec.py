@@ -59,7 +59,7 @@ StyleName = Annotated[PromptStyle | Literal["auto", "chat", "completion"], _AS_S
 AGENT_SETTINGS = ("agent_format", "agent_config", "agent_program", "max_steps")
 _NOT_FOR_AGENTS = ("tries", "protocol", "few_shot", "stop", "stop_after_code")
 _NOT_FOR_FIM = (
-    "agent", *AGENT_SETTINGS, "tries", "few_shot", "system_prompt", "thinking", "reasoning_effort", "think_budget",
+    *AGENT_SETTINGS, "tries", "few_shot", "system_prompt", "thinking", "reasoning_effort", "think_budget",
     "stop_after_code",
 )  # fmt: skip
 _NOT_FOR_PROGRAMS = ("agent_format", "agent_config", "system_prompt")
@@ -207,15 +207,9 @@ class RunSettings(ScoreSettings, frozen=True):
             raise UserError("--greedy gives every problem the same single sample; leave --samples out")
         if self.greedy and self.temperature not in (None, 0.0):
             raise UserError(f"--greedy is temperature 0; leave out --greedy or --temperature {self.temperature:g}")
-        if (
-            self.thinking is not None
-            and self.reasoning_effort is not None
-            and self.thinking == (self.reasoning_effort == "none")
-        ):
-            switch = "on" if self.thinking else "off"
-            raise UserError(
-                f"--thinking {switch} contradicts --reasoning-effort {self.reasoning_effort}; leave one out"
-            )
+        if self.reasoning_effort is not None and self.thinking is (self.reasoning_effort == "none"):
+            switch, effort = "on" if self.thinking else "off", self.reasoning_effort
+            raise UserError(f"--thinking {switch} contradicts --reasoning-effort {effort}; leave one out")
         if "" in self.stop:
             raise UserError("--stop must not be empty")
         if self.few_shot is None and self.n_few_shot:
@@ -233,39 +227,34 @@ class RunSettings(ScoreSettings, frozen=True):
         return self
 
     @model_validator(mode="after")
-    def _feedback_needs_tries(self) -> Self:
+    def _fits_tries(self) -> Self:
         if self.feedback is not None and self.tries is None:
             raise UserError("--feedback is what a model is told before its next try; add --tries 2")
-        return self
-
-    @model_validator(mode="after")
-    def _tries_need_a_chat(self) -> Self:
         harness = self.harness
-        if self.most_tries == 1:
-            return self
         if harness is not None and (harness.answer_start or harness.prompt_style is PromptStyle.COMPLETION):
-            raise UserError(
-                f"--tries needs a chat, and --protocol {self.protocol} uses completion prompts; leave one out"
-            )
-        if self.prompt_style is PromptStyle.COMPLETION:
-            raise UserError(
-                "--tries needs a chat, and --prompt-style completion uses completion prompts; leave one out"
-            )
+            option = f"--protocol {self.protocol}"
+        else:
+            option = "--prompt-style completion" if self.prompt_style is PromptStyle.COMPLETION else ""
+        if option and self.most_tries > 1:
+            raise UserError(f"--tries needs a chat, and {option} uses completion prompts; leave one out")
         return self
 
     @model_validator(mode="after")
     def _fits_an_agent(self) -> Self:
-        given = self.given()
-        if self.agent is False and (name := next((name for name in AGENT_SETTINGS if name in given), None)):
+        if self.agent is False and (name := self._first_given(AGENT_SETTINGS)):
             raise UserError(f"{option_of(name)} is for an agent, so it can't be combined with --no-agent")
-        if self.is_agent and (name := next((name for name in _NOT_FOR_AGENTS if name in given), None)):
+        if self.is_agent and (name := self._first_given(_NOT_FOR_AGENTS)):
             advice = "leave it or --agent out" if self.agent else "leave it out, or add --no-agent"
             raise UserError(f"{option_of(name)} is for single answers, not for an agent; {advice}")
-        if self.agent_program is not None and (name := next((one for one in _NOT_FOR_PROGRAMS if one in given), None)):
+        if self.agent_program is not None and (name := self._first_given(_NOT_FOR_PROGRAMS)):
             raise UserError(f"an agent program has its own prompts and tools; leave {option_of(name)} out")
         if self.is_agent and self.prompt_style is PromptStyle.COMPLETION:
             raise UserError("an agent needs a chat; leave --prompt-style completion out")
         return self
+
+    def _first_given(self, names: Sequence[str]) -> str | None:
+        given = self.given()
+        return next((name for name in names if name in given), None)
 
     @property
     def is_agent(self) -> bool:
@@ -381,10 +370,8 @@ class RunSpec(RunSettings, frozen=True):
         if (other := next((problem for problem in problems if problem.suffix is None), None)) is not None:
             advice = "give it one (it may be empty), or run the two kinds apart with --only"
             raise UserError(f"problem '{other.id}' has no suffix, and others have one; {advice}")
-        given = self.given()
-        if self.agent is False:
-            del given["agent"]
-        if (name := next((name for name in _NOT_FOR_FIM if name in given), None)) is not None:
+        name = "agent" if self.agent else self._first_given(_NOT_FOR_FIM)
+        if name is not None:
             raise UserError(f"{option_of(name)} is not for fill-in-the-middle, whose prompts are raw; leave it out")
         if self.prompt_style is PromptStyle.CHAT or callable(self.model):
             what = "a model that is a function gets a chat" if callable(self.model) else "--prompt-style is chat"

@@ -203,23 +203,19 @@ def remove(path: Path) -> None:
 
 
 def sync(path: Path) -> None:
-    """Sync the content of `path` to the disk."""
+    """Sync a file or a directory to the disk."""
     with store_errors(path):
-        _fsync(path)
+        fd = os.open(path, os.O_RDONLY)
+        try:
+            os.fsync(fd)
+        finally:
+            os.close(fd)
 
 
 def _sync_entry(path: Path) -> None:
     """Sync the directory entry of `path` to the disk, if the file system supports that."""
-    with suppress(OSError):
-        _fsync(path.parent)
-
-
-def _fsync(path: Path) -> None:
-    fd = os.open(path, os.O_RDONLY)
-    try:
-        os.fsync(fd)
-    finally:
-        os.close(fd)
+    with suppress(StoreError):
+        sync(path.parent)
 
 
 def repair_tail(path: Path, decode: Callable[[bytes], object]) -> None:

@@ -262,6 +262,11 @@ def decode_lines(path: Path, decode: Callable[[bytes], T]) -> Iterator[tuple[byt
             yield raw, None
 
 
+def intact_lines(path: Path, decode: Callable[[bytes], T]) -> Iterator[T]:
+    """The decoded lines of a file, without the damaged ones. A missing file has no lines."""
+    return (value for _, value in decode_lines(path, decode) if value is not None)
+
+
 def encode_generated(generated: GeneratedSample) -> bytes:
     """The line for ``x.generated.jsonl``, including the newline."""
     return _line(GeneratedLine, _values(generated.sample), generated.times)

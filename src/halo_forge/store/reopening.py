@@ -11,7 +11,7 @@ from contextlib import closing
 
 from halo_forge.store import files as disk
 from halo_forge.store.files import RunFiles
-from halo_forge.store.lines import GeneratedSample, PhaseSpans, decode_generated, decode_lines
+from halo_forge.store.lines import GeneratedSample, PhaseSpans, decode_generated, decode_lines, intact_lines
 from halo_forge.store.steps import StepLog
 from halo_forge.types import Feedback, Sample, SampleKey
 
@@ -26,9 +26,7 @@ def is_refused(sample: Sample) -> bool:
 def stored_samples(files: RunFiles, is_chosen: SampleFilter) -> Iterator[GeneratedSample]:
     """The chosen samples of one try, judged or not. A sample may come twice."""
     for path in (files.samples, files.generated):
-        for _, line in decode_lines(path, decode_generated):
-            if line is not None and is_chosen(line.sample):
-                yield line
+        yield from (line for line in intact_lines(path, decode_generated) if is_chosen(line.sample))
 
 
 def reopen(files: RunFiles, problem_hashes: Mapping[str, str], is_chosen: SampleFilter) -> PhaseSpans:

@@ -26,6 +26,7 @@ from halo_forge.store.lines import (
     decode_judged,
     decode_lines,
     encode_generated,
+    intact_lines,
 )
 from halo_forge.types import Outcome, SampleKey, SampleKeys
 from halo_forge.types.episode import Ending, Episode
@@ -130,12 +131,11 @@ def resume(files: RunFiles, on_verdict: OnVerdict) -> StoredProgress:
         else:
             progress.verdicts.add(line.program, line.outcome, offset, line.judge_revision)
             on_verdict(key, line.outcome, line.wall_s)
-    for _, generated in decode_lines(files.generated, decode_generated):
-        if generated is not None:
-            progress.skip_sessions(generated.times)
-            progress.add_ending(generated.sample.key, generated.sample.episode)
-            if generated.sample.key not in progress.judged and generated.sample.error is None:
-                progress.waiting.add(generated.sample.key)
+    for generated in intact_lines(files.generated, decode_generated):
+        progress.skip_sessions(generated.times)
+        progress.add_ending(generated.sample.key, generated.sample.episode)
+        if generated.sample.key not in progress.judged and generated.sample.error is None:
+            progress.waiting.add(generated.sample.key)
     if unjudged := errors - progress.judged:
         _requeue(files, unjudged - progress.waiting)
         progress.waiting |= unjudged
@@ -148,16 +148,19 @@ def resume(files: RunFiles, on_verdict: OnVerdict) -> StoredProgress:
 def peek(files: RunFiles) -> StoredProgress:
     """The judged and the waiting samples that `resume` would find. It only reads, so the run may be in progress."""
     progress = StoredProgress()
-    for _, line in decode_lines(files.samples, JudgedLine.read):
-        if line is not None and line.outcome is not Outcome.JUDGE_ERROR:
+    for line in intact_lines(files.samples, JudgedLine.read):
+        if line.outcome is not Outcome.JUDGE_ERROR:
             progress.judged.add((line.problem_id, line.index))
-        elif line is not None and line.error is None:
+        elif line.error is None:
             progress.waiting.add((line.problem_id, line.index))
-    for _, generated in decode_lines(files.generated, decode_generated):
-        if generated is not None and generated.sample.error is None:
-            progress.waiting.add(generated.sample.key)
-    progress.waiting = SampleKeys(progress.waiting - progress.judged)
+    progress.waiting = SampleKeys((progress.waiting | _generated_keys(files)) - progress.judged)
     return progress
+
+
+def _generated_keys(files: RunFiles) -> SampleKeys:
+    """The samples that have a text, and not a server's error, in ``x.generated.jsonl``."""
+    lines = intact_lines(files.generated, decode_generated)
+    return SampleKeys(line.sample.key for line in lines if line.sample.error is None)
 
 
 def requeue_judged(files: RunFiles) -> None:
@@ -167,10 +170,8 @@ def requeue_judged(files: RunFiles) -> None:
     """
     disk.repair_tail(files.samples, decode_judged)
     disk.repair_tail(files.generated, decode_generated)
-    judged = (line.sample.key for _, line in decode_lines(files.samples, decode_judged) if line is not None)
-    texts = (line for _, line in decode_lines(files.generated, decode_generated) if line is not None)
-    waiting = (line.sample.key for line in texts if line.sample.error is None)
-    _requeue(files, SampleKeys(judged) - SampleKeys(waiting))
+    judged = SampleKeys(line.sample.key for line in intact_lines(files.samples, decode_judged))
+    _requeue(files, judged - _generated_keys(files))
     disk.back_up(files, [files.samples])
 
 
@@ -178,10 +179,9 @@ def rename_waiting(files: RunFiles, renamed: Mapping[str, str]) -> None:
     """Update the problem ids of the texts that wait for a verdict, using `renamed`. The run has to be locked."""
 
     def lines() -> Iterator[bytes]:
-        for _, line in decode_lines(files.generated, decode_generated):
-            if line is not None:
-                name = line.sample.problem_id
-                yield encode_generated(replace(line, sample=replace(line.sample, problem_id=renamed.get(name, name))))
+        for line in intact_lines(files.generated, decode_generated):
+            name = line.sample.problem_id
+            yield encode_generated(replace(line, sample=replace(line.sample, problem_id=renamed.get(name, name))))
 
     if renamed and files.generated.exists():
         disk.atomic_write(files.generated, lines())
@@ -191,8 +191,8 @@ def _requeue(files: RunFiles, keys: Iterable[SampleKey]) -> None:
     """Copy the texts of these samples from the judged samples back to the generated ones."""
     remaining = SampleKeys(keys)
     with closing(disk.Appender(files.generated)) as generated:
-        for _, judged in decode_lines(files.samples, decode_judged):
-            if judged is not None and judged.sample.key in remaining:
+        for judged in intact_lines(files.samples, decode_judged):
+            if judged.sample.key in remaining:
                 remaining.discard(judged.sample.key)
                 # The session number is kept, so that it is not reused.
                 times = replace(judged.times, judging_started_at=None, judged_at=None)

@@ -26,11 +26,11 @@ from halo_forge.store.lines import (
     decode_generated,
     decode_judged,
     decode_line,
-    decode_lines,
     encode_document,
     encode_generated,
     encode_judged,
     encode_line,
+    intact_lines,
     read_samples_file,
 )
 from halo_forge.store.pending import PendingResult
@@ -152,8 +152,8 @@ class RunStore:
         Samples generated in this session are never included, because the caller already has them.
         """
         remaining = SampleKeys(self._resumed)
-        for _, generated in decode_lines(self.files.generated, decode_generated):
-            if generated is not None and generated.sample.key in remaining and generated.sample.error is None:
+        for generated in intact_lines(self.files.generated, decode_generated):
+            if generated.sample.key in remaining and generated.sample.error is None:
                 remaining.discard(generated.sample.key)
                 if generated.sample.key in self._waiting:
                     yield generated
@@ -265,7 +265,7 @@ class RunStore:
 
     def read_hardware(self) -> list[JSONObject]:
         """The stored hardware measurements of each session. Lines that are not JSON objects are skipped."""
-        return [session for _, session in decode_lines(self.files.hardware, decode_line) if session is not None]
+        return list(intact_lines(self.files.hardware, decode_line))
 
     def write_hardware(self, session: JSONObject) -> None:
         """Store the hardware measurements of this session and replace its earlier ones. Not thread-safe."""

@@ -14,7 +14,7 @@ from pathlib import Path
 import msgspec
 
 from halo_forge.store import files as disk
-from halo_forge.store.lines import decode_lines, encode_line
+from halo_forge.store.lines import decode_lines, encode_line, intact_lines
 from halo_forge.types import Problem, SampleKey
 from halo_forge.types.episode import Step
 
@@ -50,8 +50,8 @@ class StepLog:
         self._is_closed = False
         disk.repair_tail(path, decode_step)
         self._earlier: dict[tuple[SampleKey, str], list[Step]] = {}
-        for _, line in decode_lines(path, decode_step):
-            if line is not None and not is_finished(key := (line.problem_id, line.index)):
+        for line in intact_lines(path, decode_step):
+            if not is_finished(key := (line.problem_id, line.index)):
                 steps = self._earlier.setdefault((key, line.problem_hash), [])
                 if line.number <= len(steps):  # the steps after a damaged line are of no use
                     steps[line.number :] = [line.step]

@@ -14,15 +14,14 @@ from pathlib import Path
 
 from halo_forge.errors import Cancelled
 from halo_forge.runs.child import call_in_child
-from halo_forge.runs.dry_run import checked_plan
+from halo_forge.runs.dry_run import check_outputs, checked_plan
 from halo_forge.runs.experiments.suite_file import within
 from halo_forge.runs.fields import SCRIPTED
 from halo_forge.runs.from_model import FromModel
 from halo_forge.runs.inputs import ChosenProblems, choose_problems
 from halo_forge.runs.judging import Judging, open_judging
-from halo_forge.runs.outputs import Outputs, check_writable, refuse_inputs
+from halo_forge.runs.outputs import refuse_inputs
 from halo_forge.runs.spec import JudgingSettings, RunSpec
-from halo_forge.store import RunFiles
 from halo_forge.types import JSONObject
 from halo_forge.types.events import Listener, ignore
 from halo_forge.types.plan import DryRun, RunPlan
@@ -104,9 +103,7 @@ def _checked_source(spec: RunSpec, chosen: ChosenProblems, cancel: threading.Eve
     """The source of a run's samples and its sampling settings, after the checks that need no open engine."""
     output = Path(str(spec.output))
     refuse_inputs(output, spec.inputs)
-    check_writable(output.parent, str(output))
-    RunFiles.of(output).refuse_other_kinds()
-    Outputs.checked(spec, output)
+    check_outputs(spec, output)
     source = FromModel(spec, chosen, ignore, cancel)
     return source, source.check(output)
 

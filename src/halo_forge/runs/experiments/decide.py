@@ -13,7 +13,7 @@ import hashlib
 import os
 import threading
 from collections.abc import Sequence
-from dataclasses import asdict, replace
+from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import Any
 
@@ -47,6 +47,19 @@ from halo_forge.version import PROMPT_REVISION
 DECISION_FILE = "decision.json"
 _MIN_JUDGED_SHARE = 0.9  # the share of a look's samples that has to have a verdict
 Contender = SampledModel | StoredResult
+_Entry = Result | RunSpec  # one of the two models as the user named it: a stored result, or a run to sample
+
+
+@dataclass(frozen=True, slots=True)
+class _Design:
+    """What is fixed before the first sample. The baseline is the first of `sides`, and `ids` are in sampling order."""
+
+    question: Question
+    sides: Sequence[Contender]
+    ids: Sequence[str]
+    looks: tuple[Look, ...]
+    folder: Path
+    page: Path | None
 
 
 def decide(
@@ -63,19 +76,16 @@ def decide(
         EngineError: too many samples are missing or have no verdict. The others are kept.
         Cancelled: `cancel` was set.
     """
-    question = Question.of(settings.require, settings.margin)
-    sides, ids, folder = _prepare(models, prompts, settings, listener, cancel, dry_run=False)
-    page = _checked_page(settings, folder)
-    planned = plan_looks(len(ids), _max_samples(sides, settings, listener))
-    _check_enough_problems(question, planned[-1], listener)
-    listener(Planned(_plan(sides, ids, planned, listener, cancel, dry_run=False)))
+    design = _prepare(models, prompts, settings, listener, cancel, dry_run=False)
+    question, planned = design.question, design.looks
+    listener(Planned(_plan(design, listener, cancel, dry_run=False)))
     evidence: list[Evidence] = []
     for number, look in enumerate(planned, 1):
         size = f"{pluralise(look.problems, 'problem')}, {pluralise(look.samples, 'sample')} each"
         results = []
-        for role, side in zip(("baseline", "candidate"), sides, strict=True):
+        for role, side in zip(("baseline", "candidate"), design.sides, strict=True):
             listener(Note(f"look {number} of {len(planned)}, {size}: {side.name}"))
-            result = side.result(ids[: look.problems], look.samples)
+            result = side.result(design.ids[: look.problems], look.samples)
             results.append(_with_record(result, role, question, planned, number))
             _check_complete(result, look)
         names = _comparable_problems(results)
@@ -91,9 +101,9 @@ def decide(
         more_problems = None if needed is None else needed - len(gaps)
     comparison = side_by_side(results, ks=(1,), force=True, rule=question.rule, tries=settings.most_tries)
     decision = Decision(question, planned, tuple(evidence), comparison, more_problems)
-    write_file(folder / DECISION_FILE, encode_document(to_json(decision)))
-    if page is not None:
-        write_comparison_page(page, comparison, listener)
+    write_file(design.folder / DECISION_FILE, encode_document(to_json(decision)))
+    if design.page is not None:
+        write_comparison_page(design.page, comparison, listener)
     return decision
 
 
@@ -101,33 +111,14 @@ def plan_decision(
     models: Sequence[Any], prompts: Any, settings: DecideSettings, listener: Listener, cancel: threading.Event
 ) -> DryRun:
     """The dry run of `decide`: the plan of its last look, which it reaches unless it stops early."""
-    question = Question.of(settings.require, settings.margin)
-    sides, ids, folder = _prepare(models, prompts, settings, listener, cancel, dry_run=True)
-    _checked_page(settings, folder)
-    planned = plan_looks(len(ids), _max_samples(sides, settings, listener))
-    _check_enough_problems(question, planned[-1], listener)
-    return _plan(sides, ids, planned, listener, cancel, dry_run=True)
+    return _plan(_prepare(models, prompts, settings, listener, cancel, dry_run=True), listener, cancel, dry_run=True)
 
 
-def _checked_page(settings: DecideSettings, folder: Path) -> Path | None:
-    return checked_page(None if settings.html is None else str(settings.html), [folder / DECISION_FILE], folder.name)
-
-
-def _plan(
-    sides: Sequence[Contender],
-    ids: Sequence[str],
-    looks: Sequence[Look],
-    listener: Listener,
-    cancel: threading.Event,
-    *,
-    dry_run: bool,
-) -> DryRun:
+def _plan(design: _Design, listener: Listener, cancel: threading.Event, *, dry_run: bool) -> DryRun:
+    looks, sampled = design.looks, [side for side in design.sides if isinstance(side, SampledModel)]
     first, last = looks[0], looks[-1]
-    with id_file(ids) as only:
-        last_look = {"only": only, "samples": last.samples}
-        specs = {
-            side.name: RunSpec(**side.spec.given() | last_look) for side in sides if isinstance(side, SampledModel)
-        }
+    with id_file(design.ids) as only:
+        specs = {side.name: RunSpec(**side.spec.given() | {"only": only, "samples": last.samples}) for side in sampled}
         if not dry_run:
             return unopened_plan(specs, last.alpha, cancel)
         plan = check_in_child(CheckRequest(specs, last.alpha, dry_run), listener, cancel).plan
@@ -145,14 +136,12 @@ def _prepare(
     cancel: threading.Event,
     *,
     dry_run: bool,
-) -> tuple[list[Contender], list[str], Path]:
-    """Validate the inputs of ``benchmark decide`` before anything is sampled.
-
-    Returns the two contenders (baseline first), the problem ids in sampling order, and the output folder.
-    """
+) -> _Design:
+    """Validate the inputs of ``benchmark decide`` before anything is sampled."""
+    question = Question.of(settings.require, settings.margin)
     if len(models) != 2:
         raise UserError(f"a decision is between two models, not {len(models)}; give --model twice, the baseline first")
-    shared = settings.run_settings() | {"prompts": path_or_rows(prompts), "samples": 1}  # rows may come only once
+    shared = settings.of_a_run() | {"prompts": path_or_rows(prompts), "samples": 1}  # rows may come only once
     entries = [_stored_result(model) or RunSpec(**shared, model=model) for model in models]
     spec = next((entry for entry in entries if isinstance(entry, RunSpec)), None)
     if spec is None:
@@ -176,9 +165,8 @@ def _prepare(
         else:
             named = {"model_name": name} if settings.model_name or callable(entry.model) else {}
             run = RunSpec(**entry.given() | named | {"prompt_revision": revision}, output=output)
-            sides.append(
-                SampledModel(name, run, without_plans(listener), cancel, _earlier_runs(name, problem_set.name))
-            )
+            earlier = _earlier_runs(name, problem_set.name)
+            sides.append(SampledModel(name, run, without_plans(listener), cancel, earlier))
     if not problems:
         raise UserError(f"no problem of {problem_set.name} can be judged; see why with halo-forge data check")
     if lost := len(problem_set.problems) - len(problems):
@@ -187,12 +175,14 @@ def _prepare(
     def shuffled_position(name: str) -> bytes:
         return hashlib.sha256(f"{seed}\0{name}".encode("utf-8", "surrogatepass")).digest()
 
-    return sides, sorted((problem.id for problem in problems), key=shuffled_position), folder
+    ids = sorted((problem.id for problem in problems), key=shuffled_position)
+    page = checked_page(None if settings.html is None else str(settings.html), [folder / DECISION_FILE], folder.name)
+    looks = plan_looks(len(ids), _max_samples(sides, settings, listener))
+    _check_enough_problems(question, looks[-1], listener)
+    return _Design(question, sides, ids, looks, folder, page)
 
 
-def _prompt_revision(
-    entries: Sequence[Result | RunSpec], outputs: Sequence[Path], spec: RunSpec, listener: Listener
-) -> int:
+def _prompt_revision(entries: Sequence[_Entry], outputs: Sequence[Path], spec: RunSpec, listener: Listener) -> int:
     """The revision of the prompts for both models: the user's, the started decision's, or a stored baseline's."""
     if spec.prompt_revision is not None:
         return spec.prompt_revision
@@ -214,16 +204,11 @@ def _stored_result(model: Any) -> Result | None:
 
 
 def _names(
-    entries: Sequence[Result | RunSpec],
-    chosen: Sequence[str],
-    listener: Listener,
-    cancel: threading.Event,
-    *,
-    dry_run: bool,
+    entries: Sequence[_Entry], chosen: Sequence[str], listener: Listener, cancel: threading.Event, *, dry_run: bool
 ) -> list[str]:
     """Distinct names for the two models that are safe as file names, based on the user's `chosen` names if given."""
 
-    def name_of(entry: Result | RunSpec) -> str:
+    def name_of(entry: _Entry) -> str:
         if isinstance(entry, Result):
             return entry.name or "baseline"
         if callable(entry.model):  # nothing shows that it is the function of an earlier call
@@ -241,7 +226,7 @@ def _names(
     return [f"{first}-a", f"{second}-b"] if is_clash else [first, second]
 
 
-def _server_suffix(entry: Result | RunSpec) -> str:
+def _server_suffix(entry: _Entry) -> str:
     """A name suffix ``-HOST:PORT/PATH`` that identifies a model's server; empty if the model is not on a server."""
     if isinstance(entry, Result) or callable(entry.model):
         return ""

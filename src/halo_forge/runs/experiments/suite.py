@@ -133,12 +133,7 @@ def plan_suite(
 
 
 def _check(
-    suite: Suite,
-    specs: Mapping[tuple[str, str], RunSpec],
-    listener: Listener,
-    cancel: threading.Event,
-    *,
-    dry_run: bool,
+    suite: Suite, specs: Mapping[_Cell, RunSpec], listener: Listener, cancel: threading.Event, *, dry_run: bool
 ) -> CheckedRuns:
     pairs = max(1, math.comb(len({model for model, _ in specs}), 2))
     titled = {" on ".join(cell): spec for cell, spec in specs.items()}
@@ -181,7 +176,7 @@ def _with_engine_errors(function: ModelFunction) -> ModelFunction:
     return ask
 
 
-def _row_names(suite: Suite, results: Mapping[tuple[str, str], Result]) -> dict[str, str]:
+def _row_names(suite: Suite, results: Mapping[_Cell, Result]) -> dict[str, str]:
     """For each model of the suite, the name of its row. Servers with the same model keep their addresses too."""
     names = {model: model for model in suite.models}
     for (model, _), result in results.items():
@@ -191,7 +186,7 @@ def _row_names(suite: Suite, results: Mapping[tuple[str, str], Result]) -> dict[
     return {model: name if name == model or uses[name] == 1 else f"{name} ({model})" for model, name in names.items()}
 
 
-def _table(results: Mapping[tuple[str, str], Result], specs: list[RunSpec]) -> Leaderboard:
+def _table(results: Mapping[_Cell, Result], specs: list[RunSpec]) -> Leaderboard:
     """Build a suite's leaderboard, with the k values and metrics requested for all its runs, or else with pass@1.
 
     As in ``benchmark compare``, the first try decides the ranking, and the rate after all tries is a further table.
