@@ -99,3 +99,84 @@ def test_a_mistake_names_the_file_and_the_place(text: str, complaint: str) -> No
 def test_functions_and_lists_of_problems_need_a_name(content: dict[str, object]) -> None:
     with pytest.raises(UserError, match=re.escape('needs a name; give {"name": ')):
         read_suite(content)
+
+
+@pytest.mark.parametrize(
+    ("entry", "name"),
+    [
+        ({"model": "scripted:x/answers.jsonl.gz"}, "answers"),
+        ({"model": "models/v1.5"}, "v1.5"),
+        ({"model": "."}, "."),
+        ({"model": "a.gguf", "model_name": "mine"}, "mine"),
+        ({"model": "a.gguf", "agent_program": "x/tool.toml"}, "a in tool"),
+        ({"model": "a.gguf", "agent_program": "x/tool.toml", "model_name": "mine"}, "mine"),
+        ({"model": "http://a@b:c@host/v1/x"}, "host"),
+        ({"model": "http://host#a#b"}, "a#b"),
+        ({"model": "a.gguf", "name": 7}, "7"),
+    ],
+)
+def test_the_default_name_of_a_model(entry: dict[str, object], name: str) -> None:
+    assert list(read_suite({"models": [entry]}).models) == [name]
+
+
+def test_only_a_bare_address_is_named_by_its_server() -> None:
+    entries = [
+        "http://a/v1",
+        "http://b/v1#m",
+        {"model": "http://c", "name": "x"},
+        {"model": "http://d", "model_name": "d"},
+    ]
+    read = read_suite({"models": [*entries, "e.gguf", {"name": "f", "model": len}], "benchmarks": ["demo"]})
+    assert [name for name in read.models if read.is_named_by_server(name)] == ["a"]
+    assert [read.cell(name, "demo").get("model_name") for name in read.models] == [None, "m", "x", "d", "e", "f"]
+
+
+def test_greedy_and_sampling_override_each_other() -> None:
+    models = [{"model": "a", "greedy": True}, {"model": "b", "samples": 2}, {"model": "c", "temperature": 1}]
+
+    def sampling(model: str, **shared: object) -> dict[str, object]:
+        cell = read_suite({"models": models, "benchmarks": ["demo"], **shared}).cell(model, "demo")
+        return {name: cell[name] for name in ("greedy", "samples", "temperature", "seed") if name in cell}
+
+    assert sampling("a", samples=5, temperature=1, seed=1) == {"greedy": True, "seed": 1}
+    assert (sampling("b", greedy=True), sampling("c", greedy=True)) == ({"samples": 2}, {"temperature": 1})
+
+
+def test_the_command_line_overrides_the_file() -> None:
+    single = suite('model = "a.gguf"\nseed = 1\noutput = "~/r.json"\nhtml = "r.html"')
+    output = str(Path.home() / "r.json")
+    assert single.one_run({"seed": 2}) == {"model": "a.gguf", "seed": 2, "output": output, "html": "r.html"}
+    assert single.with_outputs("~/x", None).shared == single.shared | {"output": str(Path.home() / "x")}
+    assert single.with_outputs(None, Path("y.html")).shared == single.shared | {"html": "y.html"}
+
+    several = suite('html = "r.html"\n[[models]]\nmodel = "a.gguf"\nseed = 1\n[benchmarks]\nx = "demo"\ny = "mbpp"')
+    assert several.one_run({"prompts": "y", "seed": 2}) == several.cell("a", "y") | {"seed": 2}
+    assert several.one_run({"prompts": "other"}) == {"model": "a.gguf", "seed": 1, "prompts": "other"}
+    assert suite('html = "r.html"\nbenchmarks = ["demo"]').one_run({}) == {"prompts": "demo"}
+
+
+def test_a_scripted_model_is_found_in_the_folder_of_the_suite() -> None:
+    Path("evals").mkdir()
+    Path("evals/m.jsonl").touch()
+    read = suite('only = "m.jsonl"\nsystem_prompt = "m.jsonl"\nmodel = "scripted:m.jsonl"', "evals/s.toml")
+    assert read.shared == {"only": "evals/m.jsonl", "system_prompt": "m.jsonl", "model": "scripted:evals/m.jsonl"}
+
+
+@pytest.mark.parametrize(
+    ("content", "message"),
+    [
+        ({"models": ["a"]}, 'a suite needs models and benchmarks; add for example benchmarks = ["humaneval"]'),
+        ({"benchmarks": ["a"]}, 'a suite needs models and benchmarks; add for example models = ["a.gguf", "b.gguf"]'),
+        ({"modells": []}, "there is no setting 'modells' (did you mean 'models'?)"),
+        ({"benchmark": []}, "there is no setting 'benchmark' (did you mean 'benchmarks'?)"),
+        ({"models": [{"nme": "a"}]}, "entry 1 of models: there is no setting 'nme' (did you mean 'name'?)"),
+        ({"benchmarks": [{"html": "a"}]}, "entry 1 of benchmarks: html is a setting of the suite; move it there"),
+        ({"prompts": "a", "benchmarks": ["b"]}, "there are both prompts and benchmarks; make it one of the benchmarks"),
+        ({"html": 1}, "output and html are paths; put them in quotes"),
+        ({"models": [len]}, 'entry 1 of models: a function needs a name; give {"name": "…", "model": …}'),
+    ],
+)
+def test_the_advice_fits_the_mistake(content: dict[str, object], message: str) -> None:
+    with pytest.raises(UserError) as caught:
+        read_suite(content).specs()
+    assert str(caught.value) == f"suite: {message}"

@@ -1,0 +1,322 @@
+"""``benchmark decide`` samples two models in stages, until it is clear how they compare."""
+
+from __future__ import annotations
+
+import hashlib
+import re
+import threading
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from halo_forge.comparison import margin
+from halo_forge.comparison.decision import Decision
+from halo_forge.comparison.interim import Conclusion, Look
+from halo_forge.errors import EngineError, TooFewProblems
+from halo_forge.problems import load_problems
+from halo_forge.results import load_results
+from halo_forge.results.schema import ProblemCount, Result
+from halo_forge.runs.experiments.contenders import StoredResult
+from halo_forge.runs.experiments.decide import decide, plan_decision
+from halo_forge.runs.experiments.decide_settings import DecideSettings
+from halo_forge.runs.precision import smallest_difference
+from halo_forge.types.events import Finished, Planned, Progress
+from halo_forge.types.plan import DryRun
+from halo_forge.version import JUDGE_REVISION
+from support.comparing import changed, result
+from support.running import (
+    NO_CODE,
+    RIGHT,
+    UNJUDGEABLE,
+    Events,
+    change_problems,
+    files_in,
+    passes,
+    problem,
+    read_json,
+    read_lines,
+    refusal,
+    run,
+    write_answers,
+    write_lines,
+    write_problems,
+)
+from support.serving import serving
+
+IDS = "abcdefgh"
+BAD, GOOD, SAME = "scripted:bad.jsonl", "scripted:good.jsonl", "scripted:same.jsonl"
+
+
+@pytest.fixture(autouse=True)
+def scripted_models(calls: list[Any]) -> None:
+    write_models(IDS)
+
+
+def write_models(ids: Sequence[str]) -> None:
+    write_problems(ids)
+    for name, text in (("bad", NO_CODE), ("same", NO_CODE), ("good", RIGHT)):
+        write_answers(f"{name}.jsonl", **dict.fromkeys(ids, (text,)))
+
+
+def options(**settings: Any) -> DecideSettings:
+    return DecideSettings(**{"max_samples": 2, "workers": 1, "hardware_metrics": False} | settings)
+
+
+def decided(*models: Any, **settings: Any) -> tuple[Decision, Events]:
+    events = Events()
+    return decide(models, "p.jsonl", options(**settings), events, threading.Event()), events
+
+
+def planned(*models: Any, **settings: Any) -> DryRun:
+    return plan_decision(models, "p.jsonl", options(**settings), Events(), threading.Event())
+
+
+def own_notes(events: Events) -> list[str]:
+    """The notes without those that every run has."""
+    return [note for note in events.notes if not note.startswith(("engine ", "resuming: ", "nothing is generated"))]
+
+
+def test_a_clear_difference_is_settled_at_the_first_look() -> None:
+    """Winning all of eight problems has p = 1/128, which is below the first look's 2.5%."""
+    decision, events = decided(BAD, GOOD, html="pages/", require="better")
+    assert (decision.finding, decision.passed, decision.more_problems) == (Conclusion.BETTER, True, None)
+    assert decision.planned == (Look(8, 1, 0.025), Look(8, 2, 0.025))
+    assert [(look.look, look.difference) for look in decision.looks] == [(Look(8, 1, 0.025), 1.0)]
+    assert (passes(decision.baseline), passes(decision.candidate)) == tuple(dict.fromkeys(IDS, (1, c)) for c in (0, 1))
+    assert decision.comparison.ks == (1,)
+    assert decision.comparison.gate is not None
+    assert own_notes(events) == [
+        "look 1 of 2, 8 problems, 1 sample each: bad",
+        "look 1 of 2, 8 problems, 1 sample each: good",
+        "report   pages/decide-bad-vs-good-p.html",
+    ]
+    (announced,) = events.of(Planned)
+    assert [(one.title, one.samples) for one in announced.plan.runs] == [("bad", 16), ("good", 16)]
+    assert [(one.benchmark, one.smallest_difference) for one in announced.plan.precision] == [
+        ("p", smallest_difference(8, 2, 0.025))
+    ]
+    assert (announced.plan.notes, events.of(Finished), events.of(Progress)[-1].judged) == ((), [], 8)
+
+    folder = "results/decide-bad-vs-good-p"
+    assert read_json(f"{folder}/decision.json")["decision"]["finding"] == "better"
+    looks = [{"problems": 8, "samples": samples, "alpha": 0.025} for samples in (1, 2)]
+    for name, role in (("bad", "baseline"), ("good", "candidate")):
+        record = {"role": role, "require": "better", "margin_points": 0, "planned": looks, "made": 1, "alpha": 0.025}
+        assert read_json(f"{folder}/{name}.json")["run"]["looks"] == record
+
+
+def test_equal_models_get_more_problems_in_the_order_of_the_seed_and_then_more_samples(calls: list[Any]) -> None:
+    ids = [f"p{number}" for number in range(44)]
+    write_models(ids)
+    decision, events = decided(BAD, SAME, output="out", seed=3, margin=1, fresh=True)
+    assert decision.planned == (Look(32, 1, 0.0125), Look(44, 1, 0.0125), Look(44, 2, 0.025))
+    assert (decision.finding, len(decision.looks)) == (Conclusion.UNDECIDED, 3)
+    needed = margin.problems_to_settle([0.0] * 44, decision.question.is_settled, 0.025)
+    assert needed is not None
+    assert decision.more_problems == needed - 44
+
+    first, *notes = own_notes(events)
+    assert first == f"note: 44 problems can settle only a large difference; two equal models need at least {needed}"
+    assert notes[6:8] == [f"look 3 of 3, 44 problems, 2 samples each: {name}" for name in ("bad", "same")]
+    low, high = (100 * bound for bound in (decision.looks[-1].low, decision.looks[-1].high))
+    assert notes[8].replace("\N{MINUS SIGN}", "-") == f"not settled: {low:+.1f} to {high:+.1f} pts"
+    assert [spec.fresh for spec in calls] == [True, True, False, False, False, False]
+
+    in_order = sorted(ids, key=lambda name: hashlib.sha256(f"3\0{name}".encode()).digest())
+    assert Path("out/problems.txt").read_text().split() == in_order
+    assert {line["problem_id"] for line in read_lines("out/bad.samples.jsonl")[:32]} == set(in_order[:32])
+    record = read_json("out/same.json")["run"]["looks"]
+    assert (record["made"], record["alpha"], record["require"], record["margin_points"]) == (3, 0.025, None, 1)
+    assert len(read_lines("out/bad.samples.jsonl")) == 88
+
+
+def test_the_problems_that_are_still_needed_follow_from_the_differences() -> None:
+    write_answers("good.jsonl", **{name: [RIGHT, NO_CODE] if name in "abc" else [NO_CODE] for name in IDS})
+    decision, _ = decided(GOOD, BAD, require="no-worse", margin=10)
+    needed = margin.problems_to_settle([-0.5] * 3 + [0.0] * 5, decision.question.is_settled, 0.025)
+    assert needed is not None
+    assert (decision.looks[-1].difference, decision.more_problems) == (-1.5 / 8, needed - 8)
+
+
+def test_with_tries_the_rate_after_all_tries_decides() -> None:
+    lines = [{"problem_id": name, "try": n, "text": text} for name in IDS for n, text in ((1, NO_CODE), (2, RIGHT))]
+    write_lines("good.jsonl", lines)
+    decision, _ = decided(BAD, GOOD, tries=2, max_samples=1)
+    assert (decision.finding, decision.comparison.tries) == (Conclusion.BETTER, 2)
+
+
+def test_a_stored_baseline_limits_the_problems_the_samples_and_the_prompts() -> None:
+    run(model=BAD, samples=1, limit=7, output="bad.json", prompt_revision=1)
+    before = Path("bad.json").read_bytes()
+    decision, events = decided("bad.json", GOOD, output="out")
+    assert own_notes(events)[:3] == [
+        "note: the prompts are of revision 1, like those of the stored samples",
+        "note: 1 problem left out, which cannot be judged or which the result lacks",
+        "note: bad has 1 sample a problem, so the other gets no more",
+    ]
+    assert (decision.planned, decision.finding) == ((Look(7, 1, 0.05),), Conclusion.BETTER)
+    assert decision.candidate.setting("sampling", "prompt_revision") == 1
+    assert (read_json("out/bad.json")["run"]["part_of"], Path("bad.json").read_bytes()) == ("bad.json", before)
+
+    message = refusal(decided, "bad.json", SAME, time_limit=1, output="other")
+    assert re.fullmatch(r"not comparable: .*limit.*; give the options of the result that exists", message)
+    for settings, message in [
+        ({"output": "."}, "--output . would replace bad.json; name another folder"),
+        ({"tries": 2}, "--tries needs two models, and bad.json is a result; give its model, or use benchmark compare"),
+        ({"agent": True}, "bad.json was measured with single answers; give --no-agent"),
+        ({"max_tokens": 9}, "bad.json was measured with another token limit; give --max-tokens 512"),
+    ]:
+        assert refusal(planned, "bad.json", GOOD, **settings) == message
+
+    events = Events()
+    outdated = changed(load_results(["bad.json"]).results[0], judge_revisions=[1])
+    plan = plan_decision([outdated, str], "p.jsonl", options(prompt_revision=2), events, threading.Event())
+    assert events.alarms == [
+        "WARNING: the verdicts of bad come from revision 1 of the judge, so a difference may come from the judge"
+    ]
+    assert re.fullmatch(r"str-[0-9a-f]{6}", plan.runs[0].title)
+    assert not any("revision 1, like" in note for note in events.notes)
+
+
+def test_a_started_decision_keeps_its_prompts_unless_it_is_fresh() -> None:
+    decided(BAD, SAME, max_samples=1, prompt_revision=1)
+    for fresh in (False, True):
+        events = Events()
+        plan_decision([BAD, SAME], "p.jsonl", options(fresh=fresh), events, threading.Event())
+        assert ("note: the prompts are of revision 1, like those of the stored samples" in events.notes) is not fresh
+
+
+def test_the_samples_of_earlier_runs_are_reused_if_their_settings_fit() -> None:
+    run(model=BAD, samples=1, output=None, time_limit=1)  # its texts have to be judged again
+    run(model=SAME, samples=1, output=None, seed=9)
+    _, events = decided(BAD, SAME, max_samples=1)
+    assert own_notes(events)[:4] == [
+        "look 1 of 1, 8 problems, 1 sample each: bad",
+        "note: the samples of results/bad-p.json are used",
+        "look 1 of 1, 8 problems, 1 sample each: same",
+        "note: results/same-p.json has other weights or settings, and is not used",
+    ]
+    assert read_json("results/bad-p.run.json")["limits"]["cpu_s"] == 1
+
+    run(model=SAME, samples=1, limit=1, output=None, fresh=True)  # smaller than the run of the first decision
+    earlier = "results/decide-bad-vs-same-p/same.samples.jsonl"
+    write_lines(earlier, [line | {"judge_revision": 1} for line in read_lines(earlier)])
+    decision, events = decided(SAME, BAD, max_samples=1, output="out")
+    assert "note: the samples of results/decide-bad-vs-same-p/same.json are used" in events.notes
+    assert decision.baseline.judge_revisions == (JUDGE_REVISION,)
+
+
+def test_the_dry_run_plans_the_last_look_and_writes_nothing(calls: list[Any], monkeypatch: pytest.MonkeyPatch) -> None:
+    before = files_in()
+    change_problems(monkeypatch, a={"fault": "broken"})
+    plan = planned(BAD, GOOD, max_samples=None, model_name=["old one", "new"])
+    assert [(one.title, one.problems, one.samples, one.output) for one in plan.runs] == [
+        (name, 7, 7 * 20, f"results/decide-old-one-vs-new-p/{name}.json") for name in ("old-one", "new")
+    ]
+    assert plan.notes == ("this is the last of 5 looks; it may stop after the first, at 7 problems with 1 sample each",)
+    assert (calls[0].alpha, calls[0].dry_run, calls[0].specs["new"].model_name) == (0.025, True, "new")
+    greedy = planned(BAD, BAD, temperature=0)
+    assert ([(one.title, one.samples) for one in greedy.runs], greedy.notes) == ([("bad-a", 7), ("bad-b", 7)], ())
+    assert [one.title for one in planned(BAD, GOOD, model_name=["x", "decision"]).runs] == ["x-a", "decision-b"]
+    assert files_in() == before
+
+
+def test_the_same_model_on_two_servers_is_named_by_their_addresses() -> None:
+    with serving() as first, serving() as second:
+        plan = planned(f"{first.url}#tiny", f"{second.url}#tiny")
+        addresses = [server.url.split("/")[2].replace(":", "-") for server in (first, second)]
+    assert [one.title for one in plan.runs] == [f"tiny-{address}" for address in addresses]
+
+
+def test_missing_or_unjudged_samples_prevent_a_decision() -> None:
+    resume = "have no verdict; run the same command to resume"
+    write_answers("bad.jsonl", **dict.fromkeys(IDS[:-1], (NO_CODE,)))
+    assert refusal(decided, BAD, SAME, kind=EngineError) == f"no decision: 1 of 8 samples of bad {resume}"
+
+    ids = [f"p{number}" for number in range(11)]
+    write_models(ids)
+    write_lines("p.jsonl", [problem(name, **UNJUDGEABLE if name == "p0" else {}) for name in ids])
+    write_answers("bad.jsonl", **{name: [RIGHT if name == "p0" else NO_CODE] for name in ids})
+    assert decided(BAD, SAME, max_samples=1, output="enough")[0].finding is Conclusion.UNDECIDED  # 9% are unjudged
+    assert refusal(decided, BAD, SAME, limit=8, output="few", kind=EngineError) == (
+        f"no decision: 1 of 8 samples of bad {resume}"
+    )
+
+
+@pytest.mark.parametrize(
+    ("models", "settings", "message"),
+    [
+        ([BAD], {}, "a decision is between two models, not 1; give --model twice, the baseline first"),
+        ([result("x", [(1, 1)])] * 2, {}, "both models are results, so nothing is left to sample; compare them with"),
+        *(
+            (
+                [BAD, GOOD],
+                {"output": output},
+                f"--output {output}: a decision leaves two results; name a folder for them",
+            )
+            for output in ("-", "x.json", "p.jsonl")
+        ),
+        ([BAD, GOOD], {"output": "x", "html": "x/decision.json"}, "--html x/decision.json: a file of the results"),
+        ([BAD, GOOD], {"samples": 3}, "--samples is for a single run; give --max-samples"),
+        ([BAD, GOOD], {"k": 1}, "--k is for a single run; leave it out"),
+        ([BAD, GOOD], {"model_name": "x"}, "--model-name is for both models; give two names, the baseline's first"),
+        ([BAD, GOOD], {"engine": "nothing"}, "unknown engine 'nothing'"),
+    ],
+)
+def test_a_mistake_is_refused_before_anything_is_sampled(
+    models: list[Any], settings: dict[str, Any], message: str
+) -> None:
+    assert refusal(decided, *models, **settings).startswith(message)
+
+
+def test_too_few_problems_are_refused(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The last look has 2.5%, and winning all of seven problems is the least that gets below it."""
+    assert refusal(decided, BAD, GOOD, limit=6, kind=TooFewProblems) == (
+        "no decision is possible with 6 problems, whatever the models answer; give at least 7 problems, better a hundred"
+    )
+    change_problems(monkeypatch, a={"fault": "broken"})
+    assert refusal(decided, BAD, GOOD, limit=1) == "no problem of p can be judged; see why with halo-forge data check"
+
+
+def stored(whole: Result, seed: int = 0) -> StoredResult:
+    return StoredResult("name", whole, Path("out/name.json"), seed)
+
+
+def test_a_stored_result_gives_a_random_subset_of_its_samples() -> None:
+    whole = changed(result("x", [(4, 4), (4, 0), (40, 20), (3, 1)]), judged_by="tests", judge_revisions=[1])
+    assert whole.problems is not None
+    whole.problems["p0"] = ProblemCount(n=4, c=4, hash="0" * 16, category="math", group="g")
+    assert stored(whole).samples_each == 4
+    part = stored(whole).result(["p0", "p1", "p3"], 3)
+    assert part.problems == {
+        "p0": ProblemCount(n=3, c=3, hash="0" * 16, category="math", group="g"),
+        "p1": ProblemCount(n=3, c=0, hash=f"{1:016x}"),
+        "p3": ProblemCount(n=3, c=1, hash=f"{3:016x}"),
+    }
+    assert (part.total, part.solved, part.samples.total, part.samples.passed) == (3, 2, 9, 4)
+    assert part.pass_at_k == {1: pytest.approx(4 / 9)}
+    assert (part.name, part.path, part.judged_by, part.judge_revisions) == ("name", "out/name.json", "tests", (1,))
+    assert part.run == whole.run | {"samples": 3, "part_of": "x.json"}
+
+    def draws(seed: int) -> list[int]:
+        return [passes(stored(whole, seed).result(["p2"], samples))["p2"][1] for samples in range(1, 41)]
+
+    assert draws(0) == draws(0) == sorted(draws(0))  # more samples keep the earlier draws
+    assert draws(0) != draws(1)
+
+
+def test_a_stored_result_has_to_be_of_these_problems() -> None:
+    a, b = load_problems("p.jsonl").problems[:2]
+
+    def shared(counts: object) -> object:
+        return stored(changed(result("x", [(1, 1)]), problems=counts)).shared_problems([a, b])
+
+    assert shared({"a": {"n": 1, "c": 1, "hash": a.hash}}) == shared({"a": {"n": 1, "c": 1}}) == [a]
+    advice = "give the --prompts that it was measured on"
+    assert refusal(shared, None).startswith("x.json holds totals only")
+    assert refusal(shared, {"z": {"n": 1, "c": 1}}) == f"x.json has none of these problems; {advice}"
+    assert refusal(shared, {"a": {"n": 1, "c": 1, "hash": b.hash}}) == (
+        f"x.json has another problem under the id 'a'; {advice}, or its model"
+    )

@@ -1,0 +1,203 @@
+"""``benchmark suite`` runs every model on every benchmark, and skips what is complete."""
+
+from __future__ import annotations
+
+import threading
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from halo_forge.errors import Cancelled, SuiteFailed
+from halo_forge.runs.experiments.check import CheckRequest, check, check_in_child
+from halo_forge.runs.experiments.suite import SuiteResult, plan_suite, run_suite
+from halo_forge.runs.experiments.suite_file import Suite, read_suite
+from halo_forge.runs.precision import smallest_difference
+from halo_forge.runs.spec import RunSpec
+from halo_forge.types.events import Finished, Planned, Progress, Waiting, ignore
+from halo_forge.version import PROMPT_REVISION
+from support.running import (
+    NO_CODE,
+    RIGHT,
+    UNJUDGEABLE,
+    Events,
+    files_in,
+    other_run,
+    passes,
+    problem,
+    refusal,
+    run,
+    spec,
+    write_answers,
+    write_lines,
+    write_problems,
+)
+from support.serving import serving
+
+M, BAD = "scripted:m.jsonl", "scripted:bad.jsonl"
+
+
+@pytest.fixture(autouse=True)
+def bad_model(calls: list[Any]) -> None:
+    write_answers("bad.jsonl", **dict.fromkeys("abcdefgh", (NO_CODE,)))
+
+
+def suite(*models: object, **settings: Any) -> Suite:
+    shared = {"samples": 2, "workers": 1, "hardware_metrics": False, "output": "out", "benchmarks": ["p.jsonl"]}
+    return read_suite({"models": list(models), **shared, **settings})
+
+
+def measured(suite: Suite, **options: bool) -> tuple[SuiteResult, Events]:
+    events = Events()
+    return run_suite(suite, events, threading.Event(), **options), events
+
+
+def cells(events: Events) -> list[str]:
+    return [note for note in events.notes if note.startswith("[")]
+
+
+def test_each_model_runs_on_each_benchmark_once(calls: list[Any]) -> None:
+    write_problems("a", "q.jsonl")
+    both = suite(M, BAD, benchmarks=["p.jsonl", "q.jsonl"], k="1,2", metrics="pass^2", html="pages/")
+    found, events = measured(both)
+    titles = ["m on p", "m on q", "bad on p", "bad on q"]
+    assert {cell: result.pass_at_k[1] for cell, result in found.results.items()} == {
+        ("m", "p"): 0.75,
+        ("m", "q"): 1,
+        ("bad", "p"): 0,
+        ("bad", "q"): 0,
+    }
+    assert (found.failures, found.results["bad", "q"].path) == ({}, "out/q/bad.json")
+    assert all(name in found._repr_markdown_() for name in ("pass@2", "pass^2", "bad"))
+    assert cells(events) == [f"[{number}/4] {title}" for number, title in enumerate(titles, 1)]
+    assert (events.of(Waiting), events.of(Finished)) == ([Waiting("checking 4 runs")], [])
+    assert (events.notes[-1], events.of(Progress)[-1].judged) == ("report   pages/out.html", 2)
+    (planned,) = events.of(Planned)
+    assert [one.title for one in planned.plan.runs] == titles
+    assert (calls[0].alpha, calls[0].dry_run) == (0.05, False)
+
+    calls.clear()
+    again, events = measured(both)
+    assert cells(events) == [f"[{number}/4] {title}: complete" for number, title in enumerate(titles, 1)]
+    assert (len(calls), events.of(Planned)) == (1, [])
+    assert {cell: passes(one) for cell, one in again.results.items()} == {
+        c: passes(r) for c, r in found.results.items()
+    }
+
+
+def test_a_complete_cell_runs_again_if_the_user_asks_or_its_result_has_changed(calls: list[Any]) -> None:
+    measured(suite(BAD))
+    for option in ("fresh", "rejudge"):
+        measured(suite(BAD), **{option: True})
+        assert (calls[-1].fresh, calls[-1].rejudge) == (option == "fresh", option == "rejudge")
+    assert cells(measured(suite(BAD, retry_refused=True))[1]) == ["[1/1] bad on p"]
+    with Path("out/p/bad.json").open("a") as file:
+        file.write("\n")
+    assert cells(measured(suite(BAD))[1]) == ["[1/1] bad on p"]
+
+
+def test_a_failing_cell_stops_no_other() -> None:
+    def broken(messages: list[dict[str, str]]) -> str:
+        raise KeyError(len(messages))
+
+    write_answers("half.jsonl", a=[NO_CODE])
+    Path("empty.jsonl").touch()
+    models = ({"name": "f", "model": broken}, "scripted:half.jsonl", "scripted:empty.jsonl", BAD)
+    found, events = measured(suite(*models))
+    assert list(found.results) == [("bad", "p")]
+    reasons = {"f": "4 samples are missing", "half": "2 samples are missing"}
+    reasons["empty"] = "empty.jsonl: there is no answer in it; write one JSON object a line: 'problem_id' and 'text'"
+    assert found.failures == {(name, "p"): reason for name, reason in reasons.items()}
+    assert (
+        events.alarms
+        == list(found.table.remarks[:3])
+        == [f"{name} on p failed: {why}" for name, why in reasons.items()]
+    )
+    assert any("the model's function raised KeyError(1)" in note for note in events.notes)
+    assert refusal(measured, suite(models[2]), kind=SuiteFailed) == (
+        "no run of the suite has a result; fix the causes above, and run the same command again"
+    )
+
+
+def test_a_cell_with_unjudged_samples_has_a_result_and_a_failure() -> None:
+    write_lines("p.jsonl", [problem("a", **UNJUDGEABLE), problem("b")])
+    write_answers(a=[RIGHT], b=[NO_CODE])
+    found, _ = measured(suite(M, BAD, samples=1))
+    assert (list(found.results), found.failures) == (
+        [("m", "p"), ("bad", "p")],
+        {("m", "p"): "1 sample could not be judged"},
+    )
+
+
+def test_new_cells_get_the_prompts_of_the_started_ones() -> None:
+    measured(suite(BAD, samples=1, prompt_revision=1))
+    found, events = measured(suite(BAD, M, samples=1))
+    assert events.notes[0] == f"note: the stored run keeps revision 1 of the prompts; --fresh gives {PROMPT_REVISION}"
+    assert found.results["m", "p"].setting("sampling", "prompt_revision") == 1
+
+
+def test_servers_name_their_rows_and_are_not_asked_about_complete_cells() -> None:
+    with serving() as first, serving() as second, serving(models=("other",)) as third:
+        servers = suite(first.url, second.url, third.url, samples=1, limit=1)
+        found, _ = measured(servers)
+        hosts = [server.url.split("/")[2] for server in (first, second, third)]
+    assert sorted(found.table.models) == sorted(["other", *(f"tiny ({host})" for host in hosts[:2])])
+    assert cells(measured(servers)[1])[0] == (
+        f"[1/3] {hosts[0]} on p: complete; if its server has other weights now, add --fresh"
+    )
+    assert plan_suite(servers, ignore, threading.Event()).completion_tokens == 0
+
+
+def test_the_dry_run_has_the_precision_of_the_least_precise_model(calls: list[Any]) -> None:
+    write_problems("abcdefgh")
+    before = files_in()
+    three = suite(M, BAD, {"name": "more", "model": M, "samples": 4})
+    plan = plan_suite(three, ignore, threading.Event(), fresh=True, rejudge=True)
+    assert [(one.title, one.samples) for one in plan.runs] == [("m on p", 16), ("bad on p", 16), ("more on p", 32)]
+    assert [(one.benchmark, one.smallest_difference) for one in plan.precision] == [
+        ("p", smallest_difference(8, 2, 0.05 / 3))  # three models make three pairs
+    ]
+    checked = calls[0].specs["m on p"]
+    assert (calls[0].dry_run, checked.fresh, checked.rejudge, files_in()) == (True, True, True, before)
+
+
+def test_a_mistake_in_any_cell_is_found_before_the_first_runs() -> None:
+    assert refusal(measured, suite(M, "scripted:no.jsonl")) == "suite: no on p: there is no file no.jsonl"
+    assert refusal(measured, suite(M, benchmarks=["no.jsonl"])).startswith("suite: m on no: ")
+    assert refusal(measured, suite(M, output="p.jsonl", prompt_revision=1)).endswith(
+        "is a file, not a folder; choose another place"
+    )
+    for call in (run_suite, plan_suite):
+        assert refusal(call, suite(M, html="m.jsonl"), ignore, threading.Event()).startswith("--html m.jsonl: ")
+    assert not Path("out").exists()
+
+    run(model=BAD, output="out/p/bad.json")
+    assert (
+        refusal(measured, suite(BAD, seed=1))
+        == f"suite: bad on p: {other_run('sampling.seed: 0 there, 1 now', 'out/p/bad')}"
+    )
+    Path("m.jsonl").write_text("")
+    assert refusal(plan_suite, suite(M), ignore, threading.Event()).startswith(
+        "suite: m on p: m.jsonl: there is no answer"
+    )
+
+
+def test_a_digest_changes_with_whatever_may_change_the_result(calls: list[Any]) -> None:
+    def digests(**specs: RunSpec) -> dict[str, str]:
+        return check_in_child(CheckRequest(specs, 0.05, dry_run=False), ignore, threading.Event()).digests
+
+    variants = {"seed": spec(seed=1), "limit": spec(limit=1), "k": spec(k=1), "function": spec(model=lambda chat: "")}
+    found = digests(plain=spec(), same=spec(fresh=True, output="x.json"), **variants)
+    assert (found["plain"] == found["same"], len(set(found.values()))) == (True, 5)
+    assert calls[0].specs["function"].model is str  # a lambda cannot be pickled
+    write_answers(a=[RIGHT], b=[RIGHT])
+    other_model = digests(plain=spec())["plain"]
+    write_problems("abc")
+    assert len({found["plain"], other_model, digests(plain=spec())["plain"]}) == 3
+
+    cancelled = threading.Event()
+    cancelled.set()
+    assert (
+        refusal(check, CheckRequest({"x": spec()}, 0.05, dry_run=False), ignore, cancelled, kind=Cancelled) == "stopped"
+    )
+    assert refusal(digests, x=spec(prompts="p.jsonl", only="r.json")).startswith("x: ")

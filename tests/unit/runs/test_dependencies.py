@@ -1,0 +1,63 @@
+"""Problems whose packages are missing or replaced, and problems that are only compiled."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+
+from halo_forge.problems import ProblemSet
+from halo_forge.runs import dependencies
+from halo_forge.runs.dependencies import dependency_versions, mark_unavailable, with_faults
+from halo_forge.runs.judging import as_judged
+from halo_forge.tasks.dependencies import store
+from halo_forge.types import Case, Language, Problem
+from support.running import Events, refusal
+
+A, B = (Problem(name, "Do it.", Language.CPP) for name in "ab")
+BOTH = ProblemSet("set", "set.jsonl", (A, B))
+
+
+def test_a_problem_whose_package_is_missing_gets_a_fault_and_the_caveats_follow(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    assert mark_unavailable(BOTH) is BOTH
+    monkeypatch.setattr(dependencies, "kind_of", {A: SimpleNamespace(known_fault={A: "no package"}.get)}.get)
+    monkeypatch.setattr(dependencies, "caveats_of", lambda findings, problems: (*findings, f"of {problems[0].fault}"))
+    fields: dict[str, Any] = {"findings": ("found",), "caveats": ("other", "found", "of None")}
+    marked = mark_unavailable(replace(BOTH, problems=(A, replace(B, fault="broken")), **fields))
+    assert [problem.fault for problem in marked.problems] == ["no package", "broken"]
+    assert list(map(str, marked.caveats)) == ["other", "found", "of no package"]
+
+
+def test_faults_must_leave_a_problem() -> None:
+    assert with_faults(BOTH, {}) is BOTH
+    assert with_faults(BOTH, {"b": "why"}) == replace(BOTH, problems=(A, replace(B, fault="why")))
+    assert refusal(with_faults, BOTH, {"a": "first", "b": "second"}, kind=store.DependencyError) == "first"
+
+
+@pytest.mark.parametrize(
+    ("remarks", "subject"), [(["", "old"], "1 dependency is"), (["", "old", "old"], "2 dependencies are")]
+)
+def test_replaced_dependencies_are_named(monkeypatch: pytest.MonkeyPatch, remarks: list[str], subject: str) -> None:
+    states = [None, *(SimpleNamespace(remark=remark) for remark in remarks)]
+    needed = [
+        SimpleNamespace(name=f"d{number}", state=lambda state=state: state) for number, state in enumerate(states)
+    ]
+    tasks: Any = SimpleNamespace(dependencies={BOTH.problems: needed}.get)
+    monkeypatch.setattr(store, "versions", lambda listed, source: {one.name: source for one in listed})
+    events = Events()
+    assert dependency_versions(tasks, BOTH, events) == {one.name: "set.jsonl" for one in needed}
+    assert events.notes == [f"note: {subject} Debian's, in other versions: d2 is set.jsonl"]
+
+
+def test_a_cross_compiler_judges_problems_without_their_tests() -> None:
+    events, tested = Events(), replace(BOTH, problems=(replace(A, cases=(Case("", "ok"),), entry_point="f"), B))
+    assert (as_judged(tested, "gcc", events), as_judged(BOTH, "mingw", events), events) == (tested, BOTH, [])
+    assert as_judged(tested, "mingw", events) == BOTH
+    assert events.notes == ["note: mingw compiles for another system, so no test is run: what compiles passes"]
+    assert refusal(as_judged, replace(BOTH, problems=(A, replace(B, tests="int main() {}"))), "mingw", events) == (
+        "problem 'b' is a function for its tests, which mingw can't run; leave it out"
+    )

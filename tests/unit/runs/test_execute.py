@@ -1,0 +1,280 @@
+"""A whole run from a model: its result, its files and its events, also when it is resumed or stopped."""
+
+from __future__ import annotations
+
+import hashlib
+import platform
+import threading
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from halo_forge.errors import Cancelled, JudgedDifferently, ModelError
+from halo_forge.problems import load_problems
+from halo_forge.results import load_results
+from halo_forge.runs import publish
+from halo_forge.runs.execute import execute
+from halo_forge.runs.identity import FORMAT, problem_hashes
+from halo_forge.store.pending import PendingResult, ProblemFacts, read_pending
+from halo_forge.types import Prices
+from halo_forge.types.events import Done, Event, Finished, Planned, Progress, Waiting
+from halo_forge.version import __version__
+from support.running import (
+    NO_CODE,
+    RESUME,
+    RIGHT,
+    UNJUDGEABLE,
+    WRONG,
+    Events,
+    change_problems,
+    files_in,
+    other_run,
+    passes,
+    problem,
+    read_json,
+    read_lines,
+    refusal,
+    run,
+    spec,
+    write_answers,
+    write_lines,
+    write_problems,
+)
+
+pytestmark = pytest.mark.usefixtures("folder")
+ENGINE = f"engine scripted ({__version__}): a file of answers"
+
+
+def test_a_run_reports_and_stores_what_the_model_answered() -> None:
+    result, events = run(k="1,2", metrics="pass^2", price_in=1000, price_out=2000, results_jsonl=True, html="pages/")
+
+    assert passes(result) == {"a": (2, 2), "b": (2, 1)}
+    assert (result.pass_at_k, result.metrics) == ({1: 0.75, 2: 1.0}, {"pass^2": 0.5})
+    assert (result.missing, result.unscored, result.samples.repeats, result.hardware) == (0, 0, 1, None)
+    assert result.cost is not None
+    assert result.cost.total == pytest.approx((40 * 1000 + 20 * 2000) / 1e6)
+    assert result.timing.generation_time is not None
+    assert result.timing.verification_time is not None
+    assert (result.path, result.name) == ("r.json", "r")
+    assert load_results(["r.json"]).results[0].model_dump() == result.model_dump()
+
+    assert events.notes == [ENGINE, "results of each sample: r_results.jsonl", "report   pages/r.html"]
+    assert events.counts() == [(4, 0, 0), (4, 4, 4)]
+    assert (events.plan.title, events.plan.output, events.plan.samples) == ("m on p", "r.json", 4)
+    assert [(one.benchmark, one.problems) for one in events.of(Planned)[0].plan.precision] == [("p", 2)]
+    assert (events.of(Finished), events.of(Done)) == ([Finished(result)], [Done()])
+    assert all(event.is_busy in (True, False) and event.activities == () for event in events.of(Progress))
+
+    own = ["r.json", "r.problems.jsonl", "r.run.json", "r.samples.jsonl", "r_results.jsonl"]
+    assert files_in() == ["m.jsonl", "p.jsonl", "pages/r.html", *own]
+    assert Path("pages/r.html").read_text().lower().startswith("<!doctype html")
+    assert [line["id"] for line in read_lines("r.problems.jsonl")] == ["a", "b"]
+    *passed, failed = read_lines("r_results.jsonl")
+    assert passed == [{"task_id": name, "solution": RIGHT, "result": "passed", "passed": True} for name in "aab"]
+    assert (failed["solution"], failed["passed"], failed["result"][:22]) == (WRONG, False, "failed: wrong_answer: ")
+    for line in read_lines("r.samples.jsonl"):
+        assert None not in (*line["times"].values(), line["wall_s"], line["program"])
+        assert "errors" not in line  # only a run with several tries needs them
+
+
+def test_the_result_and_the_identity_record_the_settings() -> None:
+    result, _ = run(model_name="mine", seed=3)
+    problems, sha256 = load_problems("p.jsonl"), hashlib.sha256(Path("m.jsonl").read_bytes()).hexdigest()
+    model = {"name": "m", "engine": "scripted", "engine_version": __version__, "sha256": sha256}
+    model |= {"config_sha256": None, "deterministic": True}
+    settings = result.run
+    shared = {name: settings[name] for name in ("sampling", "verifier", "limits", "compile_flags", "tools")}
+    assert settings == shared | {
+        "model": model | {"name": "mine", "source": "scripted:m", "size_bytes": None},
+        "samples": 2,
+        "problems": {"name": "p", "hash": problems.hash, "count": 2, "languages": ["bash"]},
+        "sandbox": settings["sandbox"],
+        "k": [1, 5, 10],
+        "workers": 1,
+        "halo_forge": __version__,
+        "python": platform.python_version(),
+        "platform": platform.platform(),
+        "prompts": "p.jsonl",
+    }
+    assert (settings["sampling"]["seed"], list(settings["tools"])) == (3, ["bash"])
+    assert list(settings["sandbox"]) == ["tier", "description"]
+    assert read_json("r.run.json") == shared | {
+        "format": FORMAT,
+        "model": model,
+        "sandbox": {"tier": settings["sandbox"]["tier"]},
+        "problems": {"name": "p", **problem_hashes(problems)},
+    }
+
+
+def test_a_run_grows_by_problems_and_samples_and_a_part_of_it_can_be_asked_for() -> None:
+    first, _ = run(samples=1, limit=1, hardware_metrics=True)
+    assert passes(first) == {"a": (1, 1)}
+    assert first.hardware is not None
+
+    grown, events = run()
+    assert passes(grown) == {"a": (2, 2), "b": (2, 1)}
+    assert events.notes == [ENGINE, "resuming: 1 of 4 samples are there"]
+    assert events.counts() == [(4, 1, 1), (4, 4, 4)]
+    assert (events.plan.generated, events.plan.judged, events.plan.completion_tokens) == (1, 1, 3 * 512)
+    assert [line["times"]["generation_session"] for line in read_lines("r.samples.jsonl")] == [0, 1, 1, 1]
+    assert [line["id"] for line in read_lines("r.problems.jsonl")] == ["a", "b"]
+
+    part, events = run(samples=1, hardware_metrics=True)
+    assert passes(part) == {"a": (1, 1), "b": (1, 1)}
+    assert (part.timing.generation_time, part.hardware) == (None, None)  # the times would include the other samples
+    kept, nothing_generated, engine = events.notes
+    assert kept == (
+        "note: these numbers are of the samples asked for; 2 more of this run are kept, and count when they are "
+        "asked for again"
+    )
+    assert nothing_generated.startswith("nothing is generated: the stored run of 2")
+    assert nothing_generated.endswith(" has 2 samples already; to ask the model again, add --fresh")
+    assert (engine, events.of(Planned), events.counts()) == (ENGINE, [], [(2, None, 2)] * 2)
+    assert (len(read_lines("r.samples.jsonl")), len(read_lines("r.hardware.jsonl"))) == (4, 1)
+
+
+def test_other_sampling_needs_fresh_and_other_tests_need_rejudge() -> None:
+    run(samples=1)
+    assert refusal(run, seed=1) == other_run("sampling.seed: 0 there, 1 now")
+
+    write_problems("ab", cases=[{"expected_output": "no"}])
+    assert "(tests of 2 problems, such as 'a')" in refusal(run, kind=JudgedDifferently)
+    result, events = run(samples=1, rejudge=True)
+    assert (passes(result), events.counts()) == ({"a": (1, 0), "b": (1, 0)}, [(2, None, 0), (2, None, 2)])
+    assert [line["passed"] for line in read_lines("r.samples.jsonl.old-1")] == [True, True]
+
+    result, events = run(samples=1, seed=1, fresh=True)
+    assert (result.setting("sampling", "seed"), events.counts()) == (1, [(2, 0, 0), (2, 2, 2)])
+    assert read_json("r.run.json.old-2")["sampling"]["seed"] == 0
+
+
+def test_a_failing_model_leaves_a_result_with_missing_samples(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("halo_forge.runs.fields.find_spec", lambda name: name)
+    write_answers(a=[NO_CODE])
+    result, events = run(track="mlflow,wandb", tries=2)
+    assert (passes(result)["a"], result.missing) == ((2, 0), 2)
+    failure = "the script has no answer for problem 'b'; add one and start over (--fresh)"
+    assert events.notes[1:] == [
+        f"generating stopped early: {failure}; {RESUME}",
+        "not logged to mlflow, wandb: the result is not complete",
+    ]
+    assert (Path("r.generated.jsonl").exists(), Path("r.tries").exists()) == (True, False)
+
+
+def test_a_stopped_run_says_what_is_kept_and_what_its_result_will_cover() -> None:
+    cancel, events = threading.Event(), Events()
+
+    def stop_at_the_start(event: Event) -> None:
+        events(event)
+        if isinstance(event, Progress):
+            cancel.set()
+
+    settings: dict[str, Any] = {"k": 2, "metrics": "pass^2", "price_in": 1, "price_out": 2}
+    assert refusal(execute, spec(**settings), stop_at_the_start, cancel, kind=Cancelled) == "stopped"
+    assert events.notes[-1] == f"stopped: 0 samples judged and 0 waiting are kept; {RESUME}"
+    assert [line["id"] for line in read_lines("r.problems.jsonl")] == ["a", "b"]
+    pending = read_pending(Path("r.pending.jsonl"))
+
+    result, _ = run(**settings)
+    facts = tuple(map(ProblemFacts.of, load_problems("p.jsonl").problems))
+    assert pending == PendingResult(result.run, facts, 4, (2,), ("pass^2",), Prices(1, 2))
+    assert not Path("r.pending.jsonl").exists()
+
+
+def test_samples_without_a_verdict_are_counted_apart_with_their_reason(monkeypatch: pytest.MonkeyPatch) -> None:
+    write_lines("p.jsonl", [problem("a"), problem("b", **UNJUDGEABLE), problem("c")])
+    change_problems(monkeypatch, c={"fault": "its tests are broken"})
+    result, events = run()
+    assert (result.samples.total, result.samples.passed, result.unscored, result.missing) == (2, 2, 4, 0)
+    assert events.counts() == [(4, 0, 0), (4, 4, 4)]  # the model is not asked about c
+    assert events.of(Progress)[-1].unscored == 2
+    reason = read_lines("r.samples.jsonl")[-1]["detail"].partition("\n")[0]
+    assert events.notes[-2:] == [
+        f"not judged, 2: {reason}",
+        f"4 samples could not be judged; fix the cause, or ask halo-forge doctor; {RESUME}",
+    ]
+    assert Path("r.generated.jsonl").exists()  # these texts will be judged again
+
+
+def test_problems_of_a_group_count_as_one_observation(monkeypatch: pytest.MonkeyPatch) -> None:
+    change_problems(monkeypatch, a={"group": "g"}, b={"group": "g"})
+    result, events = run()
+    assert events.of(Progress)[-1].standing.pass_at_1.low is None  # one observation has no interval
+    assert result.intervals.pass_at_k[1] is None
+
+
+def test_a_tracker_gets_a_result_once(monkeypatch: pytest.MonkeyPatch) -> None:
+    posted, reasons = [], ["no route", None]
+
+    def post(tracker: str, record: Any, cancel: threading.Event) -> str | None:
+        posted.append((tracker, record.id, cancel.is_set()))
+        return reasons.pop(0)
+
+    monkeypatch.setattr(publish, "post", post)
+    monkeypatch.setattr("halo_forge.runs.fields.find_spec", lambda name: name)
+    write_answers(a=[NO_CODE], b=[NO_CODE])
+    sessions = [run(track="mlflow")[1] for _ in range(3)]
+    run_id = read_lines("r.trackers.jsonl")[0]["run"]
+    assert [events.notes[-1] for events in sessions] == [
+        "mlflow: not logged: no route; the result is kept; run the same command again to log it",
+        f"mlflow: logged as run {run_id}",
+        f"mlflow: has this result already, as run {run_id}",
+    ]
+    assert posted == [("mlflow", run_id, False)] * 2
+    assert sessions[0].of(Waiting) == [Waiting("logging to mlflow")]
+
+
+def test_verdicts_of_another_revision_of_the_judge_are_pointed_out() -> None:
+    write_answers(a=[NO_CODE], b=[NO_CODE])
+    run()
+    write_lines("r.samples.jsonl", [line | {"judge_revision": 1} for line in read_lines("r.samples.jsonl")])
+    assert run()[1].notes[-1] == (
+        "note: the stored verdicts come from revision 1 of the judge; for new ones, repeat the command that judged "
+        "them with --rejudge"
+    )
+
+
+def test_a_protocol_is_recorded_with_what_the_user_changed() -> None:
+    write_lines("s.jsonl", [{"task_id": "HumanEval/0", "solution": ""}])
+    result, _ = run(prompts="humaneval", limit=1, samples_file="s.jsonl", protocol="evalplus", time_limit=9)
+    assert result.setting("protocol", "name") == "evalplus"
+    assert result.setting("limits", "cpu_s") == 9
+    assert read_json("r.run.json")["protocol"].items() < result.run["protocol"].items()
+    assert "pytest" not in result.run["tools"]
+    assert result.run["problems"]["count"] == result.samples.total == 1
+
+
+@pytest.mark.parametrize(
+    ("settings", "message"),
+    [
+        ({"prompts": "r.json"}, "--output r.json would replace r.json; choose another --output"),
+        (
+            {"verifier": "custom"},
+            "problem 'a' has no 'command' for --verifier custom; add one, or leave --verifier out",
+        ),
+        (
+            {"verifier": "gcc"},
+            "verifier 'gcc' cannot judge bash (it knows c, cpp); leave --verifier out to choose by language",
+        ),
+        (
+            {"prompts": [problem("a"), problem("b", **UNJUDGEABLE)], "verifier": "gcc"},
+            "problem 'b' is judged by its own 'command', not by gcc; leave --verifier out",
+        ),
+        (
+            {"prompts": [problem("a", temperature=0.5)], "greedy": True, "samples": None},
+            "--greedy is temperature 0, and problem 'a' has a temperature of 0.5 of its own; leave --greedy out, or "
+            "take it out of the file",
+        ),
+        ({"html": "r.json"}, "--html r.json: a file of the results themselves; name another one"),
+    ],
+)
+def test_a_run_that_cannot_start_writes_nothing(settings: dict[str, Any], message: str) -> None:
+    assert refusal(run, **settings) == message
+    assert files_in() == ["m.jsonl", "p.jsonl"]
+
+
+def test_an_engine_refuses_options_that_it_lacks() -> None:
+    assert refusal(run, concurrency=2, kind=ModelError).startswith("--concurrency is for servers")
+    assert refusal(run, engine_option="a=1", kind=ModelError).startswith("--engine-option is for the engines")
+    assert refusal(run, engine="nothing", kind=ModelError).startswith("unknown engine 'nothing'")

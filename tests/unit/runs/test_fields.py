@@ -1,0 +1,155 @@
+"""The parsers of option values, and the settings that contradict each other."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from datetime import date
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Annotated, Any
+
+import numpy as np
+import pytest
+
+from halo_forge.errors import pip_install
+from halo_forge.runs import fields
+from halo_forge.runs.spec import RunSpec
+from halo_forge.types import Language, Limits, Problem, PromptStyle
+from support.running import refusal
+
+GAP = Problem("gap", "x = ", Language.PYTHON, suffix="\n", solution="1\n")
+
+
+def spec(**settings: Any) -> RunSpec:
+    return RunSpec(**{"model": "m", "prompts": "demo"} | settings)
+
+
+def test_rows_become_json_without_their_empty_cells() -> None:
+    row = {"a": np.arange(2), "b": date(2025, 1, 2), "c": None, "d": float("nan"), "e": 0.5}
+    frame = SimpleNamespace(iloc=None, to_dict={"records": [row]}.get)
+    assert (
+        fields.path_or_rows(iter([row])) == fields.path_or_rows(frame) == ({"a": [0, 1], "b": "2025-01-02", "e": 0.5},)
+    )
+
+
+def test_request_fields_are_json_or_plain_words() -> None:
+    typed = ["a=org/flex", "b=true", "c=null", "d=none", "e=1", 'f={"x": "y=z"}']
+    parsed = {"a": "org/flex", "b": True, "c": None, "d": "none", "e": 1, "f": {"x": "y=z"}}
+    assert fields.parse_request_fields(typed) == fields.parse_request_fields(parsed) == parsed
+    assert spec(request_field="a=1").sampling_settings().request_fields == {"a": 1}
+
+
+def test_values_are_normalised() -> None:
+    assert fields.parse_engine_options(["a=b=c", "d="]) == {"a": "b=c", "d": ""}
+    assert fields.parse_engine_options({"a": "x", "b": True, "c": Path("p")}) == {"a": "x", "b": "true", "c": '"p"'}
+    assert (fields.ks_as_given("5,1,5"), fields.ks_as_given(3)) == ((5, 1), (3,))
+    assert fields.typed_path("scripted:~/m") == f"scripted:{Path.home()}/m"
+    assert (spec(shard="01/1").shard, fields.Shard.parse("3/100000")) == ("1/1", (3, 100_000))
+    assert spec(time_limit=2).limits(Limits(memory_mb=99)) == Limits(cpu_s=2, memory_mb=99)
+    assert spec(python="env/bin/python").judge_config(Limits(cpu_s=9)).python == "env/bin/python"
+    assert spec().judge_config(Limits(cpu_s=9)).limits == Limits(cpu_s=9)
+
+
+def test_trackers_have_to_be_installed(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(fields, "find_spec", {"mlflow": "installed"}.get)
+    assert fields.check_trackers("mlflow,mlflow") == ("mlflow",)
+    assert refusal(fields.check_trackers, ["mlflow", "wandb", "trackio"]) == (
+        f"--track wandb: not installed; run: {pip_install('halo-forge[wandb,trackio]')}, or leave it out"
+    )
+
+
+def test_a_range_includes_its_ends() -> None:
+    class Options(fields.Settings, frozen=True):
+        size: Annotated[float, fields.between(1, 2, "MB")] = 1
+        count: Annotated[int, fields.at_least(1)] = 1
+        name: Annotated[str, fields.allowed(str.islower, "use lower case", None)] = "x"
+        limit: Annotated[int | None, fields.parsed_by(len)] = None
+
+    assert Options(size=1, count=1, limit=None).given() == {}
+    assert Options(size=2, limit="abc").given() == {"size": 2, "limit": 3}
+    assert refusal(Options, size=3) == "--size 3 is out of range; give 1 to 2 MB"
+    assert refusal(Options, count=0) == "--count 0 is out of range; give 1 or more"
+    assert refusal(Options, name="X") == "--name X: use lower case"
+
+
+@pytest.mark.parametrize(
+    ("settings", "message"),
+    [
+        ({"prompts": {"a": 1}}, "--prompts is a dict; give a name, a file, or a list of dicts"),
+        ({"prompts": 1}, "--prompts is a int;"),
+        ({"prompts": [{}, "x"]}, "--prompts: item 2 is a str; give a dict, with a 'prompt'"),
+        ({"prompts": [{"a": {1}}]}, "--prompts: item 1 cannot be written as JSON: it has a value of type set"),
+        ({"only": 1}, "--only 1: give the path of a file with one id on each line"),
+        ({"k": "2,0"}, "--k 0: k counts samples, so it starts at 1"),
+        ({"metrics": "x"}, "--metrics: "),
+        (
+            {"metrics": "pass^3", "samples": 2},
+            "pass^3 needs 3 samples a problem and --samples is 2; raise it or lower --metrics",
+        ),
+        ({"compile_flags": "'"}, '--compile-flags "\'": no closing quotation; quote it for the shell as a whole'),
+        ({"engine_option": "a"}, "--engine-option 'a': give KEY=VALUE"),
+        ({"engine_option": "=a"}, "--engine-option '=a': give KEY=VALUE"),
+        ({"engine_option": ["a=1", "a=2"]}, "--engine-option a is given twice; give it once"),
+        ({"request_field": "a"}, "--request-field 'a': give KEY=JSON"),
+        ({"request_field": ["a=1", "a=2"]}, "--request-field a is given twice; give it once"),
+        ({"request_field": "n=1"}, "--request-field n: halo-forge sets that field; use --samples"),
+        *(
+            ({"request_field": value}, "--request-field a: its value is no JSON; write for example 'provider=")
+            for value in ("a=True", "a=None", "a=[NaN]", 'a="\\ud800"', {"a": {1}})
+        ),
+        ({"track": "x"}, "--track x: there is no such tracker; write one of "),
+        *(({"shard": text}, f"--shard '{text}': give") for text in ("0/1", "2/1", "1/x", "x/1", "1/100001")),
+        ({"unsafe": True, "sandbox": "strict"}, "--unsafe and --sandbox strict contradict each other"),
+        ({"price_cached": 1}, "--price-cached needs the other prices"),
+        ({"greedy": True, "samples": 2}, "--greedy gives every problem the same single sample"),
+        ({"thinking": True, "reasoning_effort": "none"}, "--thinking on contradicts --reasoning-effort none; leave"),
+        ({"thinking": False, "reasoning_effort": "low"}, "--thinking off contradicts --reasoning-effort low; leave"),
+        ({"feedback": "full"}, "--feedback is what a model is told before its next try"),
+        ({"tries": 2, "prompt_style": "completion"}, "--tries needs a chat, and --prompt-style completion uses"),
+        ({"tries": 2, "protocol": "evalplus"}, "--tries needs a chat, and --protocol evalplus uses"),
+        ({"protocol": "evalplus", "samples": 2}, "--protocol evalplus is greedy, so all samples"),
+        ({"agent": False, "max_steps": 1}, "--max-steps is for an agent, so it can't be combined with --no-agent"),
+        ({"agent": True, "tries": 2}, "--tries is for single answers, not for an agent; leave it or --agent out"),
+        (
+            {"agent_program": "x", "system_prompt": "y"},
+            "an agent program has its own prompts and tools; leave --system-prompt",
+        ),
+        *(
+            ({"model": str, name: value}, f"--{name} cannot be applied to a model that is a function")
+            for name, value in {"seed": 1, "engine": "vllm", "concurrency": 2, "sampling": "model"}.items()
+        ),
+    ],
+)
+def test_a_mistake_is_explained(settings: dict[str, Any], message: str) -> None:
+    assert refusal(spec, **settings).startswith(message)
+
+
+def test_settings_that_only_seem_to_conflict_are_accepted() -> None:
+    assert spec(model=str, system_prompt="x", prompt_revision=1).sampling_settings().system_prompt == "x"
+    assert spec(protocol="evalplus", samples=2, temperature=0).samples_each == 2
+    assert spec(prompt_style="completion", tries=1, thinking=True, reasoning_effort="low").most_tries == 1
+    assert [spec(tries=tries).sampling_settings().tries for tries in (1, 2)] == [None, 2]
+    assert spec(agent=True).sampling_settings().max_tokens == 4096
+
+
+def test_fill_in_the_middle_has_raw_prompts_and_short_answers_for_single_lines() -> None:
+    def max_tokens(*problems: Problem, **settings: Any) -> int | None:
+        adapted = spec(**settings).for_problems(problems)
+        assert adapted.prompt_style is PromptStyle.COMPLETION
+        return adapted.max_tokens
+
+    assert (max_tokens(GAP, agent=False), max_tokens(GAP, max_tokens=9)) == (64, 9)
+    assert max_tokens(GAP, replace(GAP, solution="1\n2")) is max_tokens(replace(GAP, solution=None)) is None
+    plain = replace(GAP, id="plain", suffix=None)
+    assert refusal(max_tokens, GAP, plain).startswith("problem 'plain' has no suffix, and others have one; give it one")
+    assert refusal(max_tokens, plain, fim_template="qwen").startswith("--fim-template is for problems with a suffix")
+    assert refusal(max_tokens, GAP, agent=True).startswith("--agent is not for fill-in-the-middle")
+    assert refusal(max_tokens, GAP, tries=2).startswith("--tries is not for fill-in-the-middle")
+    assert refusal(max_tokens, GAP, prompt_style="chat").endswith("raw prompts, and --prompt-style is chat")
+    assert refusal(max_tokens, GAP, model=str).endswith("raw prompts, and a model that is a function gets a chat")
+
+
+def test_problems_that_need_an_agent_get_one_unless_the_user_or_the_model_rules_it_out() -> None:
+    problems: Any = [SimpleNamespace(suffix=None, needs_agent=True)]
+    choices: list[dict[str, Any]] = [{}, {"agent": False}, {"model": "scripted:m"}]
+    assert [spec(**settings).for_problems(problems).agent for settings in choices] == [True, False, None]

@@ -1,0 +1,183 @@
+"""A run that judges a file of samples."""
+
+from __future__ import annotations
+
+import hashlib
+import os
+import threading
+from pathlib import Path
+
+import pytest
+
+from halo_forge.errors import SampleFileError
+from halo_forge.problems import load_problems
+from halo_forge.runs.execute import execute
+from halo_forge.runs.sample_file import CountedSamples, changed_sample
+from halo_forge.types import JSONObject
+from halo_forge.types.events import Event, Progress
+from halo_forge.types.plan import EnginePlan, RunPlan
+from support.agents import project
+from support.running import (
+    RIGHT,
+    WRONG,
+    Events,
+    change_problems,
+    other_run,
+    passes,
+    plan,
+    read_json,
+    read_lines,
+    refusal,
+    run,
+    spec,
+    write_lines,
+)
+
+pytestmark = pytest.mark.usefixtures("folder")
+SAMPLES: list[JSONObject] = [
+    {"task_id": "b", "solution": "", "mine": 1},
+    {"task_id": "a", "solution": RIGHT},
+    {"task_id": "b", "solution": RIGHT},
+]
+CHANGED = "s.jsonl was changed or removed while it was judged; score it again, with --fresh"
+
+
+@pytest.fixture(autouse=True)
+def samples_file(folder: None) -> None:
+    write_lines("s.jsonl", SAMPLES)
+
+
+def sha256() -> str:
+    return hashlib.sha256(Path("s.jsonl").read_bytes()).hexdigest()
+
+
+def test_the_samples_are_judged_and_reported_in_the_order_of_their_file() -> None:
+    result, events = run(samples_file="s.jsonl", output=None, results_jsonl=True)
+    assert (result.path, passes(result), result.missing) == ("results/s-p.json", {"a": (1, 1), "b": (2, 1)}, 0)
+    described = {"name": "s.jsonl", "sha256": sha256(), "samples": 3}
+    assert (result.run["model"], result.run["samples_file"]) == ({"name": "s.jsonl"}, described)
+    identity = read_json("results/s-p.run.json")
+    assert (identity["model"], identity["samples_file"]) == (
+        None,
+        described | {"problems": load_problems("p.jsonl").hash},
+    )
+    assert events.counts() == [(3, None, 0), (3, None, 3)]
+    assert [(line["task_id"], line.get("mine"), line["passed"]) for line in read_lines("s_results.jsonl")] == [
+        ("b", 1, False),
+        ("a", None, True),
+        ("b", None, True),
+    ]
+
+
+def test_the_file_may_grow_between_sessions_but_not_change() -> None:
+    run(samples_file="s.jsonl")
+    write_lines("s.jsonl", [*SAMPLES, {"task_id": "a", "solution": ""}])
+    planned = RunPlan(
+        "s.jsonl on p", "r.json", EnginePlan("none"), 2, 4, 4, 3, 0, 0, None, None, samples_file="s.jsonl"
+    )
+    assert (plan(samples_file="s.jsonl").runs, plan(samples_file="s.jsonl", fresh=True).runs[0].judged) == (
+        (planned,),
+        0,
+    )
+    result, events = run(samples_file="s.jsonl")
+    assert (passes(result)["a"], events.counts()) == ((2, 1), [(4, None, 3), (4, None, 4)])
+    assert read_json("r.run.json")["samples_file"]["samples"] == 4
+    assert run(samples_file="s.jsonl")[1].counts() == [(4, None, 4)] * 2
+
+    write_lines("s.jsonl", [*SAMPLES[:2], {"task_id": "b", "solution": WRONG}])
+    message = other_run("samples_file: sample 1 of 'b' has changed")
+    assert refusal(run, samples_file="s.jsonl") == refusal(plan, samples_file="s.jsonl") == message
+    assert passes(run(samples_file="s.jsonl", fresh=True)[0])["b"] == (2, 0)
+    assert refusal(run, samples_file="s.jsonl", time_limit=1).endswith(
+        "judge all its samples again with --fresh, which keeps the old verdicts"
+    )
+
+
+def test_samples_that_an_earlier_version_read_differently_are_judged_afresh() -> None:
+    run(samples_file="s.jsonl")
+    write_lines("r.run.json", [read_json("r.run.json") | {"format": 2}])
+    assert run(samples_file="s.jsonl")[1].counts()[0] == (3, None, 3)
+    write_lines("r.samples.jsonl", [line | {"text": "misread"} for line in read_lines("r.samples.jsonl")])
+    assert run(samples_file="s.jsonl")[1].counts() == [(3, None, 0), (3, None, 3)]
+
+
+def test_samples_that_are_added_while_the_file_is_judged_are_left_for_later() -> None:
+    events = Events()
+
+    def append_at_the_start(event: Event) -> None:
+        if isinstance(event, Progress) and not events.of(Progress):
+            write_lines("s.jsonl", [*SAMPLES, *SAMPLES])
+        events(event)
+
+    assert execute(spec(samples_file="s.jsonl"), append_at_the_start, threading.Event()).samples.total == 3
+    assert events.notes == ["note: s.jsonl grew meanwhile; only its first 3 samples were judged"]
+
+
+@pytest.mark.parametrize("kept", ["r.json", "r.run.json"])
+def test_the_samples_of_a_run_keep_the_name_of_its_model(kept: str) -> None:
+    model = {"model": {"name": "mine"}}
+    write_lines(kept, [{"run": model} if kept == "r.json" else model])
+    write_lines("r.samples.jsonl", SAMPLES[:1])
+    assert run(samples_file="r.samples.jsonl", output="again.json")[0].model == "mine"
+
+
+def test_predictions_for_projects_keep_the_name_of_their_model() -> None:
+    write_lines("p.jsonl", [project("a"), project("b")])
+    write_lines("s.jsonl", [{"instance_id": "a", "model_patch": "", "model_name_or_path": "agent"}])
+    result, _ = run(samples_file="s.jsonl")
+    assert result.run["model"] == {"name": "s.jsonl", "model_name_or_path": "agent"}
+    assert plan(samples_file="s.jsonl").runs[0].problems == 1
+
+
+def test_the_plan_warns_of_problems_that_cannot_be_judged(monkeypatch: pytest.MonkeyPatch) -> None:
+    change_problems(monkeypatch, b={"fault": "broken"})
+    planned = plan(samples_file="s.jsonl")
+    assert (planned.runs[0].problems, planned.precision) == (1, ())
+    assert planned.runs[0].warnings == ("problems that cannot be judged, and are left out: 1 of 2 ('b': broken)",)
+
+
+def test_a_count_tells_a_grown_file_from_a_changed_one() -> None:
+    problems = load_problems("p.jsonl")
+    counted = CountedSamples.count("s.jsonl", problems)
+    assert (counted.total, counted.size, counted.sha256) == (3, Path("s.jsonl").stat().st_size, sha256())
+    assert CountedSamples.counted_before("s.jsonl", sha256(), 3) == counted
+    assert CountedSamples.counted_before("s.jsonl", "other", 3) is None
+    assert CountedSamples.counted_before(".", sha256(), 3) is None
+    assert not counted.has_grown()
+    os.utime("s.jsonl", (1, 1))
+    assert not counted.has_grown()
+    write_lines("s.jsonl", SAMPLES * 2)
+    assert counted.has_grown()
+    write_lines("s.jsonl", SAMPLES[::-1])
+    assert refusal(counted.has_grown, kind=SampleFileError) == CHANGED
+    Path("s.jsonl").unlink()
+    assert refusal(counted.has_grown, kind=SampleFileError) == CHANGED
+
+
+def test_a_folder_of_samples_must_not_change() -> None:
+    Path("s/a").mkdir(parents=True)
+    Path("s/a/0.sh").write_text("echo ok")
+    counted = CountedSamples.count("s", load_problems("p.jsonl"))
+    assert counted == CountedSamples("s", 1, 0, counted.sha256, counted.sha256)
+    assert (len(counted.sha256), counted.has_grown()) == (64, False)
+    Path("s/a/1.sh").write_text("echo no")
+    assert refusal(counted.has_grown, kind=SampleFileError) == CHANGED.replace("s.jsonl", "s")
+
+
+def test_a_pipe_cannot_be_read_twice() -> None:
+    os.mkfifo("pipe")
+    message = "pipe is not a regular file, and it has to be read twice; copy it to one"
+    assert refusal(CountedSamples.count, "pipe", load_problems("p.jsonl"), kind=SampleFileError) == message
+
+
+def test_a_judged_sample_that_the_file_has_lost_counts_as_changed() -> None:
+    problems = load_problems("p.jsonl")
+    assert changed_sample("s.jsonl", problems, Path("r.samples.jsonl")) is None
+    run(samples_file="s.jsonl")
+    write_lines("s.jsonl", SAMPLES[:2])
+    assert changed_sample("s.jsonl", problems, Path("r.samples.jsonl")) == ("b", 1)
+    assert changed_sample("s.jsonl", problems.limited(1), Path("r.samples.jsonl")) is None
+    assert (
+        refusal(run, samples_file="r.samples.jsonl")
+        == "--output r.json would replace r.samples.jsonl; choose another --output"
+    )

@@ -1,0 +1,251 @@
+"""How a run opens, loads and describes its engine."""
+
+from __future__ import annotations
+
+from dataclasses import asdict, dataclass, field, replace
+from pathlib import Path
+
+import pytest
+
+from halo_forge.errors import EngineUnfit, ModelError
+from halo_forge.models import fim
+from halo_forge.models.base import Capabilities, ModelInfo, Placement, SamplingSettings
+from halo_forge.models.prompt_style import PromptChoice
+from halo_forge.models.registry import ModelSource
+from halo_forge.problems import load_problems
+from halo_forge.runs import from_model, opening_notes
+from halo_forge.solvers.prompts import longest_prompt
+from halo_forge.types import JSONObject, PromptStyle
+from halo_forge.types.events import Note, Waiting
+from halo_forge.types.plan import EnginePlan
+from halo_forge.verifiers import feedback
+from halo_forge.version import PROMPT_REVISION, __version__
+from support.running import (
+    NO_CODE,
+    RIGHT,
+    FakeEngine,
+    change_problems,
+    other_run,
+    passes,
+    plan,
+    problem,
+    read_json,
+    refusal,
+    run,
+    write_lines,
+    write_problems,
+)
+
+pytestmark = pytest.mark.usefixtures("folder")
+
+
+@pytest.fixture
+def engine(monkeypatch: pytest.MonkeyPatch) -> FakeEngine:
+    return FakeEngine().install(monkeypatch)
+
+
+def test_the_engine_is_sized_for_all_tries_loaded_once_and_closed(engine: FakeEngine) -> None:
+    engine.placement, engine.omitted_settings = Placement("GPU", 4, 4), ("seed",)
+    result, events = run(tries=3, max_tokens=100, model_name="mine", output=None)
+
+    (request,) = engine.opened_with
+    first_prompt = longest_prompt(load_problems("p.jsonl").problems, request.settings)
+    assert (request.longest_prompt, request.longest_answer) == (first_prompt + 2 * (200 + feedback.MAX_BYTES), 100)
+    assert (request.source.name, request.chosen, request.dry_run) == ("mine", {"max_tokens": "--max-tokens"}, False)
+    assert (engine.loads, engine.closes) == (1, 1)
+    assert events.of(Waiting) == [Waiting("loading mine with engine scripted")]
+    assert events.notes[:2] == ["engine scripted (1.0): a file of answers", "running on GPU, 4 of 4 layers offloaded"]
+    assert result.path == "results/mine-p.json"
+    assert result.run["model"] == {
+        **{name: value for name, value in asdict(engine.info).items() if name != "stages"},
+        "name": "mine",
+        "omitted_settings": ["seed"],
+        "devices": [{"device": "GPU", "gpu_layers": 4, "layers": 4}],
+    }
+    load_time = read_json("results/mine-p.run.json")["model"]["load_time"]
+    assert result.timing.load_time == load_time
+
+
+def test_a_resumed_run_lists_every_engine_version_and_device(engine: FakeEngine) -> None:
+    engine.info = replace(engine.info, stages=("sft",))
+    _, events = run(samples=1)
+    assert events.notes == ["engine scripted (1.0): a file of answers"]
+
+    engine.info, engine.placement = replace(engine.info, engine_version="2.0"), Placement("GPU", 1, 4)
+    result, events = run(samples=2)
+    assert events.notes[-1] == "note: the engine's version has changed, and the result names both: 1.0, then 2.0"
+    assert [alarm.partition(";")[0] for alarm in events.alarms] == ["WARNING: running on GPU, 1 of 4 layers offloaded"]
+    model = result.run["model"]
+    assert (model["engine_version"], model["stages"]) == ("1.0, then 2.0", ["sft"])
+    assert [device["device"] for device in model["devices"]] == ["CPU", "GPU"]
+
+    run(samples=2)
+    assert engine.loads == 2  # a complete run needs no model
+
+
+def test_a_run_keeps_the_fallback_engine_that_it_started_with(
+    engine: FakeEngine, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    second = FakeEngine(ModelInfo("fake", "fake.bin", "second", "2.0")).install(monkeypatch)
+    source = ModelSource("fake", "scripted", why="a test", otherwise="second")
+    monkeypatch.setattr(from_model, "find_model", lambda model, engine: source)
+    engine.load_error = EngineUnfit("no such layer")
+
+    result, events = run(samples=1)
+    assert events.notes == ["engine scripted (1.0): a test", "engine second (2.0): scripted did not start"]
+    assert (result.setting("model", "engine"), read_json("r.run.json")["model"]["engine"]) == ("second", "second")
+    assert (engine.closes, second.loads, second.closes) == (1, 1, 1)
+
+    engine.load_error = None
+    assert run(samples=2)[1].notes[0] == "engine second (2.0): the stored run has it"
+    assert engine.loads == 0
+    assert run(samples=1, fresh=True)[0].setting("model", "engine") == "scripted"
+
+    engine.load_error = EngineUnfit("no such layer")
+    assert refusal(run, samples=2, kind=EngineUnfit) == "no such layer"  # its samples are from the first engine
+
+
+def test_a_run_keeps_its_revision_of_the_prompts(engine: FakeEngine) -> None:
+    run(samples=1, prompt_revision=1, output=None)
+    result, events = run(samples=2, output=None)  # the file's name is known only once the engine is open
+    assert (result.setting("sampling", "prompt_revision"), engine.settings.prompt_revision) == (1, 1)
+    assert f"note: the stored run keeps revision 1 of the prompts; --fresh gives {PROMPT_REVISION}" in events.notes
+    assert engine.closes == len(engine.opened_with) == 3
+    assert run(samples=1, output=None, fresh=True)[0].setting("sampling", "prompt_revision") == PROMPT_REVISION
+
+
+@dataclass
+class ServedEngine(FakeEngine):
+    weights: JSONObject = field(default_factory=dict)
+
+    def fingerprint(self) -> JSONObject:
+        return self.weights
+
+
+def test_a_server_with_other_weights_can_only_be_judged_again(monkeypatch: pytest.MonkeyPatch) -> None:
+    engine = ServedEngine(weights={"digest": "old"})
+    engine.install(monkeypatch)
+    run(samples=1)
+    assert read_json("r.run.json")["model"]["fingerprint"] == {"digest": "old"}
+
+    engine.weights = {"digest": "new"}
+    message = other_run("the server has other weights now: Ollama's digest of the model differs")
+    assert refusal(plan, samples=1) == refusal(run, samples=1) == message
+    assert run(samples=1, rejudge=True)[0].samples.total == 2
+    assert refusal(run, samples=2, rejudge=True) == message
+
+    engine.weights = {}
+    assert run(samples=1)[1].notes[-1] == (
+        "note: whether the server still has the same weights was not checked, because the server does not show that; "
+        "if the model has changed, add --fresh"
+    )
+
+
+def test_long_context_problems_that_do_not_fit_are_left_out(
+    engine: FakeEngine, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    write_problems("abc")
+    change_problems(monkeypatch, a={"prompt_tokens": 968}, b={"prompt_tokens": 969}, c={"prompt_tokens": 5000})
+    engine.capabilities = Capabilities(context=1000, tells_context_later=True)
+    (planned,) = plan().runs
+    assert (planned.problems, planned.engine, engine.requests) == (1, EnginePlan("scripted", None, 1000), [])
+    assert engine.opened_with[0].dry_run
+
+    result, events = run()
+    assert (passes(result), result.missing) == ({"a": (2, 0)}, 0)
+    assert events.notes[0] == "note: left out, because the context has 1,000 tokens: 2 problems of 969 tokens or more"
+    assert [request.prompt.id for request in engine.requests] == ["a test", "a"]
+
+    engine.capabilities = Capabilities(context=999)
+    assert refusal(run) == "no problem of p fits the context of 999 tokens; give a longer context"
+
+
+def test_the_warnings_of_the_plan_and_own_sampling_settings_are_announced(engine: FakeEngine) -> None:
+    write_lines("p.jsonl", [problem("a", max_tokens=2, solution="echo ok # long"), problem("b")])
+    _, events = run()
+    assert events.notes[0] == "note: 1 of 2 problems have their own sampling settings"
+    assert events.alarms == [f"WARNING: {warning}" for warning in events.plan.warnings]
+    assert len(events.alarms) == 1
+
+
+def test_fill_in_the_middle_uses_the_template_of_the_user_or_of_the_model(
+    engine: FakeEngine, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    write_problems("a", prompt="echo ", suffix="\n")
+    assert refusal(run, kind=ModelError).startswith("the server or engine of fake does not report its tokens")
+
+    monkeypatch.setattr(fim, "_known", lambda opened, tokens: fim.tokens_of("qwen") if opened is engine else None)
+    result, events = run(samples=1)
+    assert result.setting("sampling", "fim_template") == engine.settings.fim_template == "qwen"
+    assert f"template: qwen, which is {fim.TEMPLATES['qwen']}, because the model has its tokens" in events.notes
+
+    _, events = run(samples=1, fim_template="qwen", output="given.json")
+    assert f"template: qwen, which is {fim.TEMPLATES['qwen']}, because --fim-template asks for it" in events.notes
+    _, events = run(samples=1, fim_template="codestral", output="wrong.json")
+    assert events.alarms == [
+        "WARNING: fill-in-the-middle with the template codestral, which is [SUFFIX]{suffix}[PREFIX]{prefix}: the "
+        "model has no token [SUFFIX], so expect a low score"
+    ]
+
+
+def test_few_shot_examples_reach_the_prompt(engine: FakeEngine) -> None:
+    write_problems("xy", "shots.jsonl", solution="echo ok")
+    result, _ = run(samples=1, few_shot="shots.jsonl", n_few_shot=1)
+    assert (result.setting("sampling", "few_shot", "name"), result.setting("sampling", "few_shot", "count")) == (
+        "shots",
+        1,
+    )
+    assert "Say ok, x." in str(engine.requests[0].prompt.messages)
+
+
+def test_a_function_does_its_own_sampling() -> None:
+    result, events = run(
+        model=lambda messages: RIGHT if "Say ok, a." in messages[-1]["content"] else NO_CODE, output=None
+    )
+    assert (result.path, passes(result), events.notes) == ("results/function-p.json", {"a": (2, 2), "b": (2, 0)}, [])
+    assert result.setting("sampling", "left_to_server") == ["temperature", "top_p", "max_tokens", "seed"]
+    assert (result.setting("model", "engine_version"), result.setting("model", "source")) == (__version__, "function")
+
+    result, _ = run(model=lambda messages: NO_CODE, greedy=True, samples=None, model_name="mine")
+    assert (result.setting("sampling", "temperature"), result.setting("model", "source")) == (0, "mine")
+
+
+def test_the_models_own_sampling_settings_are_asked_for(engine: FakeEngine, monkeypatch: pytest.MonkeyPatch) -> None:
+    def with_model_sampling(source: ModelSource, settings: SamplingSettings, chosen: object) -> SamplingSettings:
+        assert (source.path, chosen) == (Path("m.jsonl"), {"top_p": "--top-p"})
+        return replace(settings, temperature=0.25, from_model=("temperature",))
+
+    monkeypatch.setattr(from_model, "with_model_sampling", with_model_sampling)
+    result, events = run(samples=1, sampling="model", top_p=0.5)
+    assert (result.setting("sampling", "temperature"), engine.settings.top_p) == (0.25, 0.5)
+    assert "0.25" in events.notes[0]
+
+
+def test_the_prompts_in_effect_are_announced_and_recorded(engine: FakeEngine, monkeypatch: pytest.MonkeyPatch) -> None:
+    choice = PromptChoice(PromptStyle.CHAT, "it has a template", thinking=True, warning="odd")
+    monkeypatch.setattr(from_model, "prompt_choice", lambda opened: choice if opened is engine else None)
+    result, events = run(samples=1)
+    assert events.notes[1:] == ["prompts: chat, because it has a template; thinking is on by default", "WARNING: odd"]
+    assert events.alarms == ["WARNING: odd"]
+    for model in (result.run["model"], read_json("r.run.json")["model"]):
+        assert (model["prompt_style"], model["thinking"]) == ("chat", True)
+
+
+@pytest.mark.parametrize(("thinking", "remark"), [(False, "; thinking is off as asked"), (None, "")])
+def test_the_note_on_the_prompts_names_thinking_only_if_the_model_has_it(thinking: bool | None, remark: str) -> None:
+    choice, settings = PromptChoice(PromptStyle.CHAT, "why", thinking), SamplingSettings(thinking=False)
+    notes = opening_notes.prompt_notes(choice, settings, is_stored_revision=False)
+    assert list(notes) == [Note(f"prompts: chat, because why{remark}")]
+
+
+def test_the_note_on_the_engine_has_its_device_and_context(engine: FakeEngine) -> None:
+    vars(engine).update(device="GPU", context_length=4096)
+    assert opening_notes.engine_note(engine, "why") == Note(
+        "engine scripted (1.0): why; device: GPU; context: 4,096 tokens"
+    )
+
+
+def test_a_template_without_the_suffix_is_alarming() -> None:
+    warning = "WARNING: the template '{prefix}' has no {suffix}, so the model never sees it"
+    assert opening_notes.fim_note("{prefix}", (), is_given=True) == Note(warning, alarming=True)
+    assert not opening_notes.fim_note("{prefix}{suffix}", (), is_given=True).alarming

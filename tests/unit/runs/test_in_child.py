@@ -1,0 +1,20 @@
+"""A run in a child process."""
+
+from __future__ import annotations
+
+import threading
+
+import pytest
+
+from halo_forge.runs.child import execute_in_child
+from halo_forge.types.events import Finished
+from support.running import NO_CODE, RIGHT, Events, passes, spec
+
+pytestmark = pytest.mark.usefixtures("folder")
+
+
+def test_a_run_in_a_child_process_asks_a_function_here_and_sends_its_events() -> None:
+    events = Events()
+    run_spec = spec(model=lambda messages: RIGHT if "ok, a." in messages[0]["content"] else NO_CODE, samples=1)
+    result = execute_in_child(run_spec, events, threading.Event())
+    assert (passes(result), events.of(Finished)) == ({"a": (1, 1), "b": (1, 0)}, [Finished(result)])

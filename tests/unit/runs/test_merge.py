@@ -1,0 +1,159 @@
+"""``benchmark merge`` joins the results of shards into that of a single run."""
+
+from __future__ import annotations
+
+import shutil
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from halo_forge.results.schema import Result
+from halo_forge.runs.merge import merge
+from halo_forge.types.events import Finished
+from support.running import (
+    NO_CODE,
+    RIGHT,
+    Events,
+    FakeEngine,
+    other_run,
+    passes,
+    read_json,
+    read_lines,
+    refusal,
+    run,
+    write_answers,
+    write_lines,
+    write_problems,
+)
+
+pytestmark = pytest.mark.usefixtures("folder")
+PARTS = ("parts/1.json", "parts/2.json")
+
+
+def run_shards(**settings: Any) -> list[Result]:
+    return [run(shard=f"{number}/2", output=path, **settings)[0] for number, path in enumerate(PARTS, 1)]
+
+
+def merged(*paths: str, events: Events | None = None, **options: Any) -> Result:
+    listener = Events() if events is None else events
+    return merge(paths or PARTS, listener, **{"prompts": None, "output": None, "html": None} | options)
+
+
+def edit(file: str, *keys: str, to: object) -> None:
+    content = inner = read_json(file)
+    for key in keys[:-1]:
+        inner = inner[key]
+    inner[keys[-1]] = to
+    write_lines(file, [content])
+
+
+def test_the_merged_result_is_that_of_a_single_run() -> None:
+    settings = {"tries": 2, "k": "1,2", "metrics": "pass^2", "price_in": 1, "price_out": 2, "shuffle": 1}
+    whole, _ = run(output="parts/whole.json", **settings)
+    parts = run_shards(hardware_metrics=True, **settings)
+    events = Events()
+    result = merged("parts", events=events, html="pages/")
+
+    differing = {"timing": True, "hardware": True, "tokens": {"per_second"}}
+    assert result.model_dump(exclude=differing) == whole.model_dump(exclude=differing)  # type: ignore[arg-type]
+    assert result.timing.generation_time == pytest.approx(sum(part.timing.generation_time or 0 for part in parts))
+    assert (result.path, events.of(Finished)) == ("results/m-p-merged.json", [Finished(result)])
+    assert events.notes == ["note: parts/whole.json is not a shard of a run; skipped", "report   pages/m-p-merged.html"]
+    assert read_json("results/m-p-merged.run.json") == read_json("parts/whole.run.json")
+    assert [line["session"] for line in read_lines("results/m-p-merged.hardware.jsonl")] == [0, 1]
+    assert result.hardware is not None
+    assert passes(merged(*PARTS[::-1])) == passes(whole)  # a second merge replaces the first
+
+    shutil.rmtree("parts/1.tries", ignore_errors=True)
+    shutil.rmtree("parts/2.tries", ignore_errors=True)
+    with_tries = next(part for part in parts if "b" in passes(part))
+    message = f"{with_tries.path} lacks its later tries in {with_tries.name}.tries; copy all files of the run"
+    assert refusal(merged) == message
+
+
+def test_shards_of_a_file_of_samples_are_merged_with_the_problems_in_another_place() -> None:
+    write_lines("s.jsonl", [{"task_id": name, "solution": text} for name, text in (("a", RIGHT), ("b", ""), ("b", ""))])
+    whole, _ = run(samples_file="s.jsonl")
+    run_shards(samples_file="s.jsonl")
+    Path("moved").mkdir()
+    Path("p.jsonl").rename("moved/p.jsonl")
+    assert refusal(merged).startswith("the problems of these results cannot be read (")
+    result = merged(prompts="moved/p.jsonl")
+    assert (result.path, passes(result), result.run) == ("results/s-p-merged.json", passes(whole), whole.run)
+    assert read_json("results/s-p-merged.run.json") == read_json("r.run.json")
+
+    write_problems("ab", prompt="Other.")
+    advice = "name the set that was judged with --prompts"
+    assert refusal(merged) == f"the problems of p.jsonl have changed since they were judged; {advice}"
+
+
+def test_the_machines_of_all_shards_are_recorded(monkeypatch: pytest.MonkeyPatch) -> None:
+    FakeEngine().install(monkeypatch)
+    first, _ = run_shards()
+    tier, cpu, gpu = first.setting("sandbox", "tier"), first.setting("model", "devices")[0], {"device": "GPU"}
+    other_tier = "confined" if tier == "strict" else "strict"
+    for file, keys in ((PARTS[1], ("run",)), ("parts/2.run.json", ())):
+        edit(file, *keys, "sandbox", "tier", to=other_tier)
+        edit(file, *keys, "tools", "gcc", to="12")
+        edit(file, *keys, "model", "engine_version", to="2.0")
+        edit(file, *keys, "model", "devices", to=[cpu, gpu])
+    for number in (1, 2):
+        edit(f"parts/{number}.run.json", "model", "load_time", to=number)
+    edit(PARTS[0], "run", "cluster", to={"kind": "ray", "machines": {"y": 1}, "commands": {"y": 5}})
+    edit(PARTS[1], "run", "cluster", to={"kind": "other", "machines": {"y": 2, "x": 4}})
+
+    events = Events()
+    result = merged(events=events, output="all.json")
+    assert events.notes == ["note: the engine's version differs between the parts; the result names that of the first"]
+    assert (result.setting("model", "devices"), result.timing.load_time) == ([cpu, gpu], 3)
+    assert result.run["cluster"] == {"kind": "ray", "machines": {"x": 4, "y": 3}, "commands": {"y": 5}}
+    for settings in (result.run, read_json("all.run.json")):
+        assert (settings["sandbox"]["also"], sorted(settings["tools"])) == ([other_tier], ["bash", "gcc"])
+
+
+def test_results_that_do_not_form_one_run_are_refused() -> None:
+    write_answers(a=[NO_CODE], b=[NO_CODE])
+    run_shards()
+    run(seed=1)
+    one, two = PARTS
+    assert refusal(merged, "r.json") == (
+        "r.json is not a shard of a run; merge joins results that were made with --shard I/N"
+    )
+    write_lines("others/r.json", [read_json("r.json")])
+    assert refusal(merged, "others") == "there is no result of a run with --shard I/N"
+    assert refusal(merged, one) == "of 2 parts, these are missing: 2; name the results of all"
+    assert refusal(merged, output=one) == f"{one} is one of the parts; choose another --output"
+    assert refusal(merged, output="r.json") == other_run("sampling.seed: 1 there, 0 now")
+    assert refusal(merged, output="x.json", prompts="x.json").startswith("--output x.json would replace x.json")
+    assert refusal(merged, output="x.json", html="x.json").startswith("--html x.json: a file of the results")
+
+    def refusal_after(file: str, *keys: str, to: object, paths: tuple[str, ...] = PARTS) -> str:
+        before = Path(file).read_bytes()
+        edit(file, *keys, to=to)
+        message = refusal(merged, *paths)
+        Path(file).write_bytes(before)
+        return message
+
+    assert refusal_after(two, "run", "shard", "count", to=3) == f"{two} is one of 3 parts, and {one} one of 2"
+    assert (
+        refusal_after(two, "run", "shard", "number", to=1) == f"{one} and {two} are both part 1 of 2; name one of them"
+    )
+    assert refusal_after(one, "run", "shard", "count", to=12, paths=(one,)) == (
+        "of 12 parts, these are missing: 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, …; name the results of all"
+    )
+    assert refusal_after(two, "run", "shard", "hash", to="x") == (
+        f"{two} and {one} are parts of different problems, or of different choices of them"
+    )
+    assert refusal_after(two, "missing", to=2) == (
+        f"{two} is not complete: 2 samples are missing; run the command of that shard again, and merge again"
+    )
+    mismatch = f"{two} does not belong to {one}: "
+    assert refusal_after("parts/2.run.json", "sampling", "seed", to=1) == f"{mismatch}sampling.seed: 0 there, 1 now"
+    assert refusal_after(two, "run", "samples", to=3) == f"{mismatch}samples: 2 there, 3 now"
+    assert refusal_after(two, "run", "k", to=[1]) == f"{mismatch}k: [1, 5, 10] there, [1] now"
+    assert (
+        refusal_after(two, "run", "samples_file", to={"sha256": "x"}) == f'{mismatch}samples_file: null there, "x" now'
+    )
+    Path("parts/2.problems.jsonl").unlink()
+    assert refusal(merged) == f"{two} lacks 2.problems.jsonl; copy all files of the run"

@@ -1,0 +1,72 @@
+"""What is written and said when a run has its result."""
+
+from __future__ import annotations
+
+import threading
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from halo_forge.problems import load_problems
+from halo_forge.results.summary import summarize
+from halo_forge.results.swe_bench import MODEL_KEY
+from halo_forge.runs.publish import deliver, track, write_page
+from halo_forge.store import RunFiles, RunStore, Times
+from halo_forge.types import Outcome
+from halo_forge.types.events import ignore
+from support.instances import Shapes, prediction
+from support.running import Events, read_json, write_lines
+from support.storing import sample, verdict
+
+pytestmark = pytest.mark.usefixtures("folder")
+
+
+def test_the_most_common_reasons_for_missing_verdicts_are_shown() -> None:
+    problems, events = load_problems("p.jsonl"), Events()
+    with RunStore.open(Path("r.json"), {}) as store:
+        for index, reason in enumerate("vwwxxxyyyyz"):
+            failed = replace(verdict(sample(index, "a"), Outcome.JUDGE_ERROR), detail=f"{reason}\n{index}\n")
+            store.add_judged(sample(index, "a"), failed, Times())
+        result = summarize(problems, store.read_judged(), (1,), {"model": {}}, 11)
+        delivered = deliver(result, problems, store, events, advice="try again")
+    assert events.notes == [
+        "not judged, 4: y",
+        "not judged, 3: x",
+        "not judged, 2: w",
+        "not judged, 2: other reasons, which are in r.samples.jsonl",
+        "11 samples could not be judged; fix the cause, or ask halo-forge doctor; try again",
+    ]
+    assert delivered.run == read_json("r.json")["run"]
+
+
+def test_a_run_on_swe_bench_also_gets_the_official_files() -> None:
+    shapes = Shapes.make(Path("clones").absolute())
+    write_lines("swe.jsonl", [shapes.record()])
+    problems, name = load_problems("swe.jsonl"), prediction("")["instance_id"]
+    with RunStore.open(Path("out/r.json"), {}) as store:
+        store.add_judged(sample(0, name), verdict(sample(0, name)), Times())
+        for model, names, expected in [
+            ({}, None, "unknown"),
+            ({"name": "m"}, None, "m"),
+            ({"name": "m", MODEL_KEY: "said"}, None, "said"),
+            ({"name": "m", MODEL_KEY: "said"}, {name: "own"}, "own"),
+        ]:
+            result = summarize(problems, store.read_judged(), (1,), {"model": model}, 1)
+            deliver(result, problems, store, ignore, model_names=names)
+            (predictions,) = Path("out").glob("*/pred*")
+            assert read_json(str(predictions)) == {
+                "instance_id": name,
+                MODEL_KEY: expected,
+                "model_patch": sample(0).text,
+            }
+
+
+def test_a_report_or_a_tracker_that_fails_is_only_a_note() -> None:
+    events = Events()
+    write_page(Path("r.html"), Path("p.jsonl"), events)
+    for trackers in ([], ["mlflow"]):
+        track(trackers, RunFiles.of(Path("p.jsonl/r.json")), lambda run_id: [], events, threading.Event())
+    no_report, not_logged = events.notes
+    assert no_report.startswith("no report: ")
+    assert not_logged.startswith("not logged: cannot write p.jsonl/r.trackers.jsonl")

@@ -1,0 +1,253 @@
+"""When a stored run can be resumed, and the identity under which it continues. No sample is judged here."""
+
+from __future__ import annotations
+
+import os
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from halo_forge.errors import JudgedDifferently
+from halo_forge.models.base import Placement
+from halo_forge.problems import ProblemSet, load_problems
+from halo_forge.problems.base import problems_hash
+from halo_forge.runs import identity
+from halo_forge.runs.earlier_versions import EarlierProblems, earlier_problems
+from halo_forge.runs.identity import FORMAT, problem_hashes, prompt_hash, run_differences, stored_settings
+from halo_forge.runs.resume import check_resumable, check_weights, open_run, stored_prompt_revision
+from halo_forge.store import RunFiles, RunStore
+from halo_forge.types import JSONObject, Language, Problem, SamplingOverrides
+from halo_forge.types.events import Note
+from support.comparing import RUN
+from support.running import Events, other_run, read_json, refusal, spec, write_lines, write_problems
+from support.storing import judge, sample
+
+pytestmark = pytest.mark.usefixtures("folder")
+A, B = Problem("a", "One.\nTwo.", Language.BASH, tests="x"), Problem("b", "Other.", Language.BASH)
+MODEL = {"name": "m", "engine": "llamacpp", "engine_version": "1", "sha256": "abc"}
+FILES = RunFiles.of(Path("r.json"))
+
+
+def problem_set(*problems: Problem, **fields: Any) -> ProblemSet:
+    return ProblemSet("p", "p.jsonl", problems, **fields)
+
+
+def identity_of(problems: ProblemSet, **changes: Any) -> JSONObject:
+    return stored_settings(RUN | {"model": MODEL, "sandbox": {"tier": "strict"}, "samples": 3} | changes, problems)
+
+
+def store_run(stored: JSONObject, name: str = "a") -> None:
+    with RunStore.open(FILES.result, stored) as store:
+        judge(store, sample(0, name))
+
+
+def resumed(problems: ProblemSet, changes: JSONObject | None = None, **settings: Any) -> tuple[RunStore, list[str]]:
+    events, requested = Events(), identity_of(problems, **changes or {})
+    check_resumable(FILES.result, requested, spec(**settings), problems)
+    with open_run(FILES.result, requested, spec(**settings), problems, lambda *_: None, events) as store:
+        assert store.identity == read_json("r.run.json")
+        return store, events.notes
+
+
+def test_a_run_without_samples_takes_any_settings() -> None:
+    RunStore.open(FILES.result, identity_of(problem_set(A))).close()
+    assert stored_prompt_revision([FILES.result]) is None
+    other = {"model": MODEL | {"sha256": "other"}}
+    assert resumed(problem_set(B), other)[0].identity == identity_of(problem_set(B), **other)
+
+
+def test_new_problems_and_tools_are_added_to_what_only_the_stored_identity_knows() -> None:
+    history = {"model": MODEL | {"engine_version": "1, then 2"}, "sandbox": {"tier": "strict", "also": ["confined"]}}
+    stored = identity_of(problem_set(A), earlier_times=[{"generated_at": 1}], **history)
+    store_run(stored)
+    assert resumed(problem_set(A), {"tools": {"gcc": "12"}})[0].identity == stored
+
+    grown = resumed(problem_set(B), {"tools": {"gcc": "12"}})[0].identity
+    problems = {"name": "p", **problem_hashes(problem_set(A, B))}
+    assert grown == stored | {"problems": problems, "tools": RUN["tools"] | {"gcc": "12"}}
+
+    store, notes = resumed(problem_set(B), {"tools": {"go": "1"}}, rejudge=True)
+    assert (list(store.identity["tools"]), store.identity["sandbox"]) == (["python", "gcc", "go"], {"tier": "strict"})
+    assert (list(store.waiting_keys), notes) == ([("a", 0)], [])
+    assert resumed(problem_set(B), {"tools": {"go": "2"}}, rejudge=True)[0].identity["tools"] == {"go": "2"}
+
+
+def test_other_texts_make_another_run_and_other_verdicts_need_rejudge() -> None:
+    store_run(identity_of(problem_set(A, B)))
+    reworded = problem_set(A, replace(B, prompt="New."))
+    assert refusal(resumed, reworded, {"model": MODEL | {"sha256": "x"}, "verifier": "gcc"}, rejudge=True) == other_run(
+        'prompt or sampling of 1 problem, such as \'b\'; model.sha256: "abc" there, "x" now; verifier: "auto" there, '
+        '"gcc" now'
+    )
+    assert refusal(resumed, problem_set(replace(A, tests="y")), {"verifier": "gcc"}, kind=JudgedDifferently) == (
+        'the run of r.run.json was judged with other settings (verifier: "auto" there, "gcc" now; tests of 1 problem, '
+        "such as 'a'); start over with --fresh, or judge its texts again with --rejudge, which costs no token"
+    )
+
+
+def test_a_problem_that_is_now_read_differently_keeps_its_texts_under_its_new_id() -> None:
+    misread = replace(A, id="1", tests=None, prompt="One.\r\nTwo.")
+    store_run(identity_of(problem_set(misread, B)) | {"format": 2}, name="1")
+    store, notes = resumed(problem_set(A, earlier_ids={"1": "a"}))
+    assert notes == ["note: this version reads the problems differently, so the stored samples are judged again"]
+    assert (list(store.judged_keys), list(store.waiting_keys)) == ([], [("a", 0)])
+    assert store.identity["problems"] == {"name": "p", **problem_hashes(problem_set(A, B))}
+    assert store.identity["format"] == 2  # b has not been compared yet
+    assert resumed(problem_set(A, B), rejudge=True)[0].identity["format"] == FORMAT
+
+
+@pytest.mark.parametrize(
+    ("former", "is_recognised"),
+    [
+        (replace(A, prompt=f" {A.prompt}"), True),
+        (Problem("a", A.prompt, Language.CPP), True),
+        (Problem("a", A.prompt, Language.BASH), True),
+        (replace(A, prompt="Other."), False),
+    ],
+)
+def test_the_ways_in_which_earlier_versions_misread_a_problem(former: Problem, is_recognised: bool) -> None:
+    current = replace(A, stop=("x",))
+    former = former if former.tests is None else replace(former, stop=("x",))
+    stored = identity_of(problem_set(former)) | {"format": 4}
+    prompts = {"a": prompt_hash(current if is_recognised else former)}
+    assert earlier_problems(FILES, stored, problem_set(current), spec()) == EarlierProblems(
+        {"hashes": {"a": former.hash}, "prompts": prompts}, {}, are_corrected=is_recognised
+    )
+
+
+def test_the_first_format_has_one_hash_for_all_problems() -> None:
+    write_problems("abc")
+    problems, unknown = load_problems("p.jsonl"), EarlierProblems(None, {}, are_corrected=False)
+    two = problems.limited(2)
+    FILES.run.touch()
+    os.utime(FILES.run, (5, 5))
+
+    def earlier(now: ProblemSet, rejudge: bool = False, **described: Any) -> EarlierProblems | None:
+        stored = {"problems": {"name": "p", "count": 2, "hash": two.hash} | described}
+        return earlier_problems(FILES, stored, now, spec(rejudge=rejudge))
+
+    same, corrected = (EarlierProblems(problem_hashes(two), {}, are_corrected=value) for value in (False, True))
+    assert earlier(problems) == earlier(two) == earlier(problems.limited(1)) == same
+    assert earlier(problems, count=0) == earlier(problems, count="2") == earlier(problems, hash="x") == unknown
+    assert earlier(problems, count=1, hash=problems.limited(1).hash) != unknown
+    assert (earlier(problems, True, hash="x"), earlier(problems, True, hash="x", name="q")) == (corrected, unknown)
+
+    old_hash = problems_hash([replace(two.problems[0], id="1"), two.problems[1]])
+    assert earlier(replace(two, earlier_ids={"1": "a"}), hash=old_hash) == replace(corrected, renamed={"1": "a"})
+
+    os.utime("p.jsonl", (4, 4))  # the file is older than the unfinished run, so it cannot have been edited since
+    assert earlier(problems, hash="x") == corrected
+    FILES.result.touch()
+    assert earlier(problems, hash="x") == unknown
+
+
+def test_unknown_problems_of_the_first_format_are_another_run() -> None:
+    store_run({name: value for name, value in identity_of(problem_set(A)).items() if name != "format"})
+    assert refusal(resumed, problem_set(A)) == other_run(
+        "other problems; if only their tests changed, --rejudge keeps the texts"
+    )
+    formats: list[JSONObject | None] = [None, {}, {"format": 2}, {"format": 3}]
+    assert [identity.predates_format_3(stored) for stored in formats] == [False, True, True, False]
+
+
+@pytest.mark.parametrize(
+    ("change", "reaches_the_model"),
+    [
+        ({"id": "z"}, True),
+        ({"prompt": "z"}, True),
+        ({"language": Language.C}, True),
+        ({"prompt_is_code": True}, True),
+        ({"suffix": "z"}, True),
+        ({"stop": ("z",)}, True),
+        ({"sampling": SamplingOverrides(max_tokens=1)}, True),
+        ({"tests": "z"}, False),
+    ],
+)
+def test_the_prompts_hash_covers_what_reaches_the_model(change: dict[str, Any], reaches_the_model: bool) -> None:
+    assert (prompt_hash(replace(A, **change)) != prompt_hash(A)) is reaches_the_model
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "differences"),
+    [
+        ({}, {"name": "renamed", "engine": "llama-server", "engine_version": "v2, torch 2.8"}, []),
+        ({"sha256": None}, {"sha256": None, "name": "n"}, ['model.name: "m" there, "n" now']),
+        ({}, {"config_sha256": "c"}, ['model.config_sha256: null there, "c" now']),
+        ({}, {"engine": "vllm"}, ['model.engine: "llamacpp" there, "vllm" now']),
+        ({"engine_version": "server: unknown"}, {"engine_version": "server: Ollama"}, []),
+        (
+            {"engine_version": "4.57, cpu float32, then 5, cuda float16"},
+            {"engine_version": "5, cuda float16"},
+            ['model.runs as: ["cpu float32"] there, ["cuda float16"] now'],
+        ),
+    ],
+)
+def test_a_model_is_known_by_its_weights(before: JSONObject, after: JSONObject, differences: list[str]) -> None:
+    assert run_differences(RUN | {"model": MODEL | before}, RUN | {"model": MODEL | after}) == differences
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "differences"),
+    [
+        (
+            {"sampling": {"few_shot": {"name": "x", "count": 1}}},
+            {"sampling": {"few_shot": {"name": "y", "count": 1}}},
+            [],
+        ),
+        (
+            {"sampling": {"few_shot": {"count": 1}}},
+            {"sampling": {"few_shot": {"count": 2}}},
+            ["sampling.few_shot.count: 1 there, 2 now"],
+        ),
+        ({"sampling": {"seed": 0}}, {"sampling": {"seed": 0, "prompt_revision": 1}}, []),
+        ({}, {"protocol": "x"}, ['protocol: null there, "x" now']),
+        ({}, {"sandbox": {"tier": "confined"}}, []),
+        ({}, {"sandbox": {"tier": "unsafe"}}, ['sandbox.tier: "strict" there, "unsafe" now']),
+        ({"tools": {"a": 1, "b": 1}}, {"tools": {"b": 2, "c": 2}}, ["tools.b: 1 there, 2 now"]),
+        ({"packages": dict.fromkeys("abc", 1)}, {}, [f"{name}: 1 there, absent now" for name in "abc"]),
+        ({}, {"packages": dict.fromkeys("abcd", 1)}, ["4 packages of Python, such as a: absent there, 1 now"]),
+    ],
+)
+def test_only_settings_that_decide_texts_or_verdicts_differ(
+    before: JSONObject, after: JSONObject, differences: list[str]
+) -> None:
+    assert run_differences(RUN | before, RUN | after) == differences
+
+
+def test_sessions_add_their_engines_and_sandboxes_to_the_identity() -> None:
+    events = Events()
+    with RunStore.open(FILES.result, {"model": MODEL, "sandbox": {"tier": "strict"}}) as store:
+        assert identity.add_sandbox(store, "strict", events) == {"tier": "strict"}
+        assert identity.load_time(store.identity, {}) is None
+        for omitted in (["seed"], ["seed", "top_p"]):
+            identity.add_engine_version(store, "2", events)
+            identity.add_load(store, Placement(), 1.5)
+            identity.add_omitted_settings(store, omitted)
+            assert identity.add_sandbox(store, "confined", events) == {"tier": "confined", "also": ["strict"]}
+    added = {"engine_version": "1, then 2", "load_time": 3, "omitted_settings": ["seed", "top_p"]}
+    assert read_json("r.run.json") == {
+        "model": MODEL | added | {"devices": [{"device": "CPU", "gpu_layers": None, "layers": None}]},
+        "sandbox": {"tier": "strict", "also": ["confined"]},
+    }
+    assert events[1:] == [Note("note: the run was started in the strict sandbox, and resumes in the confined one")]
+
+
+def test_a_check_of_a_servers_weights_that_is_not_conclusive_is_a_note() -> None:
+    now = {"logprobs": [{"x": -0.5}]}
+    assert check_weights(FILES, now) == ((), None)
+    store_run({"model": MODEL})
+    changes, note = check_weights(FILES, now)
+    assert note is not None
+    assert (changes, note.alarming) == ((), False)
+    assert "because an earlier version stored the run; if the model has changed, add --fresh" in note.text
+
+    write_lines("r.run.json", [{"model": {"fingerprint": now}}])
+    assert check_weights(FILES, now) == ((), None)
+    warning = (
+        "WARNING: the server's model may have changed: its log-probabilities for a test prompt differ by 0.1 on "
+        "average; another checkpoint or adapter does that, but so do other hardware, builds and options of the server; "
+        "if the model has changed, add --fresh"
+    )
+    assert check_weights(FILES, {"logprobs": [{"x": -0.6}]}) == ((), Note(warning, alarming=True))
