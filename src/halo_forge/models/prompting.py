@@ -25,24 +25,23 @@ def style_of(settings: SamplingSettings, model_style: PromptStyle) -> PromptStyl
     """The prompt style that the user chose, or else the model's own."""
     style = model_style if settings.prompt_style is PromptStyle.AUTO else settings.prompt_style
     protocol = settings.protocol
+    option = option_for_chat(settings) if style is PromptStyle.COMPLETION else None
     if protocol is not None and protocol.prompt_style is PromptStyle.CHAT and model_style is PromptStyle.COMPLETION:
-        raise ModelError(
-            f"--protocol {protocol.name} needs chat prompts, and this model gets completion prompts; leave it out"
-        )
-    if style is PromptStyle.COMPLETION and (option := option_for_chat(settings)) is not None:
+        option = f"--protocol {protocol.name}"
+    if option is not None:
         raise ModelError(f"{option} needs chat prompts, and this model gets completion prompts; leave it out")
     return style
 
 
 def option_for_chat(settings: SamplingSettings) -> str | None:
     """An option in use that needs chat prompts; ``None`` if there is none."""
-    of_chat = {
+    chat_options = {
         "--think-budget": settings.think_budget,
         "--thinking": settings.thinking,
         "--reasoning-effort": settings.reasoning_effort,
         "--tries": settings.tries,
     }
-    return next((option for option, value in of_chat.items() if value is not None), settings.needs_chat)
+    return next((option for option, value in chat_options.items() if value is not None), settings.needs_chat)
 
 
 def check_switches(
@@ -106,8 +105,8 @@ def truncate_at_stop(text: str, stops: Iterable[str]) -> str | None:
     start = thinking.answer_start(text)
     if start is None:
         return None
-    found = [at for stop in stops if (at := text.find(stop, start)) >= 0]
-    return text[: min(found)] if found else None
+    positions = [at for stop in stops if (at := text.find(stop, start)) >= 0]
+    return text[: min(positions)] if positions else None
 
 
 def may_end_code(pieces: Sequence[str]) -> bool:

@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from halo_forge._util.files import Record
@@ -23,16 +23,17 @@ MAX_LISTED_KEYS = 8  # a note lists at most this many ignored keys
 _MIN_SIMILARITY = 0.8  # similarity, from 0 to 1, at which a key counts as a misspelling of a known key
 _MAX_FAULTS = 3  # a caveat quotes the faults of at most this many problems
 _CODE_AFTER_THE_ANSWER = "right_context"  # CrossCodeEval's key
+_NO_TESTS = ", and no tests: every answer that compiles passes"
 
-_WORD = re.compile(r"[A-Z]+(?![a-z])|[A-Z]?[a-z]+")
+_WORD = re.compile(r"[A-Z]+(?![a-z])|[A-Z]?[a-z]+")  # splits camelCase and snake_case
 _TESTS = r"(unit|py)?tests?|(test)?cases|testcase|assert(s|ions?)?|expected|checker|interactor"
 _INPUT = r"inputs?|stdin|args|arguments"
 # ``hidden_tests`` and ``test_code`` hold tests, while ``num_tests`` and ``test_type`` describe them.
-_ABOUT = r"(?!(n|num|number|count|total|is|has|max|min|passed|failed) )(\w+ )*"
+_PREFIX_WORDS = r"(?!(n|num|number|count|total|is|has|max|min|passed|failed) )(\w+ )*"
 _CONTENT = r"( (case|code|list|data|suite|script|files?|text|outputs?|results?|answers?|stdout|values?))?"
-_LIKE_TESTS = re.compile(f"{_ABOUT}({_TESTS}){_CONTENT}")
-_LIKE_INPUT = re.compile(f"{_ABOUT}({_INPUT}){_CONTENT}")
-_REFORMATTED = re.compile(r"-?[0-9]([.,][0-9]+)?E[+-][0-9]{2,3}|TRUE|FALSE")
+_LIKE_TESTS = re.compile(f"{_PREFIX_WORDS}({_TESTS}){_CONTENT}")
+_LIKE_INPUT = re.compile(f"{_PREFIX_WORDS}({_INPUT}){_CONTENT}")
+_REFORMATTED = re.compile(r"-?[0-9]([.,][0-9]+)?E[+-][0-9]{2,3}|TRUE|FALSE")  # 1.2E+12
 # What is left of a text that begins with "=", "+" or "-", and the formula with which exports protect 007.
 _FORMULA = re.compile(r'#(NAME\?|VALUE!|REF!|DIV/0!|NUM!|N/A|ERROR!)|Err:5[0-9]{2}|="[^"]*"')
 _DECIMAL_COMMA = re.compile(r"-?[0-9]+,[0-9]+")
@@ -75,7 +76,7 @@ def _words(key: str) -> str:
     return " ".join(_WORD.findall(key[:100])).lower()
 
 
-class Findings:
+class FindingCollector:
     """Collects the findings and the notes of a file, record by record."""
 
     def __init__(self, form: Format) -> None:
@@ -106,22 +107,19 @@ class Findings:
             what += ": the program ends with the answer, so a right one may not compile"
             return FileFinding("unread_key", what, "halo-forge does not fill gaps in code")
         if meant is not None and record.data.get(meant) is None:
+            advice = f"{quote(meant)} was probably meant"
             if meant in self._form.tests and untested:
-                what += ", and no tests: every answer that compiles passes"
-                return FileFinding("unread_key", what, f"{quote(meant)} was probably meant")
+                return FileFinding("unread_key", what + _NO_TESTS, advice)
             if meant not in self._form.tests or key not in self._form.other_names:
-                return FileFinding("unread_key", what, f"{quote(meant)} was probably meant")
+                return FileFinding("unread_key", what, advice)
         if isinstance(record.data[key], bool):
             return None
         if is_like_tests(key):
-            what += ", and no tests: every answer that compiles passes" if untested else ""
-            return FileFinding(
-                "unread_key", what, "if it holds tests, move them to a key that is read (docs/reference/formats.md)"
-            )
+            advice = "if it holds tests, move them to a key that is read (docs/reference/formats.md)"
+            return FileFinding("unread_key", what + _NO_TESTS if untested else what, advice)
         if _LIKE_INPUT.fullmatch(_words(key)):
-            return FileFinding(
-                "unread_key", what, "if it is the program's input, call it 'stdin' (docs/reference/formats.md)"
-            )
+            advice = "if it is the program's input, call it 'stdin' (docs/reference/formats.md)"
+            return FileFinding("unread_key", what, advice)
         return None
 
     def similar(self, key: str) -> str | None:
@@ -131,10 +129,10 @@ class Findings:
             self._similar[key] = meant or closest(key, sorted(self._known), cutoff=_MIN_SIMILARITY)
         return self._similar[key]
 
-    def found(self) -> tuple[FileFinding, ...]:
+    def findings(self) -> tuple[FileFinding, ...]:
         """All findings, with the problems that have them."""
         ordered = sorted(self._ids.items(), key=lambda item: item[0].what)
-        return tuple(FileFinding(one.kind, one.what, one.advice, frozenset(ids)) for one, ids in ordered)
+        return tuple(replace(finding, ids=frozenset(ids)) for finding, ids in ordered)
 
     def notes(self) -> tuple[str, ...]:
         """Notes for the user about a file of problems: its format's remarks that apply, and the keys that are not read.

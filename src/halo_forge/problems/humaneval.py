@@ -38,8 +38,6 @@ PACKAGE = "human-eval"
 
 
 class HumanEvalRecord(StrictRecord):
-    """One line of the file."""
-
     task_id: TaskId
     prompt: Code
     entry_point: Identifier
@@ -55,11 +53,7 @@ class InfillingRecord(HumanEvalRecord):
 
 
 def load() -> ProblemSet:
-    """The 164 problems of the installed package.
-
-    Raises:
-        ProblemFileError: the package or its data file is missing.
-    """
+    """The 164 problems of the installed package."""
     source = Source(NAME, ProblemFileError)
     try:
         version = metadata.version(PACKAGE)
@@ -71,7 +65,6 @@ def load() -> ProblemSet:
 
 
 def to_problem(record: Record, source: Source) -> Problem:
-    """The problem that a record describes."""
     fields = checked(HumanEvalRecord if record.data.get("suffix") is None else InfillingRecord, record, source)
     if not defines_check(fields.test):
         raise source.bad("'test' does not define check(candidate); correct the suite", record)

@@ -21,6 +21,7 @@ from pydantic import Field
 
 from halo_forge._util.files import Record, Source
 from halo_forge.problems.base import Format
+from halo_forge.problems.code_prompts import parse_python
 from halo_forge.problems.fields import Code, StrictRecord, TaskId, checked
 from halo_forge.types import Language, Problem
 
@@ -32,8 +33,6 @@ IGNORED = frozenset({"source_file"})
 
 
 class MbppRecord(StrictRecord):
-    """One task."""
-
     task_id: TaskId
     text: Code | None = None
     prompt: Code | None = None
@@ -49,7 +48,6 @@ def problem_id(task_id: str) -> str:
 
 
 def to_problem(record: Record, source: Source) -> Problem:
-    """The problem that a record describes."""
     fields = checked(MbppRecord, record, source)
     task = fields.prompt if fields.text is None else fields.text
     if task is None:
@@ -85,10 +83,7 @@ def _defined(code: str) -> frozenset[str]:
 
 def _parsed(code: str) -> ast.Module:
     """The syntax tree of `code`, which is empty if Python cannot parse it."""
-    try:
-        return ast.parse(code)
-    except (SyntaxError, ValueError, RecursionError, MemoryError):
-        return ast.Module(body=[], type_ignores=[])
+    return parse_python(code) or ast.Module(body=[], type_ignores=[])
 
 
 FORMAT = Format(frozenset(MbppRecord.model_fields) | IGNORED, frozenset({"test_list"}).issubset, to_problem, REMARKS)

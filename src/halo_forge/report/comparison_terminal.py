@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 
 from rich.console import Console, Group, RenderableType
@@ -22,19 +22,19 @@ from halo_forge.report.comparison_text import (
     best_first,
     comparison_table,
     endings_table,
-    format_points,
     headline,
+    per_problem_lines,
     rate_cell,
     rerun_sentence,
-    sides,
 )
 from halo_forge.report.comparison_text import Table as CellTable
-from halo_forge.report.gate_text import gate_lines, worst_first
+from halo_forge.report.gate_text import WORST_FIRST, gate_lines
+from halo_forge.report.numbers import format_points
 from halo_forge.report.resource_text import resource_legend, resource_table
-from halo_forge.report.terminal import plain_table
+from halo_forge.report.terminal import number_table
 
-_MOST_IN_CATEGORIES = 4  # maximum number of results side by side
-_WIDEST_NAME = 32
+_MAX_CATEGORY_COLUMNS = 4  # maximum number of results side by side
+_MAX_NAME_WIDTH = 32
 _TONES = {"better": "green", "worse": "red", "leading": "bold"}
 _GATE_STYLES = {GateOutcome.PASSED: "bold green", GateOutcome.FAILED: "bold red", GateOutcome.UNDECIDED: "bold yellow"}
 _UNBOUNDED = 10_000  # columns
@@ -42,29 +42,34 @@ _UNBOUNDED = 10_000  # columns
 
 def render(comparison: Comparison, console: Console) -> RenderableType:
     """The complete output, top to bottom. The width of `console` decides whether the table has to be split."""
-    tables = fitted_tables(comparison_table(comparison), console)
-    findings = gate_texts(comparison) or [Text(headline(comparison), "bold")]
-    parts: list[RenderableType] = [*findings, Text(), *tables]
-    if endings := endings_table(comparison):
-        parts += [Text(), *fitted_tables(endings, console)]
-    if caveats := compared_lines(comparison, has_endings=True):
-        parts += [Text(), *caveats]
-    if comparison.gate is None and (sentences := list(_sentences(comparison))):
-        parts += [Text(), *map(Text, sentences)]
-    if (foremost := _foremost(comparison)) is not None:
-        parts += [Text(), *(Text(line) for line in sides(foremost))]
-    parts += resource_lines(comparison, console)
-    if comparison.categories:
-        parts += [Text(), _categories(comparison)]
-    parts += [Text(), *_warnings(comparison)] if comparison.remarks or comparison.forced else []
+    pair = _pair_to_detail(comparison)
+    return paragraphs(
+        gate_texts(comparison) or [Text(headline(comparison), "bold")],
+        fitted_tables(comparison_table(comparison), console),
+        fitted_tables(endings_table(comparison), console),
+        compared_lines(comparison, has_endings=True),
+        map(Text, _sentences(comparison)) if comparison.gate is None else [],
+        [] if pair is None else map(Text, per_problem_lines(pair)),
+        resource_lines(comparison, console),
+        [_categories(comparison)] if comparison.categories else [],
+        _warnings(comparison),
+    )
+
+
+def paragraphs(first: Iterable[RenderableType], *others: Iterable[RenderableType]) -> Group:
+    """Blocks of output with an empty line between them. Empty blocks are skipped."""
+    parts = list(first)
+    for block in others:
+        if lines := list(block):
+            parts += [Text(), *lines]
     return Group(*parts)
 
 
 def resource_lines(compared: Comparison | Leaderboard, console: Console) -> list[RenderableType]:
-    """An empty line and the table of size, memory, speed, energy and cost; nothing if all are unknown."""
+    """The table of size, memory, speed, energy and cost; nothing if all are unknown."""
     if not (table := resource_table(compared)):
         return []
-    return [Text(), *fitted_tables(table, console), *(Text(line, "dim") for line in resource_legend(compared))]
+    return [*fitted_tables(table, console), *(Text(line, "dim") for line in resource_legend(compared))]
 
 
 def gate_texts(comparison: Comparison | Leaderboard) -> list[Text]:
@@ -76,13 +81,15 @@ def gate_texts(comparison: Comparison | Leaderboard) -> list[Text]:
 
 def fitted_tables(rows: CellTable, console: Console) -> list[Table]:
     """One table, or several if the window is too narrow. Each has the first column and as many others as fit."""
+    if not rows:
+        return []
     names, *titles = rows[0]
     unbounded = console.options.update(width=_UNBOUNDED)
     tables: list[Table] = []
     fitting = [names]
     for title in titles:
-        longer = _table(rows, [*fitting, title])
-        if len(fitting) > 1 and Measurement.get(console, unbounded, longer).maximum > console.width:
+        wider = _table(rows, [*fitting, title])
+        if len(fitting) > 1 and Measurement.get(console, unbounded, wider).maximum > console.width:
             tables.append(_table(rows, fitting))
             fitting = [names]
         fitting.append(title)
@@ -90,11 +97,10 @@ def fitted_tables(rows: CellTable, console: Console) -> list[Table]:
 
 
 def _table(rows: CellTable, titles: Sequence[str]) -> Table:
-    table = plain_table(*titles)
-    table.columns[0].max_width = _WIDEST_NAME
+    table = number_table(*titles)
+    table.columns[0].max_width = _MAX_NAME_WIDTH
     table.columns[0].overflow = "fold"
     for column in table.columns[1:]:
-        column.justify = "right"
         column.no_wrap = True
     for row in rows:
         name, *others = (row[title] for title in titles)
@@ -105,8 +111,8 @@ def _table(rows: CellTable, titles: Sequence[str]) -> Table:
 def _wrapped_name(name: str) -> str:
     """A long name in lines that end at its separators, so that it need not break inside a word."""
     lines = [""]
-    for part in re.split(r"(?<=[-_/ ])", name):
-        if lines[-1] and len(lines[-1] + part) > _WIDEST_NAME:
+    for part in re.split(r"(?<=[-_/ ])", name):  # "Qwen/Coder-7B" gives "Qwen/", "Coder-", "7B"
+        if lines[-1] and len(lines[-1] + part) > _MAX_NAME_WIDTH:
             lines.append("")
         lines[-1] += part
     return "\n".join(lines)
@@ -116,14 +122,15 @@ def _cell(cell: Cell) -> Text:
     return Text.assemble((cell.value, _TONES.get(cell.tone, "")), "\n" if cell.below else "", (cell.below, "dim"))
 
 
-def _foremost(comparison: Comparison) -> Pair | None:
+def _pair_to_detail(comparison: Comparison) -> Pair | None:
     """The pair of results whose gained and lost problems are listed; ``None`` if there is none.
 
     It is the baseline and the best-scoring result that has problems in common with it, or the one that decides a gate.
     """
     names = [row.result.name for row in best_first(comparison)]
     if comparison.gate is not None:
-        names = [one.name for one in worst_first(comparison.gate)]
+        models = sorted(comparison.gate.candidates, key=lambda model: WORST_FIRST.index(model.outcome))
+        names = [model.name for model in models]
     return next((pair for name in names if (pair := comparison.against_baseline(name)) and pair.problems), None)
 
 
@@ -140,20 +147,18 @@ def _sentences(comparison: Comparison) -> Iterator[str]:
 def _categories(comparison: Comparison) -> Table:
     names = [row.result.name for row in comparison.rows if row.result.name in comparison.categories[0].pass_at_k]
     shown = sorted(names, key=lambda name: name != comparison.baseline)  # differences are against the baseline
-    if len(names) > _MOST_IN_CATEGORIES:  # the baseline and the best of the others, because more would not fit
-        pair = _foremost(comparison)
+    if len(names) > _MAX_CATEGORY_COLUMNS:  # the baseline and the best of the others, because more would not fit
+        pair = _pair_to_detail(comparison)
         shown = [best_first(comparison)[0].result.name] if pair is None else [pair.b, pair.a]
-    table = plain_table("category", "problems", *(f"{name}, {comparison.measure()}" for name in shown))
+    table = number_table("category", "problems", *(f"{name}, {comparison.measure()}" for name in shown))
     if len(shown) == 2:
-        table.add_column("difference (not tested)")
-    for column in table.columns[1:]:
-        column.justify = "right"
+        table.add_column("difference (not tested)", justify="right")
     for category in comparison.categories:
         rates = [category.pass_at_k[name] for name in shown]
         cells: list[Text | str] = [_cell(rate_cell(rate)) for rate in rates]
         if len(shown) == 2:
-            low, high = (rate.value for rate in rates)
-            cells.append("" if low is None or high is None else f"{format_points(high - low)} pts")
+            base, other = (rate.value for rate in rates)
+            cells.append("" if base is None or other is None else f"{format_points(other - base)} pts")
         table.add_row(category.name, str(category.problems), *cells)
     return table
 

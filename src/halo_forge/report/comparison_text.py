@@ -10,33 +10,31 @@ from collections.abc import Container, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TypeVar
 
-from halo_forge.comparison.types import Change, Comparison, Pair, Row
+from halo_forge.comparison.types import Comparison, Pair, Row
 from halo_forge.errors import pluralise
 from halo_forge.report.agent_text import is_agent
-from halo_forge.report.numbers import format_bound, format_count, format_significant, rounded_up
-from halo_forge.report.terminal import format_interval, format_percent, format_seconds
+from halo_forge.report.numbers import (
+    format_bound,
+    format_bounds,
+    format_count,
+    format_interval,
+    format_p,
+    format_percent,
+    format_seconds,
+    format_significant,
+    rounded_up,
+)
+from halo_forge.report.numbers import format_points as format_points
 from halo_forge.results.schema import EndingCount
 from halo_forge.results.tries import first_try
 from halo_forge.types import Estimate
 from halo_forge.types.episode import Ending
 
 DISTINGUISHABLE, NOT_DISTINGUISHABLE = "Distinguishable.", "Not distinguishable."
-_LEVEL = 0.05
-_SMALLEST_P = 0.0001
+UNKNOWN = "n/a"
+_ALPHA = 0.05
 _SHOWN_CHANGES = 6
-_NORMAL = 1.96
-
-
-def format_points(value: float) -> str:
-    """A difference of rates in percentage points: ``+3.1``."""
-    return f"{round(100 * value, 1) + 0.0:+.1f}"
-
-
-def format_p(p: float) -> str:
-    """Format a p-value with two significant digits, or three near 0.05. Tiny values become ``<0.0001``."""
-    if p < _SMALLEST_P:
-        return f"<{_SMALLEST_P}"
-    return f"{p:.3g}" if 0.0445 < p < 0.0555 else f"{p:.2g}"
+_Z_95 = 1.96  # half of a 95% interval, in standard errors
 
 
 def verdict(pair: Pair) -> str | None:
@@ -49,13 +47,13 @@ def verdict(pair: Pair) -> str | None:
 def best_first(comparison: Comparison) -> list[Row]:
     """The results that could be tested, by descending pass@k. Equal ones keep their order."""
     tested = [row for row in comparison.rows if row.samples]
-    return sorted(tested, key=lambda row: -_value(row, comparison.k))
+    return sorted(tested, key=lambda row: -_score(row, comparison.k))
 
 
 def headline(comparison: Comparison) -> str:
     """The answer to "which one is best?", for readers who read nothing else."""
     if len(comparison.rows) == 1:
-        return _of_one(comparison, comparison.rows[0])
+        return _single_headline(comparison, comparison.rows[0])
     if comparison.unfinished:
         return f"No verdict while a run is unfinished: {', '.join(comparison.unfinished)}."
     ranked = best_first(comparison)
@@ -63,18 +61,18 @@ def headline(comparison: Comparison) -> str:
         return "No verdict: fewer than two of these results have counts for problems that they share."
     best, *others = ranked
     if len(others) == 1:
-        return _of_two(comparison, best, others[0])
-    if _value(best, comparison.k) == _value(others[-1], comparison.k):
+        return _pair_headline(comparison, best, others[0])
+    if _score(best, comparison.k) == _score(others[-1], comparison.k):
         return f"The data cannot tell which is best: they all scored the same at {comparison.measure()}."
-    apart = {row.result.name: _pair_of(comparison, best, row).distinguishable for row in others}
-    sure = [name for name, clear in apart.items() if clear]
-    unsure = [name for name, clear in apart.items() if not clear]
+    is_different = {row.result.name: _pair_of(comparison, best, row).distinguishable for row in others}
+    worse = [name for name, differs in is_different.items() if differs]
+    tied = [name for name, differs in is_different.items() if not differs]
     text = f"Best at {comparison.measure()}: {best.result.name} ({format_percent(best.pass_at_k[comparison.k])})."
-    if not unsure:
+    if not tied:
         return f"{text} Distinguishable from all the others."
-    if not sure:
+    if not worse:
         return f"{text} Not distinguishable from any of the others."
-    return f"{text} Distinguishable from {', '.join(sure)}; not distinguishable from {', '.join(unsure)}."
+    return f"{text} Distinguishable from {', '.join(worse)}; not distinguishable from {', '.join(tied)}."
 
 
 def sentence(pair: Pair, pairs: int) -> str:
@@ -103,16 +101,15 @@ def against_baseline(comparison: Comparison) -> list[tuple[Pair, str]]:
 
 def rerun_sentence(pair: Pair) -> str:
     """Text that says how far the difference between two results would move with new samples of the same problems."""
+    text = "The interval is for new problems of this kind."
     if pair.rerun_se is None:
-        return "The interval is for new problems of this kind."
-    return (
-        "The interval is for new problems of this kind. With the same problems and new samples, "
-        f"the difference would move by ±{100 * _NORMAL * pair.rerun_se:.1f} pts (95%)."
-    )
+        return text
+    points = 100 * _Z_95 * pair.rerun_se
+    return f"{text} With the same problems and new samples, the difference would move by ±{points:.1f} pts (95%)."
 
 
-def sides(pair: Pair) -> Iterator[str]:
-    """Yield lines that compare two results by problem: how often each does better, and what only one solved."""
+def per_problem_lines(pair: Pair) -> Iterator[str]:
+    """Lines that say on how many problems each of two results does better, and which only one of them solved."""
     if pair.problems is None:
         return
     yield (
@@ -121,24 +118,22 @@ def sides(pair: Pair) -> Iterator[str]:
     )
     for who, other, changes in ((pair.a, pair.b, pair.gained), (pair.b, pair.a, pair.lost)):
         if changes:
-            listed = [f"{change.problem} {_most_passed(change)}" for change in changes[:_SHOWN_CHANGES]]
+            listed = []
+            for change in changes[:_SHOWN_CHANGES]:
+                passed, samples = max((change.a_passed, change.a_samples), (change.b_passed, change.b_samples))
+                listed.append(f"{change.problem} {passed}/{samples}")
             if len(changes) > _SHOWN_CHANGES:
                 listed.append(f"and {len(changes) - _SHOWN_CHANGES} more")
             yield f"solved by {who}, never by {other}: {len(changes)} ({', '.join(listed)})"
 
 
-def _most_passed(change: Change) -> str:
-    passed, samples = max((change.a_passed, change.a_samples), (change.b_passed, change.b_samples))
-    return f"{passed}/{samples}"
-
-
-def _of_one(comparison: Comparison, row: Row) -> str:
+def _single_headline(comparison: Comparison, row: Row) -> str:
     score = f"{row.result.name}: {format_percent(row.pass_at_k[comparison.k])} at {comparison.measure()}"
     problems = "" if row.total is None else f" on {pluralise(row.total, 'problem')}"
     return f"{score}{problems}{' so far; the run is unfinished' if comparison.unfinished else ''}."
 
 
-def _of_two(comparison: Comparison, best: Row, other: Row) -> str:
+def _pair_headline(comparison: Comparison, best: Row, other: Row) -> str:
     pair = _pair_of(comparison, best, other)
     gap = abs(0.0 if pair.difference is None else pair.difference)
     if pair.distinguishable:
@@ -154,7 +149,7 @@ def _of_two(comparison: Comparison, best: Row, other: Row) -> str:
     )
 
 
-def _value(row: Row, k: int) -> float:
+def _score(row: Row, k: int) -> float:
     value = row.pass_at_k[k].value
     return -1.0 if value is None else value
 
@@ -165,6 +160,7 @@ def _pair_of(comparison: Comparison, one: Row, other: Row) -> Pair:
 
 
 def _consequence(pair: Pair, difference: float) -> str:
+    """What follows from a pair's test: which result is better, or why that can't be said."""
     if pair.distinguishable:
         return f"{pair.a if difference > 0 else pair.b} is better."
     if pair.look_alpha is not None:
@@ -175,9 +171,9 @@ def _consequence(pair: Pair, difference: float) -> str:
         return f"{pair.problems} problems are too few: a verdict needs at least {pair.fewest_differing}."
     if pair.differing == 0:
         return "Every problem scores the same with both."
-    if pair.p_holm is not None and pair.p_holm <= _LEVEL:
+    if pair.p_holm is not None and pair.p_holm <= _ALPHA:
         return "The p-value is small, but a verdict also needs an interval that excludes 0."
-    if pair.problems_needed is None or abs(difference) < 5e-4:
+    if pair.problems_needed is None or abs(difference) < 5e-4:  # it is shown as 0.0 pts
         return f"{_detectable(pair)}."
     needed = rounded_up(pair.problems_needed)
     return f"{_detectable(pair)}; a true gap of {100 * abs(difference):.1f} would need about {needed} problems."
@@ -193,15 +189,13 @@ def _detectable(pair: Pair) -> str:
     return f"{problems} problems are too few to detect any gap reliably"
 
 
-UNKNOWN = "n/a"
-
-
 @dataclass(frozen=True, slots=True)
 class Cell:
-    """A value with an optional qualifier, such as its interval or its share.
+    """A table cell.
 
     Attributes:
-        tone: ``better``, ``worse`` or ``leading`` if the value should stand out as that.
+        below: a second line, such as the value's interval.
+        tone: ``better``, ``worse`` or ``leading`` to highlight the value.
     """
 
     value: str
@@ -210,8 +204,8 @@ class Cell:
 
 
 Table = list[dict[str, Cell]]
-_Value = TypeVar("_Value", bound=str | Cell)
 """Rows of cells by the title of their column. The first column has the names."""
+_Value = TypeVar("_Value", bound=str | Cell)
 
 
 def comparison_table(comparison: Comparison) -> Table:
@@ -221,22 +215,13 @@ def comparison_table(comparison: Comparison) -> Table:
     p_title = "p (Holm)" if len(comparison.pairs) > 1 else "p"
     table = []
     for row in comparison.rows:
-        pair = comparison.against_baseline(row.result.name)
-        difference = Cell("baseline" if row.result.name == comparison.baseline else UNKNOWN)
-        if pair is not None and pair.difference is not None:
-            bounds = ""
-            if pair.low is not None and pair.high is not None:
-                bounds = f"{format_bound(pair.low)} to {format_bound(pair.high)}"
-            difference = Cell(f"{format_points(pair.difference)} pts", bounds, tone_of(pair))
-        p = "" if pair is None else UNKNOWN if pair.p_holm is None else format_p(pair.p_holm)
-        first, *further = ({comparison.measure(k): pass_at_k_cell(row, k)} for k in comparison.ks)
-        cells = {"model": Cell(row.result.name), **first}
+        first_k, *other_ks = comparison.ks
+        cells = {"model": Cell(row.result.name), comparison.measure(first_k): pass_at_k_cell(row, first_k)}
         if has_totals_only:
             cells["first sample passes"] = rate_cell(row.pass_rate)
-        if comparison.gate is None and any(one.p_holm is not None for one in comparison.pairs):
-            cells |= {"difference": difference, p_title: Cell(p)}
-        for rate in further:
-            cells |= rate
+        if comparison.gate is None and any(pair.p_holm is not None for pair in comparison.pairs):
+            cells["difference"], cells[p_title] = _difference_and_p(comparison, row.result.name)
+        cells |= {comparison.measure(k): pass_at_k_cell(row, k) for k in other_ks}
         cells |= {name: rate_cell(estimate) for name, estimate in row.metrics.items()}
         if has_official_rates:
             cells["official rate"] = _official_rate(row)
@@ -253,6 +238,20 @@ def comparison_table(comparison: Comparison) -> Table:
         table.append(cells)
     explained = {title for cells in table for title, cell in cells.items() if cell.below}  # such as an unreachable --k
     return without_empty_columns(table, keep={comparison.measure(), *explained})
+
+
+def _difference_and_p(comparison: Comparison, name: str) -> tuple[Cell, Cell]:
+    """The cells that compare a result with the baseline. Only a significant difference is coloured."""
+    pair = comparison.against_baseline(name)
+    no_difference = Cell("baseline" if name == comparison.baseline else UNKNOWN)
+    if pair is None:
+        return no_difference, Cell("")
+    p = Cell(UNKNOWN if pair.p_holm is None else format_p(pair.p_holm))
+    if pair.difference is None:
+        return no_difference, p
+    bounds = "" if pair.low is None or pair.high is None else format_bounds(pair.low, pair.high)
+    tone = str(pair.direction) if pair.distinguishable else ""
+    return Cell(f"{format_points(pair.difference)} pts", bounds, tone), p
 
 
 def without_empty_columns(table: Sequence[Mapping[str, _Value]], keep: Container[str] = ()) -> list[dict[str, _Value]]:
@@ -286,11 +285,6 @@ def _official_rate(row: Row) -> Cell:
     if official is None or official.official_rate is None:
         return Cell(UNKNOWN)
     return Cell(f"{official.official_rate:.1%}", f"{official.resolved} of {official.asked}")
-
-
-def tone_of(pair: Pair) -> str:
-    """The highlight of a pair's cell: ``better`` or ``worse``, or empty if the difference is not significant."""
-    return str(pair.direction) if pair.distinguishable else ""
 
 
 def pass_at_k_cell(row: Row, k: int) -> Cell:

@@ -1,4 +1,4 @@
-"""Shows a `Decision`: in the terminal, as Markdown and as JSON."""
+"""Shows the `Decision` of `benchmark decide` at a terminal, as Markdown and as JSON. A look is an interim analysis."""
 
 from __future__ import annotations
 
@@ -10,15 +10,14 @@ from rich.text import Text
 from halo_forge._util.privacy import without_home
 from halo_forge.comparison.decision import Decision
 from halo_forge.comparison.gate import GateOutcome
-from halo_forge.comparison.interim import Conclusion, Evidence
+from halo_forge.comparison.interim import Conclusion
 from halo_forge.errors import pluralise
 from halo_forge.report import comparison_formats
 from halo_forge.report.caveat_text import CaveatLine, Severity, compared_lines
-from halo_forge.report.comparison_text import format_points
 from halo_forge.report.escaping import for_markdown
 from halo_forge.report.gate_text import claims
-from halo_forge.report.numbers import format_bound, format_significant, rounded_up
-from halo_forge.report.terminal import format_percent, plain_table
+from halo_forge.report.numbers import format_bounds, format_percent, format_points, format_significant, rounded_up
+from halo_forge.report.terminal import plain_table
 from halo_forge.types import JSONObject
 
 _COLUMNS = ("look", "problems", "samples each", "difference", "interval", "level")
@@ -29,7 +28,7 @@ def headline(decision: Decision) -> str:
     last = decision.looks[-1]
     measure = decision.comparison.measure()
     difference = format_points(last.difference)
-    return f"{_claim(decision)}: {difference} pts at {measure}, {_interval(last)}."
+    return f"{_claim(decision)}: {difference} pts at {measure}, {format_bounds(last.low, last.high)}."
 
 
 def _claim(decision: Decision) -> str:
@@ -48,24 +47,20 @@ def _claim(decision: Decision) -> str:
     return f"{candidate} is {decision.finding} than {baseline}"
 
 
-def _interval(evidence: Evidence) -> str:
-    return f"{format_bound(evidence.low)} to {format_bound(evidence.high)}"
-
-
 def _sentences(decision: Decision) -> list[str]:
     """The scores, how many samples the decision needed, and what would settle it if it is not settled."""
     comparison = decision.comparison
-    made = decision.looks[-1].look
-    last = decision.planned[-1]
+    reached = decision.looks[-1].look
+    final = decision.planned[-1]
     scores = ", ".join(f"{row.result.name} {format_percent(row.pass_at_k[1])}" for row in comparison.rows)
     lines = [
-        f"{comparison.measure()} on {pluralise(made.problems, 'problem')}: {scores}.",
+        f"{comparison.measure()} on {pluralise(reached.problems, 'problem')}: {scores}.",
         f"Stopped at look {len(decision.looks)} of {len(decision.planned)}, "
-        f"after {made.problems * made.samples} of {last.problems * last.samples} samples a model. "
+        f"after {reached.problems * reached.samples} of {final.problems * final.samples} samples a model. "
         "The intervals of all looks hold together in 95% of runs.",
     ]
     if decision.outcome is GateOutcome.UNDECIDED:
-        lines.append(_what_would_settle(decision, has_samples_left=made != last))
+        lines.append(_what_would_settle(decision, has_samples_left=reached != final))
     return lines
 
 
@@ -87,13 +82,13 @@ def _rows(decision: Decision) -> list[tuple[str, ...]]:
     return [
         (
             str(number),
-            str(one.look.problems),
-            str(one.look.samples),
-            f"{format_points(one.difference)} pts",
-            _interval(one),
-            f"{format_significant(100 * one.look.alpha, 2)}%",
+            str(analysis.look.problems),
+            str(analysis.look.samples),
+            f"{format_points(analysis.difference)} pts",
+            format_bounds(analysis.low, analysis.high),
+            f"{format_significant(100 * analysis.look.alpha, 2)}%",
         )
-        for number, one in enumerate(decision.looks, 1)
+        for number, analysis in enumerate(decision.looks, 1)
     ]
 
 
@@ -130,16 +125,15 @@ def to_markdown(decision: Decision) -> str:
 def to_json(decision: Decision) -> JSONObject:
     """The comparison's JSON, with the key ``decision``."""
     looks = [
-        {**asdict(one.look), "difference": one.difference, "interval": [one.low, one.high]} for one in decision.looks
+        {**asdict(analysis.look), "difference": analysis.difference, "interval": [analysis.low, analysis.high]}
+        for analysis in decision.looks
     ]
-    own = {
+    details = {
         "finding": decision.finding,
         "outcome": decision.outcome,
         "looks": looks,
         "planned": [asdict(look) for look in decision.planned],
         "more_problems": decision.more_problems,
     }
-    return comparison_formats.to_json(decision.comparison) | {
-        "headline": without_home(headline(decision)),
-        "decision": own,
-    }
+    document = comparison_formats.to_json(decision.comparison)
+    return document | {"headline": without_home(headline(decision)), "decision": details}

@@ -1,8 +1,6 @@
-"""Reads the samples and problems that are stored beside a result file.
+"""Reads the files next to a result ``x.json``, such as ``x.samples.jsonl`` and ``x.problems.jsonl``, for reports.
 
 Missing files are not an error, because often only the result was copied from another machine. They are listed as gaps.
-
-The classes are plain frozen data, as in `halo_forge.types`.
 """
 
 from __future__ import annotations
@@ -65,15 +63,19 @@ class ResultEvidence:
 Evidence = ResultEvidence  # the released name
 
 
-_SAMPLES = ".samples.jsonl"
 _LONGEST_TEXT = 64_000  # characters of an answer; nobody reads more
+
+
+def files_of_result(result: Result) -> RunFiles:
+    """The files of the run, whether `result` was read from its result file or from its file of samples."""
+    return RunFiles.of(Path(result.path.removesuffix(".samples.jsonl")))
 
 
 def evidence_of(result: Result) -> ResultEvidence:
     """The samples and problems that are stored beside `result`."""
     result = first_try(result)
     try:
-        files = RunFiles.of(Path(result.path.removesuffix(_SAMPLES)))
+        files = files_of_result(result)
     except HaloForgeError:
         return ResultEvidence(gaps=(f"{quote_path(result.path)} is not the result of a run, so it has no samples.",))
     gaps: list[str] = []
@@ -90,20 +92,32 @@ def evidence_of(result: Result) -> ResultEvidence:
 
 def stored_problems(files: RunFiles, gaps: list[str]) -> dict[str, StoredProblem]:
     """The problems that a run has stored, by id. A sentence is added to `gaps` if some are missing."""
-    return {problem.id: problem for problem in _read_problems(files, gaps)}
+    if not files.problems.exists():
+        gaps.append(no_prompts(files))
+        return {}
+    problems = {}
+    source = Source(str(files.problems), ResultFileError)
+    try:
+        with open_file(source.name, source) as stream:
+            for record in read_records(stream, source):
+                problem = parse_stored(record.data)
+                problems[problem.id] = problem
+    except (ResultFileError, ValueError) as error:
+        gaps.append(f"Not all prompts: {error}.")
+    return problems
 
 
-def scope_of(result: Result, stored_problems: Iterable[str]) -> Scope | None:
+def scope_of(result: Result, stored_ids: Iterable[str]) -> Scope | None:
     """The samples that belong to a result. Its run may have more, if an earlier command asked for more."""
     samples = result.run.get("samples")
-    problems = {*stored_problems, *(result.problems or {})}
+    problems = {*stored_ids, *(result.problems or {})}
     return Scope(problems, samples if type(samples) is int else None) if problems else None
 
 
 def stored_outlines(result: Result) -> Iterator[tuple[EpisodeOutline, Verdict]]:
     """The outline and the verdict of each episode that is stored beside `result`. No transcript is kept in memory."""
     with suppress(HaloForgeError):  # often only the result was copied
-        files = RunFiles.of(Path(result.path.removesuffix(_SAMPLES)))
+        files = files_of_result(result)
         problems = stored_problems(files, [])
         scope = scope_of(result, ())
         for judged in () if scope is None else scope.of(read_samples_file(files.samples)):
@@ -127,21 +141,21 @@ def joined_id(benchmark: str, problem: str) -> str:
     return f"{benchmark}: {problem}"
 
 
-def joined_evidence(
-    results: Mapping[str, Result], read: Callable[[Result], ResultEvidence] = evidence_of
-) -> ResultEvidence:
+def joined_evidence(results: Mapping[str, Result], read: Callable[[Result], ResultEvidence]) -> ResultEvidence:
     """The combined samples and problems of one model's results. `results` maps each benchmark to its result."""
-    parts = {benchmark: read(result) for benchmark, result in results.items()}
+    answers, gaps, unjudged = [], [], []
+    problems: dict[str, StoredProblem] = {}
+    for benchmark, result in results.items():
+        evidence = read(result)
+        answers += [replace(answer, sample=_with_joined_id(benchmark, answer.sample)) for answer in evidence.answers]
+        problems |= {joined_id(benchmark, problem.id): problem for problem in evidence.problems.values()}
+        gaps += [f"{benchmark}: {gap}" for gap in evidence.gaps]
+        unjudged += [replace(item, sample=_with_joined_id(benchmark, item.sample)) for item in evidence.unjudged]
+    return ResultEvidence(tuple(answers), problems, tuple(gaps), tuple(unjudged))
 
-    def joined(name: str, sample: Sample) -> Sample:
-        return replace(sample, problem_id=joined_id(name, sample.problem_id))
 
-    return ResultEvidence(
-        tuple(replace(one, sample=joined(name, one.sample)) for name, part in parts.items() for one in part.answers),
-        {joined_id(name, one.id): one for name, part in parts.items() for one in part.problems.values()},
-        tuple(f"{name}: {gap}" for name, part in parts.items() for gap in part.gaps),
-        tuple(replace(one, sample=joined(name, one.sample)) for name, part in parts.items() for one in part.unjudged),
-    )
+def _with_joined_id(benchmark: str, sample: Sample) -> Sample:
+    return replace(sample, problem_id=joined_id(benchmark, sample.problem_id))
 
 
 def mismatch(result: Result, answers: tuple[StoredAnswer, ...]) -> Iterator[str]:
@@ -149,9 +163,9 @@ def mismatch(result: Result, answers: tuple[StoredAnswer, ...]) -> Iterator[str]
     judged = Counter(a.sample.problem_id for a in answers if a.verdict.outcome is not Outcome.JUDGE_ERROR)
     passed = Counter(a.sample.problem_id for a in answers if a.verdict.passed)
     counts = {} if result.problems is None else result.problems
-    other = sum((judged[name], passed[name]) != (count.n, count.c) for name, count in counts.items())
-    if other:
-        yield f"The samples do not belong to this result: the counts of {other} of {len(counts)} problems differ."
+    differing = sum((judged[name], passed[name]) != (count.n, count.c) for name, count in counts.items())
+    if differing:
+        yield f"The samples do not belong to this result: the counts of {differing} of {len(counts)} problems differ."
 
 
 def _answers(
@@ -165,9 +179,8 @@ def _answers(
     answers: dict[SampleKey, StoredAnswer] = {}
     try:
         first = read_samples_file(files.samples)
-        for number, judged in read_tries(
-            files, result.feedback, result.most_tries, first if scope is None else scope.of(first)
-        ):
+        in_scope = first if scope is None else scope.of(first)
+        for number, judged in read_tries(files, result.feedback, result.most_tries, in_scope):
             sample = judged.sample
             outline = outline_of(sample, judged.verdict, problems.get(sample.problem_id))
             shortened = replace(sample, text=truncate(sample.text, _LONGEST_TEXT))
@@ -191,17 +204,3 @@ def _unjudged(files: RunFiles, result: Result, problems: Mapping[str, StoredProb
     for key in (*watch.store.playing, *watch.store.waiting):
         if (episode := read_unjudged(watch.store, key, progress.state, problems.get(key[0]))) is not None:
             yield episode
-
-
-def _read_problems(files: RunFiles, gaps: list[str]) -> Iterator[StoredProblem]:
-    path = files.problems
-    if not path.exists():
-        gaps.append(no_prompts(files))
-        return
-    source = Source(str(path), ResultFileError)
-    try:
-        with open_file(str(path), source) as stream:
-            for record in read_records(stream, source):
-                yield parse_stored(record.data)
-    except (ResultFileError, ValueError) as error:
-        gaps.append(f"Not all prompts: {error}.")

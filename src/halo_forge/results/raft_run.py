@@ -183,6 +183,11 @@ class RaftRun:
         return bool(self.plan.get("settings", {}).get("agent"))
 
     @property
+    def plan_without_ids(self) -> JSONObject:
+        """The settings without the long lists of problem ids, which have files of their own."""
+        return {name: value for name, value in self.plan.items() if name not in ("train", "dev", "test")}
+
+    @property
     def trainings(self) -> tuple[Cycle, ...]:
         """The cycles, followed by the sham."""
         return self.cycles if self.sham is None else (*self.cycles, self.sham)
@@ -202,7 +207,7 @@ def read_run(summary: JSONObject) -> RaftRun:
         "sham": None if summary["sham"] is None else _cycle(summary["sham"]),
         "tests": {name: test[name] for name in (BASELINE, FINAL, SHAM) if name in test},
         "differences": {
-            pair: [{"measure": measure, **found} for measure, found in measures.items()]
+            pair: [{"measure": measure, **difference} for measure, difference in measures.items()]
             for pair, measures in test.get("differences", {}).items()
         },
         "apart": test.get("apart", {}),

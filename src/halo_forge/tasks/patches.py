@@ -31,7 +31,7 @@ GIT_LIMITS = ResourceLimits(
 _MAX_FILES = 5000
 _MAX_FILE_BYTES = 16 * MEBIBYTE
 _MAX_TOTAL_BYTES = 48 * MEBIBYTE  # a patch needs five characters for four bytes of a binary file
-_MAX_PATH_BYTES = 1024  # leaves room for the directory in which the patch is applied
+_MAX_PATH_BYTES = 1024  # below PATH_MAX, with the directory in which the patch is applied
 _NAMED = 5  # paths in one line of a verdict
 _CACHES = frozenset({"__pycache__", ".pytest_cache", ".mypy_cache", ".hypothesis", ".tox"})
 # git applies no patch with a name that Windows would take for .git, also on Linux.
@@ -88,18 +88,14 @@ def _shown(path: str) -> str:
 
 
 class _Collector:
-    """Makes one patch, and remembers what it leaves out.
-
-    Attributes:
-        left_out: paths by the reason for which they are not in the patch.
-    """
+    """Makes one patch, and remembers what it leaves out."""
 
     def __init__(self, context: JudgeContext, workspace: Workspace, rules: PatchRules) -> None:
         self._context = context
         self._workspace = workspace
         self._rules = rules
         self._sizes = workspace.changed_sizes()
-        self.left_out: defaultdict[str, list[str]] = defaultdict(list)
+        self.left_out: defaultdict[str, list[str]] = defaultdict(list)  # paths by the reason for leaving them out
 
     def patch(self) -> str:
         paths = self._keep(self._sizes, self._rules.is_editable, "the task does not let them be changed")
@@ -125,7 +121,10 @@ class _Collector:
         """Those of `paths` that are kept. The others are left out for this `reason`."""
         kept: list[str] = []
         for path in paths:
-            (kept if is_kept(path) else self.left_out[reason]).append(path)
+            if is_kept(path):
+                kept.append(path)
+            else:
+                self.left_out[reason].append(path)
         return kept
 
     def _tracked_and_ignored(self, paths: Sequence[str]) -> tuple[set[str], set[str]]:
@@ -133,7 +132,7 @@ class _Collector:
         if self._rules.known_files.issuperset(paths):
             return set(paths), set()
         rule_files = [path for path in self._sizes if basename(path) == _IGNORE_FILE and _is_valid_in_git(path)]
-        small = set(filter(_Budget(self._sizes).admits, rule_files))
+        small = _fitting(rule_files, self._sizes)
         changed_rules = self._workspace.changes(lambda path, size: path in small) if small else {}
         files = change_files({path: file for path, file in changed_rules.items() if file is None or file.link is None})
         files["written"] = _path_list(f"./{path}" for path in paths)  # git would read a leading colon as a pattern
@@ -154,7 +153,7 @@ class _Collector:
         too_large = f"they are larger than {_MAX_FILE_BYTES // MEBIBYTE} MB"
         paths = self._keep(paths, lambda path: (self._sizes[path] or 0) <= _MAX_FILE_BYTES, too_large)
         too_many = f"a patch has at most {_MAX_FILES:,} files and {_MAX_TOTAL_BYTES // MEBIBYTE} MB"
-        return self._keep(paths, _Budget(self._sizes).admits, too_many)
+        return self._keep(paths, _fitting(paths, self._sizes).__contains__, too_many)
 
     def _read(self, paths: list[str]) -> Changes:
         wanted = set(paths)
@@ -188,22 +187,16 @@ class _Collector:
         return done
 
 
-class _Budget:
-    """Counts files until the limits of one patch are reached."""
-
-    def __init__(self, sizes: Mapping[str, int | None]) -> None:
-        self._sizes = sizes
-        self._files = 0
-        self._bytes = 0
-
-    def admits(self, path: str) -> bool:
-        """Whether this file still fits. If so, it is counted."""
-        size = self._sizes[path] or 0
-        if self._files >= _MAX_FILES or self._bytes + size > _MAX_TOTAL_BYTES:
-            return False
-        self._files += 1
-        self._bytes += size
-        return True
+def _fitting(paths: Iterable[str], sizes: Mapping[str, int | None]) -> set[str]:
+    """Those of `paths` that fit into one patch, if they are added in this order."""
+    fitting: set[str] = set()
+    total = 0
+    for path in paths:
+        size = sizes[path] or 0
+        if len(fitting) < _MAX_FILES and total + size <= _MAX_TOTAL_BYTES:
+            fitting.add(path)
+            total += size
+    return fitting
 
 
 def _is_valid_in_git(path: str) -> bool:

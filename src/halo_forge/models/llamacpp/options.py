@@ -24,7 +24,7 @@ CACHE_BYTES = {
     "q4_0": 18 / 32,
     "iq4_nl": 18 / 32,
 }
-"""The types of llama.cpp's KV cache, each with the bytes that one number takes."""
+"""The types of llama.cpp's KV cache, each with the bytes that one element takes."""
 
 _RANGES = {
     "context": (16, 2**24),
@@ -75,11 +75,11 @@ class LlamaOptions:
     kv_unified: bool | None = None
 
     @classmethod
-    def parse(cls, given: Mapping[str, str]) -> LlamaOptions:
+    def parse(cls, options: Mapping[str, str]) -> LlamaOptions:
         """Parse the user's ``--engine-option`` values. Raises `ModelError` for an unknown key or an invalid value."""
         known = [field.name for field in fields(cls)]
         values: dict[str, Any] = {}
-        for key, text in given.items():
+        for key, text in options.items():
             name = key.replace("-", "_")
             name = _LLAMA_CPP_NAMES.get(name, name)
             if name not in known:
@@ -98,21 +98,18 @@ class LlamaOptions:
     @property
     def shown(self) -> str:
         """The options that affect the model's output, as a suffix for the engine version: ``, cache_type=q8_0``."""
-        parts = []
-        if self.context is not None:
-            parts.append(f", context={self.context}")
-        if self.cache_type not in (None, "f16"):
-            parts.append(f", cache_type={self.cache_type}")
-        if self.flash_attention is not None:
-            parts.append(f", flash_attention={'on' if self.flash_attention else 'off'}")
-        if self.ubatch_size is not None:
-            parts.append(f", ubatch_size={self.ubatch_size}")
-        if self.template is not None:
-            parts.append(f", chat_template={hashlib.sha256(self.template.encode()).hexdigest()[:8]}")
-        return "".join(parts)
+        template = self.template
+        values = {
+            "context": self.context,
+            "cache_type": None if self.cache_type == "f16" else self.cache_type,
+            "flash_attention": {True: "on", False: "off", None: None}[self.flash_attention],
+            "ubatch_size": self.ubatch_size,
+            "chat_template": None if template is None else hashlib.sha256(template.encode()).hexdigest()[:8],
+        }
+        return "".join(f", {name}={value}" for name, value in values.items() if value is not None)
 
     def for_long_prompts(self) -> LlamaOptions:
-        """The options for long conversations on a CPU, whose defaults give up what makes a seed fix a text.
+        """The options for long conversations on a CPU. Their defaults give up reproducible texts for speed.
 
         Small batches can make a prompt ten times as slow, and attention without flash needs gigabytes for a long one.
         """

@@ -1,4 +1,4 @@
-"""The prompts and rules of an agent's loop, and halo-forge's own choice of them."""
+"""`AgentConfig` holds the prompts and rules of the agent loop. `own_config` returns halo-forge's default ones."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import functools
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Any
 
 from halo_forge.errors import UserError, first_line
 from halo_forge.types import CommandResult
@@ -41,35 +41,42 @@ _FORMAT_ERROR = {
     AgentFormat.TOOLS: "{{error}} Nothing was run. Call the tool `bash` with one argument, `command`.",
     AgentFormat.TEXT: "{{error}} Nothing was run. Reply with exactly one code block that starts with ```bash.",
 }
+# What a prompt may call the steps when it states their limit.
 _STEP_WORD = r"(?:steps?|turns?|commands?|actions?|replies|responses|calls|iterations|rounds)\b"
-# A longer fence may enclose a shorter one, as in Markdown.
+# A ```bash code block. A longer fence may enclose a shorter one, as in Markdown.
 _BLOCK = r"(?m)^ {0,3}(`{3,})(?:bash|sh|shell)[ \t]*\r?\n(.*?)\n {0,3}\1[ \t]*\r?$"
 
 
-class Submitting(Protocol):
-    """How the model ends its work, and what is judged then."""
+@dataclass(frozen=True, slots=True)
+class SubmitRule:
+    """How the model ends an episode. By default it replies without a command, and the files are judged.
+
+    Attributes:
+        lines: in mini-swe-agent, the model ends the episode with a command that prints one of these first.
+        may_fail: whether that command may have an exit status other than 0.
+        prints_patch: whether the prompts ask for the patch after that line. Otherwise the work is in the files.
+    """
+
+    lines: tuple[str, ...] = ()
+    may_fail: bool = False
+    prints_patch: bool = False
 
     @property
     def needs_command(self) -> bool:
         """Whether only a command can end the episode, so that a reply without one is a format error."""
+        return bool(self.lines)
 
     def submission(self, result: CommandResult) -> str | None:
         """What a command with this result has submitted; ``None`` if the episode continues."""
+        if not self.lines or result.exit_code is None or (result.exit_code != 0 and not self.may_fail):
+            return None
+        first, _, rest = result.output.lstrip().partition(b"\n")
+        is_submission = first.strip().decode(errors="replace") in self.lines
+        return rest.decode(errors="surrogateescape") if is_submission else None
 
     def patch(self, submission: str | None) -> str | None:
-        """The patch of an episode that has ended with or without a submission; ``None`` for the workspace's changes."""
-
-
-class _ByReply:
-    """A reply without a command ends the episode, and the files are judged."""
-
-    needs_command = False
-
-    def submission(self, result: CommandResult) -> None:
-        return None
-
-    def patch(self, submission: str | None) -> None:
-        return None
+        """The patch to judge after the episode has ended; ``None`` if the workspace's changes are judged."""
+        return (submission or "") if self.prints_patch else None
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,7 +87,8 @@ class AgentConfig:
         name: identifies the configuration in a run's identity.
         timeout_template: replaces `observation_template` for a command that ran out of time.
         command_pattern: finds the commands in a reply of the format ``text``, as its last group.
-        knows_here_documents: whether `command_pattern` is blind to the code fences inside a here-document.
+        skips_here_documents: whether code fences inside a shell here-document are hidden from `command_pattern`.
+        submitting: how the model ends the episode.
         max_format_errors: this many in a row end the episode; ``None`` for no limit.
         drops_bad_replies: whether a reply with a format error is left out of the conversation.
         command_cpu_s: the CPU time of one command.
@@ -96,9 +104,9 @@ class AgentConfig:
     observation_template: str
     format_error_template: str
     command_pattern: str
-    knows_here_documents: bool = False
+    skips_here_documents: bool = False
     timeout_template: str | None = None
-    submitting: Submitting = field(default_factory=_ByReply)
+    submitting: SubmitRule = field(default_factory=SubmitRule)
     max_steps: int | None = DEFAULT_MAX_STEPS
     max_cost: float | None = None
     max_format_errors: int | None = 3
@@ -158,8 +166,8 @@ def template_variables(task: str, steps: int = 0, cost: float = 0.0, seconds: fl
 
 def own_config(form: AgentFormat) -> AgentConfig:
     """halo-forge's own prompts and rules."""
-    templates = _SYSTEM.format(how=_HOW[form]), "{{task}}", _OBSERVATION, _FORMAT_ERROR[form]
-    return AgentConfig(_NAME, form, *templates, _BLOCK, knows_here_documents=True)
+    system, task = _SYSTEM.format(how=_HOW[form]), "{{task}}"
+    return AgentConfig(_NAME, form, system, task, _OBSERVATION, _FORMAT_ERROR[form], _BLOCK, skips_here_documents=True)
 
 
 @functools.cache

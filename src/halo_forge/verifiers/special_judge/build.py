@@ -33,7 +33,7 @@ _BUILD_AND_PACK = 'result=$1 made=$2; shift 2; "$@" >&2 && exec tar -cf "$result
 _ARCHIVE = "made.tar"
 _CALLER = "call_function.py"
 _TIME_FACTOR = 3  # times the limit for compiling an answer; testlib.h alone takes a third of that limit
-_IN_MEMORY, _CACHE_BYTES = 256, 1 << 30
+_IN_MEMORY, _CACHE_BYTES = 256, 1 << 30  # number of builds kept in memory, and size of the cache on disk
 
 
 class _BuildError(JudgeError):
@@ -41,7 +41,7 @@ class _BuildError(JudgeError):
 
 
 @dataclass(slots=True)
-class _Built:
+class _CachedBuild:
     """The outcome of one build. Other threads wait for the one that holds the lock."""
 
     lock: threading.Lock = field(default_factory=threading.Lock)
@@ -54,13 +54,13 @@ _builds = itertools.count()
 
 
 @functools.lru_cache(_IN_MEMORY)
-def _built(digest: str) -> _Built:
-    return _Built()
+def _cached_build(digest: str) -> _CachedBuild:
+    return _CachedBuild()
 
 
 def check_tools(checker: Checker) -> None:
     """Raise ToolchainError if the compiler or the header that a checker needs is missing."""
-    if (language := _language(checker)) not in (None, Language.PYTHON):
+    if (language := _language_of(checker.main)) not in (None, Language.PYTHON):
         _toolchain(language)
     if _lacks_testlib(checker):
         testlib.header()
@@ -82,7 +82,7 @@ def _start_command(context: JudgeContext, checker: Checker, limits: ResourceLimi
     files = {name: text.encode("utf-8", "replace") for name, text in checker.files.items()}
     if _lacks_testlib(checker):
         files[testlib.NAME] = testlib.header()
-    language = _language(checker)
+    language = _language_of(checker.main)
     if language is Language.PYTHON:
         python = context.interpreter
         program: tuple[str, ...] = (checker.main,)
@@ -118,12 +118,8 @@ def _start_command(context: JudgeContext, checker: Checker, limits: ResourceLimi
     return Command(argv, limits, files, read_only=toolchain.read_only, env=toolchain.env(spec.run_env, names, limits))
 
 
-def _language(checker: Checker) -> Language | None:
-    """The language of a checker's main file; ``None`` for a script that is executed directly."""
-    return _language_of(checker.main)
-
-
 def _language_of(name: str) -> Language | None:
+    """The language of a file by its extension; ``None`` for data, and for a script that is executed directly."""
     return ENDINGS.get(name.rpartition(".")[2]) if "." in name else None
 
 
@@ -142,7 +138,7 @@ def _build(context: JudgeContext, compiler: Command, product: str, versions: str
     sources = {name: hashlib.sha256(content).hexdigest() for name, content in compiler.files.items()}
     digest = json.dumps([compiler.argv, sources, versions], sort_keys=True)
     with _lookup_lock:
-        built = _built(digest)
+        built = _cached_build(digest)
     with built.lock:
         if built.files is None and built.error is None:
             try:
