@@ -98,7 +98,8 @@ def test_a_configuration_needs_a_step_limit_or_a_cost_limit_with_prices() -> Non
         "note: --agent-config: its cost limit of $2 applies only with --price-in and --price-out"
     ]
     assert settings_of(agent_config="c.yaml", price_in=1, price_out=2)[1] == [
-        "note: --agent-config: it sets no temperature; add --sampling model to use the model's own, as mini-swe-agent does"
+        "note: --agent-config: it sets no temperature; add --sampling model to use the model's own, "
+        "as mini-swe-agent does"
     ]
     other = "text" if agent.format is AgentFormat.TOOLS else "tools"
     assert refusal(settings_of, agent_config="c.yaml", agent_format=other) == (

@@ -168,13 +168,11 @@ def test_the_warnings_of_the_plan_and_own_sampling_settings_are_announced(engine
     assert len(events.alarms) == 1
 
 
-def test_fill_in_the_middle_uses_the_template_of_the_user_or_of_the_model(
-    engine: FakeEngine, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_fill_in_the_middle_uses_the_template_of_the_user_or_of_the_model(engine: FakeEngine) -> None:
     write_problems("a", prompt="echo ", suffix="\n")
     assert refusal(run, kind=ModelError).startswith("the server or engine of fake does not report its tokens")
 
-    monkeypatch.setattr(fim, "_known", lambda opened, tokens: fim.tokens_of("qwen") if opened is engine else None)
+    vars(engine).update(known_tokens=lambda tokens: fim.tokens_of("qwen"))
     result, events = run(samples=1)
     assert result.setting("sampling", "fim_template") == engine.settings.fim_template == "qwen"
     assert f"template: qwen, which is {fim.TEMPLATES['qwen']}, because the model has its tokens" in events.notes

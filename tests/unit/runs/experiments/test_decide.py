@@ -274,7 +274,8 @@ def test_a_mistake_is_refused_before_anything_is_sampled(
 def test_too_few_problems_are_refused(monkeypatch: pytest.MonkeyPatch) -> None:
     """The last look has 2.5%, and winning all of seven problems is the least that gets below it."""
     assert refusal(decided, BAD, GOOD, limit=6, kind=TooFewProblems) == (
-        "no decision is possible with 6 problems, whatever the models answer; give at least 7 problems, better a hundred"
+        "no decision is possible with 6 problems, whatever the models answer; give at least 7 problems, "
+        "better a hundred"
     )
     change_problems(monkeypatch, a={"fault": "broken"})
     assert refusal(decided, BAD, GOOD, limit=1) == "no problem of p can be judged; see why with halo-forge data check"
