@@ -6,7 +6,7 @@ It generates nothing, writes no run, builds no environment and downloads no mode
 from __future__ import annotations
 
 import threading
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 
@@ -43,13 +43,14 @@ def dry_run(spec: RunSpec, listener: Listener, cancel: threading.Event) -> DryRu
 
 def checked_plan(source: FromModel, spec: RunSpec, chosen: ChosenProblems, judging: Judging) -> RunPlan:
     """Check a run's model, its files and its stored samples, and return its plan."""
-    model = source.missing_download()
-    with source.preview(can_open=model is None):
+    download = source.missing_download()
+    with source.preview(can_open=download is None):
         judging = source.within_context(judging, dry_run=True)
-        _check_outputs(spec, source.output)
+        check_outputs(spec, source.output)
         source.check_without_generating({**judging.identity(), **chosen.shard_settings}, judging)
         run = source.plan(judging.problems)
-    return _with_set_up(with_downloads(run, [] if model is None else [model]), judging.problems.problems, spec, judging)
+    run = with_downloads(run, [] if download is None else [download])
+    return _with_set_up(run, judging.problems.problems, spec, judging)
 
 
 def _scoring_plan(spec: RunSpec, chosen: ChosenProblems, listener: Listener, cancel: threading.Event) -> RunPlan:
@@ -57,14 +58,15 @@ def _scoring_plan(spec: RunSpec, chosen: ChosenProblems, listener: Listener, can
     answered = set(count_samples(str(spec.samples_file), chosen.problems))
     opening = open_judging(chosen.problems, spec, listener, cancel, spec.harness, dry_run=True, answered=answered)
     with opening as judging:
-        _check_outputs(spec, source.output)
+        check_outputs(spec, source.output)
         source.check_without_judging({**judging.identity(), **chosen.shard_settings}, judging)
-        asked = [problem for problem in judging.problems.problems if problem.id in answered]
-        run = source.plan(sum(problem.fault is None for problem in asked))
-        return _with_set_up(run, asked, spec, judging)
+        problems = [problem for problem in judging.problems.problems if problem.id in answered]
+        run = source.plan(sum(problem.fault is None for problem in problems))
+        return _with_set_up(run, problems, spec, judging)
 
 
-def _check_outputs(spec: RunSpec, output: Path) -> None:
+def check_outputs(spec: RunSpec, output: Path) -> None:
+    """Raise `UserError` if the run could not write the result `output`, or one of its other files."""
     check_writable(output.parent, str(output))
     with store_errors(output):
         RunFiles.of(output).refuse_other_kinds()
@@ -74,13 +76,11 @@ def _check_outputs(spec: RunSpec, output: Path) -> None:
 def _with_set_up(run: RunPlan, problems: Sequence[Problem], spec: RunSpec, judging: Judging) -> RunPlan:
     """`run` with what has to be downloaded and built to judge its `problems`, and with those that are left out."""
     downloads = [] if spec.cluster is not None else judging.tasks.downloads(problems)
-    return with_downloads(replace(run, warnings=(*_left_out(problems), *run.warnings)), downloads)
-
-
-def _left_out(problems: Sequence[Problem]) -> Iterator[str]:
     if faulty := [problem for problem in problems if problem.fault is not None]:
         count, first = f"{len(faulty)} of {len(problems)}", faulty[0]
-        yield f"problems that cannot be judged, and are left out: {count} ('{first.id}': {first.fault})"
+        warning = f"problems that cannot be judged, and are left out: {count} ('{first.id}': {first.fault})"
+        run = replace(run, warnings=(warning, *run.warnings))
+    return with_downloads(run, downloads)
 
 
 def unopened_plan(specs: Mapping[str, RunSpec], alpha: float, cancel: threading.Event) -> DryRun:
@@ -96,6 +96,6 @@ def unopened_plan(specs: Mapping[str, RunSpec], alpha: float, cancel: threading.
 
 def with_downloads(run: RunPlan, downloads: list[Download]) -> RunPlan:
     """`run` with these downloads, and a warning for each that the disk has no room for."""
-    too_large = [one for one in downloads if (one.size_bytes or 0) > free_bytes(Path(one.directory))]
-    warnings = (f"{one.directory} has no room for {one.what}; make room there" for one in too_large)
+    too_large = [item for item in downloads if (item.size_bytes or 0) > free_bytes(Path(item.directory))]
+    warnings = (f"{item.directory} has no room for {item.what}; make room there" for item in too_large)
     return replace(run, downloads=(*run.downloads, *downloads), warnings=(*run.warnings, *warnings))

@@ -12,11 +12,12 @@ from pathlib import Path
 
 from halo_forge._util.files import Source, open_file, read_text
 from halo_forge._util.text import format_bytes
-from halo_forge.errors import ModelError, ProblemFileError, UserError
+from halo_forge.errors import ModelError, ProblemFileError, UserError, pluralise
 from halo_forge.models import hub
-from halo_forge.models.base import FewShot
+from halo_forge.models.base import Engine, FewShot, Sampler, capabilities
 from halo_forge.models.built_in import MODELS, BuiltInModel, cached, fetch
 from halo_forge.models.hub_gguf import HubGGUF
+from halo_forge.models.messages import Message, Prompt, Request
 from halo_forge.models.registry import ModelSource, with_file
 from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.problems.gaps import refuse_gaps
@@ -26,10 +27,12 @@ from halo_forge.runs.dependencies import mark_unavailable
 from halo_forge.runs.fields import Shard
 from halo_forge.runs.outputs import safe_name
 from halo_forge.runs.spec import RunSpec
-from halo_forge.types import JSONObject
+from halo_forge.types import JSONObject, SamplingOverrides
 from halo_forge.types.events import Listener, Note, Waiting, waiting
 
 _REPORT_EVERY_S = 0.1  # while a model is downloaded
+_ANSWER_TOKENS = 32  # the context must leave at least this many for the answer
+_WARM_UP_PROMPT = Prompt("a test", (Message("user", "?"),), "?", sampling=SamplingOverrides(max_tokens=1))
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,8 +67,8 @@ def choose_problems(spec: RunSpec) -> ChosenProblems:
     problems = mark_unavailable(problems)
     chosen = ChosenProblems(problems, None, {})
     if spec.shard is not None:
-        shard, where = Shard.parse(spec.shard), spec.prompts if isinstance(spec.prompts, str) else problems.name
-        settings = {"number": shard.number, "count": shard.parts, "prompts": where, "hash": problems.hash}
+        shard, source = Shard.parse(spec.shard), spec.prompts if isinstance(spec.prompts, str) else problems.name
+        settings = {"number": shard.number, "count": shard.parts, "prompts": source, "hash": problems.hash}
         if spec.shuffle is not None:
             settings["shuffle"] = spec.shuffle
         chosen = ChosenProblems(problems.shard(*shard), shard, {"shard": settings})
@@ -73,6 +76,36 @@ def choose_problems(spec: RunSpec) -> ChosenProblems:
         refuse_gaps(chosen.problems.problems, "--protocol")
         spec.harness.check(chosen.problems.problems)
     return chosen
+
+
+def fitting_problems(
+    problems: ProblemSet, model: Engine | Sampler, listener: Listener, cancel: threading.Event | None
+) -> ProblemSet:
+    """Leave out the long-context problems (those with `Problem.prompt_tokens`) that do not fit the model's context.
+
+    Returns `problems` itself if all fit, or if the context is unknown.
+
+    Args:
+        cancel: ``None`` if the model must not be asked anything.
+
+    Raises:
+        UserError: none fits.
+    """
+    lengths = [problem.prompt_tokens for problem in problems.problems if problem.prompt_tokens is not None]
+    if not lengths:
+        return problems
+    if cancel is not None and capabilities(model).tells_context_later and not isinstance(model, Sampler):
+        list(model.reply([Request(_WARM_UP_PROMPT)], cancel))  # Ollama has a context only once the model is loaded
+    context = capabilities(model).context
+    if context is None or max(lengths) + _ANSWER_TOKENS <= context:
+        return problems
+    fitting = problems.fitting(context - _ANSWER_TOKENS)
+    if not fitting.problems:
+        raise UserError(f"no problem of {problems.name} fits the context of {context:,} tokens; give a longer context")
+    too_long = [length for length in lengths if length + _ANSWER_TOKENS > context]
+    left_out = f"{pluralise(len(too_long), 'problem')} of {min(too_long):,} tokens or more"
+    listener(Note(f"note: left out, because the context has {context:,} tokens: {left_out}"))
+    return fitting
 
 
 def read_ids(file: str | Path | None, option: str = "--only") -> list[str] | None:
@@ -109,7 +142,7 @@ def _download_progress(name: str, total_bytes: int, listener: Listener) -> Itera
         yield report
 
 
-def pulled(model: BuiltInModel, listener: Listener, cancel: threading.Event) -> Path:
+def _built_in_file(model: BuiltInModel, listener: Listener, cancel: threading.Event) -> Path:
     """The file with a built-in model's weights, downloaded unless it is cached."""
     if (path := cached(model)) is not None:
         return path
@@ -117,7 +150,7 @@ def pulled(model: BuiltInModel, listener: Listener, cancel: threading.Event) -> 
         return fetch(model, lambda done, total: report(done), cancel)
 
 
-def _pulled_from_hub(model: HubGGUF, listener: Listener, cancel: threading.Event) -> Path:
+def _hub_file(model: HubGGUF, listener: Listener, cancel: threading.Event) -> Path:
     download = hub.find_gguf(model)
     if (path := download.cached) is not None:
         return path
@@ -128,18 +161,18 @@ def _pulled_from_hub(model: HubGGUF, listener: Listener, cancel: threading.Event
 def fetched(source: ModelSource, listener: Listener, cancel: threading.Event) -> ModelSource:
     """`source` with the path of its GGUF file, downloaded if necessary. A built-in model may become its fallback."""
     if source.hub_gguf is not None and source.path is None:
-        return with_file(source, _pulled_from_hub(source.hub_gguf, listener, cancel))
+        return with_file(source, _hub_file(source.hub_gguf, listener, cancel))
     model = source.built_in
     if model is None:
         return source
     try:
-        return replace(source, path=pulled(model, listener, cancel))
+        return replace(source, path=_built_in_file(model, listener, cancel))
     except ModelError as error:
         if model.fallback is None:
             raise
         other = MODELS[model.fallback]
         try:
-            path = pulled(other, listener, cancel)
+            path = _built_in_file(other, listener, cancel)
         except ModelError:
             raise error from None
     listener(Note(f"note: {model.name} could not be fetched; using {other.name} instead, made from {other.repository}"))
@@ -151,23 +184,23 @@ def load_few_shot(spec: RunSpec, problems: ProblemSet, listener: Listener) -> Fe
     if spec.few_shot is None or spec.n_few_shot is None:
         return None
     file, count = str(spec.few_shot), spec.n_few_shot
-    found = load_problems(file)
-    refuse_gaps(found.problems, "--few-shot")
-    for line in found.notes:
+    examples = load_problems(file)
+    refuse_gaps(examples.problems, "--few-shot")
+    for line in examples.notes:
         listener(Note(f"note: --few-shot {file}: {line}"))
-    pool = tuple(problem for problem in found.problems if problem.solution is not None)
+    pool = tuple(problem for problem in examples.problems if problem.solution is not None)
     if not pool:
         raise UserError(f"--few-shot {file}: no problem in it has a solution; add the key 'solution'")
     if len(pool) < count:
         raise UserError(f"--n-few-shot {count} is more than the {len(pool)} problems of {file} that have a solution")
-    asked = {problem.language for problem in problems.problems}
-    shown = {problem.language for problem in pool}
-    if asked.isdisjoint(shown):
+    needed = {problem.language for problem in problems.problems}
+    offered = {problem.language for problem in pool}
+    if needed.isdisjoint(offered):
         raise UserError(
-            f"--few-shot {file} is {', '.join(sorted(shown))}, and the problems are {', '.join(sorted(asked))}; "
+            f"--few-shot {file} is {', '.join(sorted(offered))}, and the problems are {', '.join(sorted(needed))}; "
             "take other examples, or add the key 'language' to them"
         )
-    few_shot = FewShot(found.name, count, pool)
+    few_shot = FewShot(examples.name, count, pool)
     for problem in problems.problems:
         if (got := len(few_shot.shots_for(problem))) < count:
             raise UserError(

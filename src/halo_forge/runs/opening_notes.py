@@ -1,4 +1,4 @@
-"""Words the first lines of a run from a model: its engine, its prompts, and whether it generates anything."""
+"""The notes that `FromModel` shows at the start of a run: its engine, its prompts, and if nothing is generated."""
 
 from __future__ import annotations
 
@@ -13,8 +13,6 @@ from halo_forge.models.prompt_style import PromptChoice
 from halo_forge.store import RunStore
 from halo_forge.types.events import Note
 from halo_forge.version import PROMPT_REVISION
-
-NOTHING_GENERATED = "nothing is generated"
 
 
 def engine_note(opened: Engine | Sampler, why: str) -> Note:
@@ -32,8 +30,8 @@ def prompt_notes(
     if choice is not None:
         thinking = ""
         if choice.thinking is not None:
-            by = "by default" if settings.thinking is None else "as asked"
-            thinking = f"; thinking is {'on' if choice.thinking else 'off'} {by}"
+            reason = "by default" if settings.thinking is None else "as asked"
+            thinking = f"; thinking is {'on' if choice.thinking else 'off'} {reason}"
         yield Note(f"prompts: {choice.style}, because {choice.reason}{thinking}")
         if choice.warning is not None:
             yield Note(f"WARNING: {choice.warning}", alarming=True)
@@ -49,9 +47,8 @@ def fim_note(template: str, missing_tokens: Sequence[str], *, is_given: bool) ->
     if missing_tokens:
         lacks = f"the model has no token {missing_tokens[0]}, so expect a low score"
         return Note(f"WARNING: fill-in-the-middle with the template {named}: {lacks}", alarming=True)
-    return Note(
-        f"template: {named}, because {'--fim-template asks for it' if is_given else 'the model has its tokens'}"
-    )
+    reason = "--fim-template asks for it" if is_given else "the model has its tokens"
+    return Note(f"template: {named}, because {reason}")
 
 
 def kept_revision_note(revision: int) -> Note:
@@ -65,7 +62,7 @@ def nothing_generated_note(store: RunStore, samples: int) -> Note:
     started = None if first is None else first.times.generated_at
     date = datetime.fromtimestamp(store.files.run.stat().st_mtime if started is None else started)
     stored = f"the stored run of {date:%Y-%m-%d %H:%M} has {pluralise(samples, 'sample')} already"
-    return Note(f"{NOTHING_GENERATED}: {stored}; to ask the model again, add --fresh")
+    return Note(f"nothing is generated: {stored}; to ask the model again, add --fresh")
 
 
 def placement_note(placement: Placement) -> Note:

@@ -4,7 +4,7 @@ A run's *identity* is its stored settings (`halo_forge.runs.identity`). Three qu
 
 1. Would the current settings generate the same texts? If not, it is a different run.
 2. Would they give the same verdicts? If not, the texts have to be judged again.
-3. Do they add problems or samples? Then the identity grows.
+3. Do they add problems or samples? Then they are added to the identity.
 """
 
 from __future__ import annotations
@@ -15,11 +15,12 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from halo_forge.errors import JudgedDifferently, StoreError, pluralise
+from halo_forge.models.remote.fingerprint import Match, compare_fingerprints
 from halo_forge.problems import ProblemSet
 from halo_forge.results.revisions import prompt_revision_of
 from halo_forge.runs import step_limit
 from halo_forge.runs.earlier_versions import EarlierProblems, earlier_problems
-from halo_forge.runs.identity import FORMAT, as_object, generation_settings, judging_differences
+from halo_forge.runs.identity import FORMAT, Hashes, as_object, generation_settings, judging_differences, stored_hashes
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store import RunFiles, RunStore
 from halo_forge.store.files import store_errors
@@ -36,6 +37,8 @@ from halo_forge.store.resume import OnVerdict
 from halo_forge.types import JSONObject
 from halo_forge.types.events import Listener, Note
 
+FINGERPRINT = "fingerprint"  # the key for a server's weights in the stored description of the model
+
 
 def open_run(
     output: Path,
@@ -50,7 +53,7 @@ def open_run(
 
     Args:
         problems: the problems as they are judged now.
-        other_differences: what the caller has found that makes the stored run a different one.
+        other_differences: further differences from the stored run, which the caller has found.
 
     Raises:
         StoreError: `output` belongs to a run with other settings, or cannot be written.
@@ -98,13 +101,32 @@ def stored_prompt_revision(outputs: Iterable[Path]) -> int | None:
     for output in outputs:
         files = RunFiles.of(output)
         with store_errors(output):
-            if (stored := read_identity(files)) is not None and not is_empty(files):
+            if (stored := read_identity(files)) is not None and not _is_empty(files):
                 return prompt_revision_of(stored)
     return None
 
 
-_Hashes = dict[str, dict[str, str]]
-"""The hashes of a run's problems, as `halo_forge.runs.identity.problem_hashes` returns them."""
+def check_weights(files: RunFiles, now: JSONObject) -> tuple[tuple[str, ...], Note | None]:
+    """Check that a server still has the weights of the stored run. `now` is its current fingerprint.
+
+    Returns:
+        the difference that forbids resuming, if there is one, and a note for the user if the check is not conclusive.
+    """
+    stored = read_identity(files)
+    if stored is None or _is_empty(files):
+        return (), None
+    before = as_object(stored.get("model")).get(FINGERPRINT)
+    finding = compare_fingerprints(dict(as_object(before)), now)
+    advice = "if the model has changed, add --fresh"
+    if finding.match is Match.OTHER:
+        return (f"the server has other weights now: {finding.observed}",), None
+    if finding.match is Match.UNSURE:
+        causes = "another checkpoint or adapter does that, but so do other hardware, builds and options of the server"
+        return (), Note(f"WARNING: the server's model may have changed: {finding.observed}; {causes}; {advice}", True)
+    if finding.match is Match.UNKNOWN:
+        why = "an earlier version stored the run" if before is None and now else "the server does not show that"
+        return (), Note(f"note: whether the server still has the same weights was not checked, because {why}; {advice}")
+    return (), None
 
 
 @dataclass(frozen=True, slots=True)
@@ -131,49 +153,49 @@ class _Resumption:
 
     def reconcile(self, files: RunFiles, stored: JSONObject, requested: JSONObject) -> JSONObject:
         """The identity under which the run continues; see `halo_forge.store.identity.Reconcile`."""
-        if is_empty(files):
+        if _is_empty(files):
             return requested
         raises_limit = step_limit.raises_limit(stored, self.spec)
-        allowed = step_limit.with_limit(stored, self.spec.max_steps) if raises_limit else stored
-        hashes = self._check_same_texts(files, allowed, requested)
-        has_other_judging = self._check_same_verdicts(files, allowed, requested, hashes)
+        resumed = step_limit.with_limit(stored, self.spec.max_steps) if raises_limit else stored
+        hashes = self._check_same_texts(files, resumed, requested)
+        has_other_judging = self._check_same_verdicts(files, resumed, requested, hashes)
         if raises_limit:
             step_limit.check_continuable(files, stored, requested)
 
         adds_problems = not requested["problems"]["hashes"].keys() <= hashes["hashes"].keys()
         adds_samples = requested.get("samples_file") != stored.get("samples_file")
         if not (adds_problems or adds_samples or self.rejudges):
-            return allowed
-        return self._grown(allowed, requested, hashes, has_other_judging=has_other_judging)
+            return resumed
+        return self._extended(resumed, requested, hashes, has_other_judging=has_other_judging)
 
-    def _check_same_texts(self, files: RunFiles, stored: JSONObject, requested: JSONObject) -> _Hashes:
+    def _check_same_texts(self, files: RunFiles, stored: JSONObject, requested: JSONObject) -> Hashes:
         """Raise `StoreError` if the stored texts do not answer what is asked now. Returns the stored hashes."""
-        hashes = self._stored_hashes(stored)
+        hashes = stored_hashes(stored) if self.earlier is None else self.earlier.hashes
         if hashes is None:
-            found = ["other problems; if only their tests changed, --rejudge keeps the texts"]
+            changes = ["other problems; if only their tests changed, --rejudge keeps the texts"]
         else:
-            found = _changed("prompt or sampling", hashes["prompts"], requested["problems"]["prompts"])
-        found += self.other_differences
-        found += differences(generation_settings(stored), generation_settings(requested))
-        if found or hashes is None:
-            raise different_run(files, [*found, *judging_differences(stored, requested)])
+            changes = _changed("prompt or sampling", hashes["prompts"], requested["problems"]["prompts"])
+        changes += self.other_differences
+        changes += differences(generation_settings(stored), generation_settings(requested))
+        if changes or hashes is None:
+            raise different_run(files, [*changes, *judging_differences(stored, requested)])
         return hashes
 
-    def _check_same_verdicts(self, files: RunFiles, stored: JSONObject, requested: JSONObject, hashes: _Hashes) -> bool:
+    def _check_same_verdicts(self, files: RunFiles, stored: JSONObject, requested: JSONObject, hashes: Hashes) -> bool:
         """Raise `StoreError` if verdicts of other settings would be kept. Returns whether those settings differ."""
-        found = judging_differences(stored, requested)
-        found += _changed("tests", hashes["hashes"], requested["problems"]["hashes"])
-        if not found or self.rejudges:
-            return bool(found)
-        what = f"the run of {files.run} was judged with other settings ({summarized(found)})"
+        changes = judging_differences(stored, requested)
+        changes += _changed("tests", hashes["hashes"], requested["problems"]["hashes"])
+        if not changes or self.rejudges:
+            return bool(changes)
+        what = f"the run of {files.run} was judged with other settings ({summarized(changes)})"
         if "samples_file" in requested:
             raise StoreError(f"{what}; judge all its samples again with --fresh, which keeps the old verdicts")
         raise JudgedDifferently(
             f"{what}; start over with --fresh, or judge its texts again with --rejudge, which costs no token"
         )
 
-    def _grown(
-        self, stored: JSONObject, requested: JSONObject, hashes: _Hashes, *, has_other_judging: bool
+    def _extended(
+        self, stored: JSONObject, requested: JSONObject, hashes: Hashes, *, has_other_judging: bool
     ) -> JSONObject:
         """The requested identity, with what only the stored one knows about the samples that are kept."""
         problems = requested["problems"]
@@ -190,14 +212,8 @@ class _Resumption:
             "tools": {**earlier_tools, **requested["tools"]},
         }
 
-    def _stored_hashes(self, stored: JSONObject) -> _Hashes | None:
-        """The hashes of the stored run's problems; ``None`` if they are unknown, which counts as different."""
-        if self.earlier is not None:
-            return self.earlier.hashes
-        return {kind: dict(as_object(as_object(stored.get("problems")).get(kind))) for kind in ("hashes", "prompts")}
 
-
-def is_empty(files: RunFiles) -> bool:
+def _is_empty(files: RunFiles) -> bool:
     """Whether a run ended before its first sample, for example because a server refused an option."""
     kept = (files.samples, files.generated, files.steps, files.result, files.trackers)
     return not any(path.exists() and path.stat().st_size for path in kept)
