@@ -19,12 +19,8 @@ from fnmatch import fnmatch
 from pathlib import Path
 
 _MUTMUT = (sys.executable, "-m", "mutmut")
-_SURVIVED = (
-    None,
-    0,
-    5,
-    33,
-)  # mutmut's exit codes for: not run, the tests passed, no test collected, no test reaches it
+# mutmut's exit codes for: not run, the tests passed, no test collected, no test reaches it.
+_SURVIVED = (None, 0, 5, 33)
 
 
 def exit_codes() -> dict[str, int | None]:

@@ -9,6 +9,8 @@
     │   ├── ResultFileError    a result cannot be read, or results cannot be compared
     │   ├── TooFewProblems     no answers could settle a decision: exit status 4, like any undecided one
     │   ├── ModelError         the model does not exist, or no engine can run it
+    │   │   ├── TemplateRefused  its chat template raised an error
+    │   │   ├── NoToolCalls    its server or template does not take tools
     │   │   └── EngineUnfit    this engine cannot run the model correctly, a different one may
     │   ├── ToolchainError     a compiler or interpreter that a run needs is missing
     │   ├── SandboxError       no suitable sandbox works on this machine

@@ -137,7 +137,7 @@ def test_auto_takes_transformers_if_vllm_does_not_start_and_resumes_with_it(
     from halo_forge.models.vllm import engine as vllm
 
     monkeypatch.setattr(vllm, "VllmProcess", NeverStarts)
-    monkeypatch.setattr(registry, "missing_for", lambda engine: [])
+    monkeypatch.setattr(registry, "missing_packages_for", lambda engine: [])
     monkeypatch.setattr(registry, "_has_gpu", lambda: True)
     for samples in (1, 2):
         spec = RunSpec(

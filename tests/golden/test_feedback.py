@@ -12,7 +12,7 @@ import pytest
 from halo_forge.problems.rows import read_row
 from halo_forge.types import Feedback, FinishReason, Language, Limits, Outcome, Problem, Sample, SampleForm, Verdict
 from halo_forge.verifiers.feedback import MAX_BYTES, feedback
-from halo_forge.verifiers.safe_errors import own_exception
+from halo_forge.verifiers.safe_errors import safe_exception_text
 from halo_forge.verifiers.verdict import judge
 from support.judging import Judges
 
@@ -251,7 +251,7 @@ def test_an_assertion_is_quoted_only_if_the_prompt_has_it(judges: Judges, shown:
     ids=range(5),
 )
 def test_an_exception_is_told_without_its_values(output: str, says: str) -> None:
-    assert own_exception(output, "def f(x)") == says
+    assert safe_exception_text(output, "def f(x)") == says
 
 
 @pytest.mark.parametrize("kind", Feedback)

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from halo_forge.errors import ProblemFileError
 from halo_forge.results.raft_run import Dropped
 from halo_forge.training.enums import Keep
-from halo_forge.training.select import Rules, TrainingCandidate, TrainingSelection, select, select_randomly
+from halo_forge.training.select import SelectionRules, TrainingCandidate, TrainingSelection, select, select_randomly
 from halo_forge.training.split import concept, overlap, split
 from halo_forge.types import FinishReason, Outcome, Problem, Verdict
 from support.rafting import candidate, problem
@@ -26,7 +26,7 @@ ONE = st.builds(
 )  # fmt: skip
 MANY = st.lists(ONE, max_size=40, unique_by=lambda c: (c.sample.problem_id, c.cycle, c.sample.index))
 RULES = st.builds(
-    Rules, st.sampled_from(Keep), st.integers(1, 5), st.sampled_from([0.3, 0.5, 0.9, 1.0]), st.integers(0, 99)
+    SelectionRules, st.sampled_from(Keep), st.integers(1, 5), st.sampled_from([0.3, 0.5, 0.9, 1.0]), st.integers(0, 99)
 )
 
 
@@ -34,13 +34,13 @@ def text(one: TrainingCandidate) -> str | None:
     return one.sample.text
 
 
-def chosen(candidates: list[TrainingCandidate], rules: Rules) -> TrainingSelection:
+def chosen(candidates: list[TrainingCandidate], rules: SelectionRules) -> TrainingSelection:
     return select(candidates, text, rules)
 
 
 @given(MANY, RULES, st.randoms())
 def test_the_order_of_the_candidates_changes_nothing(
-    many: list[TrainingCandidate], rules: Rules, chance: object
+    many: list[TrainingCandidate], rules: SelectionRules, chance: object
 ) -> None:
     mixed = list(many)
     chance.shuffle(mixed)  # type: ignore[attr-defined]
@@ -49,7 +49,7 @@ def test_the_order_of_the_candidates_changes_nothing(
 
 
 @given(MANY, RULES)
-def test_every_candidate_is_kept_or_counted_once(many: list[TrainingCandidate], rules: Rules) -> None:
+def test_every_candidate_is_kept_or_counted_once(many: list[TrainingCandidate], rules: SelectionRules) -> None:
     for found in (chosen(many, rules), select_randomly(many, rules.per_problem, rules.seed)):
         assert len(found.kept) + sum(found.dropped.values()) == len(many)
         assert len(set(found.kept)) == len(found.kept)
@@ -57,7 +57,7 @@ def test_every_candidate_is_kept_or_counted_once(many: list[TrainingCandidate], 
 
 
 @given(MANY, RULES)
-def test_what_is_kept_keeps_every_rule(many: list[TrainingCandidate], rules: Rules) -> None:
+def test_what_is_kept_keeps_every_rule(many: list[TrainingCandidate], rules: SelectionRules) -> None:
     found = chosen(many, rules)
     assert all(c.sample.finish_reason is FinishReason.STOP for c in found.kept)
     allowed = {Outcome.ACCEPTED} if rules.keep is Keep.ACCEPTED else set(Outcome) - {
@@ -70,7 +70,9 @@ def test_what_is_kept_keeps_every_rule(many: list[TrainingCandidate], rules: Rul
 
 
 @given(MANY, RULES, st.integers(0, 99))
-def test_the_seed_changes_the_lot_and_no_number(many: list[TrainingCandidate], rules: Rules, seed: int) -> None:
+def test_the_seed_changes_the_lot_and_no_number(
+    many: list[TrainingCandidate], rules: SelectionRules, seed: int
+) -> None:
     one, other = chosen(many, rules), chosen(many, replace(rules, seed=seed))
     assert (one.per_problem, one.dropped) == (other.per_problem, other.dropped)
 

@@ -15,7 +15,6 @@ from typing import Any
 
 from mkdocs.commands.build import build
 from mkdocs.config import load_config
-
 from tools.manual import links
 
 ROOT = Path(__file__).parents[2]

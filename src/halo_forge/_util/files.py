@@ -151,7 +151,7 @@ def as_record(item: Item, source: Source) -> Record:
     if isinstance(item, Record):
         return item
     if isinstance(item.data, dict):
-        return Record(item.number, item.data, item.unit, item.odd_numbers)
+        return Record(item.number, item.data, item.unit, item.non_finite_numbers)
     if isinstance(item.data, list) and item.unit == "line":
         raise source.bad(ARRAY, item)
     advice = "write one object a line" if item.unit == "line" else "make it one"
@@ -160,7 +160,7 @@ def as_record(item: Item, source: Source) -> Record:
 
 def reject_nan(item: Item, source: Source) -> None:
     """Check that the item has no NaN or Infinity."""
-    if item.odd_numbers:
+    if item.non_finite_numbers:
         raise source.bad(BAD_NUMBER, item if item.unit == "line" else None)  # in a list, it may be any item
 
 
@@ -193,7 +193,7 @@ def read_items(
     if allows_spread and first.strip() == b"{":
         blank_lines = "\n" * (len(head) - 1)  # so that an error names the right line
         value, non_finite = _parse(blank_lines + first.decode() + read_text(stream, source), source, None)
-        yield Record(1, value, odd_numbers=non_finite)
+        yield Record(1, value, non_finite_numbers=non_finite)
         return
     if not _OBJECT.match(first):
         head += itertools.islice(lines, spreadsheets.MAX_TITLE_ROWS)
@@ -204,7 +204,7 @@ def read_items(
         if not _NO_DATA.match(raw) and (skip is None or raw is first or not skip(raw)):
             value, non_finite = _parse(_decode(raw, source, number), source, number)
             item_type = Record if isinstance(value, dict) else Item
-            yield item_type(number, value, odd_numbers=non_finite, size=len(raw))
+            yield item_type(number, value, non_finite_numbers=non_finite, size=len(raw))
 
 
 _NO_DATA = re.compile(rb"\s*(?:\Z|#|//|```)")  # a blank line, a comment, or a Markdown code fence

@@ -19,8 +19,8 @@ class Item:
     Attributes:
         number: the line number, or the position in the list if the file is one JSON list; from 1.
         unit: what `number` counts, ``line`` or ``item``.
-        odd_numbers: whether the line, or the whole list, has a NaN or Infinity. Python's json module writes them,
-            but JSON does not allow them.
+        non_finite_numbers: whether the line, or the whole list, has a NaN or Infinity. Python's json module writes
+            them, but JSON does not allow them.
         is_text: whether all values are text, as in a CSV file, even those that stand for numbers.
         has_decimal_commas: whether it is a row of a CSV file of the kind that has ``2,5`` for 2.5.
         columns: all columns of a spreadsheet, also those that are empty in this row.
@@ -30,7 +30,7 @@ class Item:
     number: int
     data: Any
     unit: str = "line"
-    odd_numbers: bool = False
+    non_finite_numbers: bool = False
     is_text: bool = False
     has_decimal_commas: bool = False
     columns: Sequence[str] = ()

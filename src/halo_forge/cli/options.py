@@ -167,7 +167,7 @@ class ModelOptions(Options):
         Option(
             metavar="KEY=VALUE",
             help="A setting of the engine; repeatable. llama.cpp takes context, gpu_layers, threads, slots, "
-            "cache_type, flash_attention, ubatch_size and chat_template, and vLLM its own arguments.",
+            "cache_type, flash_attention, kv_unified, ubatch_size and chat_template, and vLLM its own arguments.",
         ),
     ] = None
     concurrency: Annotated[
@@ -209,9 +209,7 @@ class SamplingOptions(Options):
     sampling: Annotated[
         Literal["default", "model"], Option(help="With 'model', the model's own files supply what you do not give.")
     ] = "default"
-    seed: Annotated[int | None, Option(metavar="N", help="The same seed gives the same samples.", show_default="0")] = (
-        None
-    )
+    seed: Annotated[int | None, Option(metavar="N", help="The seed for sampling.", show_default="0")] = None
     thinking: Annotated[
         Literal["on", "off"] | None, Option(help="The model's switch for thinking.", show_default="the model's")
     ] = None

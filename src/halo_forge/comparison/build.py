@@ -49,7 +49,7 @@ def build_comparison(
         ValueError: a result with counts has fewer samples of a problem than the first k.
     """
     names = common_problems(results)
-    tries = min(result.most_tries for result in results)
+    tries = min(result.max_tries for result in results)
     rows = tuple(_row(result, names, ks, metrics, _caveats(result, results)) for result in results)
     if tries != 1:
         rows = tuple(_with_first_and_last_try(row, names, tries) for row in rows)

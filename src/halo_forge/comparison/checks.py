@@ -13,7 +13,7 @@ from typing import Any
 
 from halo_forge.errors import quote_path
 from halo_forge.results.caveats import VISIBLE_TESTS
-from halo_forge.results.revisions import judges_in_words, prompt_revision_of, revisions_of
+from halo_forge.results.revisions import describe_judges, prompt_revision_of, revisions_of
 from halo_forge.results.schema import Result
 from halo_forge.results.tries import AfterTries
 from halo_forge.sandbox.base import Tier, comparable_tier
@@ -167,7 +167,7 @@ def _packages(results: Sequence[Result]) -> Iterator[str]:
 
 def _revisions(results: Sequence[Result]) -> Iterator[str]:
     if len(set(map(revisions_of, results))) > 1:
-        yield _values_by_file("verdicts", {result.path: judges_in_words(result) for result in results})
+        yield _values_by_file("verdicts", {result.path: describe_judges(result) for result in results})
 
 
 def _unfinished(results: Sequence[Result]) -> Iterator[str]:
@@ -220,7 +220,7 @@ def _agents(results: Sequence[Result]) -> Iterator[str]:
 def _tries(results: Sequence[Result]) -> Iterator[str]:
     if len(results) < 2 or isinstance(results[0], AfterTries):
         return
-    tries = {result.path: result.most_tries for result in results}
+    tries = {result.path: result.max_tries for result in results}
     yield from _if_different("tries", tries)
     yield from _differing_settings(results, {_FEEDBACK: "WARNING: the later tries had different feedback"})
     if (fewest := min(tries.values())) > 1:

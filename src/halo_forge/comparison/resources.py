@@ -48,7 +48,7 @@ class TradeOff:
     points: Mapping[str, Point]
 
     @property
-    def is_a_choice(self) -> bool:
+    def amounts_differ(self) -> bool:
         """Whether the models differ in their amount of this resource, so that there is a trade-off to show."""
         return len({point.amount for point in self.points.values()}) > 1
 

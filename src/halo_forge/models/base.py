@@ -120,13 +120,13 @@ class SamplingSettings:
         return arguments
 
     @property
-    def has_first_prompts(self) -> bool:
+    def uses_prompt_revision_1(self) -> bool:
         """Whether the run uses the first revision of the prompts, which is that of halo-forge 1.0."""
         return self.prompt_revision == FIRST_PROMPT_REVISION
 
-    def takes_for_code(self, problem: Problem) -> bool:
+    def treats_prompt_as_code(self, problem: Problem) -> bool:
         """Whether the model gets the problem's prompt as code to complete, and not as a request in prose."""
-        needs_explicit_mark = self.has_first_prompts or self.protocol is not None
+        needs_explicit_mark = self.uses_prompt_revision_1 or self.protocol is not None
         return problem.prompt_is_code if needs_explicit_mark else problem.prompt_starts_program
 
     @property
@@ -322,7 +322,7 @@ def sample_seed(run_seed: int, problem: Problem, index: int) -> int:
 
 def sample_form(problem: Problem, style: PromptStyle, settings: SamplingSettings | None = None) -> SampleForm:
     """The form of a sample's text: a whole solution, or a continuation of the prompt's code."""
-    continues = style is PromptStyle.COMPLETION and (settings or SamplingSettings()).takes_for_code(problem)
+    continues = style is PromptStyle.COMPLETION and (settings or SamplingSettings()).treats_prompt_as_code(problem)
     return SampleForm.COMPLETION if continues else SampleForm.SOLUTION
 
 

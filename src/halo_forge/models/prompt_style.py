@@ -35,7 +35,7 @@ _STORED_AS = {"F32": "<f4", "F16": "<f2", "BF16": "<u2"}  # numpy has no bfloat1
 _MAX_COMPARED_ROWS = 512
 # A token counts as untrained if its row is this close to that of another special token, relative to its length. The
 # distance is 0.01 and 0.07 for SmolLM2's base models, and 0.14 and 0.16 for their chat versions.
-UNTRAINED_WITHIN = 0.1
+MAX_UNTRAINED_DISTANCE = 0.1
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,7 +89,7 @@ def choose(
         return by_template
     if (option := prompting.option_for_chat(settings)) is not None:
         reason, advice = f"{option} needs them", "a chat model would do better"
-    elif protocol is not None or settings.has_first_prompts:
+    elif protocol is not None or settings.uses_prompt_revision_1:
         by = "revision 1" if protocol is None else f"--protocol {protocol.name}"
         reason, advice = f"{by} gives them to every model with a chat template", "try --prompt-style completion"
     else:
@@ -180,7 +180,7 @@ def _by_weights(turn_end: str, rows: NDArray[Any] | None) -> PromptChoice:
     if rows is None:
         return WITH_TEMPLATE
     distances = np.linalg.norm(rows[1:] - rows[0], axis=1)
-    if not any(distances <= UNTRAINED_WITHIN * np.linalg.norm(rows[0])):
+    if not any(distances <= MAX_UNTRAINED_DISTANCE * np.linalg.norm(rows[0])):
         return WITH_TEMPLATE
     return PromptChoice(PromptStyle.COMPLETION, f"it is a base model, which has not learned its template's {turn_end}")
 

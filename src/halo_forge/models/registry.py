@@ -76,7 +76,7 @@ class ModelSource:
     path: Path | None = None
     built_in: BuiltInModel | None = None
     address: Address | None = None
-    further_addresses: tuple[Address, ...] = ()  # of other servers that have the same model
+    other_addresses: tuple[Address, ...] = ()  # of other servers that have the same model
     hub_id: str | None = None
     why: str = ""  # the kind of model, which explains the choice of engine; empty if the user chose the engine
     otherwise: str | None = None  # the engine to use if `engine` cannot run this particular model
@@ -157,7 +157,7 @@ def _remote(request: EngineRequest) -> Engine:
     from halo_forge.models.remote.engine import OpenAIEngine
     from halo_forge.models.remote.load_balancing import open_load_balancer
 
-    first, further = request.source.address, request.source.further_addresses
+    first, further = request.source.address, request.source.other_addresses
     assert first is not None
 
     def open_one(address: Address) -> Engine:
@@ -183,7 +183,7 @@ ENGINES: Mapping[str, Callable[[EngineRequest], Engine | Sampler]] = {
 }
 
 
-def missing_for(engine: str) -> list[str]:
+def missing_packages_for(engine: str) -> list[str]:
     """The packages that an engine of `EXTRAS` needs and that are not installed."""
     return not_installed(EXTRAS[engine])
 
@@ -203,7 +203,7 @@ def find_model(model: str, engine: str = AUTO) -> ModelSource:
         address, *further = parse_addresses(model, os.environ)
         api_key(os.environ)  # reports an invalid key before anything slow begins
         source = ModelSource(
-            address.model or model, SERVER, address=address, further_addresses=tuple(further), why="a server"
+            address.model or model, SERVER, address=address, other_addresses=tuple(further), why="a server"
         )
     else:
         source = _local_or_hub_model(model)
@@ -244,7 +244,7 @@ def check_request(request: EngineRequest) -> None:
 
 def _require_engine(source: ModelSource) -> None:
     engine = source.engine
-    if missing := missing_for(engine):
+    if missing := missing_packages_for(engine):
         # A mistyped path such as models/tuned looks like a hub id.
         model = f"model {source.name}"
         if source.hub_id is not None:
@@ -356,7 +356,7 @@ def _gguf_has_gpu() -> bool:
 def _for_weights(name: str, why: str, path: Path | None = None, hub_id: str | None = None) -> ModelSource:
     """The `ModelSource` for Hugging Face weights, with the fastest installed engine."""
     fastest = "vllm" if _has_gpu() else "openvino"
-    if missing_for(fastest):
+    if missing_packages_for(fastest):
         return ModelSource(name, "transformers", path, hub_id=hub_id, why=why)
     return ModelSource(name, fastest, path, hub_id=hub_id, why=f"{why}; the fastest here", otherwise="transformers")
 

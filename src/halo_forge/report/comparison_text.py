@@ -20,11 +20,11 @@ from halo_forge.report.numbers import (
     format_interval,
     format_p,
     format_percent,
+    format_points,
     format_seconds,
     format_significant,
     rounded_up,
 )
-from halo_forge.report.numbers import format_points as format_points
 from halo_forge.results.schema import EndingCount
 from halo_forge.results.tries import first_try
 from halo_forge.types import Estimate

@@ -77,7 +77,7 @@ def figures(comparison: Comparison | Leaderboard, evidences: Sequence[ResultEvid
         if bars := outcome_bars(results, evidences):
             yield from files("outcomes", _outcomes(bars))
         for trade_off in comparison.trade_offs:
-            if trade_off.is_a_choice:
+            if trade_off.amounts_differ:
                 figure = _trade_off(trade_off, names, score_title(comparison))
                 yield from files(f"score_by_{trade_off.resource.key}", figure)
 

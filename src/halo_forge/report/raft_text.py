@@ -36,7 +36,7 @@ from halo_forge.results.raft_run import (
 )
 from halo_forge.types import JSONObject
 
-FEW = 30  # test problems; with fewer, hardly any gain can be distinguished from chance
+FEW_TEST_PROBLEMS = 30  # test problems; with fewer, hardly any gain can be distinguished from chance
 NONE = "-"  # for a value that does not apply, as opposed to one that is unknown
 _VERDICT_STYLES = {BETTER: "green", WORSE: "red"}
 
@@ -164,7 +164,11 @@ def _too_long(cycle: Cycle) -> str:
 def _about_tests(run: RaftRun) -> Iterator[str]:
     test = run.tests[BASELINE]
     each = pluralise(test.generated // max(1, test.problems), "sample")
-    few = f" With fewer than {FEW}, a real gain is hard to tell from luck." if test.problems < FEW else ""
+    few = (
+        f" With fewer than {FEW_TEST_PROBLEMS}, a real gain is hard to tell from luck."
+        if test.problems < FEW_TEST_PROBLEMS
+        else ""
+    )
     yield f"Tested on {pluralise(test.problems, 'problem')} that no cycle trained on, {each} each.{few}"
     yield "pass@1 counts right answers that were cut off too; strict pass@1 only those that ended by themselves."
     if run.is_agent:

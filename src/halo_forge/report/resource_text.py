@@ -30,7 +30,7 @@ def format_amount(resource: Resource, amount: float) -> str:
 def shown_trade_offs(compared: Comparison | Leaderboard) -> Sequence[TradeOff]:
     """The trade-offs between score and resources to show: all known ones, or none if the models differ in none."""
     trade_offs = compared.trade_offs
-    return trade_offs if any(trade_off.is_a_choice for trade_off in trade_offs) else ()
+    return trade_offs if any(trade_off.amounts_differ for trade_off in trade_offs) else ()
 
 
 def resource_table(compared: Comparison | Leaderboard) -> Table:
@@ -50,7 +50,7 @@ def resource_cells(trade_offs: Sequence[TradeOff], name: str) -> dict[str, Cell]
     for trade_off in trade_offs:
         cell = Cell(UNKNOWN)
         if (point := trade_off.points.get(name)) is not None:
-            mark = "* " if point.unbeaten and trade_off.is_a_choice else ""
+            mark = "* " if point.unbeaten and trade_off.amounts_differ else ""
             cell = Cell(mark + format_amount(trade_off.resource, point.amount))
         cells[trade_off.resource.title] = cell
     return cells

@@ -101,7 +101,7 @@ class ProblemView:
         if problem.prompt is not None:
             yield from self._section("prompt", self._shortened(problem.prompt))
         for number, judged in problem.judged:
-            yield _title(judged.sample, number if result.most_tries > 1 else None)
+            yield _title(judged.sample, number if result.max_tries > 1 else None)
             if not is_single:
                 yield from self._verdict(judged)
             yield from self._sample(judged.sample)

@@ -14,8 +14,13 @@ from halo_forge.metrics import Metric, mean_pass_at_k
 from halo_forge.report.agent_text import ENDING_MEANINGS, effort_lines, is_agent
 from halo_forge.report.caveat_text import CaveatLine, Severity, ending_of, lines_of
 from halo_forge.report.fact_text import fact_lines
-from halo_forge.report.numbers import format_dollars, format_interval, format_percent, format_significant
-from halo_forge.report.numbers import format_seconds as format_seconds
+from halo_forge.report.numbers import (
+    format_dollars,
+    format_interval,
+    format_percent,
+    format_seconds,
+    format_significant,
+)
 from halo_forge.report.tries_text import gain_lines
 from halo_forge.results.answer_faults import AnswerFault
 from halo_forge.results.caveats import caveats_of, step_limit_advice
@@ -168,7 +173,7 @@ def _rates(result: Result, has_own_ks: bool) -> Table:
         table.add_row(*_rate(name, metric.k, rates[name], metric.meaning.format(right=right)))
     solved, meaning = result.solved, "problems with at least one sample that passed"
     if (in_any_try := solved_in_any_try(result)) is not None:
-        solved, meaning = in_any_try, f"problems that passed within {result.most_tries} tries; {solved} at the first"
+        solved, meaning = in_any_try, f"problems that passed within {result.max_tries} tries; {solved} at the first"
     if in_any_try is not None or _has_several_samples(result):
         table.add_row("solved", f"{solved} of {result.total}", "", meaning)
     if (official := result.swe_bench) is not None and official.official_rate is not None:

@@ -20,7 +20,7 @@ def gain_lines(result: Result) -> Iterator[str]:
         with_feedback, again = map(_tokens, (known[tries].tokens_with_feedback, known[tries].tokens_asking_again))
         if with_feedback is not None and again is not None:
             yield f"Tokens a problem, up to the first pass: {with_feedback} with feedback, {again} asking again."
-    max_tries = result.most_tries
+    max_tries = result.max_tries
     if max_tries not in known and result.pass_after_tries.get(max_tries) is not None:
         temperature_hint = " and a temperature above 0" if result.setting("sampling", "temperature") == 0 else ""
         yield (

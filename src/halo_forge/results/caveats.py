@@ -15,7 +15,7 @@ from halo_forge.problems.base import ProblemSet
 from halo_forge.problems.projects.commits import SHOWS_TESTS
 from halo_forge.results import answer_faults
 from halo_forge.results.answer_faults import AnswerFault
-from halo_forge.results.revisions import MIXED_REVISIONS, judges_in_words, rejudging_option
+from halo_forge.results.revisions import MIXED_REVISIONS, describe_judges, rejudging_option
 from halo_forge.results.schema import Result, RunState
 from halo_forge.results.swe_bench import has_official_image
 from halo_forge.results.symptoms import Affected, Symptoms, by_frequency
@@ -106,7 +106,7 @@ def _unfinished(run: _JudgedRun) -> Iterator[Caveat]:
         return
     what = f"UNFINISHED ({progress})"
     if progress.judged == progress.wanted:
-        what += ": later tries are missing" if result.most_tries > 1 else ": the result is not written yet"
+        what += ": later tries are missing" if result.max_tries > 1 else ": the result is not written yet"
     elif result.samples.total:
         first = "short episodes finish first" if result.agent else "the samples that finish first are not typical"
         what += f": {first}, so the rates so far may mislead"
@@ -135,7 +135,7 @@ def _not_judged(run: _JudgedRun) -> Iterator[Caveat]:
 
 def _mixed_revisions(run: _JudgedRun) -> Iterator[Caveat]:
     if len(run.result.judge_revisions) > 1:
-        what = f"the verdicts come from {judges_in_words(run.result)}, which may judge the same answer differently"
+        what = f"the verdicts come from {describe_judges(run.result)}, which may judge the same answer differently"
         advice = f"repeat the command that judged them with {rejudging_option(run.result)}"
         yield Caveat(MIXED_REVISIONS, what, advice, run.result.total, run.result.samples.total)
 

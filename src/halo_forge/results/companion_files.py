@@ -180,7 +180,7 @@ def _answers(
     try:
         first = read_samples_file(files.samples)
         in_scope = first if scope is None else scope.of(first)
-        for number, judged in read_tries(files, result.feedback, result.most_tries, in_scope):
+        for number, judged in read_tries(files, result.feedback, result.max_tries, in_scope):
             sample = judged.sample
             outline = outline_of(sample, judged.verdict, problems.get(sample.problem_id))
             shortened = replace(sample, text=truncate(sample.text, _LONGEST_TEXT))

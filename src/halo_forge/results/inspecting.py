@@ -118,7 +118,7 @@ def samples_of(result: Result, problem_id: str) -> ProblemSamples:
     known = [*problems, *(result.problems or ())]
     if problem_id not in known and not (first_tries or waiting or playing):
         raise _no_such_problem(result, problem_id, known)
-    tries = read_tries(files, result.feedback, result.most_tries, first_tries)
+    tries = read_tries(files, result.feedback, result.max_tries, first_tries)
     judged = sorted(tries, key=lambda entry: (entry[1].sample.index, entry[0]))  # by sample, then by try
     prompt = problems[problem_id].prompt if problem_id in problems else None
     if result.setting("sampling", "agent") is not None:

@@ -44,7 +44,7 @@ def has_other_revision(result: Result) -> bool:
     return any(revision != JUDGE_REVISION for revision in revisions_of(result))
 
 
-def judges_in_words(result: Result) -> str:
+def describe_judges(result: Result) -> str:
     """Who gave a result's verdicts, such as "revision 2 of the judge"."""
     return " and ".join(
         "an earlier release's judge" if revision == UNRECORDED_REVISION else f"revision {revision} of the judge"
@@ -67,7 +67,7 @@ def other_revision(result: Result, compared: Sequence[Result]) -> Caveat | None:
     if len(compared) < 2 or not may_differ or not has_other_revision(result):
         return None
     what = (
-        f"its verdicts come from {judges_in_words(result)}, and this installation has revision {JUDGE_REVISION}, so a "
+        f"its verdicts come from {describe_judges(result)}, and this installation has revision {JUDGE_REVISION}, so a "
         "difference may come from the judge and not from the models"
     )
     return Caveat(OTHER_REVISION, what, how_to_judge_again(result, compared), result.total)
@@ -79,7 +79,7 @@ def how_to_judge_again(result: Result, compared: Sequence[Result]) -> str:
     if samples is None:
         return "its samples are not beside it, so measure it again with this installation"
     repeat = f"repeat its command with {rejudging_option(result)}"
-    if result.most_tries > 1:  # `benchmark score` knows only the first try
+    if result.max_tries > 1:  # `benchmark score` knows only the first try
         return f"to judge it again, {repeat}"
     output = f"{str(samples).removesuffix(_SAMPLES)}-rejudged.json"
     arguments = [str(samples), "--prompts", _prompts(compared), *_judging_options(result), "--output", output]

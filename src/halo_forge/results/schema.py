@@ -28,7 +28,7 @@ from halo_forge.types.display import render
 from halo_forge.types.episode import Ending
 
 MAX_TRIES = 20
-NAMES_LIMIT = "prompt_names_step_limit"  # a key of a run's settings, present only if true
+PROMPT_NAMES_STEP_LIMIT = "prompt_names_step_limit"  # a key of a run's settings, present only if true
 _MAX = 10**15  # a larger number is a mistake and would break the arithmetic
 _MAX_PROBLEMS = 10_000_000
 _MAX_K_DIGITS = 9
@@ -496,10 +496,12 @@ class Result(_ResultModel):
         return group_names(self.problems, names)
 
     @property
-    def most_tries(self) -> int:
+    def max_tries(self) -> int:
         """The maximum number of tries per sample in this run."""
         tries = self.setting("tries")
         return tries if type(tries) is int and 1 <= tries <= MAX_TRIES else 1
+
+    most_tries = max_tries  # the released name
 
     @property
     def feedback(self) -> Feedback:
@@ -519,7 +521,7 @@ class Result(_ResultModel):
         at_limit = None if self.agent is None else self.agent.endings.get(Ending.STEP_LIMIT)
         if self.agent is None or at_limit is None:
             return False
-        return self.agent.continuable == at_limit.episodes and not self.setting(NAMES_LIMIT)
+        return self.agent.continuable == at_limit.episodes and not self.setting(PROMPT_NAMES_STEP_LIMIT)
 
     @property
     def all_missing(self) -> int:

@@ -63,8 +63,8 @@ class AfterTries(Result):
             ResultFileError: the result has fewer tries, or one of the tries has no verdict at all.
         """
         path = quote_path(result.path)
-        if result.most_tries < tries or result.problems is None:
-            has = pluralise(result.most_tries, "try", "tries")
+        if result.max_tries < tries or result.problems is None:
+            has = pluralise(result.max_tries, "try", "tries")
             raise ResultFileError(f"{path} has {has} a sample; run its command again with --tries {tries}")
         if (counts := counts_after(result.problems, tries)) is None:
             raise ResultFileError(f"{path} has a later try without any verdict; run its command again")
@@ -107,7 +107,7 @@ def tries_of(result: Result, files: RunFiles) -> Iterator[tuple[int, JudgedSampl
     """All tries of the samples that a result counts, each with its number; see `read_tries`."""
     scope = Scope(result.problems or {}, result.setting("samples"))
     first = scope.of(read_samples_file(files.samples)) if result.problems else ()
-    return read_tries(files, result.feedback, result.most_tries, first)
+    return read_tries(files, result.feedback, result.max_tries, first)
 
 
 @dataclass(slots=True)
@@ -149,7 +149,7 @@ def with_tries(
             tallies[number].add(retry)
             symptoms.add(by_id[retry.sample.problem_id], retry.sample, retry.verdict)
     later, failed = {}, result.samples.total - result.samples.passed
-    for number in range(2, result.most_tries + 1):
+    for number in range(2, result.max_tries + 1):
         later[number] = tallies[number].summary(failed, prices)
         failed = later[number].samples - later[number].passed
     counts = {}

@@ -134,7 +134,7 @@ class RunWatch:
         wanted = max(progress.judged, pending.wanted or 0)
         metrics = [Metric.parse(name) for name in pending.metrics]
         result = self._summary.result(pending.ks, pending.run, wanted, metrics=metrics, prices=pending.prices)
-        if result.most_tries > 1 and self.files.tries.exists():
+        if result.max_tries > 1 and self.files.tries.exists():
             problems = ProblemSet("", "", tuple(self._problems.values()))
             with self._reading():
                 result = with_tries(result, problems, tries_of(result, self.files), pending.prices)

@@ -24,7 +24,7 @@ from dataclasses import dataclass
 from functools import cache
 from typing import Any
 
-from halo_forge.answers.extract.completions import is_chat_answer, up_to_its_end
+from halo_forge.answers.extract.completions import is_chat_answer, trim_completion
 from halo_forge.errors import JudgeError, UserError, quote
 from halo_forge.judge import Judge
 from halo_forge.judge.client import default_workers
@@ -185,7 +185,7 @@ class _Batch:
                 continue
             is_body = problem.prompt_starts_program and answer.lstrip("\n").startswith(("  ", "\t"))
             if prompts[row] == problem.prompt and (are_code[row] or is_body) and not is_chat_answer(answer):
-                batch.answers[row] = problem.program_of(up_to_its_end(problem, answer))
+                batch.answers[row] = problem.program_of(trim_completion(problem, answer))
         return batch
 
     def judged(self, *, retry: bool = False) -> dict[int, Verdict]:

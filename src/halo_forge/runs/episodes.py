@@ -6,7 +6,7 @@ import threading
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
 
-from halo_forge.judge.hosts.capacity import OF_A_PROGRAM, OF_A_SHELL, room
+from halo_forge.judge.hosts.capacity import PROGRAM_FOOTPRINT, SHELL_FOOTPRINT, episode_capacity
 from halo_forge.judge.hosts.local import LocalHosts
 from halo_forge.judge.hosts.placing import HostedWorkspaces
 from halo_forge.runs.judging import Judging
@@ -25,7 +25,7 @@ def plan_episodes(spec: RunSpec, agent: AgentSettings, lanes: int | None, episod
     at_once = min(spec.concurrency or default, episodes, lanes or episodes)
     if spec.uses_ray and not is_program:
         return EpisodePlan(at_once, on_nodes=True)
-    capacity = room(spec.worker_count, OF_A_PROGRAM if is_program else OF_A_SHELL)
+    capacity = episode_capacity(spec.worker_count, PROGRAM_FOOTPRINT if is_program else SHELL_FOOTPRINT)
     why_fewer = f"fewer than {at_once}, because {capacity.limit}" if capacity.episodes < at_once else None
     return EpisodePlan(min(at_once, capacity.episodes), others_only_judge=spec.cluster is not None, why_fewer=why_fewer)
 

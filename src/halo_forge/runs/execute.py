@@ -58,7 +58,7 @@ def execute(spec: RunSpec, listener: Listener, cancel: threading.Event) -> Resul
         with source.open_store(settings, judging, counts.resumed) as store:
             settings["sandbox"] = add_sandbox(store, judging.sandbox.tier.value, listener)
             is_whole = _is_whole_run(store, source.scope, listener)
-            if counts.already_judged < counts.total or spec.most_tries > 1:
+            if counts.already_judged < counts.total or spec.max_tries > 1:
                 run = _run_section(spec, judging, settings, source.description(store))
                 mark_unfinished(store, judging.problems, run, source.total, spec)
             measuring = measure_hardware(store, enabled=spec.hardware_metrics and counts.already_judged < counts.total)
@@ -68,7 +68,7 @@ def execute(spec: RunSpec, listener: Listener, cancel: threading.Event) -> Resul
             except Cancelled:
                 listener(Note(f"stopped: {_what_is_kept(store)}; {HOW_TO_RESUME}"))
                 raise
-            if isinstance(source, FromModel) and spec.most_tries > 1 and failure is None:
+            if isinstance(source, FromModel) and spec.max_tries > 1 and failure is None:
                 failure = _try_again(source, store, judging, listener)
             result = summarize(
                 judging.problems,

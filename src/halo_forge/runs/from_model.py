@@ -33,7 +33,7 @@ from halo_forge.models.base import (
     runs_on_this_cpu,
 )
 from halo_forge.models.defaults import described, with_model_sampling
-from halo_forge.models.function import ITS_OWN_SETTINGS, FunctionEngine, ModelFunction
+from halo_forge.models.function import SETTINGS_OF_FUNCTION, FunctionEngine, ModelFunction
 from halo_forge.models.preview import engine_plan, missing_download
 from halo_forge.models.prompt_style import prompt_choice
 from halo_forge.models.registry import (
@@ -48,7 +48,7 @@ from halo_forge.models.registry import (
 )
 from halo_forge.problems import ProblemSet
 from halo_forge.report.plan_text import format_episodes
-from halo_forge.results.schema import NAMES_LIMIT
+from halo_forge.results.schema import PROMPT_NAMES_STEP_LIMIT
 from halo_forge.runs import identity, opening_notes, step_limit
 from halo_forge.runs.counts import Counts
 from halo_forge.runs.earlier_versions import with_earlier_model_hash
@@ -315,7 +315,7 @@ class FromModel:
 
     def _open_function(self, function: ModelFunction) -> Engine:
         # A function does its own sampling, so only a setting that --greedy implies is known.
-        unknown = tuple(name for name in ITS_OWN_SETTINGS if name not in self._spec.chosen_sampling())
+        unknown = tuple(name for name in SETTINGS_OF_FUNCTION if name not in self._spec.chosen_sampling())
         self._sampling = replace(self._sampling, left_to_server=unknown)
         return FunctionEngine(function, self._sampling, self._spec.model_name or "function")
 
@@ -329,7 +329,7 @@ class FromModel:
             self._listener(Note(described(self._sampling)))
         prompt = longest_prompt(problems, self._sampling)
         answer = longest_answer(problems, self._sampling)
-        prompt += (spec.most_tries - 1) * (_SIZING_BYTES_PER_TOKEN * answer + feedback.MAX_BYTES)
+        prompt += (spec.max_tries - 1) * (_SIZING_BYTES_PER_TOKEN * answer + feedback.MAX_BYTES)
         self._request = EngineRequest(
             source,
             self._sampling,
@@ -368,7 +368,7 @@ class FromModel:
     def settings(self) -> JSONObject:
         """The part of the run's identity that determines the generated texts."""
         spec = self._spec
-        tries = {} if spec.most_tries == 1 else {"tries": spec.most_tries, "feedback": spec.feedback_kind.value}
+        tries = {} if spec.max_tries == 1 else {"tries": spec.max_tries, "feedback": spec.feedback_kind.value}
         model, sampling = self._model_identity(), self._sampling_identity()
         return {"model": model, "sampling": sampling, "samples": spec.samples_each, **tries, **self._prompt_facts()}
 
@@ -387,7 +387,7 @@ class FromModel:
 
     def _prompt_facts(self) -> JSONObject:
         agent = self._solver.agent
-        return {NAMES_LIMIT: True} if agent is not None and agent.names_limit else {}
+        return {PROMPT_NAMES_STEP_LIMIT: True} if agent is not None and agent.names_limit else {}
 
     def _sampling_identity(self) -> JSONObject:
         agent = self._solver.agent
@@ -422,11 +422,11 @@ class FromModel:
         counts.already_generated = self._judgeable.count(store.judged_keys) + unjudged
         counts.to_generate = self.total - counts.already_generated
         counts.endings.update(ending for key, ending in store.endings.items() if self._judgeable.has(key))
-        if self._other_weights and (counts.to_generate or self._spec.most_tries > 1):
+        if self._other_weights and (counts.to_generate or self._spec.max_tries > 1):
             raise different_run(store.files, list(self._other_weights))
         if counts.to_generate or unjudged:
             store.ensure_writable()
-        if self.total and not counts.to_generate and self._spec.most_tries == 1:
+        if self.total and not counts.to_generate and self._spec.max_tries == 1:
             self._listener(opening_notes.nothing_generated_note(store, self.total))
         self._report_engine_and_prompts()
         if self._weights_note is not None:
@@ -447,7 +447,7 @@ class FromModel:
                 generate = partial(warning_of_cut_thinking, generate, self._sampling, self._listener)
                 generate = partial(self._generating, store, judging, generate)
             backlog = (stored for stored in store.waiting() if self._judgeable.has(stored.sample.key))
-            history = None if self._spec.most_tries == 1 else lambda sample: ()  # a first try has no earlier tries
+            history = None if self._spec.max_tries == 1 else lambda sample: ()  # a first try has no earlier tries
             yield RemainingWork(backlog, generate, history)
 
     def _load(self, store: RunStore) -> None:
@@ -512,7 +512,7 @@ class FromModel:
                 kind, load = self._spec.feedback_kind, partial(self._load, store)
                 outage = partial(outage_s, self._engine)
                 later = LaterTries(kind, generate, judging, store, self._listener, self._cancel, load, outage)
-                return later.run(self._judgeable.of(store.read_judged()), self._spec.most_tries)
+                return later.run(self._judgeable.of(store.read_judged()), self._spec.max_tries)
         finally:
             identity.add_omitted_settings(store, omitted_settings(self._engine))
 

@@ -182,7 +182,7 @@ def open_judging(
         job = NodeJob(config, languages, reserves_cpus=not for_trainer)
         with open_cluster(settings.cluster, opened, job, tools, problems, cancel, is_ray=settings.uses_ray) as cluster:
             workers = cluster.workers if settings.workers is None else settings.workers
-            nodes = NodeHosts(cluster, cancel, waits_for_room=not for_trainer) if settings.uses_ray else None
+            nodes = NodeHosts(cluster, cancel, waits_for_capacity=not for_trainer) if settings.uses_ray else None
             yield replace(judging, verifier=cluster, cluster=cluster, nodes=nodes, workers=workers)
 
 

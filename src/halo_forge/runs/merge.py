@@ -224,7 +224,7 @@ def _summary_settings(part: _ShardResult) -> dict[str, Any]:
     return {
         "samples": part.result.setting("samples"),
         "samples_file": part.result.setting("samples_file", "sha256"),
-        "tries": part.result.most_tries,
+        "tries": part.result.max_tries,
         "feedback": part.result.feedback,
         "k": part.result.setting("k"),
         "metrics": list(part.result.metrics),

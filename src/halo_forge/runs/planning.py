@@ -78,7 +78,7 @@ class Workload:
             completion_tokens=completion_tokens,
             cost=self._cost(prompt_tokens, completion_tokens, samples - generated.total()),
             disk_bytes=total(bound.disk_bytes for bound in bounds),
-            tries=spec.most_tries,
+            tries=spec.max_tries,
             is_agent=agent is not None,
             max_steps=None if agent is None else agent.max_steps,
             warnings=(*self._long_references(), *self._long_prompts(prompts, engine.context)),
@@ -101,7 +101,7 @@ class Workload:
 
     def _settled_tries(self, files: RunFiles, scope: Scope, stored: StoredProgress) -> Counter[tuple[str, int]]:
         """For each (problem, try number), how many samples need no such try, because they had it or passed before."""
-        settled, max_tries = Counter[tuple[str, int]](), self.spec.most_tries
+        settled, max_tries = Counter[tuple[str, int]](), self.spec.max_tries
         if max_tries == 1 or not stored.judged:
             return settled
         first = scope.of(intact_lines(files.samples, decode_judged))
@@ -116,7 +116,7 @@ class Workload:
         for problem, prompt in zip(self.problems, prompts, strict=True):
             answer = self.sampling.of(problem).max_total_tokens
             earlier_try = answer + feedback.MAX_BYTES // BYTES_PER_TOKEN
-            for number in range(1, self.spec.most_tries + 1):
+            for number in range(1, self.spec.max_tries + 1):
                 left = max(0, self.spec.samples_each - settled[problem.id, number])
                 if left and callable(self.spec.model):  # no token limit reaches a function
                     yield TokenUpperBound(None, None, None)

@@ -19,7 +19,7 @@ from halo_forge.problems.jsonl import to_stored
 from halo_forge.report.tracking.base import TrackerRecord
 from halo_forge.report.tracking.logged import LoggedRecords
 from halo_forge.report.tracking.post import post
-from halo_forge.results.revisions import has_other_revision, judges_in_words, rejudging_option
+from halo_forge.results.revisions import describe_judges, has_other_revision, rejudging_option
 from halo_forge.results.schema import Result
 from halo_forge.results.swe_bench import MODEL_KEY, instance_ids, official_files, official_folder
 from halo_forge.runs.fields import parse_metrics
@@ -80,11 +80,11 @@ def deliver(
     listener(Finished(result))
     if len(result.judge_revisions) == 1 and has_other_revision(result):  # several revisions are a caveat
         again = f"repeat the command that judged them with {rejudging_option(result)}"
-        listener(Note(f"note: the stored verdicts come from {judges_in_words(result)}; for new ones, {again}"))
+        listener(Note(f"note: the stored verdicts come from {describe_judges(result)}; for new ones, {again}"))
     if failure is not None:
         listener(Note(f"generating stopped early: {failure}; {advice}"))
     if result.all_unscored:
-        stored = read_tries(store.files, result.feedback, result.most_tries, store.read_judged())
+        stored = read_tries(store.files, result.feedback, result.max_tries, store.read_judged())
         verdicts = (judged.verdict for _, judged in stored)
         errors = (verdict.detail for verdict in verdicts if verdict.outcome is Outcome.JUDGE_ERROR)
         reasons = Counter(detail.partition("\n")[0] for detail in errors).most_common()

@@ -240,7 +240,7 @@ class RunSettings(ScoreSettings, frozen=True):
             option = f"--protocol {self.protocol}"
         else:
             option = "--prompt-style completion" if self.prompt_style is PromptStyle.COMPLETION else ""
-        if option and self.most_tries > 1:
+        if option and self.max_tries > 1:
             raise UserError(f"--tries needs a chat, and {option} uses completion prompts; leave one out")
         return self
 
@@ -267,7 +267,7 @@ class RunSettings(ScoreSettings, frozen=True):
         return bool(self.agent) or any(getattr(self, name) is not None for name in AGENT_SETTINGS)
 
     @property
-    def most_tries(self) -> int:
+    def max_tries(self) -> int:
         """The maximum number of tries per sample."""
         return 1 if self.tries is None else self.tries
 
@@ -302,7 +302,7 @@ class RunSettings(ScoreSettings, frozen=True):
         defaults = {name: getattr(harness, name) for name in names}
         if self.is_agent:
             defaults["max_tokens"] = AGENT_MAX_TOKENS
-        tries = self.most_tries if self.most_tries > 1 else None
+        tries = self.max_tries if self.max_tries > 1 else None
         return SamplingSettings(**defaults | self._given_sampling(), protocol=harness, tries=tries)
 
     def chosen_sampling(self) -> dict[str, str]:

@@ -7,7 +7,7 @@ failures a second chance, and so inflate the result.
 from __future__ import annotations
 
 from halo_forge.errors import StoreError, pluralise, quote_path
-from halo_forge.results.schema import NAMES_LIMIT
+from halo_forge.results.schema import PROMPT_NAMES_STEP_LIMIT
 from halo_forge.runs.identity import as_object
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store import RunFiles
@@ -49,7 +49,7 @@ def check_continuable(files: RunFiles, stored: JSONObject, requested: JSONObject
     start = f"{quote_path(str(files.result))} cannot continue at --max-steps {step_limit(requested)}"
     if "program" in stored["sampling"]["agent"]:
         raise StoreError(f"{start}: an agent program can't continue an episode; {advice}")
-    if stored.get(NAMES_LIMIT) or requested.get(NAMES_LIMIT):
+    if stored.get(PROMPT_NAMES_STEP_LIMIT) or requested.get(PROMPT_NAMES_STEP_LIMIT):
         raise StoreError(f"{start}: its prompts name the step limit, so the model has planned for that one; {advice}")
     at_limit = (line.sample for line in stored_samples(files, ended_at_limit))
     if lacking := {sample.key for sample in at_limit if sample.episode and not sample.episode.can_continue}:

@@ -141,7 +141,7 @@ class LaterTries:
 
 def add_tries(result: Result, problems: ProblemSet, store: RunStore, prices: Prices | None) -> Result:
     """Add the stored later tries to `result`, which covers the first tries. A run with one try is unchanged."""
-    if result.most_tries == 1:
+    if result.max_tries == 1:
         return result
     from halo_forge.comparison.feedback_gain import feedback_gains  # slow to import, and most runs do not need it
 

@@ -177,7 +177,7 @@ def max_rlimits() -> tuple[tuple[str, int, int], ...]:
     return tuple((name, _hard_limit(name), _hard_limit(name)) for name in ("as", "cpu", "data", "fsize", "stack"))
 
 
-def most_open_files() -> int:
+def max_open_files() -> int:
     """How many files halo-forge may have open after `raise_open_files`."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     return max(soft, min(hard, _MAX_OWN_FILES))
@@ -185,7 +185,7 @@ def most_open_files() -> int:
 
 def raise_open_files() -> None:
     """Raise this process's soft limit of open files. Sandboxed programs do not inherit it; see `rlimits`."""
-    resource.setrlimit(resource.RLIMIT_NOFILE, (most_open_files(), resource.getrlimit(resource.RLIMIT_NOFILE)[1]))
+    resource.setrlimit(resource.RLIMIT_NOFILE, (max_open_files(), resource.getrlimit(resource.RLIMIT_NOFILE)[1]))
 
 
 def _rlimit(name: str, soft: int, hard: int) -> tuple[str, int, int]:

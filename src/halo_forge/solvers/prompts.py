@@ -95,17 +95,17 @@ def completion_text(problem: Problem, settings: SamplingSettings) -> str:
         return settings.protocol.fill(settings.protocol.completion, problem)
     text = ""
     for shot in _shots(problem, settings):
-        is_code = settings.takes_for_code(shot)
+        is_code = settings.treats_prompt_as_code(shot)
         solved = _solution(shot) if is_code else f"{shot.prompt.rstrip()}\n\n{_fenced_solution(shot)}"
         text += f"{solved.rstrip()}\n\n"
-    if settings.takes_for_code(problem):
+    if settings.treats_prompt_as_code(problem):
         return text + problem.prompt
     return f"{text}{problem.prompt.rstrip()}\n\n```{problem.language.value}\n"
 
 
 def _ends_before_code(problem: Problem, settings: SamplingSettings) -> bool:
     """Whether code has to follow the prompt: it ends with a space, or with a line break inside a block."""
-    if settings.has_first_prompts or settings.protocol is not None or not problem.prompt_starts_program:
+    if settings.uses_prompt_revision_1 or settings.protocol is not None or not problem.prompt_starts_program:
         return False
     if problem.suffix is not None:  # the prompt ends with a token of the template
         return False
@@ -143,21 +143,21 @@ def stop_sequences(problem: Problem, settings: SamplingSettings, style: PromptSt
     if problem.suffix is not None:
         return (*(settings.stop or problem.stop), *fim.end_tokens(settings.fim_template))
     if protocol is not None and not settings.stop:
-        return protocol.completion_stop if problem.prompt_is_code else protocol.words_stop
+        return protocol.completion_stop if problem.prompt_is_code else protocol.natural_language_stop
     if settings.stop or problem.stop:
         return settings.stop or problem.stop
-    if not settings.takes_for_code(problem):
+    if not settings.treats_prompt_as_code(problem):
         return (_CLOSING_FENCE,)  # of the fence that `completion_text` opened
     stops = _PYTHON_STOPS if problem.language is Language.PYTHON else ()
-    return stops if settings.has_first_prompts else (*stops, _CLOSING_FENCE)
+    return stops if settings.uses_prompt_revision_1 else (*stops, _CLOSING_FENCE)
 
 
 def _task(problem: Problem, settings: SamplingSettings) -> str:
     if problem.suffix is not None:  # it is never sent as a chat, but its length is taken from here
         return completion_text(problem, settings)
-    if not settings.takes_for_code(problem):
+    if not settings.treats_prompt_as_code(problem):
         return problem.prompt
-    wording = COMPLETE_CODE if settings.has_first_prompts else COMPLETE_FUNCTION
+    wording = COMPLETE_CODE if settings.uses_prompt_revision_1 else COMPLETE_FUNCTION
     code = f"```{problem.language.value}\n{problem.prompt.rstrip()}\n```"
     return wording.format(language=problem.language.info.title, code=code)
 

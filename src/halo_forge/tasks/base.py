@@ -69,9 +69,9 @@ class Kind:
         normalised: a text that is equal for answers with the same code, so that a model is trained on only one of them;
             ``None`` for an answer without code.
         limits: the limits of a problem that has none of its own, given the run's; ``None`` if the task finds them.
-        idle_answer: an answer that changes nothing. ``data check`` makes sure that it fails.
-        why_broken: for a problem without a reference, gets the verdict on `idle_answer`. Returns a reason if that shows
-            that no answer could pass.
+        unchanged_answer: an answer that changes nothing. ``data check`` makes sure that it fails.
+        why_unsolvable: for a problem without a reference, gets the verdict on `unchanged_answer`. Returns a reason if
+            that shows that no answer could pass.
     """
 
     accepts: Callable[[Problem], bool]
@@ -82,8 +82,8 @@ class Kind:
     known_fault: Callable[[Problem], str | None] = lambda problem: None
     normalised: Callable[[Problem, Sample, Normalise], str | None] = _whole_text
     limits: Callable[[Limits], Limits | None] = lambda run_limits: None
-    idle_answer: Callable[[Problem], str] = lambda problem: ""
-    why_broken: Callable[[Problem, Verdict], str | None] = lambda problem, verdict: None
+    unchanged_answer: Callable[[Problem], str] = lambda problem: ""
+    why_unsolvable: Callable[[Problem, Verdict], str | None] = lambda problem, verdict: None
 
 
 @dataclass(frozen=True, slots=True)

@@ -14,7 +14,7 @@ from collections.abc import Iterable
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 
-from halo_forge.answers.extract.completions import as_written, up_to_its_end
+from halo_forge.answers.extract.completions import as_written, trim_completion
 from halo_forge.models.base import SamplingSettings, gc_paused
 from halo_forge.models.directories import resolve
 from halo_forge.models.hub import fetch
@@ -75,9 +75,9 @@ def to_example(tokenizer: PromptTokenizer, problem: Problem, sample: Sample, cyc
 
 def _judged_text(tokenizer: PromptTokenizer, problem: Problem, sample: Sample) -> str:
     """A sample's text without what a base model wrote after its function, which was not judged."""
-    if tokenizer.settings.has_first_prompts or as_written(problem, sample).form is not SampleForm.COMPLETION:
+    if tokenizer.settings.uses_prompt_revision_1 or as_written(problem, sample).form is not SampleForm.COMPLETION:
         return sample.text
-    return up_to_its_end(problem, sample.text)
+    return trim_completion(problem, sample.text)
 
 
 def from_teacher(tokenizer: PromptTokenizer, problem: Problem, sample: Sample, cycle: int) -> Example:

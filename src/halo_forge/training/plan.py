@@ -19,7 +19,7 @@ from halo_forge.store.lines import decode_line, encode_document, encode_line, re
 from halo_forge.training.done_marker import back_up, is_complete, lock_directory
 from halo_forge.training.enums import Control
 from halo_forge.training.job import ADAPTER, FIGURES, FINAL_MODEL, TrainSettings
-from halo_forge.training.select import Rules
+from halo_forge.training.select import SelectionRules
 from halo_forge.training.teacher import Teacher
 from halo_forge.types import JSONObject
 from halo_forge.version import FIRST_PROMPT_REVISION
@@ -80,7 +80,7 @@ class Plan:
     drawn: Sampling
     tested: Sampling
     settings: RunSettings = field(default_factory=RunSettings)
-    rules: Rules = field(default_factory=Rules)
+    rules: SelectionRules = field(default_factory=SelectionRules)
     training: TrainSettings = field(default_factory=TrainSettings)
     go_on: bool = False
     control: Control | None = None

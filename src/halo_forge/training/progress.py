@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 
-from halo_forge.report.terminal import format_seconds
+from halo_forge.report.numbers import format_seconds
 from halo_forge.training.job import TrainingStep
 from halo_forge.types import JSONObject
 from halo_forge.types.events import Done, Listener, Note, Phase, Waiting

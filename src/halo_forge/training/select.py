@@ -18,8 +18,8 @@ from collections import Counter
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
-from halo_forge.answers.extract import as_answered, extract_code
-from halo_forge.answers.extract.completions import as_written, up_to_its_end
+from halo_forge.answers.extract import extract_code, with_answer_language
+from halo_forge.answers.extract.completions import as_written, trim_completion
 from halo_forge.errors import JudgeError
 from halo_forge.results.raft_run import Dropped
 from halo_forge.training.enums import Keep
@@ -70,9 +70,9 @@ def normalised_program(problem: Problem, sample: Sample) -> str | None:
 
         return kind_of(problem).normalised(problem, sample, lambda code: _normalised(code, problem.language))
     sample = as_written(problem, sample)
-    problem = as_answered(problem, sample)
+    problem = with_answer_language(problem, sample)
     if sample.form is SampleForm.COMPLETION:
-        code: str | None = problem.program_of(up_to_its_end(problem, sample.text))
+        code: str | None = problem.program_of(trim_completion(problem, sample.text))
     else:
         code = extract_code(sample.text, problem.language.value, problem.entry_point)
     return None if code is None else _normalised(code, problem.language)
@@ -102,7 +102,7 @@ def _without_comments(code: str, language: Language) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class Rules:
+class SelectionRules:
     """The rules of selection.
 
     Attributes:
@@ -179,7 +179,7 @@ class DuplicateFilter:
 
 
 def select(
-    candidates: Iterable[TrainingCandidate], program: ProgramOf, rules: Rules, unfit: Unfit = lambda _: None
+    candidates: Iterable[TrainingCandidate], program: ProgramOf, rules: SelectionRules, unfit: Unfit = lambda _: None
 ) -> TrainingSelection:
     """Select the samples to train on from those of all cycles so far, whose order does not matter.
 

@@ -125,7 +125,7 @@ def _figures_of_tries(path: Path, result: Result) -> JSONObject:
 
     Their hardware use is not measured.
     """
-    tries = result.most_tries
+    tries = result.max_tries
     rounds = groupby(all_tries(path, tries), itemgetter(0))
     seconds = [phase_spans(judged.times for _, judged in same_try).generation_s for _, same_try in rounds]
     return {
@@ -277,7 +277,7 @@ def _differences(a: Path, b: Path) -> JSONObject:
     passed = [{name: (c.n, c.c) for name, c in counts.items()} for counts in (ours, theirs)]
     compiled = [{name: (c.n, c.compiled or 0) for name, c in counts.items()} for counts in (ours, theirs)]
     differences = {"pass_at_1": _difference(results, passed), f"pass_at_{max_k}": _difference(results, passed, max_k)}
-    if (tries := results[0].most_tries) > 1:
+    if (tries := results[0].max_tries) > 1:
         ours_after, theirs_after = counts_after(ours, tries), counts_after(theirs, tries)
         if ours_after and theirs_after:
             differences[f"pass_after_{tries}_tries"] = _difference(results, [ours_after, theirs_after])

@@ -66,7 +66,9 @@ class CustomVerifier:
             raise JudgeError(f"the command accepts an answer that passes {passed} of {total} tests")
         compiled = outcome not in (Outcome.COMPILE_ERROR, Outcome.NO_CODE, Outcome.BAD_EDIT)
         # The command's output mixes text from the answer with text from the hidden tests, so it can't be shown.
-        errors = safe_errors.own_exception(detail, problem.program_of(sample.text)) if problem.wants_errors else None
+        errors = (
+            safe_errors.safe_exception_text(detail, problem.program_of(sample.text)) if problem.wants_errors else None
+        )
         return verdict.build(
             outcome, compiled=compiled, detail=detail, cpu_s=execution.cpu_s, passed=passed, total=total, errors=errors
         )

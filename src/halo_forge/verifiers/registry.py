@@ -16,7 +16,7 @@ from importlib import import_module
 from importlib.metadata import EntryPoint, entry_points
 
 from halo_forge import _compat
-from halo_forge.answers.extract import as_answered
+from halo_forge.answers.extract import with_answer_language
 from halo_forge.answers.extract.completions import as_written
 from halo_forge.errors import HaloForgeError, JudgeError, ToolchainError
 from halo_forge.store.lines import JudgedSample, Times, decode_judged, encode_judged
@@ -62,7 +62,7 @@ class AutoVerifier:
 
     def verify(self, problem: Problem, sample: Sample) -> Verdict:
         sample = as_written(problem, sample)
-        if (answered := as_answered(problem, sample)) is not problem:
+        if (answered := with_answer_language(problem, sample)) is not problem:
             self._prepare_for_answer(answered.language)
             problem = answered
         verifier = self.by_language[problem.language] if problem.custom is None else self._custom

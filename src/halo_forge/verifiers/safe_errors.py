@@ -95,7 +95,7 @@ _RETURNS = r"[\s`#]*+(?:(?:should )?returns?|is|==?>?|->|➞)?[\s`]*+"  # betwee
 _INPUT, _OUTPUT = (_LABEL.format(word) for word in ("input", "output"))
 
 
-def own_exception(output: str, known: str) -> str:
+def safe_exception_text(output: str, known: str) -> str:
     """The class and the message of the exception in a program's `output`, without values; empty if there is none.
 
     Args:
@@ -142,7 +142,7 @@ def crash(execution: Execution, known: str) -> str:
     stderr = execution.stderr.decode(errors="replace")
     own_lines = {line.strip() for line in known.splitlines() if _WORD.search(line)}
     quoted = [line.strip() for line in stderr[-_MAX_READ_CHARS:].splitlines() if line.strip() in own_lines]
-    reason = own_exception(stderr, known)
+    reason = safe_exception_text(stderr, known)
     if not reason and execution.signal in _SIGNALS:
         reason = f"It was ended by {_SIGNALS[execution.signal]}."
     return f"{reason}\nin the line: {quoted[-1]}" if reason and quoted else reason
@@ -198,7 +198,7 @@ def of_suite(problem: Problem, answer: str, *, test: str, line: str, exception: 
         summary = f"This test fails: {line}"
     if exception.startswith(("AssertionError", "Failed")):
         return summary
-    return f"{summary}\n{own_exception(exception, f'{problem.prompt} {problem.entry_point} {answer}')}"
+    return f"{summary}\n{safe_exception_text(exception, f'{problem.prompt} {problem.entry_point} {answer}')}"
 
 
 def _is_shown(line: str, prompt: str) -> bool:

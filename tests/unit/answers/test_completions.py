@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from halo_forge.answers.extract.completions import as_written, is_chat_answer, up_to_its_end
+from halo_forge.answers.extract.completions import as_written, is_chat_answer, trim_completion
 from halo_forge.types import Case, Language, Problem, Sample, SampleForm
 
 PYTHON = Problem(
@@ -39,7 +39,7 @@ BODY = "    return sum(numbers)\n"
     ],
 )
 def test_what_follows_the_function_is_dropped(after: str) -> None:
-    assert up_to_its_end(PYTHON, BODY + after).rstrip() == BODY.rstrip()
+    assert trim_completion(PYTHON, BODY + after).rstrip() == BODY.rstrip()
 
 
 @pytest.mark.parametrize(
@@ -61,18 +61,18 @@ def test_what_follows_the_function_is_dropped(after: str) -> None:
     ],
 )
 def test_the_function_and_what_it_needs_stay(completion: str) -> None:
-    assert up_to_its_end(PYTHON, completion) == completion
+    assert trim_completion(PYTHON, completion) == completion
 
 
 def test_a_helper_is_kept_without_the_examples_around_it() -> None:
     helper = "def add(n):\n    return sum(n)\n"
     completion = f"    return add(numbers)\nprint(total([1]))\n{helper}That is all.\n"
-    assert up_to_its_end(PYTHON, completion) == f"    return add(numbers)\n{helper}"
+    assert trim_completion(PYTHON, completion) == f"    return add(numbers)\n{helper}"
 
 
 def test_a_function_that_the_tests_call_is_kept() -> None:
     completion = f"{BODY}def mean(numbers):\n    return 1\n"
-    assert up_to_its_end(replace(PYTHON, tests="assert mean([1]) == 1"), completion) == completion
+    assert trim_completion(replace(PYTHON, tests="assert mean([1]) == 1"), completion) == completion
 
 
 @pytest.mark.parametrize(
@@ -81,7 +81,7 @@ def test_a_function_that_the_tests_call_is_kept() -> None:
 )
 def test_a_whole_program_ends_only_at_a_fence(language: Language, code: str) -> None:
     problem = Problem("p", "f\n", language, cases=(Case("", "3"),), prompt_is_code=True)
-    assert up_to_its_end(problem, f"{code}```\nThat is all.") == code
+    assert trim_completion(problem, f"{code}```\nThat is all.") == code
 
 
 @pytest.mark.parametrize(

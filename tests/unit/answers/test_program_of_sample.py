@@ -11,9 +11,9 @@ from halo_forge.answers.extract import (
     MAX_CHARACTERS,
     THINKING_CUT,
     Refusal,
-    as_answered,
     extract_program,
     program_digest,
+    with_answer_language,
 )
 from halo_forge.answers.extract.completions import as_written, has_ended
 from halo_forge.answers.extract.infilling import with_gap_filled
@@ -57,11 +57,11 @@ def test_a_sample_is_refused_from_one_character_above_the_limit() -> None:
 
 
 def test_an_answer_chooses_its_language_only_where_the_problem_allows_that() -> None:
-    assert as_answered(ANY_LANGUAGE, sample(BLOCK)) == Problem("p", "Print 1.", Language.PYTHON)
+    assert with_answer_language(ANY_LANGUAGE, sample(BLOCK)) == Problem("p", "Print 1.", Language.PYTHON)
     for text in ("print(1)", "```bash\n./a.out\n```", f"```cpp\nint main() {{}}\n```\n{BLOCK}"):
-        assert as_answered(ANY_LANGUAGE, sample(text)) is ANY_LANGUAGE
-    assert as_answered(ANY_LANGUAGE, sample(BLOCK, SampleForm.PROGRAM)) is ANY_LANGUAGE
-    assert as_answered(replace(ANY_LANGUAGE, any_language=False), sample(BLOCK)).language is Language.CPP
+        assert with_answer_language(ANY_LANGUAGE, sample(text)) is ANY_LANGUAGE
+    assert with_answer_language(ANY_LANGUAGE, sample(BLOCK, SampleForm.PROGRAM)) is ANY_LANGUAGE
+    assert with_answer_language(replace(ANY_LANGUAGE, any_language=False), sample(BLOCK)).language is Language.CPP
 
 
 def test_the_digest_covers_the_form_the_problem_and_the_program_but_no_prose() -> None:

@@ -9,9 +9,9 @@ from typing import Any
 import pytest
 
 from halo_forge.errors import StoreError
-from halo_forge.judge.hosts.capacity import OF_A_PROGRAM, OF_A_SHELL, EpisodeCapacity, EpisodeFootprint
+from halo_forge.judge.hosts.capacity import PROGRAM_FOOTPRINT, SHELL_FOOTPRINT, EpisodeCapacity, EpisodeFootprint
 from halo_forge.models.base import Capabilities
-from halo_forge.results.schema import NAMES_LIMIT
+from halo_forge.results.schema import PROMPT_NAMES_STEP_LIMIT
 from halo_forge.runs import episodes, step_limit
 from halo_forge.runs.solvers import choose_solver
 from halo_forge.solvers.base import AgentSettings
@@ -66,7 +66,7 @@ def test_an_engine_limits_the_episodes_at_once_and_no_episode_is_deterministic(m
     FakeEngine(text="Done.", capabilities=Capabilities(lanes=3, context=50_000)).install(monkeypatch)
     result, events = run(agent_format="text", max_steps=7, system_prompt="You have at most 7 steps.")
     assert (events.plan.episodes, events.plan.prompt_tokens) == (EpisodePlan(3), 4 * 7 * 50_000)
-    assert (result.setting("model", "deterministic"), result.setting(NAMES_LIMIT)) == (False, True)
+    assert (result.setting("model", "deterministic"), result.setting(PROMPT_NAMES_STEP_LIMIT)) == (False, True)
 
 
 def settings_of(**settings: Any) -> tuple[AgentSettings | None, list[str]]:
@@ -157,10 +157,12 @@ def test_episodes_at_once_are_limited_by_the_user_the_engine_and_the_machine(
     remaining: int,
     expected: EpisodePlan,
 ) -> None:
-    def room(workers: int, footprint: EpisodeFootprint) -> EpisodeCapacity:
-        return EpisodeCapacity({(3, OF_A_SHELL): 40, (3, OF_A_PROGRAM): 10}[workers, footprint], "memory is short")
+    def episode_capacity(workers: int, footprint: EpisodeFootprint) -> EpisodeCapacity:
+        return EpisodeCapacity(
+            {(3, SHELL_FOOTPRINT): 40, (3, PROGRAM_FOOTPRINT): 10}[workers, footprint], "memory is short"
+        )
 
-    monkeypatch.setattr(episodes, "room", room)
+    monkeypatch.setattr(episodes, "episode_capacity", episode_capacity)
     agent = replace(OWN_LOOP, program=program)
     assert episodes.plan_episodes(spec(workers=3, **settings), agent, lanes, remaining) == expected
 
@@ -177,7 +179,7 @@ def test_only_an_explicit_higher_limit_continues_a_run() -> None:
 
 
 def test_episodes_continue_only_if_that_equals_a_run_with_the_higher_limit() -> None:
-    files, names_limit = RunFiles.of(Path("r.json")), {NAMES_LIMIT: True}
+    files, names_limit = RunFiles.of(Path("r.json")), {PROMPT_NAMES_STEP_LIMIT: True}
 
     def reason(stored: JSONObject, requested: JSONObject) -> str:
         message = refusal(step_limit.check_continuable, files, stored, requested, kind=StoreError)

@@ -127,7 +127,7 @@ def test_a_mistake_is_explained(settings: dict[str, Any], message: str) -> None:
 def test_settings_that_only_seem_to_conflict_are_accepted() -> None:
     assert spec(model=str, system_prompt="x", prompt_revision=1).sampling_settings().system_prompt == "x"
     assert spec(protocol="evalplus", samples=2, temperature=0).samples_each == 2
-    assert spec(prompt_style="completion", tries=1, thinking=True, reasoning_effort="low").most_tries == 1
+    assert spec(prompt_style="completion", tries=1, thinking=True, reasoning_effort="low").max_tries == 1
     assert [spec(tries=tries).sampling_settings().tries for tries in (1, 2)] == [None, 2]
     assert spec(agent=True).sampling_settings().max_tokens == 4096
 

@@ -13,7 +13,7 @@ from halo_forge.training.enums import Keep
 from halo_forge.training.job import MIN_STEPS
 from halo_forge.training.plan import Plan, Sampling
 from halo_forge.training.raft.advice import why_nothing_was_kept
-from halo_forge.training.select import Rules, TrainingCandidate, select
+from halo_forge.training.select import SelectionRules, TrainingCandidate, select
 from halo_forge.training.spec import RaftSettings
 from halo_forge.types import FinishReason, Outcome
 from support.rafting import ACCEPTED, WRONG, candidate
@@ -25,7 +25,7 @@ def drawn(problems: int, outcome: Outcome, finish: FinishReason = FinishReason.S
     return [candidate(f"p{n}", index, outcome, finish=finish) for n in range(problems) for index in range(4)]
 
 
-def advice(candidates: list[TrainingCandidate], rules: Rules) -> str:
+def advice(candidates: list[TrainingCandidate], rules: SelectionRules) -> str:
     selected_with = partial(select, candidates, lambda one: one.sample.text)
     assert not selected_with(rules).kept
     return why_nothing_was_kept(replace(PLAN, rules=rules), selected_with)
@@ -35,10 +35,10 @@ def advice(candidates: list[TrainingCandidate], rules: Rules) -> str:
 @pytest.mark.parametrize(("outcome", "first"), [(ACCEPTED, "solved-above"), (WRONG, "keep")])
 def test_the_advised_options_give_enough_to_train_on(outcome: Outcome, first: str, problems: int) -> None:
     candidates = drawn(problems, outcome)
-    options = dict(re.findall(r"--([a-z-]+) (\w+)", advice(candidates, Rules())))
+    options = dict(re.findall(r"--([a-z-]+) (\w+)", advice(candidates, SelectionRules())))
     assert next(iter(options)) == first
     settings = RaftSettings(**{name.replace("-", "_"): value for name, value in options.items()})
-    rules = Rules(Keep(settings.keep), solved_above=settings.solved_above)
+    rules = SelectionRules(Keep(settings.keep), solved_above=settings.solved_above)
     kept = select(candidates, lambda one: one.sample.text, rules).kept
     assert settings.train_settings(0).planned_steps(len(kept)) >= MIN_STEPS
 
@@ -52,7 +52,7 @@ def test_the_advised_options_give_enough_to_train_on(outcome: Outcome, first: st
     ],
 )
 def test_no_rule_is_advised_that_keeps_nothing(candidates: list[TrainingCandidate], says: str, keep: Keep) -> None:
-    said = advice(candidates, Rules(keep))
+    said = advice(candidates, SelectionRules(keep))
     assert says in said
     assert "--keep" not in said
     assert "--solved-above" not in said

@@ -17,7 +17,7 @@ from halo_forge.store.lines import encode_judged
 from halo_forge.training.plan import RunPaths
 from halo_forge.training.raft.agent import check_engines, with_default_agent
 from halo_forge.training.raft.leaks import refuse_shown_answers
-from halo_forge.training.select import Rules, TrainingCandidate, normalised_program, select, select_randomly
+from halo_forge.training.select import SelectionRules, TrainingCandidate, normalised_program, select, select_randomly
 from halo_forge.training.spec import FullSpec
 from halo_forge.training.split import Split, refuse_overlap, split
 from halo_forge.training.summary import format_counts, strict_counts
@@ -100,7 +100,7 @@ def test_short_episodes_have_priority_under_the_cap_and_among_duplicates(seed: i
         played("p", 3, "a very long output", patch="same"),
         played("p", 4, "", "", patch="same"),
     ]
-    selection = select(drawn, text, Rules(per_problem=2, seed=seed))
+    selection = select(drawn, text, SelectionRules(per_problem=2, seed=seed))
     assert {one.sample.index for one in selection.kept} == {2, 3}
     assert selection.dropped == {Dropped.REPEATED: 1, Dropped.OVER_CAP: 2}
 
@@ -112,7 +112,7 @@ def test_an_episode_that_a_limit_ended_is_kept_only_if_no_passing_one_finished()
         played("q", 0, "", ending=Ending.STEP_LIMIT),
         played("q", 1, "", outcome=WRONG),
     ]
-    selection = select(drawn, text, Rules())
+    selection = select(drawn, text, SelectionRules())
     assert {one.sample.key for one in selection.kept} == {("p", 1), ("q", 0)}
     assert selection.dropped == {Dropped.CUT_OFF: 1, Dropped.NOT_GOOD_ENOUGH: 1}
     assert {one.sample.key for one in select_randomly(drawn, 4, 0).kept} == {("p", 1), ("q", 1)}

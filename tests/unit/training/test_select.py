@@ -8,20 +8,20 @@ import pytest
 
 from halo_forge.results.raft_run import Dropped
 from halo_forge.training.enums import Keep
-from halo_forge.training.select import Rules, TrainingCandidate, normalised_program, select, select_randomly
+from halo_forge.training.select import SelectionRules, TrainingCandidate, normalised_program, select, select_randomly
 from halo_forge.types import FinishReason, Language, Outcome, Problem, Sample, SampleForm, Turn
 from support.rafting import WRONG, candidate
 
 PYTHON = Problem("p", "", Language.PYTHON)
 BASE = "def f(x):\n    return x + 1\n"
-RULES = Rules(solved_above=1)
+RULES = SelectionRules(solved_above=1)
 
 
 def text(one: TrainingCandidate) -> str:
     return one.sample.text
 
 
-def kept(candidates: list[TrainingCandidate], rules: Rules = RULES) -> set[tuple[str, int, int]]:
+def kept(candidates: list[TrainingCandidate], rules: SelectionRules = RULES) -> set[tuple[str, int, int]]:
     return {(c.sample.problem_id, c.cycle, c.sample.index) for c in select(candidates, text, rules).kept}
 
 
@@ -96,7 +96,9 @@ def test_the_same_program_counts_once_in_a_problem_and_over_all_cycles() -> None
 
 
 def test_a_cap_for_each_problem() -> None:
-    found = select([candidate(p, i) for p in "pq" for i in range(6)], text, Rules(per_problem=4, solved_above=1))
+    found = select(
+        [candidate(p, i) for p in "pq" for i in range(6)], text, SelectionRules(per_problem=4, solved_above=1)
+    )
     assert found.per_problem == {"p": 4, "q": 4}
     assert found.dropped == {Dropped.OVER_CAP: 4}
 
@@ -104,7 +106,10 @@ def test_a_cap_for_each_problem() -> None:
 def test_repeated_programs_do_not_use_up_the_cap() -> None:
     many = [candidate("p", i, text="a") for i in range(9)] + [candidate("p", 9, text="b")]
     for seed in range(20):
-        assert {text(c) for c in select(many, text, Rules(per_problem=2, solved_above=1, seed=seed)).kept} == {"a", "b"}
+        assert {text(c) for c in select(many, text, SelectionRules(per_problem=2, solved_above=1, seed=seed)).kept} == {
+            "a",
+            "b",
+        }
 
 
 @pytest.mark.parametrize(
@@ -114,7 +119,7 @@ def test_repeated_programs_do_not_use_up_the_cap() -> None:
 def test_problems_that_are_solved_anyway(right: int, share: float, stays: bool) -> None:
     """More often than the share; at the share itself a problem stays."""
     ten = [candidate("p", i, WRONG if i >= right else Outcome.ACCEPTED) for i in range(10)]
-    found = select(ten, text, Rules(per_problem=99, solved_above=share))
+    found = select(ten, text, SelectionRules(per_problem=99, solved_above=share))
     assert len(found.kept) == (right if stays else 0)
     assert found.dropped.get(Dropped.SOLVED, 0) == (0 if stays else right)
 
@@ -123,16 +128,16 @@ def test_whether_a_problem_is_solved_anyway_is_told_by_the_model_to_be_trained_a
     """What a later model solves always is what the base is to learn."""
     base = [candidate("p", i, WRONG) for i in range(4)] + [candidate("p", 4)]
     later = [candidate("p", i, cycle=2, of_base=False) for i in range(8)]
-    assert kept(base + later, Rules(per_problem=99)) == {("p", 1, 4), *(("p", 2, i) for i in range(8))}
-    assert kept(later, Rules(per_problem=99)) == {("p", 2, i) for i in range(8)}
+    assert kept(base + later, SelectionRules(per_problem=99)) == {("p", 1, 4), *(("p", 2, i) for i in range(8))}
+    assert kept(later, SelectionRules(per_problem=99)) == {("p", 2, i) for i in range(8)}
     always = [candidate("p", i) for i in range(8)]
-    assert kept([*always, candidate("p", 0, WRONG, cycle=2, of_base=False)], Rules()) == set()
+    assert kept([*always, candidate("p", 0, WRONG, cycle=2, of_base=False)], SelectionRules()) == set()
 
 
 def test_what_was_not_judged_counts_for_nothing() -> None:
     """It would turn 1 of 2 into 1 of 3."""
     three = [candidate("p", 0), candidate("p", 1, WRONG), candidate("p", 2, Outcome.JUDGE_ERROR)]
-    found = select(three, text, Rules(solved_above=0.4))
+    found = select(three, text, SelectionRules(solved_above=0.4))
     assert found.dropped == {Dropped.NOT_JUDGED: 1, Dropped.NOT_GOOD_ENOUGH: 1, Dropped.SOLVED: 1}
 
 
@@ -154,7 +159,7 @@ LADDER = [Outcome.COMPILE_ERROR, Outcome.RUNTIME_ERROR, WRONG, Outcome.ACCEPTED]
 def test_what_a_sample_must_have_earned(outcomes: list[Outcome], accepted: set[int], best: set[int]) -> None:
     found = [candidate("p", i, outcome) for i, outcome in enumerate(outcomes)]
     for keep, expected in ((Keep.ACCEPTED, accepted), (Keep.BEST, best)):
-        assert kept(found, Rules(keep, solved_above=1)) == {("p", 1, i) for i in expected}
+        assert kept(found, SelectionRules(keep, solved_above=1)) == {("p", 1, i) for i in expected}
 
 
 @pytest.mark.parametrize("finish", sorted(set(FinishReason) - {FinishReason.STOP}))
@@ -166,7 +171,7 @@ def test_only_what_ended_by_itself_is_kept(finish: FinishReason) -> None:
 
 def test_the_seed_decides_which_of_equals_stay_and_not_how_many() -> None:
     many = [candidate(p, i) for p in "pq" for i in range(12)]
-    found = [select(many, text, Rules(solved_above=1, seed=seed)) for seed in range(8)]
+    found = [select(many, text, SelectionRules(solved_above=1, seed=seed)) for seed in range(8)]
     assert len({frozenset(c.sample.key for c in one.kept) for one in found}) > 4
     assert len({(tuple(one.per_problem.items()), tuple(one.dropped.items())) for one in found}) == 1
 
@@ -188,9 +193,9 @@ def test_repairs_fill_what_first_tries_leave_of_their_problems_cap() -> None:
 
 def test_a_problem_that_is_always_repaired_does_not_count_as_solved() -> None:
     candidates = [candidate("a", 0, WRONG), repair("a", 0)]
-    assert select(candidates, text, Rules(solved_above=0.4)).kept == (candidates[1],)
+    assert select(candidates, text, SelectionRules(solved_above=0.4)).kept == (candidates[1],)
 
 
 def test_a_later_try_is_kept_only_if_it_is_right() -> None:
     candidates = [candidate("a", 0, Outcome.RUNTIME_ERROR), repair("a", 0, WRONG)]
-    assert select(candidates, text, Rules(Keep.BEST)).kept == (candidates[0],)
+    assert select(candidates, text, SelectionRules(Keep.BEST)).kept == (candidates[0],)

@@ -11,7 +11,7 @@ from halo_forge.errors import ProblemFileError
 from halo_forge.results.raft_run import Dropped
 from halo_forge.training.select import (
     DuplicateFilter,
-    Rules,
+    SelectionRules,
     TrainingCandidate,
     normalised_program,
     random_key,
@@ -39,7 +39,7 @@ def test_the_random_key_is_a_hash_of_the_seed_and_the_samples_identity() -> None
 def test_the_samples_with_the_lowest_keys_are_kept_and_trained_on_in_that_order() -> None:
     samples = [candidate("p", index, of_base=False) for index in range(8)]
     in_order = tuple(sorted(samples, key=lambda sample: random_key(sample, 5)))
-    selection = select(samples, text_of, Rules(per_problem=5, seed=5))
+    selection = select(samples, text_of, SelectionRules(per_problem=5, seed=5))
     assert (selection.kept, selection.dropped, selection.per_problem) == (in_order[:5], {Dropped.OVER_CAP: 3}, {"p": 5})
     assert select_randomly(samples, 5, 5) == selection
     assert select_randomly(samples, 9, 5).dropped == {Dropped.OVER_CAP: 0}
@@ -52,14 +52,14 @@ def test_every_cut_off_or_unfit_sample_is_counted() -> None:
     samples = [candidate("p", 0), *(candidate("p", index, text="long") for index in (1, 2))]
     samples += [candidate("p", index, finish=FinishReason.LENGTH) for index in (3, 4, 5)]
     dropped = {Dropped.TOO_LONG: 2, Dropped.CUT_OFF: 3}
-    assert select(samples, text_of, Rules(solved_above=1), unfit).dropped == dropped
+    assert select(samples, text_of, SelectionRules(solved_above=1), unfit).dropped == dropped
     assert select_randomly(samples, 1, 0, unfit).dropped == dropped | {Dropped.OVER_CAP: 0}
 
 
 @pytest.mark.parametrize(("share", "kept"), [(0.75, 3), (0.74, 0)])
 def test_a_problem_is_solved_only_above_the_share(share: float, kept: int) -> None:
     samples = [*(candidate("p", index) for index in range(3)), candidate("p", 3, WRONG)]
-    assert len(select(samples, text_of, Rules(solved_above=share)).kept) == kept
+    assert len(select(samples, text_of, SelectionRules(solved_above=share)).kept) == kept
 
 
 def test_each_group_has_its_own_cap_but_a_program_passes_once_for_a_problem() -> None:

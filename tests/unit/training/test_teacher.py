@@ -9,7 +9,7 @@ import pytest
 from halo_forge.errors import UserError
 from halo_forge.results.raft_run import Dropped
 from halo_forge.training.examples import split_thinking
-from halo_forge.training.select import Rules, select, select_randomly
+from halo_forge.training.select import SelectionRules, select, select_randomly
 from halo_forge.training.spec import RaftSettings
 from halo_forge.types import Sample
 from support.rafting import candidate
@@ -46,7 +46,7 @@ def test_a_sample_that_is_too_long_for_the_student_takes_no_place_of_another() -
     def unfit(one: Any) -> Dropped | None:
         return None if one.sample.index == 2 else Dropped.TOO_LONG
 
-    for selection in (select(drawn, str, Rules(per_problem=1), unfit), select_randomly(drawn, 1, 0, unfit)):
+    for selection in (select(drawn, str, SelectionRules(per_problem=1), unfit), select_randomly(drawn, 1, 0, unfit)):
         assert (selection.kept, selection.dropped[Dropped.TOO_LONG]) == ((drawn[2],), 3)
 
 

@@ -29,7 +29,7 @@ from dataclasses import dataclass, replace
 
 from halo_forge.answers.extract.blocks import labels, parse_blocks, strip_blank_lines, unfenced_blocks, unwrap
 from halo_forge.answers.extract.choice import ExpectedProgram, Fit, choose, gives_input
-from halo_forge.answers.extract.completions import as_written, up_to_its_end
+from halo_forge.answers.extract.completions import as_written, trim_completion
 from halo_forge.answers.extract.infilling import with_gap_filled
 from halo_forge.answers.extract.turn import strip_reasoning as strip_reasoning
 from halo_forge.answers.extract.turn import without_special_tokens
@@ -55,7 +55,7 @@ def labelled_language(text: str, expected: Language | None = None) -> Language |
     return candidates[-1] if candidates else None
 
 
-def as_answered(problem: Problem, sample: Sample) -> Problem:
+def with_answer_language(problem: Problem, sample: Sample) -> Problem:
     """The problem with its language set to that of the answer, if the problem allows any language."""
     if not problem.any_language or sample.form is not SampleForm.SOLUTION:
         return problem
@@ -111,7 +111,7 @@ def extract_program(problem: Problem, sample: Sample) -> str | Refusal:
     if sample.form is SampleForm.PROGRAM:
         return sample.text if sample.text.strip() else Refusal(Outcome.NO_CODE, "no code in the answer")
     if sample.form is SampleForm.COMPLETION:
-        return up_to_its_end(problem, without_special_tokens(sample.text, problem.language))
+        return trim_completion(problem, without_special_tokens(sample.text, problem.language))
     arguments = (
         sample.text,
         ExpectedProgram(problem.language, problem.entry_point, problem.tests, gives_input(problem)),
@@ -138,7 +138,7 @@ def program_digest(problem: Problem, sample: Sample) -> str | None:
         answers = (problem.id, sample.form, *(turn.answer for turn in problem.history), sample.text, *left_out)
         return hashlib.sha256(ascii(answers).encode()).hexdigest()[:32]
     sample = as_written(problem, sample)
-    answered = as_answered(problem, sample)
+    answered = with_answer_language(problem, sample)
     program = extract_program(answered, sample)
     if isinstance(program, Refusal):
         return None

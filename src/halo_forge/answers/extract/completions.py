@@ -42,7 +42,7 @@ _CALLED = re.compile(r"(?<![\w$])([\w$]++)\(")  # "total" in "long total(int n) 
 _CONTROL_KEYWORD = r"(?:if|else|for|while|match|switch|return)\b"
 
 
-def up_to_its_end(problem: Problem, completion: str) -> str:
+def trim_completion(problem: Problem, completion: str) -> str:
     """The part of a completion that belongs to the program."""
     if len(completion) > _MAX_CHARACTERS:
         return completion
@@ -53,7 +53,7 @@ def up_to_its_end(problem: Problem, completion: str) -> str:
 
 def has_ended(problem: Problem, completion: str) -> bool:
     """Whether text follows a completion's end, so that a higher token limit would not change its program."""
-    return problem.suffix is None and up_to_its_end(problem, completion) != completion
+    return problem.suffix is None and trim_completion(problem, completion) != completion
 
 
 def _closing_fence(problem: Problem, completion: str) -> int | None:

@@ -39,13 +39,13 @@ class HarnessProtocol:
         stops_hosted_models: whether `chat_stop` also applies to hosted models.
         completion: the text that a base model continues.
         completion_stop: stop sequences for a base model.
-        words_stop: stop sequences for a base model if the prompt is in natural language, not code.
+        natural_language_stop: stop sequences for a base model if the prompt is in natural language, not code.
         prompt_style: how every model is prompted; by default the model decides.
         temperature, top_p, max_tokens, samples: how the harness samples.
         limits: the harness's limits for a program.
         covers: whether the harness has problems of this kind.
         covered: a description of the problems that it covers, for error messages.
-        without_start: the protocol for a server that cannot continue an answer, if the harness has a different prompt
+        without_prefill: the protocol for a server that cannot continue an answer, if the harness has a different prompt
             for it.
     """
 
@@ -60,7 +60,7 @@ class HarnessProtocol:
     stops_hosted_models: bool = True
     completion: str = "{prompt}"
     completion_stop: tuple[str, ...] = ()
-    words_stop: tuple[str, ...] = ()
+    natural_language_stop: tuple[str, ...] = ()
     prompt_style: PromptStyle = PromptStyle.AUTO
     temperature: float = 0.0
     top_p: float = 0.95
@@ -69,7 +69,7 @@ class HarnessProtocol:
     limits: Limits = field(default_factory=Limits)
     covers: Callable[[Problem], bool] = continues_code
     covered: str = "Python functions to complete, such as humaneval"
-    without_start: HarnessProtocol | None = None
+    without_prefill: HarnessProtocol | None = None
 
     def check(self, problems: tuple[Problem, ...]) -> None:
         """Raise `UserError` if the protocol does not cover one of the problems."""

@@ -58,8 +58,8 @@ _PROTOCOL = HarnessProtocol(
     chat_stop=(*_STOP, "\n```\n"),
     completion="{stripped}\n",
     completion_stop=(*_STOP, "\ndef ", "\nclass ", "\nimport ", "\nfrom ", "\nassert "),
-    words_stop=(*_STOP, '\n"""', "\nassert"),
+    natural_language_stop=(*_STOP, '\n"""', "\nassert"),
 )
 # EvalPlus's prompt for hosted models
 _WITHOUT_START = replace(_PROTOCOL, task=_TASK.format(fence="python"), answer_start="", chat_stop=())
-PROTOCOL = replace(_PROTOCOL, without_start=_WITHOUT_START)
+PROTOCOL = replace(_PROTOCOL, without_prefill=_WITHOUT_START)

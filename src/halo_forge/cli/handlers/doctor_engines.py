@@ -12,7 +12,7 @@ from halo_forge.models.gpu_advice import MANUAL, install_extra, install_xllamacp
 from halo_forge.models.llamacpp import library, program
 from halo_forge.models.llamacpp.build import Build
 from halo_forge.models.packages import not_installed
-from halo_forge.models.registry import EXTRAS, missing_for
+from halo_forge.models.registry import EXTRAS, missing_packages_for
 from halo_forge.training.phases import missing_packages
 
 
@@ -39,7 +39,9 @@ def engine_lines() -> Iterator[DoctorLine]:
     torch = None if gpu is None or not_installed(["torch"]) else try_torch_in_child()  # which takes seconds
     if gpu is not None and torch is not None:
         yield _torch(gpu, torch)
-    extras = [(f"engine {engine}", engine, packages[0], missing_for(engine)) for engine, packages in EXTRAS.items()]
+    extras = [
+        (f"engine {engine}", engine, packages[0], missing_packages_for(engine)) for engine, packages in EXTRAS.items()
+    ]
     for what, extra, package, missing in [*extras, ("training", "train", "trl", missing_packages())]:
         if missing:
             is_useful = gpu is None or extra != "openvino"

@@ -17,7 +17,7 @@ from halo_forge.report.progress import Display
 from halo_forge.report.terminal import warning
 from halo_forge.runs.experiments.decide import DECISION_FILE
 from halo_forge.runs.experiments.decide_settings import DecideSettings
-from halo_forge.training.exporting.model import Check, ModelExport, export_model
+from halo_forge.training.exporting.model import ExportCheck, ModelExport, export_model
 from halo_forge.training.exporting.spec import ModelExportSpec
 from halo_forge.types import JSONObject
 
@@ -51,13 +51,13 @@ def run_export(options: ModelExportOptions) -> int:
     return 0 if export.decision is None else export.decision.outcome.exit_status
 
 
-def _requested_check(options: ModelExportOptions) -> Check | None:
+def _requested_check(options: ModelExportOptions) -> ExportCheck | None:
     """The comparison of the file with the model that ``--check`` asks for. Without it, its options are refused."""
     defaults = {field.name: field.default for field in fields(options)}
     check_options = given_options(options, DecideSettings.model_fields.keys() - ModelExportSpec.model_fields.keys())
     chosen = {name: value for name, value in check_options.items() if value != defaults[name]}
     if options.check is not None:
-        return Check.of(options.check, chosen)
+        return ExportCheck.of(options.check, chosen)
     if chosen:
         raise UserError(f"{option_of(next(iter(chosen)))} is an option of the check; add --check SET, or leave it out")
     return None

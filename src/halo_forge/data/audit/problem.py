@@ -130,12 +130,12 @@ class Auditor:
     def _check_untouched(self, problem: Problem, audit: ProblemAudit) -> None:
         """Judge the project's unchanged files. Without a reference solution, only this can reveal a broken project."""
         kind = kind_of(problem)
-        verdict = judge(self._verifier, problem, Sample(problem.id, 0, kind.idle_answer(problem)))
+        verdict = judge(self._verifier, problem, Sample(problem.id, 0, kind.unchanged_answer(problem)))
         if verdict.passed:
             audit.findings[AuditFinding.EMPTY_PASSES] = "the project passes as it is"
         elif verdict.outcome is Outcome.JUDGE_ERROR:
             audit.findings.setdefault(AuditFinding.NOT_JUDGED, verdict.detail)
-        elif problem.solution is None and (why := kind.why_broken(problem, verdict)) is not None:
+        elif problem.solution is None and (why := kind.why_unsolvable(problem, verdict)) is not None:
             audit.findings[AuditFinding.NOT_JUDGED] = f"{why}\n{verdict.detail}"
 
     def _check_submissions(self, problem: Problem, audit: ProblemAudit) -> None:

@@ -27,7 +27,7 @@ from halo_forge.errors import Cancelled, StoreError, UserError, quote_path
 from halo_forge.problems.projects.masked_functions import MaskedFunctionRecord, with_masked_function
 from halo_forge.tasks.function.jobs import Checkout, is_test
 from halo_forge.tasks.function.origins import remember
-from halo_forge.tasks.function.verifier import parts_of
+from halo_forge.tasks.function.verifier import project_and_function
 from halo_forge.tasks.opening import open_judge
 from halo_forge.types import JSONObject, Language, Problem
 from halo_forge.types.events import Counted, Done, Listener, Note
@@ -215,7 +215,7 @@ class _ProblemMaker:
             "in_process": screened.in_process,
             "time_limit": screened.limits.cpu_s,
             "prompt": function_prompt(function, self.modules, self.python, self.survey.exceptions.get(function.id, ())),
-            "repo_function": {**stored, "tests": parts_of(screened)[0].expected_tests},
+            "repo_function": {**stored, "tests": project_and_function(screened)[0].expected_tests},
         }
 
     def _written(self, function: Function) -> date | None:

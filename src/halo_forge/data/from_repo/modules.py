@@ -12,7 +12,7 @@ from typing import Literal, NamedTuple
 
 from halo_forge.errors import JudgeError, last_line
 from halo_forge.problems.projects.masked_functions import source_lines
-from halo_forge.tasks.function.jobs import Checkout, Report, is_test
+from halo_forge.tasks.function.jobs import Checkout, JobReport, is_test
 
 _OUTLINE_CPU_S = 300.0
 _VENDORED_DIRECTORIES = frozenset({"vendor", "_vendor", "vendored", "_vendored", "third_party", "extern", "externals"})
@@ -104,7 +104,7 @@ def read_modules(checkout: Checkout) -> dict[str, Module]:
             [Definition(**definition) for definition in outline["definitions"]],
             [Import(*parts) for parts in outline["imports"]],
         )
-        for outline in Report.of(execution).having("path")
+        for outline in JobReport.of(execution).having("path")
     }
 
 

@@ -13,7 +13,7 @@ from pydantic import BaseModel
 
 from halo_forge._util.text import without_spaces
 from halo_forge.tasks.function.jobs import Checkout
-from halo_forge.tasks.function.verifier import Trial, parts_of, run_tests
+from halo_forge.tasks.function.verifier import FunctionTestRun, project_and_function, run_tests
 from halo_forge.types import LimitOverrides, Problem, Sample, Verdict
 from halo_forge.types.project import PLACEHOLDER, Project
 from halo_forge.verifiers.base import VerdictBuilder
@@ -84,7 +84,7 @@ class Screening:
 
     def screen(self, problem: Problem, body: str) -> Problem | LeftOut:
         """The problem with its usable tests, its ``in_process`` setting and its time limit, or why it is rejected."""
-        project, function = parts_of(problem)
+        project, function = project_and_function(problem)
         if (copy := self._copy_of(body, project)) is not None:
             return LeftOut(id=problem.id, reason=Reason.COPIED, detail=copy)
         trial = self._original(replace(problem, limits=LimitOverrides(_SCREENING_CPU_S)))
@@ -106,9 +106,9 @@ class Screening:
                 return LeftOut(id=problem.id, reason=Reason.WEAK_TESTS, detail=name)
         return problem
 
-    def _original(self, problem: Problem) -> Trial:
+    def _original(self, problem: Problem) -> FunctionTestRun:
         """Test the original function in a process separate from its tests; if that fails, in the same process."""
-        code = parts_of(problem)[1].original
+        code = project_and_function(problem)[1].original
         trial = run_tests(self._checkout, replace(problem, in_process=False, stop_at_first_failure=True), code)
         if _verdict(trial).passed:
             return trial
@@ -122,5 +122,5 @@ class Screening:
         return next((path for path, text in files.items() if len(code) >= _SHORTEST_BODY and code in text), None)
 
 
-def _verdict(trial: Trial) -> Verdict:
+def _verdict(trial: FunctionTestRun) -> Verdict:
     return trial.verdict(VerdictBuilder(Sample(trial.problem.id, 0, "")))

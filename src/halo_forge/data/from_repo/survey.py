@@ -15,7 +15,7 @@ from pydantic import BaseModel
 from halo_forge.data.from_repo.modules import Function
 from halo_forge.errors import UserError, pluralise, quote_path
 from halo_forge.sandbox.base import Command
-from halo_forge.tasks.function.jobs import Checkout, Report
+from halo_forge.tasks.function.jobs import Checkout, JobReport
 from halo_forge.tasks.function.originals import MANIFEST
 from halo_forge.types import Execution, JSONObject
 from halo_forge.verifiers.base import failure
@@ -62,7 +62,7 @@ def survey(
     command = checkout.command("survey", limits, functions=locations, paths=paths)
     execution, text = _run(checkout, command, on_progress)
 
-    report = Report.of(execution, text)
+    report = JobReport.of(execution, text)
     ended = report.having("test")
     total = report.value("collected")
     passed = [test for test in ended if test["failure"] is None]
@@ -154,7 +154,7 @@ def _advice(checkout: Checkout) -> str:
     return "check that the project's tests pass in the environment of --python"
 
 
-def _why_none_passes(report: Report, execution: Execution, advice: str) -> str:
+def _why_none_passes(report: JobReport, execution: Execution, advice: str) -> str:
     if uncollected := report.having("uncollected"):
         file = quote_path(uncollected[0]["uncollected"])
         why = _reason(uncollected[0]["detail"])

@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from halo_forge._util.remote import sendable
 from halo_forge.errors import Cancelled, JudgeError, UserError
 from halo_forge.integrations.environment import EPISODE_OVER, Description
-from halo_forge.judge.hosts.capacity import room
+from halo_forge.judge.hosts.capacity import episode_capacity
 from halo_forge.judge.hosts.host import Host
 from halo_forge.problems.gaps import refuse_gaps
 from halo_forge.rewards.settings import check_forgeable
@@ -59,7 +59,7 @@ class Episodes:
         self._verifier = judging.verifier
         self._host = host
         self._problems = {problem.id: problem for problem in judging.problems.problems if problem.fault is None}
-        self._capacity = room(judging.local_workers) if judging.nodes is None else None
+        self._capacity = episode_capacity(judging.local_workers) if judging.nodes is None else None
         self._judging_slots = threading.Semaphore(judging.workers)
         self._lock = threading.Lock()
         self._states: dict[int, _EpisodeState] = {}

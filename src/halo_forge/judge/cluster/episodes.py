@@ -43,11 +43,11 @@ class HostingJudge(RemoteJudge, Protocol):
 class NodeHosts:
     """Chooses a judge of the cluster for each episode. Safe to use from several threads at once."""
 
-    def __init__(self, cluster: ClusterVerifier, cancel: threading.Event, *, waits_for_room: bool) -> None:
-        """Without `waits_for_room`, an episode fails if all nodes are full: its caller may never close another one."""
+    def __init__(self, cluster: ClusterVerifier, cancel: threading.Event, *, waits_for_capacity: bool) -> None:
+        """Without `waits_for_capacity`, an episode fails if all nodes are full: its caller may never close one."""
         self._cluster = cluster
         self._cancel = cancel
-        self._waits_for_room = waits_for_room
+        self._waits_for_capacity = waits_for_capacity
         self._changed = threading.Condition()
         self._episodes = Counter[HostingJudge]()
         self._commands = Counter[str]()
@@ -85,7 +85,7 @@ class NodeHosts:
         if judges and len(full) == len(judges):
             if not any(judge.capacity.episodes for judge in judges):
                 raise ToolchainError(f"no node can run episodes: {judges[0].capacity.limit}")
-            if not self._waits_for_room:
+            if not self._waits_for_capacity:
                 raise JudgeError(f"no node has room for another episode, because {judges[0].capacity.limit}")
         free = (judge for judge in judges if judge not in full)
         return min(free, key=lambda judge: self._episodes[judge] / judge.cpus, default=None)

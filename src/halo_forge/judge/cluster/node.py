@@ -18,7 +18,7 @@ from typing import Any
 from halo_forge._util.remote import sendable
 from halo_forge.errors import HaloForgeError, ToolchainError
 from halo_forge.judge.cluster.dispatch import SampleToJudge
-from halo_forge.judge.hosts.capacity import EpisodeCapacity, room
+from halo_forge.judge.hosts.capacity import EpisodeCapacity, episode_capacity
 from halo_forge.judge.hosts.host import Host
 from halo_forge.sandbox.base import ThreadCancel, Tier
 from halo_forge.tasks.dependencies import store
@@ -103,7 +103,7 @@ class NodeJudge:
         check_installed_packages(opened.tasks, problems.values())
         try:
             self._host = Host(AgentWorkspaces(opened.tasks), cancel)
-            capacity = room(threads, memory_share=min(1.0, threads / len(os.sched_getaffinity(0))))
+            capacity = episode_capacity(threads, memory_share=min(1.0, threads / len(os.sched_getaffinity(0))))
         except ToolchainError as error:  # it can still judge
             capacity = EpisodeCapacity(0, str(error))
         return Installation(installed_version(), tools, opened.packages), opened.sandbox.tier, capacity

@@ -14,7 +14,7 @@ from typing import NamedTuple
 import psutil
 
 from halo_forge.sandbox.cgroups import own_cgroups
-from halo_forge.sandbox.environment import MEBIBYTE, most_open_files
+from halo_forge.sandbox.environment import MEBIBYTE, max_open_files
 
 _SPARE_FILES = 128  # for the run's own files, and for its engine
 _FILES_PER_WORKER = 32  # for two commands and a verdict at once
@@ -33,9 +33,9 @@ class EpisodeFootprint(NamedTuple):
     memory_mb: int
 
 
-OF_A_SHELL = EpisodeFootprint(files=10, memory_mb=16)
+SHELL_FOOTPRINT = EpisodeFootprint(files=10, memory_mb=16)
 # With an agent program in Node.js or Python, before its conversation grows.
-OF_A_PROGRAM = EpisodeFootprint(files=24, memory_mb=200)
+PROGRAM_FOOTPRINT = EpisodeFootprint(files=24, memory_mb=200)
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,13 +46,15 @@ class EpisodeCapacity:
     limit: str
 
 
-def room(workers: int, needs: EpisodeFootprint = OF_A_SHELL, *, memory_share: float = 1.0) -> EpisodeCapacity:
+def episode_capacity(
+    workers: int, needs: EpisodeFootprint = SHELL_FOOTPRINT, *, memory_share: float = 1.0
+) -> EpisodeCapacity:
     """How many episodes fit on this machine, if `workers` of them are judged at once. One episode always fits.
 
     Args:
         memory_share: the part of the memory that is this process's, if others keep episodes too.
     """
-    files, memory_mb = most_open_files(), free_memory() // MEBIBYTE
+    files, memory_mb = max_open_files(), free_memory() // MEBIBYTE
     usable = files - _SPARE_FILES
     # With fewer episodes than workers, only that many workers are busy.
     by_files = max((usable - _FILES_PER_WORKER * workers) // needs.files, usable // (needs.files + _FILES_PER_WORKER))

@@ -86,12 +86,12 @@ def write_known_model(directory: Path, gguf: Path, file_type: str) -> None:
 
 
 def _write_checked(directory: Path, target: Path, file_type: str, tokenizer_from: Path | None) -> None:
-    from halo_forge.models.transformers.load import read_config, read_ends, read_tokenizer
+    from halo_forge.models.transformers.load import read_config, read_eos_ids, read_tokenizer
 
     weights = Checkpoint(directory)
     config, tokenizer = read_config(weights), read_tokenizer(weights)
     check_supported(directory, config)
-    prompts = PromptTokenizer(tokenizer, read_ends(weights), SamplingSettings(), str(directory), weights)
+    prompts = PromptTokenizer(tokenizer, read_eos_ids(weights), SamplingSettings(), str(directory), weights)
     try:
         _write(directory, target, file_type, config, tokenizer_from or Vocabulary.of(tokenizer, prompts.eos_token_id))
     except (ModelError, OSError):

@@ -151,7 +151,7 @@ class LlamaCppEngine:
         if self._model is None:
             self._model = self._load(cancel)
             self.on_processors = self._model.placement.device == "CPU"
-            repeats_first_texts = self.info.deterministic and self.settings.has_first_prompts
+            repeats_first_texts = self.info.deterministic and self.settings.uses_prompt_revision_1
             if not (self.settings.reuses_prompts or repeats_first_texts):
                 self._cache = PromptCache(self._model, self._slots, is_batch_invariant=self._is_batch_invariant)
         return self._model.placement

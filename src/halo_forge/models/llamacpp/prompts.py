@@ -36,11 +36,11 @@ class GgufPrompts:
             by_template = WITH_TEMPLATE if header.has_chat_template else WITHOUT_TEMPLATE
             choice = choose(settings, by_template, partial(gguf_evidence, path, header, self._template))
         thinking = thinking_in_effect(settings, self._template.question) if choice.style is PromptStyle.CHAT else None
-        if settings.has_first_prompts and settings.thinking is None and thinking is not None:
+        if settings.uses_prompt_revision_1 and settings.thinking is None and thinking is not None:
             self.variables, thinking = settings.template_arguments, self._thinks_in_llama_cpp()
         else:
             self.variables = replace(settings, thinking=thinking).template_arguments
-        if not settings.has_first_prompts:
+        if not settings.uses_prompt_revision_1:
             self.variables |= self._template.fixed_date
         self.choice = replace(choice, thinking=thinking)
 

@@ -77,8 +77,8 @@ async def _llama_server_prompts(
     # llama.cpp switches thinking on by default, so requests switch it off if the template's own default is off. If the
     # server has it off, its owner has chosen that, and it stays off.
     by_default = thinking_in_effect(settings, template.question)
-    switches_off = settings.thinking is None and by_default is False and not settings.has_first_prompts
-    defaults = {} if settings.has_first_prompts else template.fixed_date
+    switches_off = settings.thinking is None and by_default is False and not settings.uses_prompt_revision_1
+    defaults = {} if settings.uses_prompt_revision_1 else template.fixed_date
     if switches_off:
         defaults |= SamplingSettings(thinking=False).template_arguments
 

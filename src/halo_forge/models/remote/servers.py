@@ -55,7 +55,7 @@ def accepted_settings(settings: SamplingSettings, style: PromptStyle, model: Ser
     can_continue = model.kind.prefill_fields is not None
     if protocol is None or not protocol.answer_start or can_continue or style is PromptStyle.COMPLETION:
         return settings
-    if protocol.without_start is None:
+    if protocol.without_prefill is None:
         raise ModelError(
             f"--protocol {protocol.name} prefills the model's answer, and only vLLM, SGLang and llama-server are known "
             f"to continue it (the kind of this server: {model.kind.name}); use one of them, or leave --protocol out"
@@ -63,7 +63,7 @@ def accepted_settings(settings: SamplingSettings, style: PromptStyle, model: Ser
     _log.warning(
         "this server may not continue a prefilled answer, so it gets the alternative prompt of %s", protocol.harness
     )
-    return replace(settings, protocol=protocol.without_start)
+    return replace(settings, protocol=protocol.without_prefill)
 
 
 async def find_served_model(

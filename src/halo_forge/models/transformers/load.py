@@ -57,7 +57,7 @@ def read_config(weights: Checkpoint) -> Any:
 
 def read_prompt_tokenizer(weights: Checkpoint, settings: SamplingSettings, path: Path) -> PromptTokenizer:
     """The tokenizer for prompts and answers. `path` names the model in error messages."""
-    return PromptTokenizer(read_tokenizer(weights), read_ends(weights), settings, str(path), weights)
+    return PromptTokenizer(read_tokenizer(weights), read_eos_ids(weights), settings, str(path), weights)
 
 
 def tokenizer_directory(weights: Checkpoint) -> Path:
@@ -82,7 +82,7 @@ def read_tokenizer(weights: Checkpoint) -> Any:
     return tokenizer
 
 
-def read_ends(weights: Checkpoint) -> set[int]:
+def read_eos_ids(weights: Checkpoint) -> set[int]:
     """The EOS token ids, from ``generation_config.json`` if the file exists, or else from the configuration."""
     with _errors_about(weights.base):
         if os.path.isfile(weights.base / "generation_config.json"):

@@ -37,7 +37,7 @@ _SERIES_TITLES = {
 def resource_section(compared: Comparison | Leaderboard) -> Section | None:
     """The score against size, memory, speed, energy and cost; ``None`` if the models differ in none of them."""
     names, table = model_names(compared), resource_table(compared)
-    choices = [one for one in compared.trade_offs if one.is_a_choice and len(one.points) >= charts.MIN_POINTS]
+    choices = [one for one in compared.trade_offs if one.amounts_differ and len(one.points) >= charts.MIN_POINTS]
     drawn = [charts.trade_off_chart(one, names, score_title(compared)) for one in choices]
     note = f"{'A filled dot, and * in the table' if drawn else '*'}: no other model beats this one in both."
     return _section("resources", "Score against cost", drawn, table, note=note, open_table=True)

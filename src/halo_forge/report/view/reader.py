@@ -115,7 +115,7 @@ class RunReader:
     def _follow_later_tries(self) -> None:
         if len(self._tries) == 1 and self._files.tries.exists():
             result = self.result()
-            later = (self._files.of_try(result.feedback, number) for number in range(2, result.most_tries + 1))
+            later = (self._files.of_try(result.feedback, number) for number in range(2, result.max_tries + 1))
             self._tries += [_Try(files, StoreFollower(files)) for files in later]
         for later_try in self._tries[1:]:
             for judged in later_try.store.read_new():

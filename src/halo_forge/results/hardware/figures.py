@@ -1,7 +1,7 @@
 """Calculates a run's hardware figures from the stored sessions, with reasons for missing ones. Pure functions.
 
 A figure that does not cover the whole run is ``None``. The helpers return either a number or, as a string, the reason
-why there is none; `Reasons.record` tells the two apart.
+why there is none; `MissingReasons.record` tells the two apart.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ _TOO_SHORT = "too short to be measured"
 
 
 @dataclass(frozen=True, slots=True)
-class Part:
+class SessionSpan:
     """A session, or the part of it between two Unix times."""
 
     session: Session
@@ -51,7 +51,7 @@ class Part:
         return sum(period.seconds * weight for period, weight in self.periods())
 
 
-class Reasons(dict[str, str]):
+class MissingReasons(dict[str, str]):
     """The reason why each missing hardware figure is ``None``, by the figure's key."""
 
     def record(self, value: float | str, *keys: str) -> float | None:
@@ -62,7 +62,7 @@ class Reasons(dict[str, str]):
         return value
 
 
-def compute_figures(parts: Sequence[Part], reasons: Reasons) -> HardwareFigures:
+def compute_figures(parts: Sequence[SessionSpan], reasons: MissingReasons) -> HardwareFigures:
     """Compute the hardware figures over the given parts of sessions. Reasons for missing ones go into `reasons`."""
     parts = [part for part in parts if part.seconds]  # a session may have been killed before its first slice
     seconds = sum(part.seconds for part in parts)
@@ -86,7 +86,7 @@ def compute_figures(parts: Sequence[Part], reasons: Reasons) -> HardwareFigures:
     )
 
 
-def _energy_wh(parts: Sequence[Part], kind: DeviceKind) -> float | str:
+def _energy_wh(parts: Sequence[SessionSpan], kind: DeviceKind) -> float | str:
     total_j = 0.0
     for part in parts:
         devices = counted_devices(part.session, kind)
@@ -104,7 +104,9 @@ def _energy_wh(parts: Sequence[Part], kind: DeviceKind) -> float | str:
     return total_j / J_PER_WH if parts else _TOO_SHORT
 
 
-def _gpu_peak(parts: Sequence[Part], name: str, value: Callable[[Sequence[DeviceUsage]], float | None]) -> float | str:
+def _gpu_peak(
+    parts: Sequence[SessionSpan], name: str, value: Callable[[Sequence[DeviceUsage]], float | None]
+) -> float | str:
     peaks: list[float] = []
     for part in parts:
         devices = counted_devices(part.session, DeviceKind.GPU)
@@ -116,7 +118,7 @@ def _gpu_peak(parts: Sequence[Part], name: str, value: Callable[[Sequence[Device
     return max(peaks, default=_TOO_SHORT)
 
 
-def _gpu_busy_pct(parts: Sequence[Part]) -> float | str:
+def _gpu_busy_pct(parts: Sequence[SessionSpan]) -> float | str:
     busy_s = load_known_s = 0.0
     for part in parts:
         devices = counted_devices(part.session, DeviceKind.GPU)
@@ -135,7 +137,7 @@ def _why_unknown(session: Session, devices: Sequence[int], name: str) -> str:
     return next((fault for by_name in faults if (fault := by_name.get(name, by_name.get("read")))), _TOO_SHORT)
 
 
-def _cpu_busy_pct(parts: Sequence[Part]) -> float | str:
+def _cpu_busy_pct(parts: Sequence[SessionSpan]) -> float | str:
     periods = [weighted for part in parts for weighted in part.periods()]
     busy_s = sum(period.busy_s * weight for period, weight in periods)
     return _pct(busy_s, sum(period.total_s * weight for period, weight in periods))
@@ -145,12 +147,12 @@ def _pct(part: float, whole: float) -> float | str:
     return min(100.0, 100 * part / whole) if whole else _TOO_SHORT  # rounding may push the sum slightly above the whole
 
 
-def _peak_gb(parts: Sequence[Part], value: Callable[[Slice], int | None]) -> float | str:
+def _peak_gb(parts: Sequence[SessionSpan], value: Callable[[Slice], int | None]) -> float | str:
     peak = max_known(*(value(period) for part in parts for period, _ in part.periods()))
     return _TOO_SHORT if peak is None else peak / GIB
 
 
-def _with_session(parts: Sequence[Part], part: Part, why: str) -> str:
+def _with_session(parts: Sequence[SessionSpan], part: SessionSpan, why: str) -> str:
     """Prefix `why`, the reason for a missing figure, with its session's number if there are several sessions."""
     return why if len(parts) == 1 else f"session {part.session.number}: {why}"
 
@@ -169,9 +171,9 @@ def summarize_hardware(
     """
     if not sessions:
         return None
-    reasons = Reasons()
+    reasons = MissingReasons()
     gap = coverage_gap(sessions, spans)
-    parts = [Part(session) for session in sessions]
+    parts = [SessionSpan(session) for session in sessions]
     if gap is None:
         total = compute_figures(parts, reasons)
     else:
@@ -212,14 +214,14 @@ def _phase(
     spans: Mapping[int, tuple[float, float]],
     gap: str | None,
     total: HardwareFigures,
-    reasons: Reasons,
+    reasons: MissingReasons,
 ) -> HardwareFigures | None:
-    parts = [Part(session, spans[session.number]) for session in sessions if session.number in spans]
+    parts = [SessionSpan(session, spans[session.number]) for session in sessions if session.number in spans]
     if gap is not None or not parts:
         nothing = "its duration is not known" if spans else "this run had no such phase"
         reasons[f"phases.{name}"] = nothing if gap is None else gap
         return None
-    phase_reasons = Reasons()
+    phase_reasons = MissingReasons()
     figures = compute_figures(parts, phase_reasons)
     for key, why in phase_reasons.items():
         if getattr(total, key) is not None:  # otherwise the whole run's reason applies

@@ -23,10 +23,10 @@ from halo_forge.comparison.decision import Decision
 from halo_forge.comparison.interim import Evidence, Look, Question, can_settle, examine, fewest_problems, plan_looks
 from halo_forge.errors import EngineError, TooFewProblems, UserError, pluralise, quote_path
 from halo_forge.models.registry import find_model
-from halo_forge.report.comparison_text import format_points
 from halo_forge.report.decision_text import to_json
+from halo_forge.report.numbers import format_points
 from halo_forge.results import load_results
-from halo_forge.results.revisions import has_other_revision, judges_in_words, prompt_revision_of
+from halo_forge.results.revisions import describe_judges, has_other_revision, prompt_revision_of
 from halo_forge.results.schema import Result
 from halo_forge.results.tries import AfterTries
 from halo_forge.runs.dry_run import unopened_plan
@@ -89,7 +89,7 @@ def decide(
             results.append(_with_record(result, role, question, planned, number))
             _check_complete(result, look)
         names = _comparable_problems(results)
-        baseline, candidate = (_counts(result, names, settings.most_tries) for result in results)
+        baseline, candidate = (_counts(result, names, settings.max_tries) for result in results)
         evidence.append(examine(baseline, candidate, look, planned[-1], question))
         if question.is_over(evidence[-1]):
             break
@@ -99,7 +99,7 @@ def decide(
         gaps = [c / n - base_c / base_n for (base_n, base_c), (n, c) in zip(baseline, candidate, strict=True)]
         needed = margin.problems_to_settle(gaps, question.is_settled, planned[-1].alpha)
         more_problems = None if needed is None else needed - len(gaps)
-    comparison = side_by_side(results, ks=(1,), force=True, rule=question.rule, tries=settings.most_tries)
+    comparison = side_by_side(results, ks=(1,), force=True, rule=question.rule, tries=settings.max_tries)
     decision = Decision(question, planned, tuple(evidence), comparison, more_problems)
     write_file(design.folder / DECISION_FILE, encode_document(to_json(decision)))
     if design.page is not None:
@@ -158,7 +158,7 @@ def _prepare(
         if isinstance(entry, Result):
             _check_stored(entry, spec.for_problems(problems), output)
             if has_other_revision(entry):  # said before any token is paid for; the decision says how to judge it again
-                judged = f"the verdicts of {name} come from {judges_in_words(entry)}"
+                judged = f"the verdicts of {name} come from {describe_judges(entry)}"
                 listener(Note(f"WARNING: {judged}, so a difference may come from the judge", alarming=True))
             sides.append(stored := StoredResult(name, entry, output, seed))
             problems = stored.shared_problems(problems)
@@ -251,7 +251,7 @@ def _check_stored(result: Result, other: RunSpec, output: Path) -> None:
     path = quote_path(result.path)
     if result.path and output.resolve() == Path(result.path).resolve():
         raise UserError(f"--output {quote_path(str(output.parent))} would replace {path}; name another folder")
-    if other.most_tries > 1:
+    if other.max_tries > 1:
         raise UserError(f"--tries needs two models, and {path} is a result; give its model, or use benchmark compare")
     if "sampling" in result.run and other.is_agent != (result.agent is not None):
         way, advice = ("single answers", "--no-agent") if other.is_agent else ("an agent", "--agent")

@@ -35,7 +35,7 @@ class CommitTask(ProjectTask):
         project = project_of(problem)
         visible, earlier_tests = visible_files(project), commit_of(project).earlier_tests
         tree = Tree({**visible.files, **earlier_tests.files}, visible.executable | earlier_tests.executable)
-        environment = self._verifier.surroundings.for_workspace(project, self._verifier.dependencies(problem), path)
+        environment = self._verifier.environments.for_workspace(project, self._verifier.dependencies(problem), path)
         return open_tree(self._context, problem, tree, path, environment)
 
     def dependencies(self, problems: Sequence[Problem]) -> Iterator[Dependency]:
@@ -48,5 +48,5 @@ KIND = Kind(
     describe=describe,
     open=CommitTask,
     limits=project_limits,
-    idle_answer=lambda problem: _ADDS_EMPTY_FILE,
+    unchanged_answer=lambda problem: _ADDS_EMPTY_FILE,
 )

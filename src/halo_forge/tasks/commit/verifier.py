@@ -32,7 +32,7 @@ class CommitVerifier(ProjectVerifier):
 
     def __init__(self, context: JudgeContext, versions: Mapping[Language, Mapping[str, str]]) -> None:
         super().__init__(context, versions)
-        self.surroundings = CommitEnvironments(context)
+        self.environments = CommitEnvironments(context)
 
     def dependencies(self, problem: Problem) -> list[Dependency]:
         """The repository's compiled dependencies, if it has any. Its packages are installed already."""
@@ -40,7 +40,7 @@ class CommitVerifier(ProjectVerifier):
         if (recipe := setup_project(commit_of(project))) is None:
             return []
         versions = self._versions.get(problem.language, {})
-        return [setup_of(recipe, problem.language, (), versions, partial(self.surroundings.run, project, ()))]
+        return [setup_of(recipe, problem.language, (), versions, partial(self.environments.run, project, ()))]
 
     def run_reference(self, problem: Problem, replaced: Mapping[str, str] | None = None) -> TestRun:
         project = project_of(problem)
@@ -62,7 +62,7 @@ class CommitVerifier(ProjectVerifier):
         return run
 
     def _run(self, problem: Problem, command: Command) -> TestRun:
-        return TestRun.of(self.surroundings.run_tests(project_of(problem), self.dependencies(problem), command))
+        return TestRun.of(self.environments.run_tests(project_of(problem), self.dependencies(problem), command))
 
     def _command(self, problem: Problem, changed: Mapping[str, str], patched: Patched | None) -> Command:
         original, dependencies = project_of(problem), self.dependencies(problem)
@@ -70,7 +70,7 @@ class CommitVerifier(ProjectVerifier):
         if patched is not None:
             project, changed = patched.archived(original, changed)
             with_tests = {path: text for path, text in with_tests.items() if path not in patched.deleted}
-        linking = self.surroundings.of(original, dependencies).linking
+        linking = self.environments.of(original, dependencies).linking
         linked = replace(project, build=f"{linking}\n{project.build or ''}")
         return project_command(linked, {**changed, **with_tests}, self._limits(problem))
 

@@ -115,13 +115,13 @@ def with_visible_files(project: Project) -> Project:
 
 
 @dataclass(frozen=True, slots=True)
-class Report:
+class JobReport:
     """The JSON lines that a job wrote. Any key may be missing: in one process, an answer can write there too."""
 
     lines: list[JSONObject]
 
     @classmethod
-    def of(cls, execution: Execution, text: bytes | None = None) -> Report:
+    def of(cls, execution: Execution, text: bytes | None = None) -> JobReport:
         """The report of an execution, from its result or from `text`.
 
         Raises:

@@ -9,9 +9,9 @@ from halo_forge.sandbox.environment import PATH
 from halo_forge.sandbox.workspace import Workspace
 from halo_forge.tasks.base import Kind, Normalise, TaskContext
 from halo_forge.tasks.function.jobs import with_visible_files
-from halo_forge.tasks.function.verifier import FunctionVerifier, answer_code, parts_of
+from halo_forge.tasks.function.verifier import FunctionVerifier, answer_code, project_and_function
 from halo_forge.tasks.patches import collect_patch
-from halo_forge.tasks.project.task import idle_answer, patch_rules, visible_files
+from halo_forge.tasks.project.task import patch_rules, unchanged_answer, visible_files
 from halo_forge.tasks.project.verifier import project_limits
 from halo_forge.tasks.workspaces import CommandEnvironment, open_tree
 from halo_forge.types import Answer, Problem, Sample, Verdict
@@ -19,7 +19,7 @@ from halo_forge.types.project import PLACEHOLDER
 
 
 def describe(problem: Problem) -> str:
-    project, function = parts_of(problem)
+    project, function = project_and_function(problem)
     return (
         f"{project.task or problem.prompt}\n\n"
         f"In {project.editable[0]}, the body of `{function.name}` is now `{PLACEHOLDER}`. Replace it. Only that "
@@ -38,7 +38,7 @@ class FunctionTask:
         self._verifier.check_original(problem)
 
     def open(self, problem: Problem, path: str) -> Workspace:
-        project, _ = parts_of(problem)
+        project, _ = project_and_function(problem)
         checkout = self._verifier.checkout(problem)
         mounts = checkout.originals.mounts(project.editable)
         env = {
@@ -51,7 +51,7 @@ class FunctionTask:
         return open_tree(self._context, problem, tree, path, CommandEnvironment(mounts.read_only, env, mounts.hidden))
 
     def answer(self, problem: Problem, workspace: Workspace) -> Answer:
-        project, _ = parts_of(problem)
+        project, _ = project_and_function(problem)
         return collect_patch(self._context, workspace, patch_rules(with_visible_files(project)))
 
     def verify(self, problem: Problem, sample: Sample) -> Verdict:
@@ -69,5 +69,5 @@ KIND = Kind(
     open=FunctionTask,
     normalised=_normalised,
     limits=project_limits,
-    idle_answer=idle_answer,
+    unchanged_answer=unchanged_answer,
 )

@@ -17,7 +17,7 @@ from halo_forge.answers.edits import edited_files
 from halo_forge.answers.extract import MAX_CHARACTERS, Refusal, extract_program, strip_reasoning
 from halo_forge.errors import JudgeError, ToolchainError, pluralise
 from halo_forge.sandbox.base import ResourceLimits
-from halo_forge.tasks.function.jobs import Checkout, Report, with_visible_files, without_tests
+from halo_forge.tasks.function.jobs import Checkout, JobReport, with_visible_files, without_tests
 from halo_forge.tasks.function.origins import environment_of, origin_of
 from halo_forge.tasks.project.applying import apply_patch
 from halo_forge.types import Execution, JSONObject, Outcome, Problem, Sample, SampleForm, Verdict
@@ -25,7 +25,7 @@ from halo_forge.types.project import MaskedFunction, Project
 from halo_forge.verifiers.base import JudgeContext, VerdictBuilder, failure, shorten
 from halo_forge.verifiers.python.interpreter import find_interpreter
 from halo_forge.verifiers.python.suites import MAY_NEED_ONE_PROCESS, NEEDS_ONE_PROCESS, shares_process
-from halo_forge.verifiers.safe_errors import own_exception
+from halo_forge.verifiers.safe_errors import safe_exception_text
 from halo_forge.verifiers.special_judge.interaction import interact
 
 DEFAULT_CPU_S = 60.0
@@ -66,13 +66,13 @@ class FunctionVerifier:
         return verdict
 
     def _patched_file(self, problem: Problem, sample: Sample) -> str | Refusal:
-        project = with_visible_files(parts_of(problem)[0])
+        project = with_visible_files(project_and_function(problem)[0])
         patched = apply_patch(self._context, project, sample.text)
         return patched if isinstance(patched, Refusal) else patched.files[project.editable[0]]
 
     def checkout(self, problem: Problem) -> Checkout:
         """The project of a problem with its Python environment. Raises `JudgeError` if that can't be used."""
-        project, function = parts_of(problem)
+        project, function = project_and_function(problem)
         key = (project.tree.digest, function.roots)
         with self._locks[key]:
             if key not in self._checkouts:
@@ -90,7 +90,7 @@ class FunctionVerifier:
         checkout = self.checkout(problem)
         with self._locks[problem.hash]:
             if problem.hash not in self._originals:
-                trial = run_tests(checkout, problem, parts_of(problem)[1].original)
+                trial = run_tests(checkout, problem, project_and_function(problem)[1].original)
                 self._originals[problem.hash] = trial.verdict(VerdictBuilder(Sample(problem.id, 0, "")))
         if not (verdict := self._originals[problem.hash]).passed:
             raise JudgeError(shorten(f"the original function fails its tests here; check --python\n{verdict.detail}"))
@@ -101,7 +101,7 @@ def answer_code(problem: Problem, sample: Sample) -> str | Refusal:
 
     If the answer is an edit, it is applied to the previous answer or, if that fails, to the original file.
     """
-    project, function = parts_of(problem)
+    project, function = project_and_function(problem)
     if sample.form is SampleForm.PROGRAM or not _EDIT.search(strip_reasoning(sample.text[:MAX_CHARACTERS]) or ""):
         return extract_program(replace(problem, entry_point=function.name.rpartition(".")[2]), sample)
     files = edited_files(problem, sample)
@@ -110,16 +110,16 @@ def answer_code(problem: Problem, sample: Sample) -> str | Refusal:
     return files if isinstance(files, Refusal) else files[project.editable[0]]
 
 
-def run_tests(checkout: Checkout, problem: Problem, code: str) -> Trial:
+def run_tests(checkout: Checkout, problem: Problem, code: str) -> FunctionTestRun:
     """Run the tests of a problem on the function in `code`."""
-    project, function = parts_of(problem)
+    project, function = project_and_function(problem)
     own = problem.limits
     limits = checkout.limits(DEFAULT_CPU_S if own.cpu_s is None else own.cpu_s, own.memory_mb)
     location = {"path": project.editable[0], "name": function.name, "line": function.line}
     tests = {"tests": project.expected_tests, "stop_at_first_failure": problem.stop_at_first_failure}
     if problem.in_process:
         both = checkout.context.run(checkout.command("both", limits, project, code=code, **location, **tests))
-        return Trial(problem, code, limits, both, both, Report.of(both), Report.of(both))
+        return FunctionTestRun(problem, code, limits, both, both, JobReport.of(both), JobReport.of(both))
     answering = without_tests(project)
     shared = [path for path in answering.paths() if path.endswith(".py")]
     # The tests get more time, so that a hanging answer hits its limit first.
@@ -130,11 +130,11 @@ def run_tests(checkout: Checkout, problem: Problem, code: str) -> Trial:
         checkout.command("tests", tester_limits, project, shared=shared, **location, **tests),
     )
     answer, tester = dialogue.program, dialogue.interactor
-    return Trial(problem, code, limits, answer, tester, Report.of(answer), Report.of(tester))
+    return FunctionTestRun(problem, code, limits, answer, tester, JobReport.of(answer), JobReport.of(tester))
 
 
 @dataclass(frozen=True, slots=True)
-class Trial:
+class FunctionTestRun:
     """One run of a problem's tests on an answer: the execution and the report of the answer and of the tests.
 
     If the tests ran in the answer's process, `answer` and `tester` are the same execution.
@@ -145,8 +145,8 @@ class Trial:
     limits: ResourceLimits
     answer: Execution
     tester: Execution
-    answer_report: Report
-    tests_report: Report
+    answer_report: JobReport
+    tests_report: JobReport
 
     @property
     def cpu_s(self) -> float:
@@ -156,7 +156,7 @@ class Trial:
     def failures(self) -> dict[str, JSONObject]:
         """The report line of each test that did not pass, by test name. The line is empty if the test was not run."""
         lines = {str(line["test"]): line for line in self.tests_report.having("test")}
-        expected = parts_of(self.problem)[0].expected_tests
+        expected = project_and_function(self.problem)[0].expected_tests
         reported = {test: lines.get(test, {}) for test in expected}
         return {test: line for test, line in reported.items() if line.get("failure", "") is not None}
 
@@ -183,7 +183,7 @@ class Trial:
         """
         if not self.answer_report.value("parsed"):
             return self._not_parsed(builder)
-        failures, total = self.failures(), len(parts_of(self.problem)[0].expected_tests)
+        failures, total = self.failures(), len(project_and_function(self.problem)[0].expected_tests)
         build = partial(builder.build, compiled=True, cpu_s=self.cpu_s, passed=total - len(failures), total=total)
         for execution in (self.answer, self.tester):
             if execution.killed_by is not None and (limit := failure(execution, self.limits)):
@@ -222,10 +222,10 @@ class Trial:
         return builder.build(Outcome(outcome), compiled=False, detail=detail, errors=detail)
 
     def _exception(self, text: str) -> str:
-        return own_exception(text, f"{self.problem.prompt}\n{self.code}")
+        return safe_exception_text(text, f"{self.problem.prompt}\n{self.code}")
 
 
-def parts_of(problem: Problem) -> tuple[Project, MaskedFunction]:
+def project_and_function(problem: Problem) -> tuple[Project, MaskedFunction]:
     """The project of a problem from a repository, and its function."""
     assert problem.project is not None
     assert problem.blank is not None

@@ -10,7 +10,7 @@ from halo_forge.errors import pluralise
 from halo_forge.tasks.project.reports import Status, TestResult
 from halo_forge.types import Outcome, Verdict
 from halo_forge.types.project import Project
-from halo_forge.verifiers.safe_errors import own_exception
+from halo_forge.verifiers.safe_errors import safe_exception_text
 
 NO_TEST_REPORTED = "no test was reported"  # starts the detail of such a verdict
 
@@ -103,11 +103,11 @@ def failed_tests(failed: Sequence[TestResult], total: int, known: str) -> str:
     """The names of tests that did not pass, without their parameters, which are inputs and expected values.
 
     Args:
-        known: the text that the model has seen. `own_exception` reveals nothing beyond it.
+        known: the text that the model has seen. `safe_exception_text` reveals nothing beyond it.
     """
 
     def why(test: TestResult) -> str:
-        return (own_exception(test.message, known) if crashed(test) else "") or test.status
+        return (safe_exception_text(test.message, known) if crashed(test) else "") or test.status
 
     lines = dict.fromkeys(f"{test.name.partition('[')[0]}: {why(test)}" for test in failed)
     more = ["…"] if len(lines) > _MAX_NAMED else []

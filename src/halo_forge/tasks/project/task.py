@@ -114,7 +114,7 @@ def _normalised(problem: Problem, sample: Sample, normalise: Normalise) -> str |
     return "\n".join(f"{path}\n{normalise(text)}" for path, text in sorted(files.items()))
 
 
-def idle_answer(problem: Problem) -> str:
+def unchanged_answer(problem: Problem) -> str:
     """The project's editable files as they are, or an empty file if none exist."""
     project = project_of(problem)
     files = {path: str(project.text(path)) for path in project.paths() if project.is_editable(path)}
@@ -134,6 +134,6 @@ KIND = Kind(
     known_fault=_failed_package,
     normalised=_normalised,
     limits=project_limits,
-    idle_answer=idle_answer,
-    why_broken=_why_broken,
+    unchanged_answer=unchanged_answer,
+    why_unsolvable=_why_broken,
 )

@@ -39,7 +39,7 @@ from halo_forge.types.project import Project
 from halo_forge.verifiers.base import JudgeContext, VerdictBuilder, failure, shorten
 from halo_forge.verifiers.caches import cache_error
 from halo_forge.verifiers.registry import all_tools
-from halo_forge.verifiers.safe_errors import own_exception
+from halo_forge.verifiers.safe_errors import safe_exception_text
 from halo_forge.version import JUDGE_REVISION, __version__
 
 _BUILD_AND_TEST_S = 55.0  # beyond the run's limit for a program, which makes a minute by default
@@ -368,7 +368,7 @@ def _verdict(
     seen_by_model = "\n".join([builder.answer, *editable])
     if none_ran:
         detail = f"{messages.NO_TEST_REPORTED} (exit status {run.execution.exit_code})\n"
-        errors = f"{messages.NO_TEST_REPORTED}\n{own_exception(output, seen_by_model)}"
+        errors = f"{messages.NO_TEST_REPORTED}\n{safe_exception_text(output, seen_by_model)}"
         return build(crash, detail=detail + output, errors=errors, passed=0)
 
     detail = messages.failure_details(failed, len(results))

@@ -47,14 +47,14 @@ _RECORD, _MODELFILE, _CHECK = "export.json", "Modelfile", "check"
 
 
 @dataclass(frozen=True, slots=True)
-class Check:
+class ExportCheck:
     """The problem set and the settings with which an exported file is compared with its model."""
 
     prompts: str
     settings: DecideSettings
 
     @classmethod
-    def of(cls, prompts: str, options: Mapping[str, Any]) -> Check:
+    def of(cls, prompts: str, options: Mapping[str, Any]) -> ExportCheck:
         """Validate the options and the problems now, because the conversion before the check takes minutes."""
         if "margin" not in options:
             raise UserError("--check needs the percentage points that the file may lose; add for example --margin 5")
@@ -82,7 +82,7 @@ class ModelExport:
 
 
 def export_model(
-    spec: ModelExportSpec, check: Check | None, listener: Listener, cancel: threading.Event
+    spec: ModelExportSpec, check: ExportCheck | None, listener: Listener, cancel: threading.Event
 ) -> ModelExport:
     """Write or reuse the GGUF file, and compare it with its model. The folder stays locked until this process ends.
 

@@ -12,7 +12,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from halo_forge.answers.code_blocks import code_block
-from halo_forge.answers.extract.completions import as_written, up_to_its_end
+from halo_forge.answers.extract.completions import as_written, trim_completion
 from halo_forge.models.base import SamplingSettings
 from halo_forge.solvers.prompts import chat_messages
 from halo_forge.training.episodes import episode_conversations
@@ -106,7 +106,7 @@ def _completion(answer: SelectedSample) -> list[JSONObject]:
     sample = as_written(problem, answer.sample)
     thought, text = split_thinking(sample)
     if sample.form is SampleForm.COMPLETION:
-        text = code_block(problem.program_of(up_to_its_end(problem, text)), problem.language.value)
+        text = code_block(problem.program_of(trim_completion(problem, text)), problem.language.value)
     elif sample.form is SampleForm.PROGRAM:
         text = code_block(text, problem.language.value)
     return [{"role": "assistant", "content": text, **({"reasoning_content": thought} if thought else {})}]

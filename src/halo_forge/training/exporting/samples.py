@@ -107,7 +107,7 @@ class SampleIndex:
         scope = Scope(hashes, result.setting("samples"))
         first_tries = (judged for judged in read_samples_file(files.samples) if scope.has(judged.sample.key))
         scores = Counter[tuple[str, float | None]]()  # of first tries, by problem id and score
-        for attempt, judged in read_tries(files, result.feedback, result.most_tries, first_tries):
+        for attempt, judged in read_tries(files, result.feedback, result.max_tries, first_tries):
             if cancel.is_set():
                 raise Cancelled("stopped")
             sample = replace(judged.sample, token_ids=None)

@@ -8,10 +8,10 @@ from dataclasses import replace
 from halo_forge.results.raft_run import Dropped
 from halo_forge.training.enums import Keep
 from halo_forge.training.plan import Plan
-from halo_forge.training.select import Rules, TrainingSelection
+from halo_forge.training.select import SelectionRules, TrainingSelection
 
 
-def why_nothing_was_kept(plan: Plan, selected_with: Callable[[Rules], TrainingSelection]) -> str:
+def why_nothing_was_kept(plan: Plan, selected_with: Callable[[SelectionRules], TrainingSelection]) -> str:
     """The message for a selection that is empty under the plan's rules."""
     dropped = selected_with(plan.rules).dropped
     reasons = ", ".join(f"{count} {reason}" for reason, count in dropped.items())
@@ -30,7 +30,7 @@ def why_nothing_was_kept(plan: Plan, selected_with: Callable[[Rules], TrainingSe
     return start
 
 
-def _other_rules(rules: Rules) -> Iterator[tuple[str, Rules]]:
+def _other_rules(rules: SelectionRules) -> Iterator[tuple[str, SelectionRules]]:
     """Looser rules for the selection, each with its option. Those that keep only correct samples come first."""
     yield "--solved-above 1", replace(rules, solved_above=1.0)
     yield "--keep best", replace(rules, keep=Keep.BEST)

@@ -15,7 +15,7 @@ from halo_forge.models.registry import ModelSource, find_model
 from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.problems.base import problems_hash
 from halo_forge.problems.gaps import refuse_gaps
-from halo_forge.report.raft_text import FEW
+from halo_forge.report.raft_text import FEW_TEST_PROBLEMS
 from halo_forge.report.tracking.record import raft_records
 from halo_forge.results import load_results
 from halo_forge.results.raft_run import read_run
@@ -44,7 +44,7 @@ from halo_forge.training.raft.loop import Cycles, run
 from halo_forge.training.raft.page import files_of_run, write_raft_page
 from halo_forge.training.raft.preview import check_student, checked_preview, preview, training_notes
 from halo_forge.training.result import TrainingResult
-from halo_forge.training.select import Rules
+from halo_forge.training.select import SelectionRules
 from halo_forge.training.spec import FullSpec, RaftSpec
 from halo_forge.training.split import Split, concept, refuse_overlap, refuse_trained_on, split
 from halo_forge.training.trial import check_enough_steps, disk_needs, remove_killed_trials, try_training
@@ -249,9 +249,9 @@ def _choose_problems(spec: RaftSpec | FullSpec, listener: Listener) -> _Problems
     refuse_gaps((*parts.train, *parts.dev, *parts.test), "training")
     refuse_overlap((*parts.train, *parts.dev), parts.test, is_one_set=train_prompts is None)
     refuse_overlap(parts.train, parts.dev, is_one_set=True)
-    if isinstance(spec, FullSpec) and len(parts.test) < FEW:
+    if isinstance(spec, FullSpec) and len(parts.test) < FEW_TEST_PROBLEMS:
         size = f"the test set has {pluralise(len(parts.test), 'problem')}"
-        listener(Note(f"note: {size}; a gain is hard to tell from luck with fewer than {FEW}"))
+        listener(Note(f"note: {size}; a gain is hard to tell from luck with fewer than {FEW_TEST_PROBLEMS}"))
     if spec.allow_in_process:
         return problems
     train = without_forgeable(parts.train, listener, "train on", "trained on")
@@ -303,7 +303,7 @@ def _plan(spec: RaftSpec | FullSpec, base: Path, problems: _Problems) -> Plan:
         drawn=Sampling(spec.train_samples, spec.train_temperature),
         tested=Sampling(spec.test_samples, spec.temperature),
         settings=spec.phase_settings(),
-        rules=Rules(Keep(spec.keep), spec.per_problem, spec.solved_above, spec.seed),
+        rules=SelectionRules(Keep(spec.keep), spec.per_problem, spec.solved_above, spec.seed),
         training=spec.train_settings(spec.seed),
         go_on=spec.continue_training,
         control=None if control is None else Control(control),

@@ -33,7 +33,7 @@ from halo_forge.training.phases import PhaseRunner
 from halo_forge.training.plan import CyclePaths, Plan, RunPaths
 from halo_forge.training.raft.advice import why_nothing_was_kept
 from halo_forge.training.select import (
-    Rules,
+    SelectionRules,
     TrainingCandidate,
     TrainingSelection,
     Unfit,
@@ -91,7 +91,7 @@ class Cycles:
             raise TrainingError(why_nothing_was_kept(self.plan, partial(self._select, number)))
         self._train(cycle_paths, number, self.trained_from(number), self.plan.training)
 
-    def _select(self, number: int, rules: Rules) -> TrainingSelection:
+    def _select(self, number: int, rules: SelectionRules) -> TrainingSelection:
         def program(candidate: TrainingCandidate) -> str | None:
             return normalised_program(self._problem(candidate), candidate.sample)
 
@@ -153,7 +153,7 @@ class Cycles:
             TrainingCandidate(judged.sample, judged.verdict, cycle, of_base[cycle], history)
             for cycle in cycles
             for history, judged in with_histories(
-                all_tries(self.paths.cycle(cycle).samples, self.plan.settings.most_tries)
+                all_tries(self.paths.cycle(cycle).samples, self.plan.settings.max_tries)
             )
         ]
 

@@ -13,10 +13,10 @@ from collections.abc import Collection, Iterable
 from typing import Any
 
 from halo_forge.errors import TrainingError
-from halo_forge.models.prompt_style import UNTRAINED_WITHIN
+from halo_forge.models.prompt_style import MAX_UNTRAINED_DISTANCE
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 
-_INSEPARABLE_WITHIN = 0.02  # as `UNTRAINED_WITHIN`, but certain enough to refuse a training
+_INSEPARABLE_WITHIN = 0.02  # as `MAX_UNTRAINED_DISTANCE`, but certain enough to refuse a training
 
 
 def end_replacements(
@@ -38,7 +38,7 @@ def end_replacements(
         row = rows[token].float()
         return bool(((others - row).norm(dim=1) <= within * row.norm()).any())
 
-    untrained = {token for token in ends if has_twin(token, UNTRAINED_WITHIN)}
+    untrained = {token for token in ends if has_twin(token, MAX_UNTRAINED_DISTANCE)}
     needed = sorted(untrained.intersection(learned))
     if known := ends - untrained:
         return dict.fromkeys(needed, min(known))

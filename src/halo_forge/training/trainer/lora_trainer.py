@@ -40,7 +40,7 @@ from halo_forge.models.transformers.load import (
     free_memory,
     load,
     read_config,
-    read_ends,
+    read_eos_ids,
     read_tokenizer,
     stored_dtype,
     stored_dtype_name,
@@ -97,7 +97,7 @@ class LoraTrainer:
         self.settings = replace(job.settings, seed=job.settings.seed % _SEEDS)
         transformers.set_seed(self.settings.seed)
         base = load(self.weights, self.device, "bfloat16" if self._in_bf16() else "float32")
-        self._prompts = PromptTokenizer(self.tokenizer, read_ends(self.weights), SamplingSettings(), str(job.base))
+        self._prompts = PromptTokenizer(self.tokenizer, read_eos_ids(self.weights), SamplingSettings(), str(job.base))
         self._ends = self._end_replacements(base)
         adapted = with_new_adapter(base, self.settings)
         self.model, self._layers, self._frozen = adapted.model, adapted.layers, adapted.frozen

@@ -97,7 +97,7 @@ class Describer:
 
 def destination(source: ModelSource) -> str:
     """A note for the user on where the repository's code is sent."""
-    addresses = [] if source.address is None else [source.address, *source.further_addresses]
+    addresses = [] if source.address is None else [source.address, *source.other_addresses]
     if not addresses:
         return f"{source.name} describes the tasks on this machine, and no code leaves it"
     return f"the change and the tests of each task are sent to {', '.join(address.base for address in addresses)}"

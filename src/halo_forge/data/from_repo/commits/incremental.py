@@ -67,7 +67,7 @@ class IncrementalVerifier(CommitVerifier):
         removed = [path for path in old if path not in tree.files]
         updated = Tree({path: data for path, data in tree.files.items() if old.get(path) != data}, tree.executable)
         dependencies = self.dependencies(problem)
-        build = f"{self.surroundings.of(project, dependencies).linking}\n{project.build}"
+        build = f"{self.environments.of(project, dependencies).linking}\n{project.build}"
         script = shell_script(__package__, "incremental.sh")
         remove_command = shlex.join(["rm", "-f", "--", *removed])
         argv = ("/bin/sh", "-c", script, "build", RESULT_PATH, _ARCHIVE, remove_command, build)
@@ -75,7 +75,7 @@ class IncrementalVerifier(CommitVerifier):
         command = Command(argv, limits, stdin=tree_archive(updated), wants_result=True)
         if latest is not None:
             command = _with_archive(command, latest.archive)
-        execution = self.surroundings.run(project, dependencies, command)
+        execution = self.environments.run(project, dependencies, command)
         if execution.exit_code not in (_BUILT, _FAILED) or len(execution.result) >= _MAX_ARCHIVE_MB * MEBIBYTE:
             self._is_possible = False  # the build is too large, or has reached a limit that a clean one will report
             return None
