@@ -54,7 +54,9 @@ def test_replaced_dependencies_are_named(monkeypatch: pytest.MonkeyPatch, remark
 
 
 def test_a_cross_compiler_judges_problems_without_their_tests() -> None:
-    events, tested = Events(), replace(BOTH, problems=(replace(A, cases=(Case("", "ok"),), entry_point="f"), B))
+    programs: dict[str, Any] = {"checker": "a checker", "interactor": "an interactor"}
+    with_tests = replace(A, cases=(Case("", "ok"),), entry_point="f", **programs)
+    events, tested = Events(), replace(BOTH, problems=(with_tests, B))
     assert (as_judged(tested, "gcc", events), as_judged(BOTH, "mingw", events), events) == (tested, BOTH, [])
     assert as_judged(tested, "mingw", events) == BOTH
     assert events.notes == ["note: mingw compiles for another system, so no test is run: what compiles passes"]

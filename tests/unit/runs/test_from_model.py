@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import threading
 from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -14,9 +16,12 @@ from halo_forge.models.prompt_style import PromptChoice
 from halo_forge.models.registry import ModelSource
 from halo_forge.problems import load_problems
 from halo_forge.runs import from_model, opening_notes
+from halo_forge.runs.from_model import FromModel
+from halo_forge.runs.inputs import choose_problems
 from halo_forge.solvers.prompts import longest_prompt
+from halo_forge.store import RunStore
 from halo_forge.types import JSONObject, PromptStyle
-from halo_forge.types.events import Note, Waiting
+from halo_forge.types.events import Note, Waiting, ignore
 from halo_forge.types.plan import EnginePlan
 from halo_forge.verifiers import feedback
 from halo_forge.version import PROMPT_REVISION, __version__
@@ -32,9 +37,11 @@ from support.running import (
     read_json,
     refusal,
     run,
+    spec,
     write_lines,
     write_problems,
 )
+from support.storing import judge, sample
 
 pytestmark = pytest.mark.usefixtures("folder")
 
@@ -247,3 +254,22 @@ def test_a_template_without_the_suffix_is_alarming() -> None:
     warning = "WARNING: the template '{prefix}' has no {suffix}, so the model never sees it"
     assert opening_notes.fim_note("{prefix}", (), is_given=True) == Note(warning, alarming=True)
     assert not opening_notes.fim_note("{prefix}{suffix}", (), is_given=True).alarming
+
+
+def test_the_check_without_an_engine_allows_what_the_open_engine_would() -> None:
+    def check(**settings: Any) -> JSONObject:
+        run_spec = spec(**settings)
+        return FromModel(run_spec, choose_problems(run_spec), ignore, threading.Event()).check(Path("r.json"))
+
+    def store(identity: JSONObject) -> None:
+        with RunStore.open(Path("r.json"), identity, fresh=True) as opened:
+            judge(opened, sample(0))
+
+    store({"sampling": check() | {"fim_template": "qwen"}})
+    assert check()["fim_template"] == "qwen"  # only the open model shows its template
+    assert check(sampling="model", seed=1)["seed"] == 1  # and its own sampling settings
+
+    store({"sampling": check(max_steps=2, fresh=True)})
+    assert check(max_steps=3)["agent"]["max_steps"] == 3
+    assert refusal(check, max_steps=1) == other_run("sampling.agent.max_steps: 2 there, 1 now")
+    assert "its prompts name the step limit" in refusal(check, max_steps=3, system_prompt="You have 3 steps.")

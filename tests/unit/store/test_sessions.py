@@ -124,6 +124,14 @@ def test_a_continued_episode_keeps_its_steps_and_its_times(files: RunFiles) -> N
         assert (len(earlier_times(store.identity)), store.session) == (4, 2)
 
 
+def test_a_refused_episode_keeps_its_steps_for_the_retry(files: RunFiles) -> None:
+    with RunStore.open(files.result, IDENTITY) as store:
+        judge(store, replace(episode(0, Ending.REFUSED), refusal="No."))
+    with RunStore.open(files.result, IDENTITY, retry_refused=True) as store:
+        assert not store.has_answer(("p", 0))
+    assert StepLog(files.steps, lambda key: False).earlier(PROBLEM, 0) == (FIRST, SECOND)
+
+
 def test_a_later_try_counts_only_after_a_failure(files: RunFiles) -> None:
     def add(store: RunStore, number: int, *outcomes: Outcome) -> None:
         for index, outcome in enumerate(outcomes):
