@@ -1,4 +1,4 @@
-"""Runs a spec, or another task with a listener, in a child process. This module is also the child's entry point.
+"""Executes a run, or another long task, in a child process, and forwards its events. It is also the child's main.
 
 The caller's process is not changed: it adopts no orphan processes, gets no threads and no signal handlers, and all
 memory of the model is free afterwards. Messages are pickled, because both sides are the same program.
@@ -8,23 +8,21 @@ from __future__ import annotations
 
 import contextlib
 import logging
-import os
 import queue
 import signal
 import subprocess
 import sys
 import threading
-from multiprocessing.connection import Connection, Pipe
+from multiprocessing.connection import Connection
 from pkgutil import resolve_name
 from typing import Any, NamedTuple
 
-from halo_forge import errors
-from halo_forge._util.child import Child, python_module
+from halo_forge._util.remote import ParentConnection, sendable, start_connected
 from halo_forge.errors import Cancelled, HaloForgeError, RunKilled, UserError, require_linux
 from halo_forge.models.function import ModelFunction
 from halo_forge.results.schema import Result
 from halo_forge.runs.spec import RunSpec
-from halo_forge.types.events import Event, Listener, Note
+from halo_forge.types.events import Listener, Note
 
 _POLL_S = 0.1  # how quickly a cancellation is forwarded to the child
 _END_TIMEOUT_S = 10.0  # for the process to end after its last message
@@ -66,27 +64,22 @@ def call_in_child(
         RunKilled: the process ended without a result. Finished work is kept.
     """
     require_linux()
-    connection, child_connection = Pipe()
-    with connection:
-        with child_connection:
-            descriptor = child_connection.fileno()
-            command = python_module("halo_forge.runs.child", str(descriptor), task)
-            child = Child(command, pass_fds=[descriptor], stdout=subprocess.DEVNULL)
-        process = child.process
-        with child:
-            try:
-                with contextlib.suppress(OSError):  # the child has ended already, which `_listen` finds out
-                    connection.send(argument)
-                end = _listen(connection, process, listener, function, cancel)
-                with contextlib.suppress(subprocess.TimeoutExpired):
-                    process.wait(_END_TIMEOUT_S)
-            except BaseException:
-                stop = threading.Event()
-                stop.set()
-                with contextlib.suppress(Exception):  # an interrupt may have cut a message in two
-                    _listen(connection, process, listener, None, stop)
-                    process.wait(_END_TIMEOUT_S)
-                raise
+    child, connection = start_connected("halo_forge.runs.child", task)
+    process = child.process
+    with connection, child:
+        try:
+            with contextlib.suppress(OSError):  # the child has ended already, which `_listen` finds out
+                connection.send(argument)
+            end = _listen(connection, process, listener, function, cancel)
+            with contextlib.suppress(subprocess.TimeoutExpired):
+                process.wait(_END_TIMEOUT_S)
+        except BaseException:
+            stop = threading.Event()
+            stop.set()
+            with contextlib.suppress(Exception):  # an interrupt may have cut a message in two
+                _listen(connection, process, listener, None, stop)
+                process.wait(_END_TIMEOUT_S)
+            raise
     if end is None:
         raise _killed(process.returncode)
     if end.error is not None:
@@ -117,6 +110,7 @@ def _listen(
             message = connection.recv()
         except (EOFError, OSError):
             return None
+        # A tuple is the last message, a list has chat messages for the model's function, and all else is an event.
         if isinstance(message, tuple):
             return _End(*message)
         if not isinstance(message, list):
@@ -139,26 +133,20 @@ def _killed(status: int) -> RunKilled:
     return RunKilled(f"the run's process ended without a result (exit status {status})")
 
 
-class _Caller(logging.Handler):
+class _Caller(ParentConnection):
     """The child's side of the connection. Warnings that are logged here reach the caller as notes."""
 
-    def __init__(self, connection: Connection) -> None:
-        super().__init__(logging.WARNING)
+    def __init__(self, descriptor: int) -> None:
+        super().__init__(descriptor)
         self.cancel = threading.Event()
-        self._connection = connection
-        self._sending = threading.Lock()
         self._answers: queue.SimpleQueue[str | None] = queue.SimpleQueue()
-
-    def send(self, message: Event | _ChatMessages | tuple[Any, HaloForgeError | None]) -> None:
-        with self._sending, contextlib.suppress(OSError):  # the caller has ended
-            self._connection.send(message)
 
     def emit(self, record: logging.LogRecord) -> None:
         self.send(Note(self.format(record)))
 
     def receive_all(self) -> None:
         with contextlib.suppress(EOFError, OSError):
-            while (answer := self._connection.recv()) is not None:
+            while (answer := self.connection.recv()) is not None:
                 self._answers.put(answer)
         self.stop()
 
@@ -176,22 +164,17 @@ class _Caller(logging.Handler):
 
 def _serve(descriptor: int, task: str) -> None:
     call = resolve_name(task)
-    os.set_inheritable(descriptor, False)
-    connection = Connection(descriptor)
-    argument = connection.recv()
-    caller = _Caller(connection)
+    caller = _Caller(descriptor)
+    argument = caller.connection.recv()
     if isinstance(argument, RunSpec) and argument.model is None and argument.samples_file is None:
         argument = argument.model_copy(update={"model": caller.ask})
-    logging.getLogger("halo_forge").addHandler(caller)
     for number in (signal.SIGINT, signal.SIGTERM):  # a scheduler sends them to every process of a job
         signal.signal(number, lambda *_: caller.stop())
     threading.Thread(target=caller.receive_all, daemon=True).start()
     try:
         caller.send((call(argument, caller.send, caller.cancel), None))
     except HaloForgeError as error:
-        # An engine's own exception class may not survive pickling, so send its base class from `errors`.
-        public = next(kind for kind in type(error).__mro__ if kind.__module__ == errors.__name__)
-        caller.send((None, Cancelled("stopped") if caller.cancel.is_set() else public(str(error))))
+        caller.send((None, Cancelled("stopped") if caller.cancel.is_set() else sendable(error)))
 
 
 if __name__ == "__main__":

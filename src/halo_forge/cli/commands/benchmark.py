@@ -1,14 +1,14 @@
-"""``halo-forge benchmark``: measures models, and compares and reports results."""
+"""The help and the options of ``benchmark run``, ``suite``, ``score``, ``merge``, ``compare`` and ``report``."""
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import field
 from enum import StrEnum
 from typing import Annotated, ClassVar
 
 import typer
 
-from halo_forge.cli import completion, options
+from halo_forge.cli import options
 from halo_forge.cli.options import (
     AgentOptions,
     JudgingOptions,
@@ -53,7 +53,6 @@ Exit status: 0 every sample was judged, 2 a mistake in the command or its files,
 """
 
 
-@dataclass(frozen=True, kw_only=True)
 class RunOptions(ProblemOptions, ModelOptions, SamplingOptions, AgentOptions, JudgingOptions, OutputOptions):
     """The options of ``benchmark run``."""
 
@@ -99,17 +98,11 @@ Exit status: 0 every run is complete, 2 a mistake in the command or its files, 3
 """
 
 
-@dataclass(frozen=True, kw_only=True)
 class SuiteOptions(Options):
     """The options of ``benchmark suite``."""
 
-    file: Annotated[str, typer.Argument(metavar="FILE", parser=options.typed_path, help="The suite, in TOML.")]
-    output: Annotated[
-        str | None,
-        options.path_option(
-            "--output", "-o", metavar="DIR", help="The folder for the results.", show_default="results/NAME"
-        ),
-    ] = None
+    file: Annotated[str, typer.Argument(metavar="FILE", parser=options.expand_home, help="The suite, in TOML.")]
+    output: Annotated[str | None, options.output_option("DIR", "The folder for the results.", "results/NAME")] = None
     as_json: options.AsJson = False
     html: options.Html = None
     fresh: options.Fresh = False
@@ -137,7 +130,6 @@ Exit status: 0 every sample was judged, 2 a mistake in the command or its files,
 """
 
 
-@dataclass(frozen=True, kw_only=True)
 class ScoreOptions(ProblemOptions, JudgingOptions, OutputOptions):
     """The options of ``benchmark score``."""
 
@@ -148,14 +140,13 @@ class ScoreOptions(ProblemOptions, JudgingOptions, OutputOptions):
     }
 
     samples_file: Annotated[
-        str, typer.Argument(metavar="SAMPLES", parser=options.typed_path, help="A .jsonl or .json file, or a folder.")
+        str, typer.Argument(metavar="SAMPLES", parser=options.expand_home, help="A .jsonl or .json file, or a folder.")
     ]
     prompts: Annotated[str, options.PROMPTS] = field()
     protocol: options.Protocol = None
-    dry_run: Annotated[
-        bool,
-        typer.Option("--dry-run", help="Check the samples and print the plan. Judge nothing."),
-    ] = False
+    dry_run: Annotated[bool, typer.Option("--dry-run", help="Check the samples and print the plan. Judge nothing.")] = (
+        False
+    )
 
 
 MERGE_HELP = """\
@@ -171,20 +162,14 @@ Examples:
 """
 
 
-@dataclass(frozen=True, kw_only=True)
 class MergeOptions(Options):
     """The options of ``benchmark merge``."""
 
     results: options.Results
     prompts: Annotated[
         str | None,
-        options.path_option(
-            "--prompts",
-            "-p",
-            metavar="SET",
-            help="Where the problems are now.",
-            show_default="where the shards had them",
-            autocompletion=completion.problem_sets,
+        options.set_option(
+            "--prompts", "-p", help="Where the problems are now.", show_default="where the shards had them"
         ),
     ] = None
     output: options.Output = None
@@ -211,8 +196,6 @@ Examples:
 
 
 class OutputFormat(StrEnum):
-    """The formats for standard output."""
-
     TABLE = "table"
     JSON = "json"
     CSV = "csv"
@@ -220,10 +203,6 @@ class OutputFormat(StrEnum):
     LATEX = "latex"
 
 
-Format = OutputFormat  # the released name
-
-
-@dataclass(frozen=True, kw_only=True)
 class CompareOptions(Options):
     """The options of ``benchmark compare``."""
 
@@ -239,10 +218,7 @@ class CompareOptions(Options):
     force: Annotated[bool, typer.Option("--force", help="Compare what is not comparable; the output says so.")] = False
     format_: Annotated[OutputFormat, typer.Option("--format", help="What to print.")] = OutputFormat.TABLE
     output: Annotated[
-        str | None,
-        options.path_option(
-            "--output", "-o", metavar="FILE", help="Also write everything as JSON; '-' prints it instead."
-        ),
+        str | None, options.output_option("FILE", "Also write everything as JSON; '-' prints it instead.")
     ] = None
     html: options.Html = None
     figures: options.Figures = None
@@ -271,7 +247,6 @@ Examples:
 """
 
 
-@dataclass(frozen=True, kw_only=True)
 class ReportOptions(Options):
     """The options of ``benchmark report``."""
 

@@ -1,12 +1,12 @@
-"""The command ``serve``."""
+"""The help and the options of ``serve``."""
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Annotated, ClassVar
 
 import typer
 
+from halo_forge.cli import options
 from halo_forge.cli.options import JudgingOptions, path_option
 
 HELP = """\
@@ -25,10 +25,7 @@ Exit status: 2 a mistake in the command, 130 stopped.
 """
 
 
-@dataclass(frozen=True, kw_only=True)
 class ServeOptions(JudgingOptions):
-    """The options of ``serve``."""
-
     COMMON = ("port", "host", "token", "queue")
     LEFT_OUT: ClassVar = {
         "verifier": "each request names its language",
@@ -41,8 +38,7 @@ class ServeOptions(JudgingOptions):
         str, typer.Option(metavar="ADDRESS", help="Where to listen. Any address but loopback needs a token.")
     ] = "127.0.0.1"
     token: Annotated[
-        str | None,
-        typer.Option(envvar="HALO_FORGE_TOKEN", help="The secret that every request must carry.", show_default=False),
+        str | None, typer.Option(envvar="HALO_FORGE_TOKEN", help="The secret that every request must carry.")
     ] = None
     queue: Annotated[int, typer.Option(help="Requests that may wait; further ones are refused.")] = 1024
     prompts: Annotated[
@@ -65,9 +61,5 @@ class ServeOptions(JudgingOptions):
     max_steps: Annotated[
         int | None, typer.Option(metavar="N", help="The most commands of one episode.", show_default="100")
     ] = None
-    agent_config: Annotated[
-        str | None, path_option(metavar="FILE", help="Take prompts and limits from a YAML file of mini-swe-agent.")
-    ] = None
-    allow_in_process: Annotated[
-        bool, typer.Option("--allow-in-process", help="Allow problems whose tests run in the answer's process.")
-    ] = False
+    agent_config: options.AgentConfig = None
+    allow_in_process: options.AllowInProcess = False

@@ -1,15 +1,14 @@
-"""The command ``view``."""
+"""The help and the options of ``view``."""
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Annotated
 
 import typer
 
 from halo_forge.cli.typer_adapter import Options
 
-USUAL_PORT = 8766
+DEFAULT_PORT = 8766
 
 HELP = """\
 Watch runs and read their samples or episodes in a browser.
@@ -26,15 +25,12 @@ Exit status: 2 a mistake in the command, 130 stopped.
 """
 
 
-@dataclass(frozen=True, kw_only=True)
 class ViewOptions(Options):
-    """The options of ``view``."""
-
     path: Annotated[
         str | None,
         typer.Argument(metavar="[PATH]", help="A result, a run, or a folder.", show_default="results, or else ."),
     ] = None
     port: Annotated[
         int | None,
-        typer.Option(min=0, max=65535, help="0 takes a free port.", show_default=f"{USUAL_PORT}, or else a free one"),
+        typer.Option(min=0, max=65535, help="0 takes a free port.", show_default=f"{DEFAULT_PORT}, or else a free one"),
     ] = None
