@@ -57,7 +57,7 @@ print(*(after - start for after, start in zip(used(), before)))
 Cost = tuple[float, float]  # CPU seconds of all processes, and of the main one
 
 
-def of_a_run(sandbox: str, episodes: int, steps: int) -> Cost:
+def run_settings(sandbox: str, episodes: int, steps: int) -> Cost:
     rule = scripted({"Fix it": [*[COMMAND] * (steps - 1), FIX]})
     with serving(rule, context=100_000) as server, ProcessPoolExecutor(1) as process:
         return process.submit(_run, server.url, sandbox, episodes).result()
@@ -113,7 +113,7 @@ def main() -> None:
     options = parser.parse_args()
     ways: dict[str, Callable[[int, int], Cost]] = {}
     for sandbox in ("strict", "confined"):
-        ways[f"a run, {sandbox}"] = partial(of_a_run, sandbox)
+        ways[f"a run, {sandbox}"] = partial(run_settings, sandbox)
         ways[f"`Environment`, {sandbox}"] = partial(of_an_environment, sandbox)
     for name in ("local", "bubblewrap") if options.mini else ():
         ways[f"mini-swe-agent, {name}"] = partial(of_mini, options.mini, name)

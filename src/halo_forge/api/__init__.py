@@ -35,7 +35,7 @@ from halo_forge.results.caveats import caveats_of
 from halo_forge.results.schema import Result
 from halo_forge.runs.child import call_in_child, execute_in_child
 from halo_forge.runs.experiments.decide_settings import DecideSettings
-from halo_forge.runs.fields import Settings, ks_as_given, parse_metrics
+from halo_forge.runs.fields import Settings, parse_ks, parse_metrics
 from halo_forge.runs.spec import RunSettings, RunSpec, ScoreSettings
 from halo_forge.training.exporting.spec import DataExport, ExportSettings, ExportSpec
 from halo_forge.training.result import TrainingResult
@@ -130,7 +130,7 @@ def compare(
         if not isinstance(source, Result | str | os.PathLike):
             raise UserError(f"a {type(source).__name__} is not a result; give what run or score returned, or its file")
     with _errors_about_keywords():
-        ks, further = ks_as_given(k), parse_metrics(metrics)
+        ks, further = parse_ks(k), parse_metrics(metrics)
         return comparison.compare(
             sources, baseline=baseline, ks=ks, metrics=further, force=force, require=require, margin=margin, tries=tries
         )

@@ -13,7 +13,7 @@ _MIN_CUT_SAMPLES = 4  # the warning needs this many samples that were cut off wh
 _MIN_CUT_SHARE = 0.25  # and they must be this share of the samples so far
 
 
-def warning_of_cut_thinking(
+def warn_of_cut_thinking(
     generate: Callable[[], Iterator[Sample]], settings: SamplingSettings, listener: Listener
 ) -> Iterator[Sample]:
     """Yield from `generate()`, and tell `listener` once if many samples reach the token limit while they think."""

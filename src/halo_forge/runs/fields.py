@@ -168,7 +168,7 @@ def _parts(value: object) -> list[str]:
     return [str(part) for part in several(value)] if is_list else str(value).split(",")
 
 
-def ks_as_given(value: object) -> tuple[int, ...]:
+def parse_ks(value: object) -> tuple[int, ...]:
     """The numbers in ``"1,5,10"`` or in a list, in their order and without repeats."""
     try:
         ks = tuple(dict.fromkeys(int(part) for part in _parts(value)))

@@ -52,7 +52,7 @@ from halo_forge.results.schema import PROMPT_NAMES_STEP_LIMIT
 from halo_forge.runs import identity, opening_notes, step_limit
 from halo_forge.runs.counts import Counts
 from halo_forge.runs.earlier_versions import with_earlier_model_hash
-from halo_forge.runs.early_warning import warning_of_cut_thinking
+from halo_forge.runs.early_warning import warn_of_cut_thinking
 from halo_forge.runs.episode_estimates import with_typical
 from halo_forge.runs.episodes import open_workspaces, plan_episodes
 from halo_forge.runs.inputs import ChosenProblems, fetched, fitting_problems, load_few_shot
@@ -444,7 +444,7 @@ class FromModel:
                 sampler = stack.enter_context(self._open_solver(store, judging, counts))
                 problems = [problem for problem in judging.problems.problems if problem.id in self._judgeable.problems]
                 generate = partial(generate_missing, sampler, problems, self._spec.samples_each, store, self._cancel)
-                generate = partial(warning_of_cut_thinking, generate, self._sampling, self._listener)
+                generate = partial(warn_of_cut_thinking, generate, self._sampling, self._listener)
                 generate = partial(self._generating, store, judging, generate)
             backlog = (stored for stored in store.waiting() if self._judgeable.has(stored.sample.key))
             history = None if self._spec.max_tries == 1 else lambda sample: ()  # a first try has no earlier tries

@@ -34,9 +34,9 @@ from halo_forge.runs.fields import (
     at_least,
     between,
     check_trackers,
-    ks_as_given,
     parse_engine_options,
     parse_flags,
+    parse_ks,
     parse_metrics,
     parse_request_fields,
     parsed_by,
@@ -125,7 +125,7 @@ class ScoreSettings(JudgingSettings, frozen=True):
     until: str | None = None
     shuffle: Annotated[int | None, at_least(0)] = None
     shard: Annotated[str | None, parsed_by(lambda text: str(Shard.parse(text)))] = None
-    k: Annotated[Sequence[int] | None, parsed_by(lambda ks: tuple(sorted(ks_as_given(ks))))] = None
+    k: Annotated[Sequence[int] | None, parsed_by(lambda ks: tuple(sorted(parse_ks(ks))))] = None
     metrics: Annotated[Sequence[str], parsed_by(lambda names: tuple(m.name for m in parse_metrics(names)))] = ()
     price_in: Annotated[float | None, _PRICE] = None
     price_out: Annotated[float | None, _PRICE] = None

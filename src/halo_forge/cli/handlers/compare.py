@@ -14,7 +14,7 @@ from halo_forge.comparison import Rule, gather, tabulate
 from halo_forge.errors import StoreError, UserError, quote_path
 from halo_forge.results.result_file import is_comparison
 from halo_forge.results.schema import Result
-from halo_forge.runs.fields import ks_as_given, parse_metrics
+from halo_forge.runs.fields import parse_ks, parse_metrics
 from halo_forge.runs.outputs import checked_folder, checked_page, file_or_in_folder, write_file
 from halo_forge.store.files import RunFiles
 
@@ -22,7 +22,7 @@ from halo_forge.store.files import RunFiles
 def compare_results(options: CompareOptions) -> int:
     """Compare results, print the comparison and write the requested files. Returns the exit status."""
     rule = Rule.of(options.require, options.margin)
-    ks, metrics = ks_as_given(options.k), parse_metrics(options.metrics)
+    ks, metrics = parse_ks(options.k), parse_metrics(options.metrics)
     results, notes = gather(options.results, is_gate=rule is not None)
     for line in notes:
         note(f"note: {line}")

@@ -19,7 +19,7 @@ from halo_forge.results.raft_run import is_summary
 from halo_forge.results.schema import Result
 from halo_forge.results.stages import in_training_order
 from halo_forge.results.unfinished import files_of_run, state_of
-from halo_forge.runs.fields import ks_as_given
+from halo_forge.runs.fields import parse_ks
 from halo_forge.runs.outputs import check_writable, checked_folder, checked_page, safe_name, write_file
 from halo_forge.store import RunFiles
 from halo_forge.store.lines import encode_document
@@ -42,7 +42,7 @@ def report_results(options: ReportOptions) -> None:
     output_format = _output_format(options)
     results, overview = _load(options.results, is_table=output_format is OutputFormat.TABLE)
     page, folder = checked_page(options.html, files_of(results)), checked_folder(options.figures)
-    ks = None if options.k is None else ks_as_given(options.k)
+    ks = None if options.k is None else parse_ks(options.k)
 
     @cache  # only some outputs need it, and it raises an error for results that are not comparable
     def comparison() -> Comparison | Leaderboard:

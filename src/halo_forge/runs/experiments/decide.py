@@ -141,7 +141,7 @@ def _prepare(
     question = Question.of(settings.require, settings.margin)
     if len(models) != 2:
         raise UserError(f"a decision is between two models, not {len(models)}; give --model twice, the baseline first")
-    shared = settings.of_a_run() | {"prompts": path_or_rows(prompts), "samples": 1}  # rows may come only once
+    shared = settings.run_settings() | {"prompts": path_or_rows(prompts), "samples": 1}  # rows may come only once
     entries = [_stored_result(model) or RunSpec(**shared, model=model) for model in models]
     spec = next((entry for entry in entries if isinstance(entry, RunSpec)), None)
     if spec is None:

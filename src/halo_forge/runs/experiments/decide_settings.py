@@ -32,7 +32,7 @@ class DecideSettings(RunSettings, frozen=True):
             raise UserError("--model-name is for both models; give two names, the baseline's first")
         return self
 
-    def of_a_run(self) -> dict[str, Any]:
+    def run_settings(self) -> dict[str, Any]:
         """The settings that both runs get."""
         decision_only = ("require", "margin", "max_samples", "model_name", "output", "html")
         return {name: value for name, value in self.given().items() if name not in decision_only}

@@ -60,7 +60,7 @@ class ExportCheck:
             raise UserError("--check needs the percentage points that the file may lose; add for example --margin 5")
         settings = DecideSettings(**options, require="no-worse")
         Question.of(settings.require, settings.margin)
-        choose_problems(RunSpec(**settings.of_a_run(), prompts=prompts, model="-"))
+        choose_problems(RunSpec(**settings.run_settings(), prompts=prompts, model="-"))
         return cls(prompts, settings)
 
 
