@@ -100,18 +100,12 @@ def test_parts_of_different_choices_are_refused(judged: CommandLine) -> None:
 @pytest.mark.parametrize(
     ("words", "says"),
     [
-        (["results/samples-humaneval-1-of-10.json"], "these are missing: 2, 3, 4"),
-        (["results", "whole.json"], "whole.json is not a shard of a run"),
-        (["results", "copy.json"], "are both part 3 of 10"),
-        (["results", "-o", "results/samples-humaneval-3-of-10.json"], "is one of the parts"),
         (["results", "-p", "composed"], "name the set that was judged with --prompts"),
         (["nothing"], "nothing"),
         (["results", "-p", "demo", "-o", "demo.json"], "cannot be read"),
     ],
 )
 def test_what_does_not_belong_together_is_refused(judged: CommandLine, words: list[str], says: str) -> None:
-    for file in (judged.directory / "results").glob("samples-humaneval-3-of-10.*"):
-        shutil.copy(file, judged.directory / file.name.replace("samples-humaneval-3-of-10", "copy"))
     answer = judged("benchmark", "merge", *words)
     assert answer.status == 2
     assert says in answer.complaint

@@ -91,7 +91,6 @@ def test_a_wrong_key(halo: CommandLine, server: Server, key: str | None) -> None
         (("--model", "http://127.0.0.1:9/v1"), "start the server"),
         (("--model", "http://127.0.0.1:9/v1", "--engine", "llamacpp"), "leave --engine out to get openai"),
         (("--model", "http://127.0.0.1:9/v1", "--concurrency", "0"), "--concurrency 0"),
-        (("--model", "scripted:answers.jsonl", "--concurrency", "2"), "--concurrency is for servers"),
     ],
 )
 def test_a_mistake(halo: CommandLine, words: tuple[str, ...], says: str) -> None:

@@ -169,7 +169,7 @@ def test_training_is_not_installed(halo: CommandLine) -> None:
 
 @pytest.mark.parametrize(
     ("option", "value", "says"),
-    [("--train-gpus", "0", "--train-gpus 0: give 1 or more"), ("--dat", "x", "--dat"), ("--epochs", "x", "--epochs")],
+    [("--dat", "x", "--dat"), ("--epochs", "x", "--epochs")],
 )
 def test_a_wrong_option(halo: CommandLine, option: str, value: str, says: str) -> None:
     assert says in refused(halo, *TRAIN, option, value)

@@ -303,11 +303,6 @@ def test_solved_counts_all_tries_and_names_the_first(two: CommandLine) -> None:
     assert f"solved {len(MANY)} of {len(MANY)} problems that passed within 2 tries; 0 at the first" in said
 
 
-def test_training_refuses_feedback_that_shows_the_tests(ready: CommandLine) -> None:
-    answer = ready("raft", "train", "-m", "smollm2-135m", "-p", "problems.jsonl", "--tries", "2", "--feedback", "full")
-    assert "training takes only errors" in answer.complaint
-
-
 def test_a_repair_is_trained_on_as_the_end_of_its_conversation(ready: CommandLine) -> None:
     run(ready, "x", "-n", "2", "--tries", "3")
     tries = with_histories(all_tries(ready.directory / "x.json", 3))

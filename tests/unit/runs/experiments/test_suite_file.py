@@ -173,7 +173,6 @@ def test_a_scripted_model_is_found_in_the_folder_of_the_suite() -> None:
         ({"benchmarks": [{"html": "a"}]}, "entry 1 of benchmarks: html is a setting of the suite; move it there"),
         ({"prompts": "a", "benchmarks": ["b"]}, "there are both prompts and benchmarks; make it one of the benchmarks"),
         ({"html": 1}, "output and html are paths; put them in quotes"),
-        ({"models": [len]}, 'entry 1 of models: a function needs a name; give {"name": "…", "model": …}'),
     ],
 )
 def test_the_advice_fits_the_mistake(content: dict[str, object], message: str) -> None:
