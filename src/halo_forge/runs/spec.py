@@ -232,9 +232,13 @@ class RunSettings(ScoreSettings, frozen=True):
         return self
 
     @model_validator(mode="after")
-    def _fits_tries(self) -> Self:
+    def _feedback_needs_tries(self) -> Self:
         if self.feedback is not None and self.tries is None:
             raise UserError("--feedback is what a model is told before its next try; add --tries 2")
+        return self
+
+    @model_validator(mode="after")
+    def _tries_need_a_chat(self) -> Self:
         harness = self.harness
         if harness is not None and (harness.answer_start or harness.prompt_style is PromptStyle.COMPLETION):
             option = f"--protocol {self.protocol}"
