@@ -85,7 +85,7 @@ def test_a_planted_fault_is_named(
     monkeypatch.setattr(parts, "EXTRAS", {})  # the parts that need torch take a minute
     monkeypatch.setattr(parts, "missing_packages", lambda: ["torch"])
     monkeypatch.setattr(parts, "LONG_PROMPTS", ())  # they take most of the time, and these faults show without them
-    monkeypatch.setattr(parts, "_RELEASE_S", 2.0)
+    monkeypatch.setattr(parts, "_RELEASE_TIMEOUT_S", 2.0)
     checks = {check.part: check.works for check in parts.self_test(has_gpu, lambda event: None, threading.Event())}
     assert [part for part, works in checks.items() if works is False] == [failed]
     assert checks["engine llamacpp"]

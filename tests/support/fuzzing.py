@@ -34,7 +34,7 @@ T = TypeVar("T")
 
 PROBLEMS = ProblemSet("set", "test", (Problem("a", "p", Language.C), Problem("b", "p", Language.C)))
 PROBLEM_LINES = b'{"id": "a", "prompt": "p", "language": "bash"}\n{"id": "b", "prompt": "p", "language": "bash"}\n'
-DONE, USERS_MISTAKE = 0, 2
+DONE, USER_ERROR_STATUS = 0, 2
 
 
 @contextmanager
@@ -111,8 +111,8 @@ def check_command(*words: str) -> None:
     err.flush()
     said = err.buffer.getvalue().decode()
     assert "Traceback" not in said, said
-    assert status in (DONE, USERS_MISTAKE), (status, said)
-    assert sum(line.startswith("error: ") for line in said.split("\n")) == (status == USERS_MISTAKE), said
+    assert status in (DONE, USER_ERROR_STATUS), (status, said)
+    assert sum(line.startswith("error: ") for line in said.split("\n")) == (status == USER_ERROR_STATUS), said
 
 
 def check_data_show(content: bytes) -> None:

@@ -1,6 +1,6 @@
 """The command line. It parses options, calls the library, prints the results and chooses the exit status.
 
-`app` lists the commands. `commands` has their help and options, from the groups in `options`, and `handlers` runs them.
+`app` lists the commands. `commands` has their help and options, `options` the shared options, and `handlers` runs them.
 The logic of runs and training belongs in `halo_forge.runs` and `halo_forge.training`.
 
 Every function here may raise a `HaloForgeError`, and `halo_forge.cli.app.run` prints it as one line.
@@ -9,7 +9,7 @@ Every function here may raise a `HaloForgeError`, and `halo_forge.cli.app.run` p
 STOPPED = 130
 """Exit status after Ctrl-C. It is defined here because Ctrl-C has to work before any other module is imported."""
 
-USERS_MISTAKE = 2
+USER_ERROR_STATUS = 2
 """Exit status after a mistake in the command or its files."""
 NOT_DONE = 3
 """Exit status if something could not be generated, judged or trained."""

@@ -13,14 +13,14 @@ from typing import Annotated, Any
 import typer
 from typer.core import TyperGroup
 
-from halo_forge.cli import NOT_DONE, STOPPED, UNDECIDED, USERS_MISTAKE
+from halo_forge.cli import NOT_DONE, STOPPED, UNDECIDED, USER_ERROR_STATUS
 from halo_forge.cli.commands.benchmark import FIRST_RUN
 from halo_forge.cli.terminal import discard_output, err
 from halo_forge.cli.typer_adapter import Command, LazyCommands
 from halo_forge.errors import Cancelled, HaloForgeError, TooFewProblems, UserError
 from halo_forge.version import __version__
 
-# Older versions of typer raise click's exceptions, and newer ones their own, with the same names.
+# Find ClickException by name: older versions of typer raise click's class, and newer ones their own copy.
 _USAGE_ERROR: type[Any] = next(kind for kind in typer.BadParameter.__mro__ if kind.__name__ == "ClickException")
 _WRITE_ERRORS = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.EIO)
 
@@ -37,7 +37,7 @@ The model gives single answers, as on HumanEval, or works as an agent in a shell
 repository. Start with benchmark run.
 """
 
-# The commands by group and name. Each names its help text and options in `commands`, and its function in `handlers`.
+# The commands by group and name. Each refers to its help and options in `commands`, and to its function in `handlers`.
 _COMMANDS = {
     "benchmark": {
         "run": Command("benchmark.RUN_HELP", "benchmark.RunOptions", "benchmark:run_benchmark"),
@@ -93,7 +93,7 @@ class _Group(TyperGroup):
 
     def __init__(self, *, name: str, **settings: Any) -> None:
         super().__init__(name=name, **settings)
-        self.commands = LazyCommands({**_COMMANDS[name], **self.commands})  # the latter are its subgroups
+        self.commands = LazyCommands({**_COMMANDS[name], **self.commands})  # `self.commands` holds the subgroups
 
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
         # Typer's own flags default to None. It would import pydantic to check that, which doubles the time of --help.
@@ -104,7 +104,7 @@ class _Group(TyperGroup):
 
     def resolve_command(self, ctx: Any, args: list[str]) -> Any:
         name, root = args[0], ctx.find_root().command
-        if name not in self.commands and not ctx.resilient_parsing:  # which is set while a shell completes
+        if name not in self.commands and not ctx.resilient_parsing:  # resilient parsing means shell completion
             groups = {"halo-forge": root} | {f"halo-forge {group}": root.commands[group] for group in _GROUP_HELP}
             if matches := [f"{path} {name}" for path, group in groups.items() if name in group.commands]:
                 raise UserError(f"there is no command '{name}' here; did you mean: {', or '.join(matches)}")
@@ -153,12 +153,12 @@ def run() -> int:
     try:
         status = app(standalone_mode=False) or 0
         if sys.stdout is not None:  # None if it was closed
-            sys.stdout.flush()  # while a full disk can still be reported
+            sys.stdout.flush()  # flush here, where a full disk can still be reported
         return status
     except TooFewProblems as error:
         return _fail(str(error), UNDECIDED)
     except UserError as error:
-        return _fail(str(error), USERS_MISTAKE)
+        return _fail(str(error), USER_ERROR_STATUS)
     except Cancelled:
         return STOPPED
     except HaloForgeError as error:
@@ -167,8 +167,8 @@ def run() -> int:
         message = error.format_message().replace(": Value error, ", ": ", 1)  # pydantic's prefix
         if message.startswith("Usage: "):  # no arguments were given: the message is the whole help text
             typer.echo(message, err=True)
-            return USERS_MISTAKE
-        return _fail(f"{message} (see --help)", USERS_MISTAKE)
+            return USER_ERROR_STATUS
+        return _fail(f"{message} (see --help)", USER_ERROR_STATUS)
     except (typer.Abort, KeyboardInterrupt):
         return STOPPED
     except BrokenPipeError:  # the reader of our output, such as `head`, closed the pipe
@@ -178,7 +178,7 @@ def run() -> int:
         if error.errno not in _WRITE_ERRORS or error.filename is not None:
             raise
         discard_output()
-        return _fail(f"the output cannot be written: {error.strerror}; make room and run it again", USERS_MISTAKE)
+        return _fail(f"the output cannot be written: {error.strerror}; make room and run it again", USER_ERROR_STATUS)
 
 
 def _fail(text: str, status: int) -> int:

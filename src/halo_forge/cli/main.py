@@ -11,7 +11,7 @@ from halo_forge.cli import STOPPED
 
 _STDERR = 2
 _ERROR_HANDLER = "halo-forge-plain"
-# The symbols of our own output. Any other character may be part of a name or a path, so it becomes an exact escape.
+# ASCII substitutes for the symbols that we print. Other characters may be part of a name or path, so they are escaped.
 _ASCII_FORMS = {"█": "#", "─": "-", "│": "|", "·": "-", "…": "...", "±": "+/-", "★": "*", "≈": "~", "→": "->"}
 
 try:
@@ -23,15 +23,15 @@ except KeyboardInterrupt:  # this import takes longer than everything else befor
 def main() -> None:
     """Run the command line and end the process with its exit status."""
     for number in (signal.SIGINT, signal.SIGTERM):
-        signal.signal(number, _stop)
+        signal.signal(number, _exit_immediately)
     _open_standard_streams()
     from halo_forge.cli.app import run  # takes most of the first tenth of a second
 
-    _print_any_character()
+    _tolerate_unencodable_output()
     sys.exit(run())
 
 
-def _stop(_number: int, _frame: object) -> None:
+def _exit_immediately(_number: int, _frame: object) -> None:
     """End the process at once. `KeyboardInterrupt` would make libraries that are being imported print a traceback.
 
     Commands that have to save their work replace this handler (`halo_forge.cli.terminal.stoppable`).
@@ -49,15 +49,15 @@ def _open_standard_streams() -> None:
     os.close(fd)
 
 
-def _print_any_character() -> None:
+def _tolerate_unencodable_output() -> None:
     """Make standard output and standard error replace the characters that their encoding lacks, if it is not UTF-8."""
-    codecs.register_error(_ERROR_HANDLER, _replacement)
+    codecs.register_error(_ERROR_HANDLER, _replace_unencodable)
     for stream in (sys.stdout, sys.stderr):
         if isinstance(stream, io.TextIOWrapper) and codecs.lookup(stream.encoding).name != "utf-8":
             stream.reconfigure(errors=_ERROR_HANDLER)
 
 
-def _replacement(error: UnicodeError) -> tuple[str, int]:
+def _replace_unencodable(error: UnicodeError) -> tuple[str, int]:
     if not isinstance(error, UnicodeEncodeError):
         raise error
     unencodable = error.object[error.start : error.end]

@@ -1,7 +1,7 @@
 """The groups of options that commands share: problems, model, sampling, agent, judging and output.
 
-A command inherits whole groups (see `typer_adapter`). Values are not checked here, but by the command's spec.
-An option whose default is ``None`` gets its real default there too, and `show_default` only names it in the help.
+A command inherits whole groups (see `typer_adapter`). Values are validated by the command's spec, not here.
+An option that defaults to ``None`` gets its real default from the spec; `show_default` only shows it in the help.
 """
 
 import os
@@ -15,7 +15,7 @@ from typer import Option
 from halo_forge.cli import completion
 from halo_forge.cli.typer_adapter import Options
 
-SCRIPTED = "scripted:"
+SCRIPTED = "scripted:"  # prefix of a model that replays the answers in a file
 
 
 def expand_home(text: str) -> str:
@@ -43,14 +43,14 @@ def model_option(*names: str, **settings: Any) -> Any:
     return path_option(*names, metavar="MODEL", autocompletion=completion.models, **settings)
 
 
-# Options that a command may take without their group, or with another default.
+# Options that a command may use without inheriting their group, or with a different default.
 
 PROMPTS = set_option(
     "--prompts", "-p", help="The problems: demo, humaneval, composed, mbpp+, … (see `halo-forge data list`), or a file."
 )
 Metrics = Annotated[
     str | None,
-    Option(metavar="M,M,…", help="Also report pass^K (all of K samples pass) or g-pass@K_TAU (that share passes)."),
+    Option(metavar="M,M,…", help="Also report pass^K (all of K samples pass) or g-pass@K_TAU (a share TAU passes)."),
 ]
 Output = Annotated[
     str | None,
@@ -73,7 +73,7 @@ Require = Annotated[
     str | None,
     Option(
         metavar="WHAT",
-        help="A gate: no-worse, better or equivalent, against the baseline.",
+        help="Fail unless no-worse, better or equivalent to the baseline.",
         autocompletion=completion.gates,
     ),
 ]
@@ -89,7 +89,7 @@ AgentConfig = Annotated[
 AllowInProcess = Annotated[
     bool, Option("--allow-in-process", help="Allow problems whose tests run in the answer's process.")
 ]
-MaxSamples = Annotated[int | None, Option(metavar="N", help="The most samples for each problem.", show_default="20")]
+MaxSamples = Annotated[int | None, Option(metavar="N", help="At most N samples per problem.", show_default="20")]
 Fresh = Annotated[bool, Option("--fresh", help="Start over. The stored run is renamed, not deleted.")]
 DryRun = Annotated[
     bool,
@@ -118,7 +118,7 @@ Style = Annotated[
 
 
 class ProblemOptions(Options):
-    """Which problems count."""
+    """Options that select the problems."""
 
     HEADING = "Problems"
 
@@ -172,7 +172,7 @@ class ModelOptions(Options):
     ] = None
     concurrency: Annotated[
         int | None,
-        Option(metavar="N", help="Samples that a server is asked for at once.", show_default="by the kind of server"),
+        Option(metavar="N", help="Request N samples from a server at once.", show_default="by the kind of server"),
     ] = None
     request_field: Annotated[
         list[str] | None, Option(metavar="KEY=JSON", help="An extra field for each request to a server; repeatable.")
@@ -189,7 +189,7 @@ class SamplingOptions(Options):
     ] = None
     greedy: Annotated[bool, Option("--greedy", help="One sample for each problem, at temperature 0.")] = False
     max_tokens: Annotated[
-        int | None, Option(metavar="N", help="The most tokens of one sample.", show_default="512")
+        int | None, Option(metavar="N", help="Generate at most N tokens per sample.", show_default="512")
     ] = None
     temperature: Annotated[float | None, Option(metavar="T", help="0 is greedy.", show_default="0.7")] = None
     top_p: Annotated[float | None, Option(metavar="P", help="Nucleus sampling.", show_default="0.95")] = None
@@ -201,17 +201,17 @@ class SamplingOptions(Options):
     ] = None
     presence_penalty: Annotated[
         float | None,
-        Option(metavar="X", help="Lower the logit of tokens that the answer has already.", show_default="0"),
+        Option(metavar="X", help="Lower the logits of tokens that are already in the answer.", show_default="0"),
     ] = None
     repetition_penalty: Annotated[
-        float | None, Option(metavar="X", help="Scale down the tokens of prompt and answer.", show_default="1")
+        float | None, Option(metavar="X", help="Penalise tokens seen in the prompt or answer.", show_default="1")
     ] = None
     sampling: Annotated[
-        Literal["default", "model"], Option(help="With 'model', the model's own files supply what you do not give.")
+        Literal["default", "model"], Option(help="With 'model', unset sampling options come from the model's files.")
     ] = "default"
     seed: Annotated[int | None, Option(metavar="N", help="The seed for sampling.", show_default="0")] = None
     thinking: Annotated[
-        Literal["on", "off"] | None, Option(help="The model's switch for thinking.", show_default="the model's")
+        Literal["on", "off"] | None, Option(help="Turn the model's thinking on or off.", show_default="the model's")
     ] = None
     reasoning_effort: Annotated[
         str | None,
@@ -225,7 +225,7 @@ class SamplingOptions(Options):
     think_budget: Annotated[
         int | None,
         Option(
-            metavar="N", help="Tokens for thinking, on top of --max-tokens. Without it, thinking counts toward those."
+            metavar="N", help="Extra tokens for thinking. Without this option, thinking counts toward --max-tokens."
         ),
     ] = None
     tries: Annotated[
@@ -298,14 +298,14 @@ class AgentOptions(Options):
         int | None,
         Option(
             metavar="N",
-            help="The most replies of the model in one episode. Raise it to continue a stored run's episodes.",
+            help="Allow at most N model replies per episode. Raise it to continue a stored run's episodes.",
             show_default="100",
         ),
     ] = None
 
 
 class JudgingOptions(Options):
-    """What decides verdicts, and where programs run."""
+    """Options that affect verdicts, and where programs run."""
 
     HEADING = "Judging"
 
@@ -337,7 +337,7 @@ class JudgingOptions(Options):
         ),
     ] = None
     workers: Annotated[
-        int | None, Option(metavar="N", help="Programs that are judged at once.", show_default="one for each CPU")
+        int | None, Option(metavar="N", help="Judge N programs at once.", show_default="one for each CPU")
     ] = None
     cluster: Cluster = None
     sandbox: Annotated[
@@ -353,7 +353,7 @@ class JudgingOptions(Options):
 
 _WHERE_PROGRAMS_RUN = ("python", "workers", "cluster", "sandbox", "unsafe")
 VERDICT_OPTIONS = tuple(option.name for option in fields(JudgingOptions) if option.name not in _WHERE_PROGRAMS_RUN)
-"""The options that a command leaves out if it runs programs, but judges no answer."""
+"""The options that only affect verdicts. A command that runs programs but judges no answer leaves them out."""
 
 
 class OutputOptions(Options):
@@ -395,5 +395,5 @@ class OutputOptions(Options):
     fresh: Fresh = False
     rejudge: Rejudge = False
     retry_refused: Annotated[
-        bool, Option("--retry-refused", help="Continue the episodes, and repeat the answers, that the server refused.")
+        bool, Option("--retry-refused", help="Resume the episodes and retry the answers that the server refused.")
     ] = False

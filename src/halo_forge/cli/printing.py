@@ -26,15 +26,16 @@ _UNLIMITED_WIDTH = 10_000  # columns
 
 
 def print_result(result: Result, overview: Overview | None = None) -> None:
-    """Print a result as its run does, and then the problems that failed or are still being worked on."""
+    """Print a result as a run prints it at its end, and then the problems that failed or are still in progress."""
     console = out()
     overview = overview or overview_of(result)
     console.print(render(result))
     for part in overview_parts(result, overview, console.width):
         console.print(part)
-    failed = (min(problems) for problems in sorted(overview.failed.values(), key=len, reverse=True))
-    playing = (episode.problem_id for episode in overview.playing)
-    if (example := next(failed, None) or next(playing, None)) is not None:
+    # Suggest one problem to look at, preferably from the largest group of failures.
+    failed_ids = (min(problems) for problems in sorted(overview.failed.values(), key=len, reverse=True))
+    running_ids = (episode.problem_id for episode in overview.playing)
+    if (example := next(failed_ids, None) or next(running_ids, None)) is not None:
         command = f"{program()} benchmark report {shlex.quote(result.path)} --show {shlex.quote(example)}"
         console.print(f"\nnext     look at one problem\n         {command}", soft_wrap=True)
 
@@ -42,7 +43,7 @@ def print_result(result: Result, overview: Overview | None = None) -> None:
 def print_problem(results: Sequence[Result], problem_id: str, *, is_full: bool) -> None:
     """Print the samples that each result has of one problem."""
     view = ProblemView(is_full=is_full)
-    samples = [(result, samples_of(result, problem_id)) for result in results]  # an error comes before any output
+    samples = [(result, samples_of(result, problem_id)) for result in results]  # load first, so errors precede output
     for position, (result, problem) in enumerate(samples):
         if position:
             out().print()
@@ -53,10 +54,10 @@ def print_problem(results: Sequence[Result], problem_id: str, *, is_full: bool) 
 def note_baseline(compared: Comparison | Leaderboard, sources: Sequence[str]) -> None:
     """Say which result became the baseline without ``--baseline``, and why.
 
-    A folder is sorted by halo-forge and a pattern by the shell, so the same files can give different baselines.
+    halo-forge sorts a folder and the shell sorts a glob, so the same files can give different baselines.
     """
-    parts = compared.benchmarks.values() if isinstance(compared, Leaderboard) else [compared]
-    results = [row.result for part in parts for row in part.rows]
+    comparisons = compared.benchmarks.values() if isinstance(compared, Leaderboard) else [compared]
+    results = [row.result for part in comparisons for row in part.rows]
     if len({result.name for result in results}) < 2:
         return
     first = next(result for result in results if result.name == compared.baseline)
@@ -72,8 +73,8 @@ def note_baseline(compared: Comparison | Leaderboard, sources: Sequence[str]) ->
 def as_text(comparison: Comparison | Leaderboard, output_format: str) -> str:
     """The comparison as ``json``, ``csv``, ``markdown`` or ``latex``."""
     formats = leaderboard_formats if isinstance(comparison, Leaderboard) else comparison_formats
-    written = getattr(formats, f"to_{output_format}")(comparison)
-    return without_home(written) if isinstance(written, str) else encode_document(written).decode()
+    document = getattr(formats, f"to_{output_format}")(comparison)
+    return without_home(document) if isinstance(document, str) else encode_document(document).decode()
 
 
 def print_comparison(comparison: Comparison | Leaderboard, output_format: str) -> None:
@@ -84,14 +85,14 @@ def print_comparison(comparison: Comparison | Leaderboard, output_format: str) -
         if not console.is_terminal:
             console.width = _UNLIMITED_WIDTH  # a pipe or a file has no width
         if isinstance(comparison, Leaderboard):
-            shown = leaderboard_terminal.render(comparison, console)
+            table = leaderboard_terminal.render(comparison, console)
         else:
-            shown = comparison_terminal.render(comparison, console)
-        console.print(shown, soft_wrap=not console.is_terminal, crop=False)
+            table = comparison_terminal.render(comparison, console)
+        console.print(table, soft_wrap=not console.is_terminal, crop=False)
         console.print()
         return
     print_document(as_text(comparison, output_format))
-    if not console.is_terminal:  # the output went to a file, so the log would not say why the job failed
+    if not console.is_terminal:  # stdout is redirected, so repeat why the job failed on stderr for the log
         for outcome in gate_texts(comparison):
             err().print(outcome, soft_wrap=True)
         revisions = [(name, caveat) for name, caveat in comparison.named_caveats if caveat.kind == OTHER_REVISION]

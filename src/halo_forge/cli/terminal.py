@@ -77,25 +77,21 @@ def discard_output() -> None:
 
 
 _SHORT_NAMES = {"--samples": "-n", "--output": "-o"}
-_NOT_REPEATED = ("--fresh", "--rejudge")  # left out of a suggested command, because they would discard its progress
+_NOT_REPEATED = ("--fresh", "--rejudge")  # omitted from suggested commands: they would discard progress
 
 
 def program() -> str:
-    """The shell command that starts this program, which also works if its environment is not active."""
-    called = Path(sys.argv[0])
-    if called.name == "__main__.py":
+    """The shell command that starts this program. It works even if the virtual environment is not active."""
+    script = Path(sys.argv[0])
+    if script.name == "__main__.py":
         return f"{shlex.quote(sys.executable)} -m halo_forge"
-    on_path = shutil.which(called.name)
-    is_same = on_path is not None and Path(on_path).resolve() == called.resolve()
-    return shlex.quote(called.name if is_same else str(called))
+    on_path = shutil.which(script.name)
+    is_same = on_path is not None and Path(on_path).resolve() == script.resolve()
+    return shlex.quote(script.name if is_same else str(script))
 
 
 def changed_command(changes: Mapping[str, str | None]) -> str:
-    """The current command line with `changes` applied, quoted for a shell.
-
-    Args:
-        changes: the value of each option; ``None`` for a flag.
-    """
+    """The current command line, quoted for a shell, with the options in `changes` set (``None`` for a flag)."""
     arguments = [argument for argument in sys.argv[1:] if argument not in _NOT_REPEATED]
     for option, value in changes.items():
         arguments = [*_without_option(arguments, option), option, *([] if value is None else [value])]
@@ -103,7 +99,7 @@ def changed_command(changes: Mapping[str, str | None]) -> str:
 
 
 def _without_option(arguments: list[str], option: str) -> list[str]:
-    """`arguments` without `option` and its value, however they are written."""
+    """`arguments` without `option` and its value, in any form: ``--samples 5``, ``--samples=5`` or ``-n5``."""
     short = _SHORT_NAMES.get(option)
     remaining: list[str] = []
     rest = iter(arguments)
@@ -111,7 +107,6 @@ def _without_option(arguments: list[str], option: str) -> list[str]:
         if argument in (option, short):
             next(rest, None)  # its value
         elif not argument.startswith(f"{option}=") and (short is None or not argument.startswith(short)):
-            # It is neither --samples=5 nor -n5.
             remaining.append(argument)
     return remaining
 
@@ -132,9 +127,9 @@ def stoppable() -> Iterator[threading.Event]:
             os._exit(STOPPED)
         cancel.set()
 
-    before = {number: signal.signal(number, stop) for number in _SIGNALS}
+    previous_handlers = {number: signal.signal(number, stop) for number in _SIGNALS}
     try:
         yield cancel
     finally:
-        for number, handler in before.items():
+        for number, handler in previous_handlers.items():
             signal.signal(number, handler)

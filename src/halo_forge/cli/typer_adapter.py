@@ -1,7 +1,7 @@
-"""Turns a class of options into a command of typer, whose help shows the options under headings.
+"""Turns a class of options into a typer command, whose help groups the options under headings.
 
-The class inherits whole groups from `halo_forge.cli.options`, and may add fields of its own. Typer alone would need
-all options again in the signature of each command.
+The class inherits whole groups from `halo_forge.cli.options`, and may add fields of its own. With typer alone, every
+command would have to repeat all options in its signature.
 """
 
 from __future__ import annotations
@@ -19,8 +19,8 @@ from typer.core import TyperCommand
 
 from halo_forge.errors import require_linux
 
-_COMMON = "Common options"
-_IS_BRIEF = "is_brief_help"
+_COMMON_HEADING = "Common options"
+_BRIEF_HELP_KEY = "is_brief_help"
 _DEFAULT_IN_PARENTHESES = re.compile(r"\[default: \((.*)\)\]$")  # [default: (the first)]
 
 
@@ -33,7 +33,7 @@ class Options:
     Attributes:
         HEADING: a group's title in the help.
         COMMON: the options that ``--help`` shows first. ``-h`` shows only these, if there are any.
-        LEFT_OUT: the options of its groups that the command does not take, each with the reason.
+        LEFT_OUT: the inherited options that the command does not accept, each with the reason.
     """
 
     HEADING: ClassVar[str] = "Options"
@@ -41,7 +41,7 @@ class Options:
     LEFT_OUT: ClassVar[Mapping[str, str]] = {}
 
     def __init_subclass__(cls) -> None:
-        dataclass(frozen=True, kw_only=True, eq=False, repr=False)(cls)  # each generated method slows the start-up
+        dataclass(frozen=True, kw_only=True, eq=False, repr=False)(cls)  # skip eq and repr: they slow the start-up
 
 
 def given_options(options: Options, names: Container[str]) -> dict[str, Any]:
@@ -50,7 +50,7 @@ def given_options(options: Options, names: Container[str]) -> dict[str, Any]:
 
 
 class Command(NamedTuple):
-    """Where the parts of a command are. They are given by name, so that only the command in use is imported.
+    """References to the parts of a command. They are strings, so that only the command in use is imported.
 
     Attributes:
         help_text: ``MODULE.NAME`` of a string in `halo_forge.cli.commands`.
@@ -73,11 +73,11 @@ class LazyCommands(UserDict[str, Any]):
 
     def __getitem__(self, name: str) -> Any:
         if isinstance(self.data[name], Command):
-            self.data[name] = _build(name, self.data[name])
+            self.data[name] = _build_command(name, self.data[name])
         return self.data[name]
 
 
-def _build(name: str, command: Command) -> Any:
+def _build_command(name: str, command: Command) -> Any:
     options = Options if command.options is None else resolve_name(f"halo_forge.cli.commands.{command.options}")
 
     def callback(**values: Any) -> None:
@@ -88,7 +88,7 @@ def _build(name: str, command: Command) -> Any:
 
     class CommandWithHeadings(TyperCommand):
         def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
-            ctx.meta[_IS_BRIEF] = bool(options.COMMON) and "--help" not in args  # click treats both names alike
+            ctx.meta[_BRIEF_HELP_KEY] = bool(options.COMMON) and "--help" not in args  # click can't tell -h from --help
             return super().parse_args(ctx, args)
 
         def format_options(self, ctx: Any, formatter: Any) -> None:
@@ -115,7 +115,7 @@ def _sections(options: type[Options]) -> dict[str, list[str]]:
     for group in reversed(options.__mro__):  # a command may redefine an option, which stays in its group
         for name in inspect.get_annotations(group):
             headings.setdefault(name, getattr(group, "HEADING", ""))
-    sections = {_COMMON: list(options.COMMON)}
+    sections = {_COMMON_HEADING: list(options.COMMON)}
     for group in options.__mro__:
         sections.setdefault(getattr(group, "HEADING", ""), [])
     for name in inspect.signature(options).parameters:
@@ -131,7 +131,7 @@ def _format_options(options: type[Options], parameters: list[Any], context: Any,
         if (record := parameter.get_help_record(context)) is None:
             continue
         usage, text = record
-        text = _DEFAULT_IN_PARENTHESES.sub(r"[default: \1]", text)  # typer puts them around a default that is a text
+        text = _DEFAULT_IN_PARENTHESES.sub(r"[default: \1]", text)  # typer puts a textual default in parentheses
         if parameter.param_type_name == "argument":
             arguments.append((usage, text))
         else:
@@ -140,10 +140,10 @@ def _format_options(options: type[Options], parameters: list[Any], context: Any,
     for heading, names in _sections(options).items():
         tables[heading] = [records.pop(name) for name in names if name in records]
     if options.COMMON:
-        tables[_COMMON] += [("-h", "Show the common options."), ("--help", "Show all options.")]
+        tables[_COMMON_HEADING] += [("-h", "Show the common options."), ("--help", "Show all options.")]
     else:
         tables[options.HEADING] += records.values()  # -h, --help
     for heading, rows in tables.items():
-        if rows and (heading in ("Arguments", _COMMON) or not context.meta.get(_IS_BRIEF)):
+        if rows and (heading in ("Arguments", _COMMON_HEADING) or not context.meta.get(_BRIEF_HELP_KEY)):
             with formatter.section(heading):
                 formatter.write_dl(rows, col_max=24)

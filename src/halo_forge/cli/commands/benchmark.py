@@ -19,7 +19,7 @@ from halo_forge.cli.options import (
 )
 from halo_forge.cli.typer_adapter import Options
 
-# Shows first results within a minute on two CPUs.
+# The suggested first command. It shows results within a minute on two CPUs.
 FIRST_RUN = """\
   halo-forge benchmark run --model smollm2-135m --prompts composed \\
       --limit 8 --samples 2 --max-tokens 96
@@ -207,15 +207,15 @@ class CompareOptions(Options):
     """The options of ``benchmark compare``."""
 
     results: options.Results
-    k: Annotated[str, typer.Option(metavar="K,K,…", help="Show pass@k for these k; the verdict is on the first.")] = "1"
-    tries: Annotated[int, typer.Option(help="Give the verdict on the rate after this many tries.")] = 1
+    k: Annotated[str, typer.Option(metavar="K,K,…", help="Show pass@k for these k. The first one decides.")] = "1"
+    tries: Annotated[int, typer.Option(help="Compare the pass rates after this many tries.")] = 1
     baseline: options.Baseline = None
     metrics: options.Metrics = None
     require: options.Require = None
     margin: Annotated[
         float | None, typer.Option(metavar="POINTS", help="The margin of --require, in percentage points.")
     ] = None
-    force: Annotated[bool, typer.Option("--force", help="Compare what is not comparable; the output says so.")] = False
+    force: Annotated[bool, typer.Option("--force", help="Compare even incomparable results, with a warning.")] = False
     format_: Annotated[OutputFormat, typer.Option("--format", help="What to print.")] = OutputFormat.TABLE
     output: Annotated[
         str | None, options.output_option("FILE", "Also write everything as JSON; '-' prints it instead.")
@@ -268,4 +268,4 @@ class ReportOptions(Options):
         str | None, typer.Option(metavar="K,K,…", help="Show pass@k for these k.", show_default="the results'")
     ] = None
     baseline: options.Baseline = None
-    force: Annotated[bool, typer.Option("--force", help="Show what is not comparable; the report says so.")] = False
+    force: Annotated[bool, typer.Option("--force", help="Show even incomparable results, with a warning.")] = False

@@ -60,7 +60,7 @@ class DecideOptions(ProblemOptions, ModelOptions, SamplingOptions, AgentOptions,
     ] = None  # type: ignore[assignment]
     prompts: Annotated[str, options.PROMPTS] = field()
     margin: Annotated[
-        float | None, typer.Option(metavar="POINTS", help="A difference that does not matter, in percentage points.")
+        float | None, typer.Option(metavar="POINTS", help="Ignore differences of up to this many percentage points.")
     ] = None
     require: options.Require = None
     dry_run: options.DryRun = False

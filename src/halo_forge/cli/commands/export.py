@@ -55,11 +55,12 @@ class DataExportOptions(ProblemOptions):
         ),
     ] = None
     per_problem: Annotated[
-        int | None, Option(metavar="N", help="The most accepted, and failed, answers to one problem.", show_default="4")
+        int | None,
+        Option(metavar="N", help="Keep at most N accepted and N failed answers per problem.", show_default="4"),
     ] = None
-    seed: Annotated[int | None, Option(metavar="N", help="Decides which answers are kept.", show_default="0")] = None
+    seed: Annotated[int | None, Option(metavar="N", help="The seed for choosing answers.", show_default="0")] = None
     allow_test_problems: Annotated[
-        bool, Option("--allow-test-problems", help="Allow the problems of a benchmark, which then measures nothing.")
+        bool, Option("--allow-test-problems", help="Allow benchmark problems, although that contaminates the test.")
     ] = False
     allow_in_process: options.AllowInProcess = False
     overwrite: Annotated[bool, Option("--overwrite", help="Replace the file if it exists.")] = False
@@ -86,7 +87,7 @@ settled. 2 a mistake in the command or its files, 3 samples are missing, 130 sto
 
 
 class ModelExportOptions(ProblemOptions, SamplingOptions, JudgingOptions):
-    """The options of ``models export``. Those of the groups are for the check, and apply to the model and the file."""
+    """The options of ``models export``. The inherited options configure ``--check``, for both model and file."""
 
     COMMON = (
         *("quantization", "output", "check", "margin", "max_samples", "html"),
@@ -106,17 +107,17 @@ class ModelExportOptions(ProblemOptions, SamplingOptions, JudgingOptions):
     ]
     quantization: Annotated[
         str | None,
-        Option("--quantization", "-q", metavar="TYPE", help="Any type of llama-quantize.", show_default="Q4_K_M"),
+        Option("--quantization", "-q", metavar="TYPE", help="A type from llama-quantize.", show_default="Q4_K_M"),
     ] = None
-    output: Annotated[str | None, options.output_option("DIR", "The folder.", "models/NAME-TYPE")] = None
-    check: Annotated[str | None, options.set_option(help="Prove on these problems that the file is no worse.")] = None
+    output: Annotated[str | None, options.output_option("DIR", "The output folder.", "models/NAME-TYPE")] = None
+    check: Annotated[str | None, options.set_option(help="Test on these problems that the file is no worse.")] = None
     margin: Annotated[
         float | None, Option(metavar="POINTS", help="The percentage points of pass@1 that the file may lose.")
     ] = None
     max_samples: options.MaxSamples = None
     html: options.Html = None
     gguf: Annotated[
-        str | None, options.path_option(metavar="FILE", help="Convert nothing, and check this file of the model.")
+        str | None, options.path_option(metavar="FILE", help="Check this existing GGUF file instead of converting.")
     ] = None
     imatrix: Annotated[
         str | None, options.path_option(metavar="FILE", help="An importance matrix from llama-imatrix.")

@@ -75,7 +75,7 @@ class FromRepoOptions(JudgingOptions):
     limit: Annotated[
         int | None,
         typer.Option(
-            help="Stop at this many problems: the newest commits, or functions of all files.", show_default="all"
+            help="Stop at this many problems, from the newest commits or across all files.", show_default="all"
         ),
     ] = None
     tests: Annotated[
@@ -85,7 +85,7 @@ class FromRepoOptions(JudgingOptions):
         list[str] | None,
         typer.Option(
             metavar="NAME[=VALUE]",
-            help="Give the tests this variable. The set gets only its name. Repeatable; implies --commits.",
+            help="Pass this variable to the tests; only its name is stored. Repeatable; implies --commits.",
         ),
     ] = None
     keep_file: Annotated[
@@ -107,6 +107,6 @@ class FromRepoOptions(JudgingOptions):
     ] = False
     fill_in: Annotated[
         int | None,
-        typer.Option(metavar="TOKENS", help="Make gaps for a completion model, with so much of the file around each."),
+        typer.Option(metavar="TOKENS", help="Make fill-in-the-middle problems with this many tokens of context."),
     ] = None
     fresh: Annotated[bool, typer.Option("--fresh", help="Replace the set that is in the directory.")] = False

@@ -40,12 +40,12 @@ class ServeOptions(JudgingOptions):
     token: Annotated[
         str | None, typer.Option(envvar="HALO_FORGE_TOKEN", help="The secret that every request must carry.")
     ] = None
-    queue: Annotated[int, typer.Option(help="Requests that may wait; further ones are refused.")] = 1024
+    queue: Annotated[int, typer.Option(help="Queue at most this many requests; refuse the rest.")] = 1024
     prompts: Annotated[
-        str | None, path_option("--prompts", "-p", metavar="SET", help="Offer these problems as episodes of an agent.")
+        str | None, path_option("--prompts", "-p", metavar="SET", help="Serve these problems as agent episodes.")
     ] = None
     sessions: Annotated[
-        int | None, typer.Option(metavar="N", help="Episodes that may be open at once.", show_default="256")
+        int | None, typer.Option(metavar="N", help="Keep at most N episodes open at once.", show_default="256")
     ] = None
     session_timeout: Annotated[
         float | None,
@@ -53,13 +53,13 @@ class ServeOptions(JudgingOptions):
     ] = None
     session_wait: Annotated[
         float | None,
-        typer.Option(metavar="S", help="How long an episode beyond --sessions waits for room.", show_default="3600"),
+        typer.Option(metavar="S", help="How long a new episode waits for a free session.", show_default="3600"),
     ] = None
     nemo_gym: Annotated[
         str | None, path_option(metavar="DIR", help="Write NeMo Gym's configuration and data set for this server here.")
     ] = None
     max_steps: Annotated[
-        int | None, typer.Option(metavar="N", help="The most commands of one episode.", show_default="100")
+        int | None, typer.Option(metavar="N", help="Allow at most N commands per episode.", show_default="100")
     ] = None
     agent_config: options.AgentConfig = None
     allow_in_process: options.AllowInProcess = False

@@ -27,7 +27,7 @@ SHOW_HELP = "Show the problems of a set, or one of them."
 
 class ShowOptions(Options):
     problem_set: SetArgument
-    problem_id: Annotated[str | None, typer.Argument(metavar="ID", help="One problem, whole.")] = None
+    problem_id: Annotated[str | None, typer.Argument(metavar="ID", help="Show this problem in full.")] = None
 
 
 CHECK_HELP = """\
@@ -50,7 +50,7 @@ class CheckOptions(ProblemOptions, JudgingOptions):
 
     problem_set: SetArgument
     mutants: Annotated[
-        bool, typer.Option("--mutants", help="Also judge up to 20 small changes of each Python reference.")
+        bool, typer.Option("--mutants", help="Also judge up to 20 mutants of each Python reference solution.")
     ] = False
     output: Annotated[
         str | None, options.output_option("FILE", "The file for the ids worth keeping.", "results/SET.keep.txt")
@@ -75,7 +75,7 @@ class PrepareOptions(ProblemOptions, JudgingOptions):
     }
 
     problem_set: SetArgument
-    fresh: Annotated[bool, typer.Option("--fresh", help="Also prepare again what is there already.")] = False
+    fresh: Annotated[bool, typer.Option("--fresh", help="Prepare everything again, even if cached.")] = False
 
 
 MODELS_HELP = "List the built-in and the cached models, and where they are."
@@ -84,7 +84,7 @@ PULL_HELP = "Fetch a built-in model, or one from the hub."
 
 class PullOptions(Options):
     name: Annotated[
-        str, typer.Argument(metavar="MODEL", help="A built-in one, a hub id, or OWNER/NAME:TYPE for a GGUF file.")
+        str, typer.Argument(metavar="MODEL", help="A built-in name, a hub id, or OWNER/NAME:TYPE for a GGUF file.")
     ]
 
 
@@ -107,7 +107,7 @@ class CacheOptions(Options):
         typer.Option(
             "--clear",
             metavar="PART",
-            help="Remove a part, such as swe-bench; repeatable. 'all' is every part that can be made again.",
+            help="Remove a part, such as swe-bench; repeatable. 'all' removes every part that can be rebuilt.",
         ),
     ] = None
 
@@ -124,6 +124,6 @@ Exit status: 0 a sandbox works, 1 none does. With --gpu: 0 all parts work, 1 one
 
 class DoctorOptions(Options):
     gpu: Annotated[
-        bool, typer.Option("--gpu", help="Instead, generate, train and measure with a tiny model. Takes a few minutes.")
+        bool, typer.Option("--gpu", help="Test generating and training with a tiny model instead. Takes a few minutes.")
     ] = False
     cluster: options.Cluster = None

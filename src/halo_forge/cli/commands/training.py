@@ -45,17 +45,17 @@ class TrainingOptions(Options):
     batch_size: Annotated[
         int | None, Option(metavar="N", help="Examples in each optimiser step.", show_default="8")
     ] = None
-    micro_batch: Annotated[int | None, Option(metavar="N", help="Examples in memory at once.", show_default="4")] = None
+    micro_batch: Annotated[int | None, Option(metavar="N", help="Examples per forward pass.", show_default="4")] = None
     rank: Annotated[int | None, Option(metavar="N", help="The rank of the LoRA adapter.", show_default="16")] = None
     layers: Annotated[
         str | None,
         Option(
             metavar="KINDS",
-            help="The layers that learn: attention, mlp, experts or routers, with commas.",
+            help="The layers to train, comma-separated: attention, mlp, experts, routers.",
             show_default="all but routers",
         ),
     ] = None
-    train_gpus: Annotated[int | None, Option(metavar="N", help="GPUs that train (accelerate).", show_default="1")] = (
+    train_gpus: Annotated[int | None, Option(metavar="N", help="Train on N GPUs (accelerate).", show_default="1")] = (
         None
     )
     export: Annotated[
@@ -104,13 +104,13 @@ class CycleOptions(Options):
     ] = None
     dev_share: Annotated[
         float | None,
-        Option(metavar="SHARE", help="The share of problems that choose the best cycle.", show_default="0.1"),
+        Option(metavar="SHARE", help="The share of problems held out to pick the best cycle.", show_default="0.1"),
     ] = None
     keep: Annotated[Keep, Option(help="Keep the correct samples, or each problem's best samples if they compile.")] = (
         Keep.ACCEPTED
     )
     per_problem: Annotated[
-        int | None, Option(metavar="N", help="The most samples that are kept of one problem.", show_default="4")
+        int | None, Option(metavar="N", help="Keep at most N samples per problem.", show_default="4")
     ] = None
     solved_above: Annotated[
         float | None,
@@ -120,7 +120,7 @@ class CycleOptions(Options):
         bool, Option("--continue", help="Start each cycle's training from the previous model, not from the base.")
     ] = False
     keep_merged: Annotated[
-        KeepMerged, Option(help="The cycles that keep their merged weights. The others keep only their adapters.")
+        KeepMerged, Option(help="Which cycles keep their merged weights. The others keep only their adapters.")
     ] = KeepMerged.ALL
     allow_in_process: options.AllowInProcess = False
 
@@ -180,7 +180,9 @@ class RaftOptions(
         int | None,
         Option(metavar="N", help="Tries for each sample. Repaired answers are learned too.", show_default="1"),
     ] = None
-    feedback: Annotated[Literal["errors", "full"] | None, Option(hidden=True)] = None  # to say why full is refused
+    feedback: Annotated[Literal["errors", "full"] | None, Option(hidden=True)] = (
+        None  # only to explain why "full" fails
+    )
     seed: Seed = None
     output: Annotated[str | None, options.output_option("DIR", _RUN_DIRECTORY, "models/raft")] = None
 
@@ -228,7 +230,7 @@ class FullOptions(RaftOptions):
     prompts: Annotated[str, options.PROMPTS] = "demo"
     dry_run: options.DryRun = False
     max_tokens: Annotated[
-        int | None, Option(metavar="N", help="The most tokens of one sample.", show_default="1,024 for demo, else 512")
+        int | None, Option(metavar="N", help="At most N tokens per sample.", show_default="1,024 for demo, else 512")
     ] = None
     output: Annotated[str | None, options.output_option("DIR", _RUN_DIRECTORY, "results/full-MODEL-SET")] = None
     train_prompts: Annotated[
@@ -243,9 +245,11 @@ class FullOptions(RaftOptions):
     ] = None
     test_share: Annotated[
         float | None,
-        Option(metavar="SHARE", help="The share of problems that only test, if one set is split.", show_default="0.3"),
+        Option(
+            metavar="SHARE", help="The share of problems held out for the test, if a set is split.", show_default="0.3"
+        ),
     ] = None
-    control: Annotated[Control | None, Option(help="Also train on randomly kept samples, and test that model.")] = None
+    control: Annotated[Control | None, Option(help="Also train and test a control model on random samples.")] = None
 
 
 RAFT_HELP = """\

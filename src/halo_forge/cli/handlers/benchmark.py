@@ -47,7 +47,7 @@ def score_samples(options: ScoreOptions) -> int:
 def merge_results(options: MergeOptions) -> int:
     from halo_forge.runs.merge import merge
 
-    show = partial(_show, as_json=options.as_json or options.output == "-", has_page=options.html is not None)
+    show = partial(_print_result, as_json=options.as_json or options.output == "-", has_page=options.html is not None)
     with Display(err(), show) as display:
         return _exit_status(
             merge(options.results, display, prompts=options.prompts, output=options.output, html=options.html)
@@ -58,7 +58,7 @@ def _execute(spec: RunSpec, options: RunOptions | ScoreOptions) -> int:
     as_json = options.as_json or spec.output == "-"
     if options.dry_run:
         return print_plan(partial(dry_run, spec), as_json=as_json)
-    show = partial(_show, as_json=as_json, has_page=spec.html is not None, has_own_ks=spec.k is not None)
+    show = partial(_print_result, as_json=as_json, has_page=spec.html is not None, has_own_ks=spec.k is not None)
     with stoppable() as cancel, Display(err(), show) as display:
         return _exit_status(execute(spec, display, cancel))
 
@@ -67,7 +67,7 @@ def _exit_status(result: Result) -> int:
     return NOT_DONE if result.all_missing or result.all_unscored else 0
 
 
-def _show(result: Result, *, as_json: bool, has_page: bool, has_own_ks: bool = False) -> None:
+def _print_result(result: Result, *, as_json: bool, has_page: bool, has_own_ks: bool = False) -> None:
     console = out()
     if as_json:
         console.file.write(json.dumps(result.model_dump(mode="json"), indent=2) + "\n")

@@ -20,8 +20,8 @@ _ALL = "all"
 def run_cache(options: CacheOptions) -> None:
     """Clear the parts of the cache that the options name, and then show what is left."""
     for name in _parts_to_clear(options.clear or ()):
-        if kept := sum(not _remove(entry) for entry in _entries(name)):
-            note(f"{name}: {pluralise(kept, 'entry is', 'entries are')} in use or not yours, and stayed")
+        if kept_count := sum(not _remove(entry) for entry in _entries(name)):
+            note(f"{name}: {pluralise(kept_count, 'entry is', 'entries are')} in use or not yours, and stayed")
     table = plain_table("part", "size", "entries", "holds")
     table.columns[1].justify = table.columns[2].justify = "right"
     total = 0
@@ -38,11 +38,13 @@ def run_cache(options: CacheOptions) -> None:
     out().print(f"{format_bytes(total)} in {cache_root()}{advice}", soft_wrap=True)
 
 
-def _parts_to_clear(named: Sequence[str]) -> list[str]:
-    for name in named:
+def _parts_to_clear(requested: Sequence[str]) -> list[str]:
+    for name in requested:
         if name != _ALL and name not in PARTS:
             raise UserError(f"--clear {quote(name)}: the cache has no such part; give {', '.join(PARTS)} or all")
-    return [name for name, part in PARTS.items() if name in named or (_ALL in named and part.kept_because is None)]
+    return [
+        name for name, part in PARTS.items() if name in requested or (_ALL in requested and part.kept_because is None)
+    ]
 
 
 def _entries(name: str) -> list[Path]:
@@ -60,7 +62,7 @@ def _remove(entry: Path) -> bool:
     if entry.is_dir():
         return remove_directory(entry)
     try:
-        entry.unlink(missing_ok=True)  # a process that has the file open keeps it
+        entry.unlink(missing_ok=True)  # safe even if a process has the file open
     except OSError:
         return False
     return True

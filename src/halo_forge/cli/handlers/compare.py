@@ -28,7 +28,7 @@ def compare_results(options: CompareOptions) -> int:
         note(f"note: {line}")
     output = None
     if options.output is not None and options.output != "-":
-        output = _checked_output(file_or_in_folder(options.output, "comparison.json"), results)
+        output = _validate_output_path(file_or_in_folder(options.output, "comparison.json"), results)
     page, folder = checked_page(options.html, files_of(results)), checked_folder(options.figures)
     if output is not None and page is not None and output.resolve() == page.resolve():
         raise UserError(f"--output and --html both name {quote_path(str(output))}; give them two files")
@@ -44,7 +44,7 @@ def compare_results(options: CompareOptions) -> int:
     except BrokenPipeError:
         if rule is None:
             raise
-        # A reader such as `head` must not turn a failed gate into exit status 0.
+        # A closed pipe, as with `| head`, must not turn a failed --require into exit status 0.
         discard_output()
     if output is not None:
         note(f"comparison {output}")
@@ -52,7 +52,7 @@ def compare_results(options: CompareOptions) -> int:
     return 0 if comparison.gate is None else comparison.gate.outcome.exit_status
 
 
-def _checked_output(output: Path, results: Sequence[Result]) -> Path:
+def _validate_output_path(output: Path, results: Sequence[Result]) -> Path:
     """Return `output`, after checking that the comparison may be written there."""
     if output.is_dir():
         raise StoreError(f"{output} is a directory; --output has to name a file")

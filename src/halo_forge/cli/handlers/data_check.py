@@ -29,8 +29,8 @@ from halo_forge.runs.spec import JudgingSettings
 from halo_forge.types import Outcome
 
 _LINE_EVERY_S = 10.0
-_LONGEST_EXAMPLE = 120  # characters
-_TITLES = {
+_MAX_EXAMPLE_CHARS = 120  # characters
+_FINDING_TITLES = {
     AuditFinding.NOT_JUDGED: "could not be judged",
     AuditFinding.NO_TESTS: "no tests",
     AuditFinding.REFERENCE_FAILS: "the reference fails",
@@ -47,8 +47,8 @@ _TITLES = {
 
 def check_set(options: CheckOptions) -> int:
     settings = JudgingSettings(**given_options(options, JudgingSettings.model_fields))
-    not_for_output = (Path(options.problem_set).resolve(), Path("-").resolve())
-    if options.output is not None and Path(options.output).resolve() in not_for_output:
+    forbidden_outputs = (Path(options.problem_set).resolve(), Path("-").resolve())
+    if options.output is not None and Path(options.output).resolve() in forbidden_outputs:
         raise UserError(f"--output {quote_path(options.output)}: name a new file for the ids, such as keep.txt")
     problems = load_problems(
         options.problem_set,
@@ -59,7 +59,7 @@ def check_set(options: CheckOptions) -> int:
         only=read_ids(options.only),
     )
     with stoppable() as cancel, open_judging(problems, settings, Display(err()), cancel) as judging:
-        files = _files(options.output, problems)
+        files = _audit_files(options.output, problems)
         if options.fresh:
             judging.tasks.ignore_stored_checks()
         try:
@@ -82,7 +82,7 @@ def check_set(options: CheckOptions) -> int:
     return 1 if reference_fails or any(audit.submissions_differ for audit in audits) else 0
 
 
-def _files(output: str | None, problems: ProblemSet) -> AuditFiles | None:
+def _audit_files(output: str | None, problems: ProblemSet) -> AuditFiles | None:
     name = f"{safe_name(problems.name)}.keep.txt"
     if output is not None:
         return AuditFiles.at(file_or_in_folder(output, name))
@@ -95,14 +95,14 @@ def _files(output: str | None, problems: ProblemSet) -> AuditFiles | None:
 
 @contextmanager
 def _progress(total: int, activities: Activities) -> Iterator[Callable[[int, int], None]]:
-    """A function that shows how many problems are done: as a bar on a terminal, otherwise as a line now and then."""
+    """Yield a callback that shows progress: as a bar on a terminal, otherwise as an occasional line."""
     console = err()
     columns = (bars.BarColumn(30), bars.MofNCompleteColumn(), "{task.description}", bars.TimeRemainingColumn())
     bar = bars.Progress(*columns, ActivityColumn(activities), console=console, transient=True)
     task = bar.add_task("", total=total)
     last_line_at: float | None = None
 
-    def show(done: int, flawed: int) -> None:
+    def show(done: int, flawed_count: int) -> None:
         nonlocal last_line_at
         if last_line_at is None:
             last_line_at = time.monotonic()
@@ -111,10 +111,10 @@ def _progress(total: int, activities: Activities) -> Iterator[Callable[[int, int
             if console.is_terminal:
                 bar.reset(task, completed=done)  # so that stored audits do not distort the time estimate
                 bar.start()
-        bar.update(task, completed=done, description=f"problems, {flawed} with a finding")
+        bar.update(task, completed=done, description=f"problems, {flawed_count} with a finding")
         if not console.is_terminal and time.monotonic() - last_line_at >= _LINE_EVERY_S:
             last_line_at = time.monotonic()
-            note(f"audited {done}/{total}, {flawed} with a finding")
+            note(f"audited {done}/{total}, {flawed_count} with a finding")
 
     try:
         with activity_lines(console, activities):
@@ -142,31 +142,31 @@ def _show_failures(audit: ProblemAudit) -> None:
 
 
 def _show_counts(audits: Sequence[ProblemAudit], problems: ProblemSet) -> None:
-    if references := [set(audit.reference) == {Outcome.ACCEPTED} for audit in audits if audit.reference]:
-        out().print(f"{sum(references)} of {len(references)} reference solutions pass")
-    agreeing = sum(audit.submissions_agree for audit in audits)
-    if submissions := agreeing + sum(len(audit.submissions_differ) for audit in audits):
-        out().print(f"{agreeing} of {submissions} submissions get their published verdict")
-    if mutated := [audit for audit in audits if audit.mutants_missed is not None]:
-        caught = sum(audit.mutants_caught or 0 for audit in mutated)
-        total = caught + sum(len(audit.mutants_missed or ()) for audit in mutated)
-        out().print(f"{caught} of {total} mutants of {pluralise(len(mutated), 'Python reference')} are caught")
-    usable = [problem for problem in problems.problems if problem.fault is None]
-    if lacking := sum(problem.solution is None and not problem.submissions for problem in usable):
+    if references_pass := [set(audit.reference) == {Outcome.ACCEPTED} for audit in audits if audit.reference]:
+        out().print(f"{sum(references_pass)} of {len(references_pass)} reference solutions pass")
+    matching_count = sum(audit.submissions_agree for audit in audits)
+    if submissions := matching_count + sum(len(audit.submissions_differ) for audit in audits):
+        out().print(f"{matching_count} of {submissions} submissions get their published verdict")
+    if mutant_audits := [audit for audit in audits if audit.mutants_missed is not None]:
+        caught = sum(audit.mutants_caught or 0 for audit in mutant_audits)
+        total = caught + sum(len(audit.mutants_missed or ()) for audit in mutant_audits)
+        out().print(f"{caught} of {total} mutants of {pluralise(len(mutant_audits), 'Python reference')} are caught")
+    usable_problems = [problem for problem in problems.problems if problem.fault is None]
+    if lacking := sum(problem.solution is None and not problem.submissions for problem in usable_problems):
         note(f"no reference solution in {pluralise(lacking, 'problem')}, so nothing shows that the tests can be passed")
     for why, count in Counter(why for audit in audits for why in audit.submissions_skipped).items():
         note(f"submissions that were not run because they are {why}: {count}")
     maybe_slow = {audit.id for audit in audits if any(item.may_be_too_slow for item in audit.submissions_differ)}
-    if any(problem.id in maybe_slow and problem.limits.cpu_s is None for problem in usable):
+    if any(problem.id in maybe_slow and problem.limits.cpu_s is None for problem in usable_problems):
         note("some of these problems state no time limit, so the run's applied; --time-limit sets it")
 
 
 def _show_findings(audits: Sequence[ProblemAudit]) -> None:
     table = plain_table("finding", "problems", "for example")
     table.columns[0].no_wrap, table.columns[1].justify, table.columns[2].overflow = True, "right", "fold"
-    for finding, title in _TITLES.items():
+    for finding, title in _FINDING_TITLES.items():
         if affected := [audit for audit in audits if finding in audit.findings]:
-            why = affected[0].findings[finding].partition("\n")[0][:_LONGEST_EXAMPLE]
+            why = affected[0].findings[finding].partition("\n")[0][:_MAX_EXAMPLE_CHARS]
             table.add_row(title, str(len(affected)), f"{affected[0].id}: {why}")
     if table.rows:
         out().print()

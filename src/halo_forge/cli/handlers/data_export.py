@@ -21,9 +21,9 @@ def run_export(options: DataExportOptions) -> int:
     console = print_json(asdict(export) | {"path": export.path and str(export.path)}) if options.as_json else out()
     table = plain_table("", "problems" if spec.is_of_a_set else "samples", "")
     table.columns[1].justify = "right"
-    for fate, counts in (("kept", export.kept), ("dropped", export.dropped)):
-        for what, count in sorted(counts.items(), key=lambda item: -item[1]):
-            table.add_row(fate, str(count), what)
+    for status, counts in (("kept", export.kept), ("dropped", export.dropped)):
+        for reason, count in sorted(counts.items(), key=lambda item: -item[1]):
+            table.add_row(status, str(count), reason)
     console.print(table)
     if export.path is None:
         console.print("\nno row is left, so nothing was written")

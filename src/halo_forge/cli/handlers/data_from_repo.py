@@ -29,7 +29,9 @@ def from_repo(options: FromRepoOptions) -> int:
     if not new_set.problems:
         out().print(f"no {unit} makes a problem; {new_set.path / LEFT_OUT_FILE} says why", soft_wrap=True)
         return 1
-    name = str(new_set.path) if "/" in str(new_set.path) else f"./{new_set.path}"  # a bare one may be a built-in set's
+    name = (
+        str(new_set.path) if "/" in str(new_set.path) else f"./{new_set.path}"
+    )  # a bare name could mean a built-in set
     if new_set.from_commits:
         _show_tasks(new_set, name)
         return 0
@@ -43,7 +45,7 @@ def from_repo(options: FromRepoOptions) -> int:
 
 
 def _show_tasks(new_set: RepositorySet, name: str) -> None:
-    """Print how many commits became tasks, and the command that measures an agent on it."""
+    """Print how many commits became tasks, and the command that measures an agent on them."""
     tried = len(new_set.problems) + sum(map(len, new_set.left_out.values()))
     summary = f"{pluralise(len(new_set.problems), 'task')} from {pluralise(tried, 'commit')} in {new_set.path}"
     out().print(summary, style="bold", soft_wrap=True)

@@ -84,8 +84,8 @@ def show_set(problem_set: str) -> None:
     other_columns = sum((column.min_width or 0) + _COLUMN_GAP for column in table.columns[:-1])
     prompt_width = max(_MIN_PROMPT_WIDTH, out().width - other_columns)
     table.columns[-1].no_wrap, table.columns[-1].min_width = True, prompt_width
-    for *short, prompt in rows:
-        table.add_row(*short, prompt if len(prompt) <= prompt_width else prompt[: prompt_width - 1] + "…")
+    for *other_cells, prompt in rows:
+        table.add_row(*other_cells, prompt if len(prompt) <= prompt_width else prompt[: prompt_width - 1] + "…")
     out().print(table, soft_wrap=True)
 
 
@@ -95,16 +95,16 @@ def show_problem(problem_set: str, problem_id: str) -> None:
         raise UserError(f"{problem_set} has no problem '{problem_id}'; halo-forge data show {problem_set} lists them")
     console = out()
     console.print(f"{problem.id}  {problem.language.value}  {problem.category or ''}  {problem.difficulty or ''}")
-    parts = {"prompt": shown_prompt(problem), "tests": problem.tests, "reference solution": problem.solution}
+    sections = {"prompt": shown_prompt(problem), "tests": problem.tests, "reference solution": problem.solution}
     for role, checker in (("checker", problem.checker), ("interactor", problem.interactor)):
         if checker is not None:
-            parts[f"{role} ({checker.convention.value})"] = checker.files.get(checker.main)
+            sections[f"{role} ({checker.convention.value})"] = checker.files.get(checker.main)
     if problem.work is not None:
-        parts |= problem.work.described()
+        sections |= problem.work.described()
     for number, case in enumerate(problem.cases, 1):
-        parts[f"input of case {number}"] = case.stdin or None
-        parts[f"expected output of case {number}"] = case.expected_output
-    for name, text in parts.items():
+        sections[f"input of case {number}"] = case.stdin or None
+        sections[f"expected output of case {number}"] = case.expected_output
+    for name, text in sections.items():
         if text is not None:
             console.print(f"\n{name}", style="dim")
             console.print(text.rstrip("\n"), soft_wrap=True)

@@ -37,7 +37,7 @@ def prepare_set(options: PrepareOptions) -> int:
     """Prepare the dependencies of a set, with a line for each. Returns the exit status."""
     problem_set, settings = options.problem_set, JudgingSettings(**given_options(options, JudgingSettings.model_fields))
     with err().status(f"reading {problem_set}"):
-        loaded = load_problems(
+        loaded_set = load_problems(
             problem_set,
             options.limit,
             since=options.since,
@@ -46,33 +46,33 @@ def prepare_set(options: PrepareOptions) -> int:
             only=read_ids(options.only),
         )
     if options.shard is not None:
-        loaded = loaded.shard(*Shard.parse(options.shard))
-    with stoppable() as cancel, open_judge(settings.judge_config(), cancel) as opened:
+        loaded_set = loaded_set.shard(*Shard.parse(options.shard))
+    with stoppable() as cancel, open_judge(settings.judge_config(), cancel) as local_judge:
         if options.fresh:
-            opened.tasks.ignore_stored_checks()
-        tasks, workers = opened.tasks, settings.worker_count
-        set_up = tasks.set_up(loaded.problems, Display(err()))
-        problems, to_check = with_faults(loaded, set_up.faults).problems, set(set_up.installed_by_check)
+            local_judge.tasks.ignore_stored_checks()
+        tasks, workers = local_judge.tasks, settings.worker_count
+        set_up = tasks.set_up(loaded_set.problems, Display(err()))
+        problems, to_check = with_faults(loaded_set, set_up.faults).problems, set(set_up.installed_by_check)
         # SWE-bench instances are installed by checking them. Other problems list their dependencies.
-        checked = _check([problem for problem in problems if problem.id in to_check], tasks, workers)
+        check_results = _check_instances([problem for problem in problems if problem.id in to_check], tasks, workers)
         others = [item for item in problems if item.id not in to_check and isinstance(tasks.of(item), NeedsSetUp)]
-        installed = list(_install_dependencies(others, opened, cancel, fresh=options.fresh))
-    outcomes = [*checked, *installed]
+        install_results = list(_install_dependencies(others, local_judge, cancel, fresh=options.fresh))
+    outcomes = [*check_results, *install_results]
     if not outcomes:
         note(f"{problem_set} needs nothing prepared")
     elif not all(outcomes):
         note(f"{outcomes.count(False)} of {len(outcomes)} failed, so the problems that need them can't be judged")
-    elif not installed:
+    elif not install_results:
         note(f"{pluralise(len(outcomes), 'instance is', 'instances are')} ready, in {instance_cache.root()}")
     else:
         note(f"{pluralise(len(outcomes), 'dependency is', 'dependencies are')} ready, in {store.root()}")
     return 0 if all(outcomes) else NOT_DONE
 
 
-def _check(problems: Sequence[Problem], tasks: Tasks, workers: int) -> list[bool]:
-    """Install and check the problems, with a line for each. Returns which can be judged."""
+def _check_instances(problems: Sequence[Problem], tasks: Tasks, workers: int) -> list[bool]:
+    """Install and check the problems, and print a line for each. Returns whether each one can be judged."""
 
-    def fault_of(problem: Problem) -> str | None:
+    def failure_reason(problem: Problem) -> str | None:
         try:
             if problem.fault is None:
                 tasks.of(problem).check(problem)
@@ -82,7 +82,7 @@ def _check(problems: Sequence[Problem], tasks: Tasks, workers: int) -> list[bool
 
     outcomes = []
     with activity_lines(err(), tasks.activities), ThreadPoolExecutor(workers) as threads:
-        checks = [threads.submit(fault_of, problem) for problem in problems]
+        checks = [threads.submit(failure_reason, problem) for problem in problems]
         for problem, check in zip(problems, checks, strict=True):
             with err().status("") as status:
                 while not wait([check], _REDRAW_S).done:
@@ -94,27 +94,29 @@ def _check(problems: Sequence[Problem], tasks: Tasks, workers: int) -> list[bool
 
 
 def _install_dependencies(
-    problems: Sequence[Problem], opened: OpenJudge, cancel: threading.Event, *, fresh: bool
+    problems: Sequence[Problem], local_judge: OpenJudge, cancel: threading.Event, *, fresh: bool
 ) -> Iterator[bool]:
-    """Install each dependency of the problems, with a line for it. Yields whether that has worked."""
+    """Install each dependency of the problems, print a line for it, and yield whether it succeeded."""
     for language in sorted({problem.language for problem in problems}):
         try:
-            opened.prepare_once(language)
+            local_judge.prepare_once(language)
         except ToolchainError as error:
             out().print(f"{language}: failed: {str(error).partition(' or choose')[0]}", soft_wrap=True)
             yield False
             continue
-        for dependency in opened.tasks.dependencies([problem for problem in problems if problem.language is language]):
-            yield _prepare(dependency, cancel, fresh=fresh)
+        for dependency in local_judge.tasks.dependencies(
+            [problem for problem in problems if problem.language is language]
+        ):
+            yield _prepare_dependency(dependency, cancel, fresh=fresh)
             if cancel.is_set():
                 raise Cancelled("stopped")
 
 
-def _prepare(dependency: Dependency, cancel: threading.Event, *, fresh: bool) -> bool:
-    say_once = cache(note)
+def _prepare_dependency(dependency: Dependency, cancel: threading.Event, *, fresh: bool) -> bool:
+    note_once = cache(note)
 
     def on_wait() -> None:
-        say_once(f"{dependency.name}: waiting for another halo-forge process, which is preparing it")
+        note_once(f"{dependency.name}: waiting for another halo-forge process, which is preparing it")
         if cancel.is_set():
             raise Cancelled("stopped")
 

@@ -1,4 +1,4 @@
-"""Implements `benchmark decide`: converts the options to settings, runs it, and prints the decision."""
+"""Implements `benchmark decide`: converts the options to settings, compares the models, and prints the decision."""
 
 from __future__ import annotations
 

@@ -33,9 +33,9 @@ from halo_forge.verifiers.config import JudgeConfig
 from halo_forge.verifiers.registry import AUTO, CUSTOM, default_judges, verifier_names
 
 _VERSION = re.compile(r"\d+(?:\.\d+)+|\b\d+\b")  # 12.2.0, or 21
-_DOCTOR_WIDTH = len("engine transformers")
+_MIN_LABEL_WIDTH = len("engine transformers")
 _FIRST_RUN_NEEDS = ("python", "engine llamacpp")
-_ADVICE_END = " or choose another --verifier"  # the end of an error message that makes no sense here
+_ADVICE_SUFFIX = " or choose another --verifier"  # stripped from errors: doctor has no such option
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,13 +57,13 @@ class VerifierCheck:
 def list_verifiers(_: Options) -> None:
     """Print a line for each verifier and language, as soon as it has been tried."""
     widths = (max(map(len, verifier_names())), max(map(len, Language)), len("works"))
-    with open_judge(JudgeConfig()) as opened, ThreadPoolExecutor(default_workers()) as pool:
+    with open_judge(JudgeConfig()) as local_judge, ThreadPoolExecutor(default_workers()) as pool:
         _print_row(widths, *(Text(title, "dim") for title in ("verifier", "language", "works", "tools")))
-        for checks in pool.map(partial(_check_verifier, context=opened.context), _concrete_verifiers()):
+        for checks in pool.map(partial(_check_verifier, context=local_judge.context), _concrete_verifiers()):
             for check in checks:
                 tools = ", ".join(check.tools) if check.error is None else check.error
                 _print_row(widths, check.verifier, check.language, _yes_or_no(check.error is None), tools)
-        judges = sorted(default_judges(opened.context).items())
+        judges = sorted(default_judges(local_judge.context).items())
         _print_row(widths, CUSTOM, "any", "", "the problem's own 'command' (docs/reference/tests.md)")
         _print_row(widths, AUTO, "", "", ", ".join(f"{language}: {judge}" for language, judge in judges))
 
@@ -97,7 +97,7 @@ def _check_verifier(name: str, context: JudgeContext) -> list[VerifierCheck]:
         try:
             tools = verifier.prepare(frozenset({language}))
         except ToolchainError as fault:
-            checks.append(VerifierCheck(name, language.value, error=str(fault).removesuffix(_ADVICE_END)))
+            checks.append(VerifierCheck(name, language.value, error=str(fault).removesuffix(_ADVICE_SUFFIX)))
         else:
             checks.append(VerifierCheck(name, language.value, tuple(tools.values())))
     return checks
@@ -116,31 +116,31 @@ def run_doctor(options: DoctorOptions) -> int:
 
         return run_self_test()
     out().print(f"halo-forge {__version__}, Python {platform.python_version()}, {default_workers()} CPUs\n")
-    printed: list[DoctorLine] = []
+    printed_lines: list[DoctorLine] = []
     sandbox_fixes: list[str] = []
-    gaps: list[Gap] = []
+    gaps: list[Gap] = []  # how the confined sandbox is weaker than the strict one
     why_not_strict = None
-    widths = (max(_DOCTOR_WIDTH, *(len(f"model {name}") for name in MODELS)), len("works"))
+    widths = (max(_MIN_LABEL_WIDTH, *(len(f"model {name}") for name in MODELS)), len("works"))
 
     def show(lines: Iterable[DoctorLine]) -> None:
         for line in lines:
-            printed.append(line)
+            printed_lines.append(line)
             _print_row(widths, line.what, _yes_or_no(line.works), line.shown)
 
     _print_row(widths, "", Text("works", "dim"), "")
     try:
-        opened = open_judge(JudgeConfig())
+        local_judge = open_judge(JudgeConfig())
     except SandboxError as fault:
         show([DoctorLine("sandbox", str(fault), works=False)])
         sandbox_fixes = [*sandbox_advice(), "Or run without a sandbox, with your own rights, by --unsafe."]
     else:
-        with opened:
-            sandbox = opened.sandbox
+        with local_judge:
+            sandbox = local_judge.sandbox
             show([DoctorLine("sandbox", f"{sandbox.tier.value}, {sandbox.description.partition(' at ')[0]}")])
-            show(_languages(opened.context))
+            show(_language_lines(local_judge.context))
             gaps, why_not_strict = sandbox.gaps, sandbox.why_not_strict
-    if prepared := store.installed():
-        show([DoctorLine("dependencies", f"{len(prepared)} prepared, in {store.root()}")])
+    if dependencies := store.installed():
+        show([DoctorLine("dependencies", f"{len(dependencies)} prepared, in {store.root()}")])
     show(engine_lines())
     show(
         DoctorLine(f"model {name}", "fetched" if cached(model) is not None else "its first run fetches it")
@@ -148,11 +148,11 @@ def run_doctor(options: DoctorOptions) -> int:
     )
     if gaps:
         _print_gaps(gaps, why_not_strict)
-    fixes = [*sandbox_fixes, *(line.fix for line in printed if line.fix is not None)]
+    fixes = [*sandbox_fixes, *(line.fix for line in printed_lines if line.fix is not None)]
     if fixes:
         title = "A first run works. For more languages and engines:"
-        if broken := [line.what for line in printed if line.what in _FIRST_RUN_NEEDS and not line.works]:
-            title = f"A first run needs: {', '.join(broken)}."
+        if broken_parts := [line.what for line in printed_lines if line.what in _FIRST_RUN_NEEDS and not line.works]:
+            title = f"A first run needs: {', '.join(broken_parts)}."
         out().print("\nA run needs a sandbox." if sandbox_fixes else f"\n{title}")
     for fix in dict.fromkeys(fixes):
         out().print(f"  {fix}", soft_wrap=True)
@@ -173,20 +173,21 @@ def _print_gaps(gaps: Sequence[Gap], why_not_strict: str | None) -> None:
             out().print(f"  {fix}", soft_wrap=True)
 
 
-def _languages(context: JudgeContext) -> Iterator[DoctorLine]:
+def _language_lines(context: JudgeContext) -> Iterator[DoctorLine]:
     """Yield a line for each language as soon as all of its verifiers have been tried."""
     defaults = default_judges(context)
-    untried = {name: _languages_of(name, context) for name in _concrete_verifiers()}
-    checks: dict[str, list[VerifierCheck]] = {name: [] for name in untried}
+    pending_languages = {name: _languages_of(name, context) for name in _concrete_verifiers()}
+    checks: dict[str, list[VerifierCheck]] = {name: [] for name in pending_languages}
     with ThreadPoolExecutor(default_workers()) as pool:
-        trying = {pool.submit(_check_verifier, name, context): name for name in untried}
-        for done in as_completed(trying):
-            name = trying[done]
-            checks[name] = done.result()
-            finished_languages = untried.pop(name).difference(*untried.values())
+        futures = {pool.submit(_check_verifier, name, context): name for name in pending_languages}
+        for future in as_completed(futures):
+            name = futures[future]
+            checks[name] = future.result()
+            # A language is finished when no pending verifier supports it.
+            finished_languages = pending_languages.pop(name).difference(*pending_languages.values())
             for language in sorted(finished_languages & defaults.keys()):
-                of_language = [check for check in chain(*checks.values()) if check.language == language]
-                yield _language_line(language, of_language, defaults[language])
+                language_checks = [check for check in chain(*checks.values()) if check.language == language]
+                yield _language_line(language, language_checks, defaults[language])
             for check in checks[name]:
                 if not check.language:  # a plug-in that can't be opened
                     yield DoctorLine(name, "", works=False, fix=check.error)

@@ -19,24 +19,24 @@ def run_cluster_doctor(address: str) -> int:
     ray_nodes = import_ray_nodes()
     with ray_nodes.joined(address):
         machines = list(ray_nodes.reports())
-    here = report()
+    local = report()
     table = plain_table("machine", "CPUs", "judges", "")
-    niceness: Counter[int] = Counter()  # machines whose priority is lower than ours, by their niceness
+    niceness: Counter[int] = Counter()  # counts machines with a lower priority than ours, by niceness
     usable_machines = 0
-    for machine, cpu_count, there in machines:
-        if isinstance(there, str):  # why the machine sent no report
-            refusals = dict.fromkeys(here.tools, there)
+    for machine, cpu_count, remote in machines:
+        if isinstance(remote, str):  # why the machine sent no report
+            refusals = dict.fromkeys(local.tools, remote)
         else:
-            refusals = {language: why for language in here.tools if (why := _difference(here, there, language))}
-            niceness[there.niceness] += there.niceness > here.niceness
-        usable_machines += len(refusals) < len(here.tools)
+            refusals = {language: why for language in local.tools if (why := _difference(local, remote, language))}
+            niceness[remote.niceness] += remote.niceness > local.niceness
+        usable_machines += len(refusals) < len(local.tools)
         if not refusals:
             works = Text("all", "green")
-        elif len(refusals) < len(here.tools):
+        elif len(refusals) < len(local.tools):
             works = Text("some", "yellow")
         else:
             works = Text("none", "red")
-        table.add_row(machine, str(cpu_count), works, _reasons(refusals, len(here.tools)))
+        table.add_row(machine, str(cpu_count), works, _reasons(refusals, len(local.tools)))
     out().print(f"{len(machines)} machines; this one has halo-forge {installed_version()}\n")
     out().print(table)
     for level, count in (+niceness).items():  # the plus drops counts of 0
@@ -55,9 +55,9 @@ def _reasons(refusals: Mapping[Language, str], language_count: int) -> str:
     )
 
 
-def _difference(here: NodeReport, there: NodeReport, language: Language) -> str | None:
+def _difference(local: NodeReport, remote: NodeReport, language: Language) -> str | None:
     """Why a machine would be left out of a run in this language; ``None`` if it would not."""
-    if there.sandbox is not None:
-        return there.sandbox
-    ours, theirs = (Installation(node.halo_forge, node.tools.get(language, {})) for node in (here, there))
+    if remote.sandbox is not None:
+        return remote.sandbox
+    ours, theirs = (Installation(node.halo_forge, node.tools.get(language, {})) for node in (local, remote))
     return ours.difference(theirs)

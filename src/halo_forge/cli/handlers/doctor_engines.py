@@ -21,6 +21,7 @@ class DoctorLine:
     """A line in the output of `doctor`.
 
     Attributes:
+        what: the label, such as ``engine vllm``.
         shown: the version, or what is wrong.
         fix: how to fix it, or how to make it use the GPU.
     """
@@ -35,10 +36,11 @@ def engine_lines() -> Iterator[DoctorLine]:
     """A line for the GPU, one for each engine that runs models, and one for training."""
     gpu = machine_gpu()
     yield DoctorLine("gpu", "none found; models run on the CPU" if gpu is None else str(gpu), works=gpu is not None)
-    yield from _llama_cpp(gpu)
-    torch = None if gpu is None or not_installed(["torch"]) else try_torch_in_child()  # which takes seconds
+    yield from _llama_cpp_lines(gpu)
+    torch = None if gpu is None or not_installed(["torch"]) else try_torch_in_child()  # importing torch takes seconds
     if gpu is not None and torch is not None:
-        yield _torch(gpu, torch)
+        yield _torch_line(gpu, torch)
+    # `EXTRAS` maps each optional engine, which is also the name of a pip extra, to its packages.
     extras = [
         (f"engine {engine}", engine, packages[0], missing_packages_for(engine)) for engine, packages in EXTRAS.items()
     ]
@@ -47,36 +49,36 @@ def engine_lines() -> Iterator[DoctorLine]:
             is_useful = gpu is None or extra != "openvino"
             yield DoctorLine(what, "not installed", works=False, fix=install_extra(extra, gpu) if is_useful else None)
         elif extra == "vllm":
-            yield _vllm(gpu, torch)
+            yield _vllm_line(gpu, torch)
         else:
             on_gpu = torch is not None and torch.gpu is not None and extra != "openvino"
             yield DoctorLine(what, f"{package} {version(package)} on {'the GPU' if on_gpu else 'CPU'}")
 
 
-def _llama_cpp(gpu: MachineGpu | None) -> Iterator[DoctorLine]:
+def _llama_cpp_lines(gpu: MachineGpu | None) -> Iterator[DoctorLine]:
     try:
         server: Build | EngineUnfit = program.build()
-    except EngineUnfit as unfit:
-        server = unfit
+    except EngineUnfit as error:
+        server = error
     try:
         bundled = library.build()
-    except ImportError as fault:
-        yield DoctorLine("engine llamacpp", first_line(fault), False, pip_install("--force-reinstall", "xllamacpp"))
+    except ImportError as error:
+        yield DoctorLine("engine llamacpp", first_line(error), False, pip_install("--force-reinstall", "xllamacpp"))
     else:
         is_gpu_unused = gpu is not None and not bundled.gpus and not (isinstance(server, Build) and server.gpus)
         fix = install_xllamacpp(gpu) if gpu is not None and is_gpu_unused else None
-        yield DoctorLine("engine llamacpp", f"xllamacpp {bundled.version} on {_devices(bundled)}", fix=fix)
+        yield DoctorLine("engine llamacpp", f"xllamacpp {bundled.version} on {_device_names(bundled)}", fix=fix)
     if isinstance(server, Build):
-        yield DoctorLine("engine llama-server", f"{server.version} on {_devices(server)}")
+        yield DoctorLine("engine llama-server", f"{server.version} on {_device_names(server)}")
     else:
         yield DoctorLine("engine llama-server", str(server).rpartition("; ")[0], works=False)
 
 
-def _devices(build: Build) -> str:
+def _device_names(build: Build) -> str:
     return ", ".join(f"{gpu.name} ({gpu.product})" for gpu in build.gpus) or "CPU"
 
 
-def _torch(gpu: MachineGpu, torch: TorchStatus) -> DoctorLine:
+def _torch_line(gpu: MachineGpu, torch: TorchStatus) -> DoctorLine:
     if torch.gpu is not None:
         return DoctorLine("torch on the GPU", f"{torch.version} on {torch.gpu}")
     if torch.version is None:
@@ -85,7 +87,7 @@ def _torch(gpu: MachineGpu, torch: TorchStatus) -> DoctorLine:
     return DoctorLine("torch on the GPU", f"{torch.version} says: {torch.reason}", works=False, fix=fix)
 
 
-def _vllm(gpu: MachineGpu | None, torch: TorchStatus | None) -> DoctorLine:
+def _vllm_line(gpu: MachineGpu | None, torch: TorchStatus | None) -> DoctorLine:
     """The line for an installed vLLM, whose builds run on one kind of device only."""
     try:
         build = version("vllm")

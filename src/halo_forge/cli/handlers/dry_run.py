@@ -14,10 +14,10 @@ from halo_forge.types.events import Listener
 from halo_forge.types.plan import DryRun
 
 
-def print_plan(make: Callable[[Listener, threading.Event], DryRun], *, as_json: bool) -> int:
-    """Print the plan that `make` returns, and return the exit status."""
+def print_plan(make_plan: Callable[[Listener, threading.Event], DryRun], *, as_json: bool) -> int:
+    """Print the plan that `make_plan` returns, and return the exit status."""
     with stoppable() as cancel, Display(err()) as display:
-        plan = make(display, cancel)
+        plan = make_plan(display, cancel)
     console = print_json(to_json(plan)) if as_json else out()
     text = Text(f"\n{full_text(plan)}\n\ndry run: nothing was generated or stored; leave --dry-run out to start")
     text.highlight_regex(r"(?m)^  WARNING", "bold red")

@@ -42,7 +42,7 @@ def pull(options: PullOptions) -> None:
         out().print(str(hub.fetch(source.hub_id)), soft_wrap=True)
         return
     if source.built_in is not None:
-        source = replace(source, name=name, built_in=MODELS[name])  # not its fallback, even if that is cached
+        source = replace(source, name=name, built_in=MODELS[name])  # the exact model, not a cached fallback
     elif source.hub_gguf is None:
         raise UserError(f"'{name}' is here or at a server; only {', '.join(MODELS)} and hub ids are fetched")
     with stoppable() as cancel, Display(err()) as display:

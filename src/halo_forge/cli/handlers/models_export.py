@@ -52,14 +52,14 @@ def run_export(options: ModelExportOptions) -> int:
 
 
 def _requested_check(options: ModelExportOptions) -> ExportCheck | None:
-    """The comparison of the file with the model that ``--check`` asks for. Without it, its options are refused."""
+    """The comparison that ``--check`` asks for. Options for the check are rejected if ``--check`` is missing."""
     defaults = {field.name: field.default for field in fields(options)}
     check_options = given_options(options, DecideSettings.model_fields.keys() - ModelExportSpec.model_fields.keys())
-    chosen = {name: value for name, value in check_options.items() if value != defaults[name]}
+    changed = {name: value for name, value in check_options.items() if value != defaults[name]}
     if options.check is not None:
-        return ExportCheck.of(options.check, chosen)
-    if chosen:
-        raise UserError(f"{option_of(next(iter(chosen)))} is an option of the check; add --check SET, or leave it out")
+        return ExportCheck.of(options.check, changed)
+    if changed:
+        raise UserError(f"{option_of(next(iter(changed)))} is an option of the check; add --check SET, or leave it out")
     return None
 
 

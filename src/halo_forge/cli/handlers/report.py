@@ -28,23 +28,23 @@ from halo_forge.training.raft.page import files_of_run as files_of_raft_run
 from halo_forge.training.raft.page import write_raft_page
 from halo_forge.types import JSONObject
 
-_MAX_NAME = 60  # characters of an id in a file name, which may have 255 bytes
-_SUMMARY_KEY = b'"chosen_cycle"'  # searching for it is quicker than parsing every result
-_MAX_SUMMARY_BYTES = 64 * 1024 * 1024  # bytes; a summary has a few numbers for each step, a result can be far larger
+_MAX_ID_CHARS = 60  # keeps file names below the limit of 255 bytes
+_SUMMARY_KEY = b'"chosen_cycle"'  # marks a RAFT summary; searching for it is quicker than parsing every result
+_MAX_SUMMARY_BYTES = 64 * 1024 * 1024  # a larger file is a result, because a summary has only a few numbers per step
 
 
 def report_results(options: ReportOptions) -> None:
     """Report on results, or on a RAFT run if the only path is its summary or its directory."""
     if len(options.results) == 1 and (summary := find_summary(options.results[0])) is not None:
-        report_raft(summary, options.html, _options_of_results(options))
+        report_raft(summary, options.html, _result_only_options(options))
         return
     _check_options(options)
     output_format = _output_format(options)
-    results, overview = _load(options.results, is_table=output_format is OutputFormat.TABLE)
+    results, overview = _load_results(options.results, is_table=output_format is OutputFormat.TABLE)
     page, folder = checked_page(options.html, files_of(results)), checked_folder(options.figures)
     ks = None if options.k is None else parse_ks(options.k)
 
-    @cache  # only some outputs need it, and it raises an error for results that are not comparable
+    @cache  # computed lazily, because it raises an error for results that are not comparable
     def comparison() -> Comparison | Leaderboard:
         return tabulate(results, baseline=options.baseline, ks=ks, force=options.force)
 
@@ -62,7 +62,7 @@ def report_results(options: ReportOptions) -> None:
         write_reports(comparison(), page, folder)
 
 
-def _options_of_results(options: ReportOptions) -> dict[str, object]:
+def _result_only_options(options: ReportOptions) -> dict[str, object]:
     """The values of the options that apply to results, but not to a RAFT run."""
     names = ("figures", "k", "baseline", "force", "atif", "show", "full")
     return {option_of(name): getattr(options, name) for name in names} | {"--format": options.format_}
@@ -76,7 +76,7 @@ def _output_format(options: ReportOptions) -> OutputFormat | None:
     return options.format_
 
 
-def _load(paths: Sequence[str], *, is_table: bool) -> tuple[list[Result], Overview | None]:
+def _load_results(paths: Sequence[str], *, is_table: bool) -> tuple[list[Result], Overview | None]:
     """The results at `paths`. A single unfinished run that is shown as a table also comes with its overview."""
     files = files_of_run(paths[0]) if is_table and len(paths) == 1 else None
     if files is not None and state_of(files) is not None:
@@ -96,7 +96,7 @@ def _check_options(options: ReportOptions) -> None:
 
 
 def _is_one_run(results: Sequence[Result]) -> bool:
-    """Whether this is a single result that halo-forge made, and not a file with only some of the numbers."""
+    """Whether this is a single full result of a halo-forge run, and not an imported file with only some scores."""
     return len(results) == 1 and "verifier" in results[0].run and "outcomes" in results[0].model_fields_set
 
 
@@ -105,18 +105,18 @@ def _write_trajectories(results: Sequence[Result], folder: Path) -> None:
     from halo_forge.report.atif import episodes_of, trajectory
 
     check_writable(folder, f"--atif {quote_path(str(folder))}")
-    taken = {path.resolve() for path in files_of(results)}  # the results' own files must not be replaced
-    all_episodes = [episodes_of(result) for result in results]  # an error comes before any file is written
+    used_paths = {path.resolve() for path in files_of(results)}  # the results' own files must not be replaced
+    all_episodes = [episodes_of(result) for result in results]  # load all first, so that an error leaves no files
     for result, episodes in zip(results, all_episodes, strict=True):
         directory = folder / safe_name(result.name) if len(results) > 1 else folder
         count = 0
         for judged in episodes:
-            stem = f"{safe_name(judged.sample.problem_id)[:_MAX_NAME]}-{judged.sample.index}"
+            stem = f"{safe_name(judged.sample.problem_id)[:_MAX_ID_CHARS]}-{judged.sample.index}"
             file, repeats = directory / f"{stem}.json", 0
-            while file.resolve() in taken:  # two ids may have the same safe name
+            while file.resolve() in used_paths:  # two ids may have the same safe name
                 repeats += 1
                 file = directory / f"{stem}.{repeats}.json"
-            taken.add(file.resolve())
+            used_paths.add(file.resolve())
             write_file(file, encode_document(trajectory(result, judged)))
             count += 1
         note(f"ATIF     {directory} ({pluralise(count, 'episode')})")
@@ -170,11 +170,7 @@ def find_summary(path: str) -> tuple[Path, JSONObject] | None:
 
 
 def report_raft(summary_file: tuple[Path, JSONObject], html: str | None, refused: dict[str, object]) -> None:
-    """Print the summary of a RAFT run, as `find_summary` returns it, or write its page to `html`.
-
-    Args:
-        refused: options that do not apply to a RAFT run, with the values that were given.
-    """
+    """Print a RAFT run's summary, or write its page to `html`. It is an error if an option in `refused` is set."""
     file, summary = summary_file
     for option, value in refused.items():
         if value:

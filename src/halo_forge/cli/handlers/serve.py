@@ -24,7 +24,7 @@ from halo_forge.runs.spec import JudgingSettings
 if TYPE_CHECKING:
     from halo_forge.integrations.serve.sessions import Sessions
 
-_BACKLOG = 2048  # connections that are not accepted yet; a trainer opens a whole batch at once
+_BACKLOG = 2048  # the listen queue; a trainer opens connections for a whole batch at once
 _DEFAULT_SESSIONS, _SESSION_TIMEOUT_S, _SESSION_WAIT_S = 256, 1800.0, 3600.0
 _SESSION_OPTIONS = (
     *("sessions", "session_timeout", "session_wait", "nemo_gym"),
@@ -55,7 +55,7 @@ def run_server(options: ServeOptions) -> int:
         raise UserError(f"--queue {options.queue}: give 0 or more")
     with (
         closing(listen(options.host, options.port)) as listener,
-        _open_sessions(options) as sessions,  # may build for minutes, and until then Ctrl-C ends the process at once
+        _open_sessions(options) as sessions,  # may take minutes; before `stoppable`, Ctrl-C exits at once
         stoppable(),
         closing(ProgramRunner(config, workers)) as programs,
         closing(Judge.from_config(replace(config, serves_clients=True), workers)) as judge,
@@ -70,10 +70,10 @@ def run_server(options: ServeOptions) -> int:
         if sessions is not None and options.nemo_gym is not None:
             _write_nemo_gym(Path(options.nemo_gym), sessions, host, port)
         note(f"listening on {_url(host, port)}; Ctrl-C stops it")
-        http = uvicorn.Config(
+        uvicorn_config = uvicorn.Config(
             app, log_level="warning", access_log=False, backlog=_BACKLOG, timeout_graceful_shutdown=_END_TIMEOUT_S
         )
-        uvicorn.Server(http).run(sockets=[listener])
+        uvicorn.Server(uvicorn_config).run(sockets=[listener])
     return STOPPED
 
 
@@ -82,7 +82,7 @@ def _url(host: str, port: int) -> str:
 
 
 def _write_nemo_gym(directory: Path, sessions: Sessions, host: str, port: int) -> None:
-    # NeMo Gym may run on another machine, to which "any address" says nothing.
+    # NeMo Gym may run on another machine, where an address such as 0.0.0.0 is useless.
     url = _url(socket.gethostname() if ip_address(host).is_unspecified else host, port)
     folder.write_folder(directory, url, sessions.rows(), sessions.max_steps)
     start = f"gym env start --config {folder.CONFIG}"

@@ -17,11 +17,11 @@ from halo_forge.runs.experiments.suite_file import read_suite
 def measure_suite(options: SuiteOptions) -> int:
     suite = read_suite(options.file).with_outputs(options.output, options.html)
     if options.dry_run:
-        make = partial(plan_suite, suite, fresh=options.fresh, rejudge=options.rejudge)
-        return print_plan(make, as_json=options.as_json)
+        make_plan = partial(plan_suite, suite, fresh=options.fresh, rejudge=options.rejudge)
+        return print_plan(make_plan, as_json=options.as_json)
     with stoppable() as cancel, Display(err()) as display:
-        measured = run_suite(suite, display, cancel, fresh=options.fresh, rejudge=options.rejudge)
-    print_comparison(measured.table, "json" if options.as_json else "table")
+        suite_result = run_suite(suite, display, cancel, fresh=options.fresh, rejudge=options.rejudge)
+    print_comparison(suite_result.table, "json" if options.as_json else "table")
     console = err() if options.as_json else out()
     console.print(f"results  {suite.folder}", soft_wrap=True)
-    return NOT_DONE if measured.failures else 0
+    return NOT_DONE if suite_result.failures else 0

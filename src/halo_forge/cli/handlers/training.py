@@ -23,18 +23,18 @@ def run_raft(options: RaftOptions) -> None:
         print_plan(partial(dry_run, spec), as_json=options.as_json)
         return
     with stoppable() as cancel, Display(err()) as display:
-        trained = execute(spec, display, cancel)
-    console = print_json(trained.summary) if options.as_json else out()
+        result = execute(spec, display, cancel)
+    console = print_json(result.summary) if options.as_json else out()
     console.print()
-    console.print(render(trained.summary))
+    console.print(render(result.summary))
     console.print()
-    console.print(f"summary  {trained.path}", markup=False, soft_wrap=True)
-    console.print(f"model    {trained.model}", markup=False, soft_wrap=True)
+    console.print(f"summary  {result.path}", markup=False, soft_wrap=True)
+    console.print(f"model    {result.model}", markup=False, soft_wrap=True)
 
 
 def run_sft(options: SftOptions) -> None:
     spec = SftSpec(**given_options(options, SftSpec.model_fields))
     with stoppable() as cancel, Display(err()) as display:
-        trained = sft.execute(spec, display, cancel)
-    console = print_json(trained.summary) if options.as_json else out()
-    console.print(f"model    {trained.model}", markup=False, soft_wrap=True)
+        result = sft.execute(spec, display, cancel)
+    console = print_json(result.summary) if options.as_json else out()
+    console.print(f"model    {result.model}", markup=False, soft_wrap=True)

@@ -32,7 +32,7 @@ def run_view(options: ViewOptions) -> int:
         note(f"Open this address; Ctrl-C stops it. From another machine, first run: {tunnel}")
         for work in (server.read_ahead, server.serve_forever):
             threading.Thread(target=work, daemon=True).start()
-        while not cancel.wait(1):  # on Windows, a signal does not end an endless wait
+        while not cancel.wait(1):  # poll, because on Windows a signal does not interrupt an unbounded wait
             pass
         server.shutdown()
     return STOPPED

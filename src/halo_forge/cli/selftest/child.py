@@ -23,7 +23,7 @@ from halo_forge.models.registry import EngineRequest, find_model
 from halo_forge.solvers.single import SingleTurn, open_sampler
 from halo_forge.types import Language, Problem, PromptStyle
 
-# They have different lengths and are answered in one batch, because GPUs use other kernels for batches.
+# The prompts differ in length and run in one batch, because GPUs use different kernels for batches.
 PROMPTS = ("abc", "the quick brown fox", "forge" * 30, "z")
 ANSWER_TOKENS = 16
 # Some GPU kernels go wrong only beyond one micro-batch of 512 tokens, one batch of 2,048, or a still larger size.
@@ -32,7 +32,7 @@ LONG_PROMPTS = tuple("".join(random.Random(length).choices(LETTERS, k=length)) f
 
 @dataclass(frozen=True, slots=True)
 class Generated:
-    """What an engine wrote for each prompt. `pids` are the processes that it had started."""
+    """The engine's completion of each prompt. `pids` are the processes that the engine started."""
 
     engine: str
     version: str
@@ -64,7 +64,7 @@ def generate(model: str, engine: str, prompts: Sequence[str]) -> Generated:
 def main(model: str, engine: str, *prompts: str) -> None:
     try:
         message = asdict(generate(model, engine, prompts))
-    except Exception as error:  # whatever a library or a driver raises belongs into the report
+    except Exception as error:  # any error of a library or driver belongs in the report
         kind = "" if isinstance(error, HaloForgeError) else f"{type(error).__name__}: "
         message = {"failed": kind + first_line(error)}
     print(f"\n{json.dumps(message)}", flush=True)  # noqa: T201

@@ -1,7 +1,7 @@
-"""A tiny Llama with random weights, as a directory and as a GGUF file, and its logits as numpy computes them.
+"""A tiny Llama with random weights, as a Hugging Face checkpoint and as a GGUF file, with a numpy reference.
 
-Its tokens are bytes, and it writes only `LETTERS`, so that a text shows its tokens. Its weights are exact in bfloat16,
-float16 and Q8_0, so every engine computes the same model. Torch is not needed.
+Its tokens are bytes, and it generates only `LETTERS`, so each character is one token. Its weights are exact in
+bfloat16, float16 and Q8_0, so every engine computes the same model. Torch is not needed.
 """
 
 from __future__ import annotations
@@ -21,12 +21,12 @@ Weights = Mapping[str, Array]
 
 LETTERS = string.ascii_lowercase
 _EOS = 256  # the token after the bytes
-# Kernels for GPUs want widths that are multiples of 128, and heads of at least 64.
+# GPU kernels need widths that are multiples of 128, and a head dimension of at least 64.
 _VOCAB_SIZE, _HIDDEN_SIZE, _MLP_SIZE, _LAYERS = 384, 256, 512, 2
 _HEADS, _KV_HEADS, _HEAD_DIM = 4, 2, 64
-_CONTEXT, _EPSILON, _ROPE_BASE = 8192, 1e-5, 10_000.0
+_CONTEXT_LENGTH, _EPSILON, _ROPE_BASE = 8192, 1e-5, 10_000.0
 _QUERY_CHUNK = 256
-_BLOCK, _INT8_MAX = 32, 127  # Q8_0 scales each block of numbers by its largest
+_Q8_BLOCK_SIZE, _INT8_MAX = 32, 127  # Q8_0 scales each block of weights by its largest magnitude
 _SHAPES = {
     "self_attn.q_proj": (_HEADS * _HEAD_DIM, _HIDDEN_SIZE),
     "self_attn.k_proj": (_KV_HEADS * _HEAD_DIM, _HIDDEN_SIZE),
@@ -43,9 +43,9 @@ def random_weights() -> dict[str, Array]:
     rng = np.random.default_rng(0)
 
     def matrix(rows: int, columns: int, power: int) -> Array:
-        """8-bit integers times ``2**power``. Each block has the largest one, so that Q8_0 loses nothing."""
+        """Random 8-bit integers times ``2**power``. Each block contains 127 or -127, so that Q8_0 is lossless."""
         numbers = rng.integers(-_INT8_MAX, _INT8_MAX, (rows, columns))
-        numbers[:, ::_BLOCK] = rng.choice([-_INT8_MAX, _INT8_MAX], (rows, columns // _BLOCK))
+        numbers[:, ::_Q8_BLOCK_SIZE] = rng.choice([-_INT8_MAX, _INT8_MAX], (rows, columns // _Q8_BLOCK_SIZE))
         return (numbers * 2.0**power).astype(np.float32)
 
     ones = np.ones(_HIDDEN_SIZE, np.float32)
@@ -53,7 +53,7 @@ def random_weights() -> dict[str, Array]:
     for layer in range(_LAYERS):
         weights |= {f"model.layers.{layer}.{name}.weight": matrix(*shape, -10) for name, shape in _SHAPES.items()}
         weights |= {f"model.layers.{layer}.{name}_layernorm.weight": ones for name in ("input", "post_attention")}
-    # All other tokens have the logit 0, and some letter always has a higher one.
+    # Only letters get weights. All other tokens have the logit 0, and some letter always has a higher one.
     weights["lm_head.weight"] = np.zeros((_VOCAB_SIZE, _HIDDEN_SIZE), np.float32)
     weights["lm_head.weight"][list(LETTERS.encode())] = matrix(len(LETTERS), _HIDDEN_SIZE, -8)
     return weights
@@ -65,43 +65,45 @@ def logits(weights: Weights, tokens: Sequence[int]) -> Array:
     angles = np.outer(np.arange(count), _ROPE_BASE ** (-np.arange(0, _HEAD_DIM, 2) / _HEAD_DIM))
     cos, sin = np.cos(angles).astype(np.float32), np.sin(angles).astype(np.float32)
 
-    def normed(x: Array) -> Array:
+    def rms_norm(x: Array) -> Array:
         return x / np.sqrt((x * x).mean(-1, keepdims=True) + _EPSILON)  # type: ignore[no-any-return]
 
-    def heads(x: Array) -> Array:
+    def split_heads(x: Array) -> Array:
         split = x.reshape(count, -1, _HEAD_DIM).transpose(1, 0, 2)
         return np.repeat(split, _HEADS // len(split), axis=0)
 
-    def rotated(x: Array) -> Array:
+    def apply_rope(x: Array) -> Array:
         first, second = np.split(x, 2, axis=-1)
         return np.concatenate([first * cos - second * sin, second * cos + first * sin], axis=-1)
 
-    state = weights["model.embed_tokens.weight"][list(tokens)]
+    hidden = weights["model.embed_tokens.weight"][list(tokens)]
     for layer in range(_LAYERS):
         query, key, value, output, gate, up, down = (weights[f"model.layers.{layer}.{n}.weight"].T for n in _SHAPES)
-        x = normed(state)
-        attended = _attention(rotated(heads(x @ query)), rotated(heads(x @ key)), heads(x @ value))
-        state = state + attended.transpose(1, 0, 2).reshape(count, -1) @ output
-        x = normed(state)
-        state = state + (x @ gate / (1 + np.exp(-x @ gate)) * (x @ up)) @ down
-    return normed(state) @ weights["lm_head.weight"].T
+        x = rms_norm(hidden)
+        attended = _attention(
+            apply_rope(split_heads(x @ query)), apply_rope(split_heads(x @ key)), split_heads(x @ value)
+        )
+        hidden = hidden + attended.transpose(1, 0, 2).reshape(count, -1) @ output
+        x = rms_norm(hidden)
+        hidden = hidden + (x @ gate / (1 + np.exp(-x @ gate)) * (x @ up)) @ down
+    return rms_norm(hidden) @ weights["lm_head.weight"].T
 
 
 def _attention(queries: Array, keys: Array, values: Array) -> Array:
     """Causal attention on arrays of shape (heads, tokens, width), for a few queries at a time to save memory."""
-    parts = []
+    outputs = []
     for start in range(0, queries.shape[1], _QUERY_CHUNK):
         chunk = queries[:, start : start + _QUERY_CHUNK]
-        seen = start + chunk.shape[1]
-        causal_mask = np.triu(np.full((chunk.shape[1], seen), -np.inf, np.float32), start + 1)
-        scores = chunk @ keys[:, :seen].transpose(0, 2, 1) / _HEAD_DIM**0.5 + causal_mask
+        key_count = start + chunk.shape[1]
+        causal_mask = np.triu(np.full((chunk.shape[1], key_count), -np.inf, np.float32), start + 1)
+        scores = chunk @ keys[:, :key_count].transpose(0, 2, 1) / _HEAD_DIM**0.5 + causal_mask
         weights = np.exp(scores - scores.max(-1, keepdims=True))
-        parts.append(weights @ values[:, :seen] / weights.sum(-1, keepdims=True))
-    return np.concatenate(parts, axis=1)
+        outputs.append(weights @ values[:, :key_count] / weights.sum(-1, keepdims=True))
+    return np.concatenate(outputs, axis=1)
 
 
 def _vocabulary() -> list[str]:
-    """The tokens as a byte-level tokenizer spells them. llama.cpp needs one merge, which no text of the test has."""
+    """The tokens in byte-level BPE spelling. llama.cpp needs at least one merge, so we add "~~", which is unused."""
     characters = gguf.vocab.bytes_to_unicode()
     padding = [f"<{n}>" for n in range(_EOS + 2, _VOCAB_SIZE)]
     return [*(characters[byte] for byte in range(256)), "</s>", "~~", *padding]
@@ -116,11 +118,11 @@ def write_directory(weights: Weights, directory: Path) -> Path:
         bfloat16 = (tensor.view(np.uint32) >> 16).astype("<u2").tobytes()
         header[name] = {"dtype": "BF16", "shape": tensor.shape, "data_offsets": [len(data), len(data) + len(bfloat16)]}
         data += bfloat16
-    text = json.dumps(header).encode()
-    text += b" " * (-len(text) % 8)  # safetensors aligns its data
-    (directory / "model.safetensors").write_bytes(struct.pack("<Q", len(text)) + text + data)
+    header_bytes = json.dumps(header).encode()
+    header_bytes += b" " * (-len(header_bytes) % 8)  # safetensors aligns its data
+    (directory / "model.safetensors").write_bytes(struct.pack("<Q", len(header_bytes)) + header_bytes + data)
 
-    bytewise = {"type": "ByteLevel", "add_prefix_space": False, "trim_offsets": True, "use_regex": True}
+    byte_level = {"type": "ByteLevel", "add_prefix_space": False, "trim_offsets": True, "use_regex": True}
     vocabulary = {token: number for number, token in enumerate(_vocabulary())}
     files = {
         "config.json": {
@@ -133,7 +135,7 @@ def write_directory(weights: Weights, directory: Path) -> Path:
             "num_hidden_layers": _LAYERS,
             "num_attention_heads": _HEADS,
             "num_key_value_heads": _KV_HEADS,
-            "max_position_embeddings": _CONTEXT,
+            "max_position_embeddings": _CONTEXT_LENGTH,
             "rms_norm_eps": _EPSILON,
             "tie_word_embeddings": False,
             "bos_token_id": _EOS,
@@ -142,8 +144,8 @@ def write_directory(weights: Weights, directory: Path) -> Path:
         "tokenizer.json": {
             "version": "1.0",
             "added_tokens": [],
-            "pre_tokenizer": bytewise,
-            "decoder": bytewise,
+            "pre_tokenizer": byte_level,
+            "decoder": byte_level,
             "model": {"type": "BPE", "vocab": vocabulary, "merges": [["~", "~"]]},
         },
         "tokenizer_config.json": {"tokenizer_class": "PreTrainedTokenizerFast", "eos_token": "</s>"},
@@ -156,7 +158,7 @@ def write_directory(weights: Weights, directory: Path) -> Path:
 def write_gguf(weights: Weights, file: Path) -> Path:
     """Write the model for llama.cpp, quantised like most files."""
     writer = gguf.GGUFWriter(file, "llama")
-    writer.add_context_length(_CONTEXT)
+    writer.add_context_length(_CONTEXT_LENGTH)
     writer.add_embedding_length(_HIDDEN_SIZE)
     writer.add_feed_forward_length(_MLP_SIZE)
     writer.add_block_count(_LAYERS)
@@ -174,7 +176,7 @@ def write_gguf(weights: Weights, file: Path) -> Path:
     writer.add_add_bos_token(False)
     names = gguf.get_tensor_name_map(gguf.MODEL_ARCH.LLAMA, _LAYERS)
     for name, tensor in weights.items():
-        if "q_proj" in name or "k_proj" in name:  # llama.cpp rotates neighbours, and transformers the two halves
+        if "q_proj" in name or "k_proj" in name:  # RoPE pairs neighbours in llama.cpp, and halves in transformers
             tensor = tensor.reshape(-1, 2, _HEAD_DIM // 2, _HIDDEN_SIZE).swapaxes(1, 2).reshape(tensor.shape)
         kind = gguf.GGMLQuantizationType.Q8_0 if tensor.ndim > 1 else gguf.GGMLQuantizationType.F32
         writer.add_tensor(str(names.get_name(name, (".weight",))), gguf.quantize(tensor, kind), raw_dtype=kind)

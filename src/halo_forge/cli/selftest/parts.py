@@ -1,6 +1,6 @@
 """The checks of ``doctor --gpu``, in the order of a RAFT cycle: generate, train, merge, and generate again.
 
-Limits: one GPU. Nothing is learned about speed, or about models that fill the memory.
+Limits: only one GPU is tested. The checks say nothing about speed, or about models that fill its memory.
 """
 
 from __future__ import annotations
@@ -36,21 +36,16 @@ from halo_forge.training.plan import CyclePaths
 from halo_forge.training.progress import TrainingProgress
 from halo_forge.types.events import Listener, Waiting, waiting
 
-_LOGIT_TOLERANCE = 0.5  # a chosen token may be this far below the best; bfloat16 and Q8_0 cause about half of it
+_LOGIT_TOLERANCE = 0.5  # a chosen token may be this far below the top token; bfloat16 and Q8_0 cause about half
 _TAUGHT_ANSWER = "halo"  # what the training teaches as the start of every answer
 _TRAINING = TrainSettings(batch=len(PROMPTS), epochs=30, learning_rate=3e-3)
 _MEMORY_TOLERANCE_BYTES = 2**28  # GPU memory that other programs may have taken meanwhile
-_RELEASE_S = 10.0  # for a driver to take back the memory of a process that has ended
+_RELEASE_TIMEOUT_S = 10.0  # time for the driver to free the memory of a process that has exited
 
 
 @dataclass(frozen=True, slots=True)
 class Check:
-    """The outcome of one part.
-
-    Attributes:
-        works: ``None`` if the part was not tried.
-        used_gpu: whether it computed on a GPU.
-    """
+    """The outcome of one check. `part` is its label, and `works` is ``None`` if it was skipped."""
 
     part: str
     works: bool | None
@@ -58,21 +53,21 @@ class Check:
     used_gpu: bool = False
 
 
-class _Failed(Exception):
-    """A part does not work. The message says what was seen."""
+class _CheckFailed(Exception):
+    """A check failed. The message says what was observed."""
 
 
 def self_test(has_gpu: bool, listener: Listener, cancel: threading.Event) -> Iterator[Check]:
     """Yield each check as it ends. Raises `Cancelled` if `cancel` is set."""
-    sessions: list[Session] = []
+    hardware_sessions: list[Session] = []
     with tempfile.TemporaryDirectory(prefix="halo-forge-doctor-") as folder:
         test = SelfTest(Path(folder), has_gpu, listener, cancel)
-        with measure(find_devices, 0, sessions.append):
-            for engine in (*GGUF_ENGINES, *EXTRAS):
+        with measure(find_devices, 0, hardware_sessions.append):
+            for engine in (*GGUF_ENGINES, *EXTRAS):  # `EXTRAS` are the engines that pip extras install
                 yield test.engine(engine)
             yield from test.training()
             yield test.run_check("memory handover", test.handover)
-        yield test.run_check("hardware metrics", partial(_hardware, sessions, has_gpu))
+        yield test.run_check("hardware metrics", partial(_check_hardware_metrics, hardware_sessions, has_gpu))
 
 
 @dataclass(slots=True)
@@ -85,53 +80,55 @@ class SelfTest:
     cancel: threading.Event
     _weights: model.Weights = field(default_factory=model.random_weights)
     _gpu_bytes_before: int | None = field(default_factory=lambda: _gpu_bytes())
-    _leftovers: list[str] = field(default_factory=list)  # what processes that have ended still hold
-    _agreed: dict[tuple[str, str], int] = field(default_factory=dict)  # by prompt and answer
-    _used_gpu: bool = False  # in the current part
+    _leftovers: list[str] = field(default_factory=list)  # messages about leaked processes and GPU memory
+    _match_counts: dict[tuple[str, str], int] = field(default_factory=dict)  # a cache, by prompt and answer
+    _used_gpu: bool = False  # in the current check
 
     def __post_init__(self) -> None:
         model.write_directory(self._weights, self.folder / "tiny")
         model.write_gguf(self._weights, self.folder / "tiny.gguf")
 
     def run_check(self, part: str, check: Callable[[], str]) -> Check:
-        """Call `check`, which returns what it saw or raises `_Failed`."""
+        """Call `check`, which returns a description of what it observed or raises `_CheckFailed`."""
         self._used_gpu = False
         with waiting(self.listener, part):
             try:
                 return Check(part, True, check(), self._used_gpu)
-            except _Failed as failed:
+            except _CheckFailed as failed:
                 return Check(part, False, str(failed).replace(f"{self.folder}/", ""))
 
     def engine(self, name: str) -> Check:
-        if (why := _why_not_tried(name, self.has_gpu)) is not None:
+        if (why := _skip_reason(name, self.has_gpu)) is not None:
             return Check(f"engine {name}", None, why)
         return self.run_check(f"engine {name}", partial(self._compare_with_numpy, name))
 
     def _compare_with_numpy(self, engine: str) -> str:
-        """Check that each token is numpy's first choice, given the engine's own tokens before it."""
+        """Check that each generated token is numpy's top token, given the tokens that the engine generated before."""
         prompts = (*PROMPTS, *LONG_PROMPTS)
         generated = self._generate(self.folder / ("tiny.gguf" if engine in GGUF_ENGINES else "tiny"), engine, prompts)
-        agreed = {
-            len(prompt): self._agreeing_tokens(prompt, text)
+        matches_by_length = {
+            len(prompt): self._count_matching_tokens(prompt, text)
             for prompt, text in zip(prompts, generated.texts, strict=True)
         }
-        counts = f"{sum(agreed.values())} of {ANSWER_TOKENS * len(prompts)} tokens agree with numpy"
+        counts = f"{sum(matches_by_length.values())} of {ANSWER_TOKENS * len(prompts)} tokens agree with numpy"
         where = f"on {generated.device}; {generated.version}"
-        wrong = sorted(length for length, count in agreed.items() if count < ANSWER_TOKENS)
-        if not wrong:
-            return f"{counts}, after prompts of up to {max(agreed)} tokens; {where}"
-        right_up_to = max((length for length in agreed if length < wrong[0]), default=None)
-        right = "" if right_up_to is None else f"right up to {right_up_to} tokens, but "
-        raise _Failed(f"{right}wrong after prompts of {', '.join(map(str, wrong))} tokens: {counts}; {where}")
+        bad_lengths = sorted(length for length, count in matches_by_length.items() if count < ANSWER_TOKENS)
+        if not bad_lengths:
+            return f"{counts}, after prompts of up to {max(matches_by_length)} tokens; {where}"
+        right_up_to = max((length for length in matches_by_length if length < bad_lengths[0]), default=None)
+        prefix = "" if right_up_to is None else f"right up to {right_up_to} tokens, but "
+        raise _CheckFailed(
+            f"{prefix}wrong after prompts of {', '.join(map(str, bad_lengths))} tokens: {counts}; {where}"
+        )
 
-    def _agreeing_tokens(self, prompt: str, text: str) -> int:
-        """How many tokens of an answer are numpy's first choice, apart from rounding."""
-        if (prompt, text) not in self._agreed:  # most engines write the same
+    def _count_matching_tokens(self, prompt: str, text: str) -> int:
+        """How many tokens of an answer are numpy's top token, within `_LOGIT_TOLERANCE`."""
+        if (prompt, text) not in self._match_counts:  # most engines generate the same text
             answer = text.encode()[:ANSWER_TOKENS]
             rows = model.logits(self._weights, [*prompt.encode(), *answer])[len(prompt) - 1 :]
             gaps = (row.max() - row[token] for row, token in zip(rows, answer, strict=False))
-            self._agreed[prompt, text] = sum(bool(gap <= _LOGIT_TOLERANCE) for gap in gaps)
-        return self._agreed[prompt, text]
+            self._match_counts[prompt, text] = sum(bool(gap <= _LOGIT_TOLERANCE) for gap in gaps)
+        return self._match_counts[prompt, text]
 
     def _generate(self, path: Path, engine: str, prompts: Sequence[str]) -> Generated:
         lines: list[str] = []
@@ -140,65 +137,67 @@ class SelfTest:
                 arguments = ["halo_forge.cli.selftest.child", str(path), engine, *prompts]
                 status = child.listen(arguments, self.cancel, lines.append, log.fileno())
             except ChildHung as hung:
-                raise _Failed(f"it {hung}") from hung
+                raise _CheckFailed(f"it {hung}") from hung
             message = next((json.loads(line) for line in lines if line.startswith(('{"engine"', '{"failed"'))), None)
             if message is None:
-                raise _Failed(f"its process ended with status {status}: {log_tail(log.fileno())}")
+                raise _CheckFailed(f"its process ended with status {status}: {log_tail(log.fileno())}")
         if "failed" in message:
-            raise _Failed(message["failed"])
+            raise _CheckFailed(message["failed"])
         generated = Generated(**message)
         self._used_gpu = not generated.device.startswith("CPU")
-        self._note_leftovers(f"engine {generated.engine}", generated.pids)
+        self._record_leftovers(f"engine {generated.engine}", generated.pids)
         return generated
 
     def training(self) -> Iterator[Check]:
-        parts = ("training", "merging", "trained model")
+        check_names = ("training", "merging", "trained model")
         if missing_packages():
-            yield from (Check(part, None, "not installed") for part in parts)
+            yield from (Check(part, None, "not installed") for part in check_names)
             return
         paths = CyclePaths(self.folder / "cycle")
         paths.root.mkdir()
         write_examples(paths.examples, [Example(tuple(p.encode()), tuple(_TAUGHT_ANSWER.encode())) for p in PROMPTS])
-        stages: list[str] = []
+        step_titles: list[str] = []
         try:
-            figures = self._train(paths, stages)
+            metrics = self._train(paths, step_titles)
         except TrainingError as error:
             why = str(error).replace(f"see {paths.log}", paths.log.read_text(errors="replace").strip()[-400:])
-            has_trained = "merging" in stages
+            has_trained = "merging" in step_titles
             yield Check("training", has_trained, "its steps ran" if has_trained else why)
             yield Check("merging", False, why) if has_trained else Check("merging", None, "nothing was trained")
             yield Check("trained model", None, "there is none")
             return
-        first, last, on_gpu = figures.steps[0].loss, figures.steps[-1].loss, figures.device != "cpu"
-        loss = f"loss {first:.2g} to {last:.2g} in {len(figures.steps)} steps; on {figures.device} in {figures.dtype}"
+        first, last, on_gpu = metrics.steps[0].loss, metrics.steps[-1].loss, metrics.device != "cpu"
+        loss = f"loss {first:.2g} to {last:.2g} in {len(metrics.steps)} steps; on {metrics.device} in {metrics.dtype}"
         yield Check("training", last < first / 2, loss, on_gpu)
-        gap = "" if figures.logit_gap is None else f"; log-probabilities differ by {figures.logit_gap:.1g}"
+        gap = "" if metrics.logit_gap is None else f"; log-probabilities differ by {metrics.logit_gap:.1g}"
         yield Check("merging", True, f"every layer is base plus adapter{gap}", on_gpu)
-        yield self.run_check("trained model", partial(self._has_learned, paths.final_model))
+        yield self.run_check("trained model", partial(self._check_trained_model, paths.final_model))
 
-    def _train(self, paths: CyclePaths, stages: list[str]) -> TrainFigures:
+    def _train(self, paths: CyclePaths, step_titles: list[str]) -> TrainFigures:
         def on_event(event: object) -> None:
-            if isinstance(event, Waiting):  # its notes would interrupt the report
-                stages.append(event.title)
+            if isinstance(event, Waiting):  # forward only progress; notes would interrupt the report
+                step_titles.append(event.title)
                 self.listener(event)
 
         trainer = Trainer(1, self.cancel, TrainingProgress(on_event), lambda _: nullcontext())
         with waiting(self.listener, "training"):
             trainer.train(self.folder / "tiny", paths, _TRAINING)
-        self._note_leftovers("the training", [])
+        self._record_leftovers("the training", [])
         return read_figures(paths.figures)
 
-    def _has_learned(self, trained: Path) -> str:
-        generated = self._generate(trained, AUTO, PROMPTS)
-        right = sum(text.startswith(_TAUGHT_ANSWER) for text in generated.texts)
-        detail = f"{right} of {len(PROMPTS)} answers as learned; engine {generated.engine} on {generated.device}"
-        if right < len(PROMPTS):
-            raise _Failed(detail)
+    def _check_trained_model(self, trained_model: Path) -> str:
+        generated = self._generate(trained_model, AUTO, PROMPTS)
+        correct_count = sum(text.startswith(_TAUGHT_ANSWER) for text in generated.texts)
+        detail = (
+            f"{correct_count} of {len(PROMPTS)} answers as learned; engine {generated.engine} on {generated.device}"
+        )
+        if correct_count < len(PROMPTS):
+            raise _CheckFailed(detail)
         return detail
 
-    def _note_leftovers(self, who: str, pids: list[int]) -> None:
+    def _record_leftovers(self, phase: str, pids: list[int]) -> None:
         """Wait until the processes of a phase are gone and the GPU has their memory back. Record what remains."""
-        deadline = time.monotonic() + _RELEASE_S
+        deadline = time.monotonic() + _RELEASE_TIMEOUT_S
         while True:
             running = [pid for pid in pids if _is_running(pid)]
             now, before = _gpu_bytes(), self._gpu_bytes_before
@@ -207,20 +206,20 @@ class SelfTest:
                 break
             time.sleep(0.1)
         if running:
-            self._leftovers.append(f"after {who}, process {running[0]} still runs")
+            self._leftovers.append(f"after {phase}, process {running[0]} still runs")
         if extra_bytes > _MEMORY_TOLERANCE_BYTES:
-            self._leftovers.append(f"after {who}, {extra_bytes / 2**30:.1f} GB more of the GPU's memory are in use")
+            self._leftovers.append(f"after {phase}, {extra_bytes / 2**30:.1f} GB more of the GPU's memory are in use")
             self._gpu_bytes_before = now
 
     def handover(self) -> str:
         """Check that each phase has freed its processes and its GPU memory for the next one."""
         if self._leftovers:
-            raise _Failed("; ".join(self._leftovers))
+            raise _CheckFailed("; ".join(self._leftovers))
         memory = "" if self._gpu_bytes_before is None else ", and the GPU had its memory back"
         return f"after each part, its processes had ended{memory}"
 
 
-def _why_not_tried(engine: str, has_gpu: bool) -> str | None:
+def _skip_reason(engine: str, has_gpu: bool) -> str | None:
     if (engine in EXTRAS and missing_packages_for(engine)) or (
         engine == "llama-server" and shutil.which(engine) is None
     ):
@@ -238,26 +237,26 @@ def _is_running(pid: int) -> bool:
 
 
 def _gpu_bytes() -> int | None:
-    """The memory in use on all GPUs; ``None`` if no driver says."""
+    """The memory in use on all GPUs; ``None`` if no driver reports it."""
     used = []
     for device in find_devices().devices:
-        with suppress(Exception):  # the part for the hardware metrics reports it
+        with suppress(Exception):  # the check of the hardware metrics reports such errors
             used.append(device.read().memory_bytes)
     known = [count for count in used if count is not None]
     return sum(known) if known else None
 
 
-def _hardware(sessions: list[Session], has_gpu: bool) -> str:
-    """What the drivers said while the other parts ran. A GPU has to give at least its power."""
-    if not sessions:
-        raise _Failed("nothing was measured")
+def _check_hardware_metrics(hardware_sessions: list[Session], has_gpu: bool) -> str:
+    """Check the readings that were taken during the other checks. A GPU must at least report its power draw."""
+    if not hardware_sessions:
+        raise _CheckFailed("nothing was measured")
     reasons = MissingReasons()
-    figures = compute_figures([SessionSpan(sessions[-1])], reasons).model_dump()
-    has_readings = any(log.info.kind is DeviceKind.GPU for log in sessions[-1].devices)
-    names = [name for name in figures if name.startswith("gpu_")] if has_gpu or has_readings else ["peak_memory_gb"]
+    metrics = compute_figures([SessionSpan(hardware_sessions[-1])], reasons).model_dump()
+    has_readings = any(log.info.kind is DeviceKind.GPU for log in hardware_sessions[-1].devices)
+    names = [name for name in metrics if name.startswith("gpu_")] if has_gpu or has_readings else ["peak_memory_gb"]
     detail = ", ".join(
-        f"{name} null ({reasons[name]})" if figures[name] is None else f"{name} {figures[name]:.3g}" for name in names
+        f"{name} null ({reasons[name]})" if metrics[name] is None else f"{name} {metrics[name]:.3g}" for name in names
     )
-    if figures["gpu_power_avg_w" if "gpu_power_avg_w" in names else "peak_memory_gb"] is None:
-        raise _Failed(detail)
+    if metrics["gpu_power_avg_w" if "gpu_power_avg_w" in names else "peak_memory_gb"] is None:
+        raise _CheckFailed(detail)
     return detail
