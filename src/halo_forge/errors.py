@@ -7,20 +7,20 @@
     │   ├── ProblemFileError   a problem file is missing, empty or has an invalid line
     │   ├── SampleFileError    the same for a file of samples
     │   ├── ResultFileError    a result cannot be read, or results cannot be compared
-    │   ├── TooFewProblems     no answers could settle a decision: exit status 4, like any undecided one
+    │   ├── TooFewProblems     the set is too small for `decide`: exit status 4, as for any undecided comparison
     │   ├── ModelError         the model does not exist, or no engine can run it
     │   │   ├── TemplateRefused  its chat template raised an error
-    │   │   ├── NoToolCalls    its server or template does not take tools
+    │   │   ├── NoToolCalls    its server or template does not support tools
     │   │   └── EngineUnfit    this engine cannot run the model correctly, a different one may
     │   ├── ToolchainError     a compiler or interpreter that a run needs is missing
     │   ├── SandboxError       no suitable sandbox works on this machine
     │   └── StoreError         the output cannot be written, or belongs to a different run
-    │       └── JudgedDifferently  its texts can be kept, but have to be judged again
+    │       └── JudgedDifferently  the stored samples can be kept, but have to be judged again
     ├── TrainingError          training was refused or failed: exit status 3
     ├── PhaseFailed            a phase of training did not get all its samples: exit status 3
     ├── SuiteFailed            no run of a suite has a result: exit status 3
     ├── RunKilled              the process of a run ended without a result: exit status 3
-    ├── ChildHung              a child process stopped working; its caller names it in another error
+    ├── ChildHung              a child process hung; the caller wraps this in an error that names the child
     ├── EngineError            a model engine failed during generation: exit status 3
     ├── ClusterLost            the connection to a Ray cluster has ended: exit status 3
     ├── JudgeError             a sample could not be judged; becomes Outcome.JUDGE_ERROR
@@ -29,8 +29,8 @@
     └── Cancelled              the user stopped the run: exit status 130
 
 The message of a `UserError` is one line. It says what is wrong, where, and what to type instead. File contents and
-paths may hold control characters, half a surrogate pair or a megabyte of text. What `quote` returns is always short, on
-one line, and encodable.
+paths may hold control characters, lone surrogates or a megabyte of text, so pass them through `quote`, whose result
+is always short, on one line, and encodable.
 """
 
 from __future__ import annotations
@@ -78,7 +78,7 @@ class TemplateRefused(ModelError):
 
 
 class NoToolCalls(ModelError):
-    """The model's server or chat template does not take tools. The solver that offered them adds the advice."""
+    """The model's server or chat template does not support tools. The solver adds advice to the message."""
 
 
 class EngineUnfit(ModelError):
@@ -90,7 +90,7 @@ class ToolchainError(UserError):
 
 
 class SandboxError(UserError):
-    """No sandbox of the requested tier works on this machine."""
+    """No sandbox of the requested kind (strict or confined) works on this machine."""
 
 
 class StoreError(UserError):
@@ -98,7 +98,7 @@ class StoreError(UserError):
 
 
 class JudgedDifferently(StoreError):
-    """The stored run differs only in what decides verdicts, so ``--rejudge`` can continue it."""
+    """The stored run differs only in its judging settings, so it can be resumed with ``--rejudge``."""
 
 
 class TrainingError(HaloForgeError):
@@ -118,7 +118,7 @@ class RunKilled(HaloForgeError):
 
 
 class ChildHung(HaloForgeError):
-    """A child process stopped working, and was killed. The message has no subject; the caller adds it."""
+    """A child process hung, and was killed. The caller puts the child's name before the message."""
 
 
 class EngineError(HaloForgeError):
@@ -134,11 +134,11 @@ class JudgeError(HaloForgeError):
 
 
 class HostLost(JudgeError):
-    """The process or the machine that kept an episode's workspace has ended. Another one may rebuild the workspace."""
+    """The process or machine that held an episode's workspace has died. Another host may rebuild the workspace."""
 
 
 class Shortage(JudgeError):
-    """The machine ran out of something while a command was within its own limits, so its result says nothing."""
+    """The machine ran out of a resource while a command was within its own limits, so the result is meaningless."""
 
 
 class Cancelled(HaloForgeError):
@@ -148,18 +148,18 @@ class Cancelled(HaloForgeError):
 _OPTION = re.compile(r"(?<![\w/-])--([a-z-]+)")
 
 
-def about_keywords(message: str, keywords: Mapping[str, str]) -> str:
-    """Reword a message for a caller in Python. `keywords` has the text for each option, such as ``top_p``'s."""
-    return _OPTION.sub(lambda found: keywords.get(found[1].replace("-", "_"), found[0]), message)
+def options_to_keywords(message: str, keywords: Mapping[str, str]) -> str:
+    """Replace each option in a message by its Python keyword. `keywords` maps names such as ``top_p`` to that text."""
+    return _OPTION.sub(lambda match: keywords.get(match[1].replace("-", "_"), match[0]), message)
 
 
 @contextmanager
-def errors_about_keywords(keywords: Mapping[str, str]) -> Iterator[None]:
-    """Reword the errors of a block with `about_keywords`."""
+def reword_options_in_errors(keywords: Mapping[str, str]) -> Iterator[None]:
+    """Reword the errors of a block with `options_to_keywords`."""
     try:
         yield
     except HaloForgeError as error:
-        error.args = (about_keywords(str(error), keywords),)
+        error.args = (options_to_keywords(str(error), keywords),)
         raise
 
 
@@ -171,7 +171,7 @@ def last_line(output: bytes) -> str:
 def first_line(error: BaseException) -> str:
     """The first line of a third-party exception's message, or its type if the message is empty.
 
-    A line that ends with a colon only announces the reason, so the next one is added.
+    If that line ends with a colon, the reason is on the second line, which is then included.
     """
     lines = [line.strip() for line in str(error).splitlines() if line.strip()]
     if not lines:
@@ -194,10 +194,7 @@ def pip_install(*arguments: str) -> str:
 
 
 def pip_command(*arguments: str) -> str:
-    """A command of pip for a message, quoted for a shell. It names the Python that runs halo-forge.
-
-    That Python may differ from the one that the shell finds.
-    """
+    """A shell-quoted pip command for a message. It names our own Python, which may not be the one on PATH."""
     python = min(sys.executable, os.path.relpath(sys.executable), key=len)
     return shlex.join([python, "-m", "pip", *arguments])
 
@@ -238,9 +235,9 @@ def closest(word: str, known: Iterable[str], cutoff: float = 0.6) -> str | None:
     """The name in `known` that is most similar to `word`, ignoring letter case; ``None`` if none is similar enough."""
     if len(word) > MAX_COMPARED_CHARS:
         return None
-    folded = {name.casefold(): name for name in islice(known, MAX_COMPARED_NAMES)}
-    found = difflib.get_close_matches(word.casefold(), folded, n=1, cutoff=cutoff)
-    return folded[found[0]] if found else None
+    by_folded_name = {name.casefold(): name for name in islice(known, MAX_COMPARED_NAMES)}
+    matches = difflib.get_close_matches(word.casefold(), by_folded_name, n=1, cutoff=cutoff)
+    return by_folded_name[matches[0]] if matches else None
 
 
 def option_of(name: str) -> str:
@@ -250,8 +247,8 @@ def option_of(name: str) -> str:
 
 def did_you_mean(word: str, known: Iterable[str]) -> str:
     """The closest of `known`, as a part of an error message; empty if none is close."""
-    near = difflib.get_close_matches(word, list(known), n=1)
-    return f" (did you mean '{near[0]}'?)" if near else ""
+    matches = difflib.get_close_matches(word, list(known), n=1)
+    return f" (did you mean '{matches[0]}'?)" if matches else ""
 
 
 def pluralise(number: int, word: str, plural: str | None = None) -> str:

@@ -1,6 +1,6 @@
 """Calculates pass@k and related metrics with error bars. All functions are pure functions on counts.
 
-Terms used throughout: a problem has ``n`` judged samples, ``c`` of them passed, and the metric allows ``k`` tries.
+Terms: a problem has ``n`` judged samples, ``c`` of them passed, and the metric is about ``k`` samples.
 ``counts`` holds one ``(n, c)`` pair for each problem, in any order. Every result is a rate or a probability between 0
 and 1, never a percentage, and nothing is rounded.
 
@@ -47,11 +47,11 @@ __all__ = [
 
 _ROUNDS_TO_ONE = 40  # exp(-40) < 2**-54: 1 minus less than that is 1.0
 _ROUNDS_TO_ZERO = 746  # exp(-746) < 2**-1075: below half of the smallest float
-_ROUNDING = 1e-20  # a sum of squares below this is made of rounding errors
-_EXACT_TERMS = 10_000  # longer products are summed as logarithms, because exact integers would take seconds
-_EXACT_SAMPLES = 2_000  # up to this n, sums over many binomials use exact integers
+_ROUNDING_NOISE = 1e-20  # a sum of squares below this is made of rounding errors
+_MAX_EXACT_TERMS = 10_000  # longer products are summed as logarithms, because exact integers would take seconds
+_MAX_EXACT_SAMPLES = 2_000  # up to this n, sums over many binomials use exact integers
 
-Groups = Sequence[Hashable]
+Groups = Sequence[Hashable]  # the group of each problem, in the order of `counts`
 
 
 # One problem
@@ -69,14 +69,14 @@ def pass_at_k(n: int, c: int, k: int) -> float:
         return 0.0
     if n - c < k:
         return 1.0
-    # C(n-c, k) / C(n, k) does not change if c and k are exchanged, so only the smaller one is chosen.
-    few, many = sorted((c, k))
-    if few * many > _ROUNDS_TO_ONE * n:  # the fraction is at most (1 - many/n)**few <= exp(-few*many/n)
+    # C(n-c, k) / C(n, k) is symmetric in c and k, so we use the cheaper form with the smaller one.
+    smaller, larger = sorted((c, k))
+    if smaller * larger > _ROUNDS_TO_ONE * n:  # the fraction is at most exp(-smaller*larger/n)
         return 1.0
-    if few > _EXACT_TERMS:
-        return -math.expm1(_log_miss(n, few, many))
-    subsets = math.comb(n, few)
-    return (subsets - math.comb(n - many, few)) / subsets
+    if smaller > _MAX_EXACT_TERMS:
+        return -math.expm1(_log_miss_probability(n, smaller, larger))
+    subsets = math.comb(n, smaller)
+    return (subsets - math.comb(n - larger, smaller)) / subsets
 
 
 def pass_hat_k(n: int, c: int, k: int) -> float:
@@ -86,7 +86,7 @@ def pass_hat_k(n: int, c: int, k: int) -> float:
     terms the relative error is below 1e-12.
     """
     n, c, k = _check_defined(n, c, k)
-    return _miss(n, n - c, k)
+    return _miss_probability(n, n - c, k)
 
 
 def g_pass_at_k(n: int, c: int, k: int, tau: float | Fraction) -> float:
@@ -98,23 +98,23 @@ def g_pass_at_k(n: int, c: int, k: int, tau: float | Fraction) -> float:
     it is the survival function of scipy's hypergeometric distribution.
 
     Args:
-        tau: share of the tries that has to pass, in (0, 1]. A float means the decimal that it prints as, so that
-            0.55 of 100 is 55. The floating-point product is slightly larger and would round up to 56.
+        tau: the share of the k samples that has to pass, in (0, 1]. A float means the decimal that it prints as, so
+            that 0.55 of 100 is 55. The floating-point product is slightly larger and would round up to 56.
     """
     n, c, k = _check_defined(n, c, k)
     if not 0 < tau <= 1:
         raise ValueError(f"tau must be above 0 and at most 1, got {tau}")
-    needed = math.ceil(Fraction(str(tau)) * k)
-    if needed > c:
+    min_passes = math.ceil(Fraction(str(tau)) * k)
+    if min_passes > c:
         return 0.0
-    if needed <= k - (n - c):
+    if min_passes <= k - (n - c):
         return 1.0
-    if n > _EXACT_SAMPLES:
+    if n > _MAX_EXACT_SAMPLES:
         from scipy.stats import hypergeom
 
-        return min(1.0, max(0.0, float(hypergeom.sf(needed - 1, n, c, k))))
-    hits = range(max(needed, k - (n - c)), min(c, k) + 1)
-    return sum(math.comb(c, j) * math.comb(n - c, k - j) for j in hits) / math.comb(n, k)
+        return min(1.0, max(0.0, float(hypergeom.sf(min_passes - 1, n, c, k))))
+    pass_counts = range(max(min_passes, k - (n - c)), min(c, k) + 1)
+    return sum(math.comb(c, j) * math.comb(n - c, k - j) for j in pass_counts) / math.comb(n, k)
 
 
 def within_variance(n: int, c: int, k: int) -> float | None:
@@ -130,7 +130,7 @@ def within_variance(n: int, c: int, k: int) -> float | None:
     k = _check_k(k)
     if n < 2 * k:
         return None
-    q = _miss(n, c, k)
+    q = _miss_probability(n, c, k)
     if q == 0 or c == 0:
         return 0.0
     if n - c < 2 * k:
@@ -158,9 +158,9 @@ def mean_pass_at_k(counts: Sequence[tuple[int, int]], k: int, groups: Groups | N
     quantile is that of Student's t with P-1 degrees of freedom, not the normal one. The interval stays sensible where
     "mean plus or minus two standard errors" does not: for few problems and for rates near 0 or 1 ([Bowyer]).
 
-    Problems that resemble each other do not show that all do: a share ``u = q**2 / (P + q**2)``, with the quantile q,
-    may be of a kind that was not drawn. So the interval includes at least ``x(1-u)`` to ``x + u(1-x)``, where that kind
-    always fails or always passes. With one sample for each problem, Wilson's interval is always that wide.
+    Similar results on the observed problems do not prove that all problems are alike: a share
+    ``u = q**2 / (P + q**2)``, with the quantile q, may be of an unseen kind that always fails or always passes. So the
+    interval includes at least ``x(1-u)`` to ``x + u(1-x)``. With one sample per problem, Wilson's is always that wide.
 
     Args:
         groups: each problem's group, if the problems of one group count as one observation. P is then the number of
@@ -187,11 +187,11 @@ def mean_of(
     if not pairs or any(n < k for n, _ in pairs):
         return Estimate(None, None, None, problems, samples)
     values = {pair: metric(*pair, k) for pair in pairs}
-    mean = _mean(pairs, values, k) if metric is pass_at_k else _float_mean(pairs, values)
+    mean = _exact_mean(pairs, values, k) if metric is pass_at_k else _float_mean(pairs, values)
     max_size = problems * min(n for n, _ in pairs)
     if groups is not None:
-        parts = [(1, values[n, c]) for n, c in counts]
-        return _with_group_interval(Estimate(mean, None, None, problems, samples), parts, groups, max_size)
+        weighted_values = [(1, values[n, c]) for n, c in counts]
+        return _with_group_interval(Estimate(mean, None, None, problems, samples), weighted_values, groups, max_size)
     if problems == 1:
         return Estimate(mean, None, None, problems, samples)
     if len(set(values.values())) == 1:
@@ -199,7 +199,7 @@ def mean_of(
     else:
         squares = math.fsum(times * (values[pair] - mean) ** 2 for pair, times in pairs.items())
         variance = squares / (problems - 1) / problems
-    return _estimate(mean, variance, problems, max_size, samples)
+    return _with_wilson_interval(mean, variance, problems, max_size, samples)
 
 
 def rerun_standard_error(counts: Sequence[tuple[int, int]], k: int) -> float | None:
@@ -259,7 +259,7 @@ def mean_rate(counts: Sequence[tuple[int, int]], groups: Groups | None = None) -
     # Exact integers until the last step: sum((c_i - p*n_i)**2) times samples**2.
     squares = sum(times * (samples * c - hits * n) ** 2 for (n, c), times in pairs.items())
     variance = (problems * squares) / ((problems - 1) * samples**4)
-    return _estimate(rate, variance, problems, samples, samples)
+    return _with_wilson_interval(rate, variance, problems, samples, samples)
 
 
 def wilson_interval(rate: float, size: float, quantile: float) -> tuple[float, float]:
@@ -280,9 +280,12 @@ def wilson_interval(rate: float, size: float, quantile: float) -> tuple[float, f
     """
     if not 0 <= rate <= 1 or not size > 0 or not quantile >= 0:
         raise ValueError(f"need 0 <= rate <= 1, size > 0 and quantile >= 0, got {rate=}, {size=}, {quantile=}")
-    half = quantile * quantile / (2 * size)
-    half_width = quantile * math.sqrt(rate * (1 - rate) / size + half / (2 * size))
-    low, high = (rate + half - half_width) / (1 + 2 * half), (rate + half + half_width) / (1 + 2 * half)
+    half_q2_over_m = quantile * quantile / (2 * size)
+    half_width = quantile * math.sqrt(rate * (1 - rate) / size + half_q2_over_m / (2 * size))
+    low, high = (
+        (rate + half_q2_over_m - half_width) / (1 + 2 * half_q2_over_m),
+        (rate + half_q2_over_m + half_width) / (1 + 2 * half_q2_over_m),
+    )
     return min(max(low, 0.0), rate), max(min(high, 1.0), rate)
 
 
@@ -290,21 +293,23 @@ def wilson_interval(rate: float, size: float, quantile: float) -> tuple[float, f
 
 
 def _with_group_interval(mean: Estimate, parts: Sequence[tuple[int, float]], groups: Groups, max_size: int) -> Estimate:
-    """`mean` with the interval for new groups. `parts` has each problem's weight, and its share of the weighted sum."""
+    """`mean` with a cluster-robust interval. `parts` has a pair (weight, weight * value) for each problem."""
     assert mean.value is not None
     deviations: dict[Hashable, float] = defaultdict(float)
     for (weight, amount), group in zip(parts, groups, strict=True):
         if weight:
             deviations[group] += amount - mean.value * weight
-    count, total = len(deviations), sum(weight for weight, _ in parts)
-    if count == 1:
+    group_count, total_weight = len(deviations), sum(weight for weight, _ in parts)
+    if group_count == 1:
         return mean
     squares = math.fsum(deviation**2 for deviation in deviations.values())
-    variance = 0.0 if squares < _ROUNDING else count / (count - 1) * squares / total**2
-    return replace(_estimate(mean.value, variance, count, max_size, mean.samples), problems=mean.problems)
+    variance = 0.0 if squares < _ROUNDING_NOISE else group_count / (group_count - 1) * squares / total_weight**2
+    return replace(
+        _with_wilson_interval(mean.value, variance, group_count, max_size, mean.samples), problems=mean.problems
+    )
 
 
-def _estimate(rate: float, variance: float, problems: int, max_size: int, samples: int) -> Estimate:
+def _with_wilson_interval(rate: float, variance: float, problems: int, max_size: int, samples: int) -> Estimate:
     """`rate` with its Wilson interval. The effective size follows from `variance`, within [problems, max_size]."""
     from scipy.special import stdtrit
 
@@ -314,15 +319,15 @@ def _estimate(rate: float, variance: float, problems: int, max_size: int, sample
     quantile = float(stdtrit(problems - 1, 0.975))
     low, high = wilson_interval(rate, size, quantile)
     if size > problems:  # otherwise the interval already allows for problems of a kind that was not drawn
-        _, unseen = wilson_interval(0.0, problems, quantile)
-        low, high = min(low, rate * (1 - unseen)), max(high, rate + unseen * (1 - rate))
+        _, unseen_share = wilson_interval(0.0, problems, quantile)
+        low, high = min(low, rate * (1 - unseen_share)), max(high, rate + unseen_share * (1 - rate))
     return Estimate(rate, low, high, problems, samples)
 
 
-def _mean(pairs: Counter[tuple[int, int]], values: dict[tuple[int, int], float], k: int) -> float:
-    """Mean of pass@k, from exact fractions if no n is above `_EXACT_SAMPLES`, otherwise from the float `values`."""
+def _exact_mean(pairs: Counter[tuple[int, int]], values: dict[tuple[int, int], float], k: int) -> float:
+    """Mean of pass@k, from exact fractions if no n is above `_MAX_EXACT_SAMPLES`, otherwise from the float `values`."""
     problems = pairs.total()
-    if max(n for n, _ in pairs) > _EXACT_SAMPLES:
+    if max(n for n, _ in pairs) > _MAX_EXACT_SAMPLES:
         return _float_mean(pairs, values)
     misses: Counter[int] = Counter()  # by n, in units of 1 / C(n, k)
     for (n, c), times in pairs.items():
@@ -334,21 +339,21 @@ def _float_mean(pairs: Counter[tuple[int, int]], values: dict[tuple[int, int], f
     return min(1.0, math.fsum(times * values[pair] for pair, times in pairs.items()) / pairs.total())
 
 
-def _miss(n: int, marked: int, k: int) -> float:
+def _miss_probability(n: int, marked: int, k: int) -> float:
     """C(n-marked, k) / C(n, k): the probability that k of n, drawn without replacement, are all unmarked."""
     if n - marked < k:
         return 0.0
-    few, many = sorted((marked, k))
-    if few * many > _ROUNDS_TO_ZERO * n:
+    smaller, larger = sorted((marked, k))
+    if smaller * larger > _ROUNDS_TO_ZERO * n:
         return 0.0
-    if few > _EXACT_TERMS:
-        return math.exp(_log_miss(n, few, many))
-    return math.comb(n - many, few) / math.comb(n, few)
+    if smaller > _MAX_EXACT_TERMS:
+        return math.exp(_log_miss_probability(n, smaller, larger))
+    return math.comb(n - larger, smaller) / math.comb(n, smaller)
 
 
-def _log_miss(n: int, few: int, many: int) -> float:
-    """Logarithm of C(n-many, few) / C(n, few); needs few + many <= n."""
-    return math.fsum(math.log1p(-many / (n - i)) for i in range(few))
+def _log_miss_probability(n: int, smaller: int, larger: int) -> float:
+    """Logarithm of C(n-larger, smaller) / C(n, smaller); needs smaller + larger <= n."""
+    return math.fsum(math.log1p(-larger / (n - i)) for i in range(smaller))
 
 
 def _check_defined(n: int, c: int, k: int) -> tuple[int, int, int]:
@@ -383,7 +388,7 @@ def _tally(counts: Sequence[tuple[int, int]]) -> Counter[tuple[int, int]]:
 
 
 # Metrics that are calculated only on request (``--metrics pass^4,g-pass@8_0.5``). To add one, write a function that
-# returns a `Metric`, and register it in `_BY_PATTERN`.
+# returns a `Metric`, and register it in `_FACTORIES_BY_PATTERN`.
 
 
 @dataclass(frozen=True, slots=True)
@@ -403,12 +408,8 @@ class Metric:
 
     @classmethod
     def parse(cls, text: str) -> Metric:
-        """The metric with this name.
-
-        Raises:
-            ValueError: there is no such metric.
-        """
-        for pattern, make in _BY_PATTERN.items():
+        """The metric with this name. Raises `ValueError` if there is none."""
+        for pattern, make in _FACTORIES_BY_PATTERN.items():
             if match := re.fullmatch(pattern, text.strip(), re.I):
                 return make(*match.groups())
         raise ValueError(f"{text!r} is not a metric")
@@ -430,7 +431,7 @@ def _g_pass(k: str, threshold: str) -> Metric:
     return Metric(f"g-pass@{k}_{tau:g}", int(k), meaning, lambda n, c, k: g_pass_at_k(n, c, k, tau))
 
 
-def _same(k: str) -> Metric:
+def _same_at_k(k: str) -> Metric:
     """Build the metric same@k: the probability that k samples all pass or all fail.
 
     It measures consistency, so a model that is consistently wrong also scores high.
@@ -439,9 +440,9 @@ def _same(k: str) -> Metric:
     return Metric(f"same@{k}", int(k), meaning, lambda n, c, k: pass_hat_k(n, c, k) + pass_hat_k(n, n - c, k))
 
 
-_K, _SHARE = r"([1-9]\d{0,8})", r"([01]|[01]?\.\d{1,9})"  # 8 and 0.5 in g-pass@8_0.5
-_BY_PATTERN: Mapping[str, Callable[..., Metric]] = {
-    rf"pass\^{_K}": _pass_hat,
-    rf"g-pass@{_K}_{_SHARE}": _g_pass,
-    rf"same@{_K}": _same,
+_K_PATTERN, _TAU_PATTERN = r"([1-9]\d{0,8})", r"([01]|[01]?\.\d{1,9})"  # 8 and 0.5 in g-pass@8_0.5
+_FACTORIES_BY_PATTERN: Mapping[str, Callable[..., Metric]] = {
+    rf"pass\^{_K_PATTERN}": _pass_hat,
+    rf"g-pass@{_K_PATTERN}_{_TAU_PATTERN}": _g_pass,
+    rf"same@{_K_PATTERN}": _same_at_k,
 }

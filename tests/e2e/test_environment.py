@@ -18,7 +18,7 @@ import pytest
 
 import halo_forge as hf
 from e2e.test_agent import MINI, SUBMIT
-from halo_forge.judge.hosts.local import FEW_EPISODES
+from halo_forge.judge.hosts.local import EPISODES_PER_HOST
 from support.agents import FIX, project, scripted
 from support.patience import LONG_S, SOON_S
 from support.serving import serving
@@ -107,7 +107,7 @@ def test_a_configuration_of_mini_swe_agent_decides_how_an_episode_ends(
 
 def test_many_episodes_are_spread_over_processes_and_survive_no_loss_as_a_reward(environment: hf.Environment) -> None:
     async def play() -> None:
-        episodes = await asyncio.gather(*(environment.aopen("a") for _ in range(FEW_EPISODES)))
+        episodes = await asyncio.gather(*(environment.aopen("a") for _ in range(EPISODES_PER_HOST)))
         async with await environment.aopen("a") as last:
             told = await asyncio.gather(last.arun("sleep 0.2; echo 1 >/tmp/n"), last.arun(f"{FIX}; cat /tmp/n"))
             assert told[1] == "exit status 0\n1\n"
@@ -140,7 +140,7 @@ def test_closing_an_episode_kills_its_command(environment: hf.Environment) -> No
 
 def test_a_cancelled_command_ends_and_its_episode_continues(environment: hf.Environment) -> None:
     async def play() -> None:
-        episodes = await asyncio.gather(*(environment.aopen("a") for _ in range(FEW_EPISODES + 1)))
+        episodes = await asyncio.gather(*(environment.aopen("a") for _ in range(EPISODES_PER_HOST + 1)))
         for episode in (episodes[0], episodes[-1]):  # one of them is in a process of its own
             running = asyncio.ensure_future(episode.arun("exec sleep 86398"))
             await asyncio.to_thread(until, lambda: ["sleep", "86398"] in map(cmdline_of, processes_of("86398")))
@@ -155,7 +155,7 @@ def test_a_cancelled_command_ends_and_its_episode_continues(environment: hf.Envi
 
 def test_commands_that_only_wait_hold_up_no_other_episode() -> None:
     async def play(own: hf.Environment) -> None:
-        last, *others = await asyncio.gather(*(own.aopen("add") for _ in range(FEW_EPISODES + 2)))
+        last, *others = await asyncio.gather(*(own.aopen("add") for _ in range(EPISODES_PER_HOST + 2)))
         waiting = [asyncio.ensure_future(episode.arun("exec sleep 86399")) for episode in others]
 
         def sleepers() -> int:
@@ -219,7 +219,7 @@ def test_a_fork_and_a_pickled_copy_have_their_own_processes(environment: hf.Envi
 _LEAVES_EPISODES = f"""
 import sys, halo_forge as hf
 environment = hf.Environment([{ADD}])
-episodes = [environment.open("add") for _ in range({FEW_EPISODES + 2})]
+episodes = [environment.open("add") for _ in range({EPISODES_PER_HOST + 2})]
 del episodes[0]
 print(flush=True)
 episodes[-1].run("sleep 100")
@@ -233,7 +233,7 @@ def test_episodes_that_nobody_closes_are_removed_also_after_sigkill(tmp_path: Pa
         try:
             assert caller.stdout is not None
             assert caller.stdout.readline()
-            until(lambda: len(list(tmp_path.glob("*/tree"))) == FEW_EPISODES + 1)
+            until(lambda: len(list(tmp_path.glob("*/tree"))) == EPISODES_PER_HOST + 1)
             started = psutil.Process(caller.pid).children(recursive=True)
             if victims != "caller":
                 for process in started:

@@ -138,7 +138,7 @@ MODULES = {
     "work": "types.work",
     "workspace": "judge.workspace",
 }
-"""The released name of a module or package -> its next name. The modules in a package move with it."""
+"""Maps a released module or package to its new name, which may itself have moved. Submodules move with a package."""
 
 NAMES = {
     "_util.lru.Recent": "_util.lru.LruCache",
@@ -161,10 +161,10 @@ NAMES = {
     "verifiers.python.PythonVerifier": "verifiers.python.verifier.PythonVerifier",
     "verifiers.registry.open_verifier": "tasks.registry.open_verifier",
 }
-"""A released name -> its current name. Its old module needs ``__getattr__ = _compat.moved_names(__name__)``."""
+"""Maps a released name to its current one. The old module needs ``__getattr__ = _compat.moved_names(__name__)``."""
 
 ATTRIBUTES = {"capabilities": "agent_support"}
-"""An optional attribute of a plug-in's object -> its released name."""
+"""Maps the current name of an optional attribute of a plug-in to its released name."""
 
 
 def renamed_attribute(owner: object, name: str) -> Any:
@@ -200,10 +200,10 @@ def moved_module(name: str) -> ModuleSpec | None:
     """The import spec that makes a moved module importable by its old `name`; ``None`` if it has not moved."""
     if current_name(name) == name:
         return None
-    return ModuleSpec(name, _Alias())  # type: ignore[arg-type]  # importlib.abc.Loader is slow to import
+    return ModuleSpec(name, _AliasLoader())  # type: ignore[arg-type]  # importlib.abc.Loader is slow to import
 
 
-class _Alias:
+class _AliasLoader:
     """A loader that puts the current module under the released name."""
 
     def create_module(self, spec: ModuleSpec) -> None:

@@ -1,6 +1,6 @@
 """Re-exports the comparison functions, so that imports written for earlier releases keep working.
 
-Importing this module replaces the function `halo_forge.compare`, so it can be called like that function.
+Importing this module shadows the function `halo_forge.compare`, so the module is made callable like that function.
 """
 
 import sys

@@ -1,4 +1,4 @@
-"""Lets objects that an earlier release pickled load with the defaults of the fields that were added since."""
+"""Lets pickles from earlier releases load, by giving the fields that were added since their default values."""
 
 from __future__ import annotations
 
@@ -25,6 +25,6 @@ def loads_older_pickles(cls: _Class) -> _Class:
 def with_new_fields(model: type[BaseModel], state: dict[str, Any]) -> dict[str, Any]:
     """The pickled state of a pydantic model, with all the fields that the model has now."""
     values = state["__dict__"]
-    new = (name for name in model.model_fields if name not in values)
-    defaults = {name: model.model_fields[name].get_default(call_default_factory=True) for name in new}
+    new_names = (name for name in model.model_fields if name not in values)
+    defaults = {name: model.model_fields[name].get_default(call_default_factory=True) for name in new_names}
     return state | {"__dict__": values | defaults}

@@ -1,4 +1,4 @@
-"""The built-in engines under their released names, as samplers that take problems."""
+"""Provides the released ``...Sampler`` names. Each one builds the renamed engine and wraps it in `SingleTurn`."""
 
 from collections.abc import Callable
 from importlib import import_module

@@ -1,7 +1,7 @@
 """Directories in the user's cache, each named after a hash of its inputs and created on first use.
 
-A directory appears and disappears as a whole, even if several processes share the cache. What a killed process left
-half made is removed a day later. Complete directories are only removed by `evict`, which spares those that are locked.
+A directory is created and removed atomically, even if several processes share the cache. Partial directories of a
+killed process are removed a day later. Complete directories are only removed by `evict`, which skips locked ones.
 """
 
 from __future__ import annotations
@@ -20,9 +20,9 @@ from platformdirs import user_cache_path
 
 from halo_forge._util.cache_parts import PARTS
 
-SIZE_FILE = ".size"  # in a directory that is too large to measure often: its size in bytes
+SIZE_FILE = ".size"  # caches the size in bytes of a directory that is too large to measure often
 _POLL_S = 0.1
-_INCOMPLETE = "making-"  # prefix of a directory that is not complete yet
+_INCOMPLETE_PREFIX = "making-"  # marks a directory that is being created or removed
 _ABANDONED_AFTER_S = 24 * 3600.0
 
 
@@ -67,7 +67,7 @@ def cached_directory(
             return path
         path.parent.mkdir(parents=True, exist_ok=True)
         _remove_abandoned(path.parent)
-        staging = Path(tempfile.mkdtemp(prefix=_INCOMPLETE, dir=path.parent))
+        staging = Path(tempfile.mkdtemp(prefix=_INCOMPLETE_PREFIX, dir=path.parent))
     except OSError as error:
         raise on_error(path.parent, error) from error
     try:
@@ -89,21 +89,21 @@ def evict(newest: Path, *, max_bytes: float = math.inf, max_count: float = math.
         min_idle_s: a directory that was used within this time is kept too.
     """
     _remove_abandoned(newest.parent)
-    stored: list[tuple[float, int, Path]] = []
+    entries: list[tuple[float, int, Path]] = []
     for directory in newest.parent.glob("*"):
         with suppress(OSError):  # other processes may remove directories at the same time
-            if not directory.name.startswith(_INCOMPLETE):
-                stored.append((directory.stat().st_mtime, directory_bytes(directory), directory))
-    total, count = sum(size for _, size, _ in stored), len(stored)
-    for last_used, size, directory in sorted(stored):
-        if (total <= max_bytes and count <= max_count) or time.time() - last_used < min_idle_s:
+            if not directory.name.startswith(_INCOMPLETE_PREFIX):
+                entries.append((directory.stat().st_mtime, directory_bytes(directory), directory))
+    total_bytes, count = sum(size for _, size, _ in entries), len(entries)
+    for last_used, size, directory in sorted(entries):
+        if (total_bytes <= max_bytes and count <= max_count) or time.time() - last_used < min_idle_s:
             break
         if directory != newest and remove_directory(directory):
-            total, count = total - size, count - 1
+            total_bytes, count = total_bytes - size, count - 1
 
 
 def directory_bytes(directory: Path) -> int:
-    """The size of the files in a directory. A file with several hard links counts with an equal share for each."""
+    """The total size of the files in a directory. A file's size is divided by its number of hard links."""
     with suppress(OSError, ValueError):
         return int((directory / SIZE_FILE).read_text())
     total = 0
@@ -116,7 +116,7 @@ def directory_bytes(directory: Path) -> int:
 
 
 def _remove_abandoned(parent: Path) -> None:
-    for directory in parent.glob(f"{_INCOMPLETE}*"):
+    for directory in parent.glob(f"{_INCOMPLETE_PREFIX}*"):
         with suppress(OSError):
             if time.time() - directory.stat().st_mtime > _ABANDONED_AFTER_S:
                 shutil.rmtree(directory)
@@ -134,7 +134,7 @@ def remove_directory(directory: Path) -> bool:
     if lock is None:
         return False
     try:
-        renamed = directory.with_name(f"{_INCOMPLETE}{directory.name}-{os.getpid()}")
+        renamed = directory.with_name(f"{_INCOMPLETE_PREFIX}{directory.name}-{os.getpid()}")
         os.rename(directory, renamed)  # atomic, so that no process finds half of it
         shutil.rmtree(renamed, ignore_errors=True)
         return True
@@ -147,7 +147,7 @@ def remove_directory(directory: Path) -> bool:
 def lock_directory(directory: Path, *, exclusive: bool = False) -> int | None:
     """Lock a cached directory against removal, and return a file descriptor. Closing it releases the lock.
 
-    ``None`` if the directory is missing or its lock is taken.
+    Returns ``None`` if the directory is missing, or another process holds a conflicting lock.
     """
     import fcntl  # Windows lacks it, and imports this module to read results
 
@@ -169,10 +169,10 @@ def lock_directory(directory: Path, *, exclusive: bool = False) -> int | None:
 def exclusively(
     path: Path, on_wait: Callable[[], None], on_error: Callable[[Path, OSError], Exception]
 ) -> Iterator[None]:
-    """Hold the lock file `path`, which is created.
+    """Hold an exclusive lock on the file `path`, which is created if needed.
 
     Args:
-        on_wait: is called again and again while another holder has the lock.
+        on_wait: called repeatedly while someone else holds the lock.
         on_error: returns the exception to raise if the file can't be created, given its directory and the error.
     """
     import fcntl  # Windows lacks it, and imports this module to read results

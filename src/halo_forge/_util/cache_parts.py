@@ -15,7 +15,7 @@ class CachePart(NamedTuple):
     Attributes:
         holds: its content, in a few words.
         removal: when halo-forge removes entries by itself.
-        kept_because: why ``--clear all`` leaves it alone, if it does.
+        kept_because: why ``cache --clear all`` does not remove it; ``None`` if it does.
     """
 
     holds: str

@@ -1,8 +1,8 @@
 """Starts child processes that end with their parent, however the parent ends. Sandboxed programs do not start here.
 
 Each child gets a process group of its own, so Ctrl-C in the terminal reaches only the parent. The group's first member
-is a watchdog: a shell that kills the whole group when a pipe from the parent closes. ``PR_SET_PDEATHSIG`` would not do:
-it acts when the starting *thread* ends, and it misses the processes that the child starts.
+is a watchdog: a shell that kills the whole group when a pipe from the parent closes. ``PR_SET_PDEATHSIG`` is not
+enough: it fires when the starting *thread* exits, and it misses the child's own descendants.
 """
 
 from __future__ import annotations
@@ -17,12 +17,12 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from typing import Any, Self
 
-# A scheduler sends SIGTERM to every process of a job. The watchdog has to outlive it.
-_WATCHDOG = """trap '' HUP INT TERM; read -r _; [ "$1" = 0 ] || sleep "$1"; kill -KILL 0"""
+# Ignore signals (a scheduler sends SIGTERM to every process), wait for EOF, sleep $1 seconds, then kill the group.
+_WATCHDOG_SCRIPT = """trap '' HUP INT TERM; read -r _; [ "$1" = 0 ] || sleep "$1"; kill -KILL 0"""
 
 _TICK_S = 0.2
 
-_pipes: set[int] = set()  # the writing ends of the pipes of all running watchdogs
+_pipes: set[int] = set()  # the write ends of the pipes to all running watchdogs
 
 
 def python_module(module: str, *arguments: str) -> list[str]:
@@ -47,7 +47,7 @@ class Child:
         Raises:
             OSError: the process cannot be started.
         """
-        self._closing = threading.Lock()
+        self._close_lock = threading.Lock()
         self._watchdog, self._pipe = _start_watchdog(grace_s)
         self._is_closed = False
         options.setdefault("stdin", subprocess.DEVNULL)
@@ -66,8 +66,8 @@ class Child:
 
     def kill(self) -> None:
         """Kill the child and everything that it started. Any thread may call this, also after `close`."""
-        with self._closing, suppress(ProcessLookupError):
-            if not self._is_closed:  # until the watchdog is reaped, no other group can get its number
+        with self._close_lock, suppress(ProcessLookupError):
+            if not self._is_closed:  # until the watchdog is reaped, the group id cannot be reused
                 os.killpg(self._watchdog.pid, signal.SIGKILL)
 
     def close(self) -> None:
@@ -83,14 +83,14 @@ class Child:
         self.process.returncode = self._watchdog.returncode = 0  # or Popen warns that they are still running
 
     def _release_watchdog(self) -> None:
-        with self._closing:
+        with self._close_lock:
             if self._is_closed:
                 return
             self._is_closed = True
         _pipes.discard(self._pipe)
         os.close(self._pipe)
         self._watchdog.wait()
-        with suppress(ChildProcessError):  # a process that has opened a sandbox adopts the group's orphans
+        with suppress(ChildProcessError):  # reap the group's orphans, which we adopt if we have opened a sandbox
             while True:
                 os.waitpid(-self._watchdog.pid, 0)
 
@@ -98,7 +98,7 @@ class Child:
 def run_child(
     command: Sequence[str], tick: Callable[[], None], *, stdin: bytes = b"", env: Mapping[str, str] | None = None
 ) -> subprocess.CompletedProcess[bytes]:
-    """Run a `Child` to its end, and capture its output. `tick` is called several times a second, and may raise."""
+    """Run a `Child` until it exits, and capture its output. `tick` is called several times a second, and may raise."""
     with tempfile.TemporaryFile() as input_file:
         input_file.write(stdin)
         input_file.seek(0)
@@ -113,28 +113,28 @@ def run_child(
 
 def _start_watchdog(grace_s: int) -> tuple[subprocess.Popen[bytes], int]:
     """Start a watchdog shell in a new process group, and return it with the writing end of its pipe."""
-    reading, writing = os.pipe()
-    _pipes.add(writing)
+    read_fd, write_fd = os.pipe()
+    _pipes.add(write_fd)
     try:
         watchdog = subprocess.Popen(
-            ["/bin/sh", "-c", _WATCHDOG, "halo-forge-watchdog", str(grace_s)],
-            stdin=reading,
+            ["/bin/sh", "-c", _WATCHDOG_SCRIPT, "halo-forge-watchdog", str(grace_s)],
+            stdin=read_fd,
             stdout=subprocess.DEVNULL,
             stderr=subprocess.DEVNULL,
             cwd="/",
             process_group=0,
         )
     except BaseException:
-        _pipes.discard(writing)
-        os.close(writing)
+        _pipes.discard(write_fd)
+        os.close(write_fd)
         raise
     finally:
-        os.close(reading)
-    return watchdog, writing
+        os.close(read_fd)
+    return watchdog, write_fd
 
 
 def after_fork(function: Callable[[], None]) -> Callable[[], None]:
-    """A decorator that has `function` called in every fork of this process."""
+    """Register `function` to be called in the child after every fork of this process. Usable as a decorator."""
     if hasattr(os, "register_at_fork"):  # Windows has no fork
         os.register_at_fork(after_in_child=function)
     return function

@@ -1,6 +1,6 @@
 """A clock that stands still while this process is suspended, as by Slurm, a cgroup's freezer or Ctrl-Z.
 
-The kernel does not tell a process that it was stopped. But a loop that reads the clock regularly finds a gap.
+The kernel does not tell a process that it was stopped, so we infer it from a long gap between two regular readings.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ class RunningClock:
     """Measures elapsed time for a single thread that calls `read` at least every `interval_s` seconds.
 
     Attributes:
-        suspended_s: the time that was left out so far.
+        suspended_s: the total time for which the process was suspended.
     """
 
     def __init__(self, interval_s: float) -> None:
@@ -26,7 +26,7 @@ class RunningClock:
     def read(self) -> float:
         """The seconds since the clock was made, without those in which the process was suspended."""
         now, cpu_s = time.monotonic(), time.thread_time()
-        # The thread's own work is no gap, or a program could gain time by being expensive to measure.
+        # Subtract this thread's own CPU time. Otherwise a program could gain time by being expensive to monitor.
         gap_s = now - self._read_at - self._interval_s - max(0.0, cpu_s - self._cpu_s)
         if gap_s > _MIN_GAP_S:
             self.suspended_s += gap_s

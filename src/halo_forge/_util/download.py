@@ -27,14 +27,14 @@ def download(url: str, *, only_https: bool = False) -> bytes:
     """
     import httpx  # slow to import, and most runs download nothing
 
-    def check(request: httpx.Request) -> None:
+    def require_https(request: httpx.Request) -> None:
         if only_https and request.url.scheme != "https":
             raise DownloadError(f"{request.url.host} would be reached without HTTPS")
 
     host = urlsplit(url).netloc.rpartition("@")[2]  # without a password
     content = bytearray()
     try:
-        client = httpx.Client(follow_redirects=True, timeout=_TIMEOUT_S, event_hooks={"request": [check]})
+        client = httpx.Client(follow_redirects=True, timeout=_TIMEOUT_S, event_hooks={"request": [require_https]})
         with client, client.stream("GET", url) as response:
             if not response.is_success:
                 raise DownloadError(f"{host} answers with HTTP {response.status_code}")
@@ -48,11 +48,7 @@ def download(url: str, *, only_https: bool = False) -> bytes:
 
 
 def unpack(archive: bytes, directory: Path) -> None:
-    """Extract the regular files of a tar archive, without its top-level directory. Links and devices are skipped.
-
-    Raises:
-        tarfile.TarError: it is damaged.
-    """
+    """Extract a tar archive's regular files, without its top-level directory. Raises `TarError` if it is damaged."""
     try:
         with tarfile.open(fileobj=io.BytesIO(archive)) as members:
             for member in members:

@@ -45,23 +45,23 @@ def open_file(
     """Open a file as a byte stream, decompressed and converted from UTF-16 to UTF-8 if necessary.
 
     Args:
-        names: names that are valid instead of a path, for the message about a missing file.
-        wanted: the kind of file that the user should name, for the same message.
+        names: the built-in sets that could be given instead of a path, for the error message about a missing file.
+        wanted: the kind of file that is expected, for the same message.
     """
     with _open(path, source, names, wanted) as stream:
         try:
             magic = stream.peek(4)[:4]
-        except OSError as fault:
-            raise source.bad(f"cannot be read: {fault.strerror}; check what it is") from None
+        except OSError as error:
+            raise source.bad(f"cannot be read: {error.strerror}; check what it is") from None
         if magic in _UNSUPPORTED_FORMATS:
             raise source.bad(_UNSUPPORTED_FORMATS[magic])
         if magic.startswith(GZIP_MAGIC):
             yield gzip.GzipFile(fileobj=stream, mode="rb")
         else:
-            yield _FromUtf16(stream) if magic.startswith(UTF_16_MARKS) else stream
+            yield _Utf16Reader(stream) if magic.startswith(UTF_16_MARKS) else stream
 
 
-class _FromUtf16:
+class _Utf16Reader:
     """Converts a stream of UTF-16 with a byte order mark to UTF-8."""
 
     def __init__(self, stream: io.BufferedReader) -> None:
@@ -92,23 +92,23 @@ def _open(path: str, source: Source, names: Sequence[str], wanted: str) -> io.Bu
         files = _data_files(path)
         advice = f"name a file in it, such as {quote_path(files[0])}" if files else "name a JSONL file"
         raise source.bad(f"a directory; {advice}") from None
-    except OSError as fault:
-        raise source.bad(f"cannot be opened: {fault.strerror}; check its name and its permissions") from None
+    except OSError as error:
+        raise source.bad(f"cannot be opened: {error.strerror}; check its name and its permissions") from None
     except ValueError:  # a NUL character in the path
         raise source.bad("not a path; name a file") from None
 
 
 def _missing_file_message(path: str, names: Sequence[str], wanted: str) -> str:
-    meant = closest(path, names)
-    if meant is None:
-        # extensions are not compared, because they are all alike
+    suggestion = closest(path, names)
+    if suggestion is None:
+        # Compare names without their extensions, which would make all files look similar.
         nearby = {stem(file): file for file in _data_files(os.path.dirname(path))}
         similar = closest(stem(path), nearby)
-        meant = None if similar is None else nearby[similar]
-    advice = f"name {wanted}" if meant is None else f"did you mean {quote_path(meant)}?"
+        suggestion = None if similar is None else nearby[similar]
+    advice = f"name {wanted}" if suggestion is None else f"did you mean {quote_path(suggestion)}?"
     if not names:
         return f"no such file; {advice}"
-    separator = " or a built-in set: " if meant is None else " The built-in sets are: "
+    separator = " or a built-in set: " if suggestion is None else " The built-in sets are: "
     return f"no such file; {advice}{separator}{', '.join(names)}"
 
 
@@ -125,9 +125,9 @@ def _data_files(folder: str) -> list[str]:
 MAX_LINE_BYTES = 128 * 1024 * 1024
 BYTE_ORDER_MARK = b"\xef\xbb\xbf"
 
-SPREAD_OUT = "JSON spread over several lines; write one object a line, as jq -c does"
-ARRAY = "a list, where a JSON object is needed; write one object a line, as jq -c '.[]' does"
-BAD_NUMBER = "a number that JSON does not have (NaN, Infinity) or that is far too long; correct it"
+MULTILINE_JSON_MESSAGE = "JSON spread over several lines; write one object a line, as jq -c does"
+_UNEXPECTED_LIST_MESSAGE = "a list, where a JSON object is needed; write one object a line, as jq -c '.[]' does"
+_BAD_NUMBER_MESSAGE = "a number that JSON does not have (NaN, Infinity) or that is far too long; correct it"
 
 
 class ByteStream(Protocol):
@@ -153,7 +153,7 @@ def as_record(item: Item, source: Source) -> Record:
     if isinstance(item.data, dict):
         return Record(item.number, item.data, item.unit, item.non_finite_numbers)
     if isinstance(item.data, list) and item.unit == "line":
-        raise source.bad(ARRAY, item)
+        raise source.bad(_UNEXPECTED_LIST_MESSAGE, item)
     advice = "write one object a line" if item.unit == "line" else "make it one"
     raise source.bad(f"{json_type(item.data)}, where a JSON object is needed; {advice}", item)
 
@@ -161,7 +161,7 @@ def as_record(item: Item, source: Source) -> Record:
 def reject_nan(item: Item, source: Source) -> None:
     """Check that the item has no NaN or Infinity."""
     if item.non_finite_numbers:
-        raise source.bad(BAD_NUMBER, item if item.unit == "line" else None)  # in a list, it may be any item
+        raise source.bad(_BAD_NUMBER_MESSAGE, item if item.unit == "line" else None)  # in a list, it may be any item
 
 
 def read_items(
@@ -170,58 +170,58 @@ def read_items(
     """Yield each JSON value of `stream`, of any type: one per line that is not blank, or the items of one list.
 
     Args:
-        skip: whether to leave a line of JSONL out. It is not called for the first line, which shows the format.
-        allows_spread: whether the file may be one object that is spread over several lines.
+        skip: a predicate for JSONL lines to leave unparsed. It is not called for the first line.
+        allows_spread: whether the file may be a single pretty-printed JSON object.
     """
-    lines = _lines(stream, source)
-    # The first line with content shows the format.
-    head = list(_up_to_content(lines))
-    first = head[-1][1] if head else b""
-    if first.startswith(tables.MAGIC):
+    lines = _numbered_lines(stream, source)
+    # The first non-blank line determines the format.
+    head = list(_through_first_nonblank(lines))
+    first_line_bytes = head[-1][1] if head else b""
+    if first_line_bytes.startswith(tables.MAGIC):
         if isinstance(stream, io.BufferedReader) and stream.seekable():
             stream.seek(0)
             yield from tables.read_table(stream, source)
         else:
-            yield from tables.read_table(io.BytesIO(first + _read(stream.read, -1, source, None)), source)
+            yield from tables.read_table(io.BytesIO(first_line_bytes + _read(stream.read, -1, source, None)), source)
         return
-    if first.startswith(spreadsheets.ZIP_MAGIC):
-        yield from spreadsheets.read_workbook(first + _read(stream.read, -1, source, None), source)
+    if first_line_bytes.startswith(spreadsheets.ZIP_MAGIC):
+        yield from spreadsheets.read_workbook(first_line_bytes + _read(stream.read, -1, source, None), source)
         return
-    if _LIST.match(first):
-        yield from _list_items(first, stream, source)
+    if _LIST_START.match(first_line_bytes):
+        yield from _list_items(first_line_bytes, stream, source)
         return
-    if allows_spread and first.strip() == b"{":
+    if allows_spread and first_line_bytes.strip() == b"{":
         blank_lines = "\n" * (len(head) - 1)  # so that an error names the right line
-        value, non_finite = _parse(blank_lines + first.decode() + read_text(stream, source), source, None)
+        value, non_finite = _parse_json(
+            blank_lines + first_line_bytes.decode() + read_text(stream, source), source, None
+        )
         yield Record(1, value, non_finite_numbers=non_finite)
         return
-    if not _OBJECT.match(first):
+    if not _OBJECT_START.match(first_line_bytes):
         head += itertools.islice(lines, spreadsheets.MAX_TITLE_ROWS)
         if _CSV_EXTENSION.search(source.name) or spreadsheets.has_header([raw for _, raw in head], source):
             yield from spreadsheets.read_csv((raw for _, raw in itertools.chain(head, lines)), source)
             return
     for number, raw in itertools.chain(head, lines):
-        if not _NO_DATA.match(raw) and (skip is None or raw is first or not skip(raw)):
-            value, non_finite = _parse(_decode(raw, source, number), source, number)
+        if not _IGNORED_LINE.match(raw) and (skip is None or raw is first_line_bytes or not skip(raw)):
+            value, non_finite = _parse_json(_decode(raw, source, number), source, number)
             item_type = Record if isinstance(value, dict) else Item
             yield item_type(number, value, non_finite_numbers=non_finite, size=len(raw))
 
 
-_NO_DATA = re.compile(rb"\s*(?:\Z|#|//|```)")  # a blank line, a comment, or a Markdown code fence
-_OBJECT = re.compile(rb"\s*\{")
-_LIST = re.compile(rb'\s*\[\s*(?:[][{"0-9-]|true|false|null|\Z)')  # [{"id": …, but not a title such as [Draft]
+_IGNORED_LINE = re.compile(rb"\s*(?:\Z|#|//|```)")  # a blank line, a comment, or a Markdown code fence
+_OBJECT_START = re.compile(rb"\s*\{")
+_LIST_START = re.compile(rb'\s*\[\s*(?:[][{"0-9-]|true|false|null|\Z)')  # [{"id": …, but not a title such as [Draft]
 
 
-def _up_to_content(lines: Iterator[tuple[int, bytes]]) -> Iterator[tuple[int, bytes]]:
-    """The first line that is not blank, and the blank ones before it."""
+def _through_first_nonblank(lines: Iterator[tuple[int, bytes]]) -> Iterator[tuple[int, bytes]]:
     for line in lines:
         yield line
         if line[1].strip():
             return
 
 
-def _lines(stream: ByteStream, source: Source) -> Iterator[tuple[int, bytes]]:
-    """Yield each line and its number."""
+def _numbered_lines(stream: ByteStream, source: Source) -> Iterator[tuple[int, bytes]]:
     number = 1
     while raw := _read(stream.readline, MAX_LINE_BYTES + 1 if source.limits_lines else -1, source, number):
         if source.limits_lines and len(raw) > MAX_LINE_BYTES:
@@ -240,7 +240,7 @@ def read_text(stream: ByteStream, source: Source) -> str:
 
 
 def read_toml(path: str, manual: str) -> dict[str, Any]:
-    """The content of a user's TOML file. The page `manual` has an example of it."""
+    """Parse a user's TOML file. Errors point to the documentation page `manual` for an example."""
     source = Source(path, UserError)
     with open_file(path, source, wanted="a TOML file") as stream:
         text = read_text(stream, source).removeprefix("\ufeff")
@@ -257,7 +257,7 @@ def _list_items(first_line: bytes, stream: ByteStream, source: Source) -> Iterat
     if len(rest) > limit:
         message = f"a list of more than {MAX_LINE_BYTES // 1024**2} MB; write one object a line, as jq -c '.[]' does"
         raise source.bad(message)
-    values, non_finite = _parse(_decode(first_line + rest, source, 1), source, None)
+    values, non_finite = _parse_json(_decode(first_line + rest, source, 1), source, None)
     for number, value in enumerate(values, 1):
         yield Item(number, value, "item", non_finite)
 
@@ -269,26 +269,26 @@ def _read(read: Callable[[int], bytes], size: int, source: Source, number: int |
         raise source.bad("the gzip data is cut off or damaged; fetch or pack the file again", number) from None
     except UnicodeDecodeError:
         raise source.bad("the UTF-16 text is cut off or damaged; save the file as UTF-8", number) from None
-    except OSError as fault:
-        raise source.bad(f"reading failed: {fault.strerror}; check the disk", number) from None
+    except OSError as error:
+        raise source.bad(f"reading failed: {error.strerror}; check the disk", number) from None
 
 
 def _decode(raw: bytes, source: Source, number: int | None) -> str:
     try:
         return raw.decode("utf-8")
-    except UnicodeDecodeError as fault:
-        message = f"not UTF-8 (byte {fault.start + 1} is 0x{raw[fault.start]:02x}); save the file as UTF-8"
+    except UnicodeDecodeError as error:
+        message = f"not UTF-8 (byte {error.start + 1} is 0x{raw[error.start]:02x}); save the file as UTF-8"
         raise source.bad(message, number) from None
 
 
-def _parse(text: str, source: Source, number: int | None) -> tuple[Any, bool]:
+def _parse_json(text: str, source: Source, number: int | None) -> tuple[Any, bool]:
     """Parse JSON text, and return its value and whether that contains NaN or Infinity.
 
     `number` is the line number for error messages. If it is ``None``, `text` is a whole file with one JSON value.
     """
     try:
         return from_json(text, allow_inf_nan=False), False  # several times as fast as json.loads
-    except ValueError:  # also for half a surrogate pair, NaN and very deep nesting, which json.loads may accept
+    except ValueError:  # also for lone surrogates, NaN and very deep nesting, which json.loads may accept
         non_finite: list[str] = []
 
     def constant(name: str) -> float:
@@ -297,20 +297,20 @@ def _parse(text: str, source: Source, number: int | None) -> tuple[Any, bool]:
 
     try:
         return json.loads(text, parse_constant=constant), bool(non_finite)
-    except json.JSONDecodeError as fault:
-        reason = f"not JSON: {json_fault(fault, with_line=number is None)}"
-        if trailing_comma(fault) is not None:
+    except json.JSONDecodeError as error:
+        reason = f"not JSON: {json_fault(error, with_line=number is None)}"
+        if trailing_comma(error) is not None:
             message = f"{reason}; remove it"
         elif number is None and text.lstrip().startswith("["):
             message = f"{reason}; it begins with '[', so it has to be one JSON list"
         elif number is None:
-            message = SPREAD_OUT if fault.msg == "Extra data" else f"{reason}; correct it"
+            message = MULTILINE_JSON_MESSAGE if error.msg == "Extra data" else f"{reason}; correct it"
         elif text.strip() in ("{", "["):
-            message = SPREAD_OUT
+            message = MULTILINE_JSON_MESSAGE
         else:
             message = f"{reason}; each line has to be one whole JSON object"
         raise source.bad(message, number) from None
     except RecursionError:
         raise source.bad("JSON that is nested too deeply; make it flatter", number) from None
     except ValueError:
-        raise source.bad(BAD_NUMBER, number) from None
+        raise source.bad(_BAD_NUMBER_MESSAGE, number) from None

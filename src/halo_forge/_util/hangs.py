@@ -1,9 +1,9 @@
-"""Ends a child process that has stopped working while its parent waits for it.
+"""Kills a child process that hangs while its parent waits for it.
 
-A child hangs if it and its descendants use next to no CPU time, move next to no bytes and print nothing for
-`limit_s` seconds. So a slow download or compilation is no hang, however long it takes.
+A child counts as hung if it and its descendants use almost no CPU time, do almost no I/O and print nothing for
+`limit_s` seconds. So a slow download or compilation is not a hang, however long it takes.
 
-Limits: a child that spins, or that keeps printing that it waits, is not ended.
+Limits: a child that busy-loops, or that keeps printing that it is waiting, is not killed.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from halo_forge.errors import UserError, quote
 VARIABLE = "HALO_FORGE_HANG_TIMEOUT"
 _DEFAULT_S = 300.0
 _POLL_S = 2.0
-# Threads that poll for something use about a tenth of this.
+# Below these rates a child counts as idle. Threads that merely poll use about a tenth of them.
 _IDLE_CPU_SHARE, _IDLE_BYTES_PER_S = 0.01, 100
 _MIN_CPU_S = 0.05  # the kernel counts in hundredths of a second
 _TAIL_BYTES, _LAST_LINES, _LAST_CHARACTERS = 4096, 3, 400
@@ -39,7 +39,7 @@ def limit_s() -> float:
 
 
 def log_tail(log: int) -> str:
-    """The last lines of the file with this descriptor, as one line."""
+    """The last lines of the file with the descriptor `log`, joined into one line."""
     tail = os.pread(log, _TAIL_BYTES, max(0, os.fstat(log).st_size - _TAIL_BYTES)).decode(errors="replace")
     lines = [" ".join(line.split()) for line in tail.splitlines() if line.strip()]
     return " | ".join(lines[-_LAST_LINES:])[-_LAST_CHARACTERS:]
@@ -47,7 +47,7 @@ def log_tail(log: int) -> str:
 
 class _Activity(NamedTuple):
     cpu_s: float = 0.0
-    bytes: int = 0
+    bytes: int = 0  # read and written
 
 
 class HangWatch:
@@ -67,7 +67,7 @@ class HangWatch:
         self.reason: str | None = None
         self._child, self._log, self._is_awaited = child, log, is_awaited
         self._limit_s = limit_s()
-        self._totals: dict[int, _Activity] = {}
+        self._totals: dict[int, _Activity] = {}  # cumulative activity at the last poll, by pid
         self._closed = threading.Event()
         self._thread = threading.Thread(target=self._watch, name="halo-forge-hang-watch", daemon=True)
         self._thread.start()
@@ -80,18 +80,18 @@ class HangWatch:
         if not self._limit_s:
             return
         interval_s = min(_POLL_S, self._limit_s / 10)
-        idle_s, while_idle, log_bytes = 0.0, _Activity(), 0
+        idle_s, idle_activity, log_bytes = 0.0, _Activity(), 0
         while idle_s < self._limit_s:
             started = time.monotonic()
             if self._closed.wait(interval_s):
                 return
-            # If the whole job was suspended, the child could not work either.
+            # Cap the step, so that time in which the whole job was suspended does not count as idle.
             idle_s += min(time.monotonic() - started, 2 * interval_s)
-            new = self._new_activity()
-            while_idle = _Activity(while_idle.cpu_s + new.cpu_s, while_idle.bytes + new.bytes)
+            recent = self._new_activity()
+            idle_activity = _Activity(idle_activity.cpu_s + recent.cpu_s, idle_activity.bytes + recent.bytes)
             log_bytes_before, log_bytes = log_bytes, os.fstat(self._log).st_size
-            if self._is_active(while_idle) or log_bytes != log_bytes_before or not self._is_awaited():
-                idle_s, while_idle = 0.0, _Activity()
+            if self._is_active(idle_activity) or log_bytes != log_bytes_before or not self._is_awaited():
+                idle_s, idle_activity = 0.0, _Activity()
         tail = log_tail(self._log)
         self.reason = (
             f"used no CPU, moved no data and printed nothing for {self._limit_s:g} s ({VARIABLE}), and was ended; "
@@ -105,23 +105,23 @@ class HangWatch:
 
     def _new_activity(self) -> _Activity:
         """What the child and its descendants have done since the last call."""
-        before, self._totals = self._totals, {}
+        previous_totals, self._totals = self._totals, {}
         with suppress(psutil.Error):
             root = psutil.Process(self._child.process.pid)
             for process in (root, *root.children(recursive=True)):
                 with suppress(psutil.Error):
                     self._totals[process.pid] = _activity_of(process)
-        pairs = [(now, before.get(pid, _Activity())) for pid, now in self._totals.items()]
+        pairs = [(now, previous_totals.get(pid, _Activity())) for pid, now in self._totals.items()]
         return _Activity(
-            sum(max(0.0, now.cpu_s - was.cpu_s) for now, was in pairs),
-            sum(max(0, now.bytes - was.bytes) for now, was in pairs),
+            sum(max(0.0, now.cpu_s - previous.cpu_s) for now, previous in pairs),
+            sum(max(0, now.bytes - previous.bytes) for now, previous in pairs),
         )
 
 
 def _activity_of(process: psutil.Process) -> _Activity:
-    """What a process has done in its life, including its children that have ended."""
-    times, moved = process.cpu_times(), 0
+    """A process's cumulative CPU time and I/O, including that of its children that have exited."""
+    times, io_bytes = process.cpu_times(), 0
     with suppress(psutil.AccessDenied, AttributeError):  # some kernels do not count bytes
         counters = process.io_counters()
-        moved = counters.read_chars + counters.write_chars + counters.read_bytes  # the last has mapped files too
-    return _Activity(times.user + times.system + times.children_user + times.children_system, moved)
+        io_bytes = counters.read_chars + counters.write_chars + counters.read_bytes  # read_bytes covers mmap too
+    return _Activity(times.user + times.system + times.children_user + times.children_system, io_bytes)

@@ -8,28 +8,28 @@ from collections.abc import Iterator
 
 from halo_forge.errors import UserError, first_line
 
-_DISK_FULL = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
-# By name, because hub clients use different HTTP libraries.
-_NO_CONNECTION = ("ConnectError", "ConnectTimeout", "OfflineModeIsEnabled")
+_DISK_FULL_ERRNOS = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
+# Exception class names, because versions of the hub's client use different HTTP libraries.
+_CONNECTION_ERROR_NAMES = ("ConnectError", "ConnectTimeout", "OfflineModeIsEnabled")
 
 
 @contextlib.contextmanager
 def hub_errors(what: str, error: type[UserError], instead: str) -> Iterator[None]:
-    """Raise `error` for any exception of the hub's client.
+    """Convert any exception of the hub's client to the type `error`, with a one-line message.
 
     Args:
         what: what is fetched, such as ``model 'org/name'``.
-        instead: what the user can do without the hub.
+        instead: advice on what the user can do without the hub, which is appended to some messages.
     """
     from huggingface_hub.errors import HFValidationError, HTTPError
 
     try:
         yield
-    except (OSError, HTTPError, HFValidationError, RuntimeError) as fault:  # hf_xet raises RuntimeError
-        raise error(_explanation(what, fault, instead)) from fault
+    except (OSError, HTTPError, HFValidationError, RuntimeError) as exc:  # hf_xet raises RuntimeError
+        raise error(_explanation(what, exc, instead)) from exc
 
 
-def _explanation(what: str, fault: Exception, instead: str) -> str:
+def _explanation(what: str, exc: Exception, instead: str) -> str:
     from huggingface_hub.constants import HF_HUB_CACHE
     from huggingface_hub.errors import (
         GatedRepoError,
@@ -41,7 +41,7 @@ def _explanation(what: str, fault: Exception, instead: str) -> str:
     )
 
     # After most errors the client tries its cache. If that fails too, the original error is the cause.
-    cause = fault.__cause__ if isinstance(fault, LocalEntryNotFoundError) and fault.__cause__ else fault
+    cause = exc.__cause__ if isinstance(exc, LocalEntryNotFoundError) and exc.__cause__ else exc
     if isinstance(cause, GatedRepoError):
         return f"{what} requires you to accept its licence; do so on its page, then: hf auth login"
     if isinstance(cause, RepositoryNotFoundError | HFValidationError):
@@ -53,10 +53,10 @@ def _explanation(what: str, fault: Exception, instead: str) -> str:
         if status in (401, 403):
             return f"the hub refuses your token for {what}; correct HF_TOKEN, or: hf auth login"
         return f"the hub answers with HTTP {status} for {what}; try again later, or {instead}"
-    if getattr(cause, "errno", None) in _DISK_FULL or "No space left" in str(cause):
+    if getattr(cause, "errno", None) in _DISK_FULL_ERRNOS or "No space left" in str(cause):
         return f"the disk is too full for {what}; make room in {HF_HUB_CACHE}, or set HF_HUB_CACHE"
-    if isinstance(fault, LocalEntryNotFoundError) or type(fault).__name__ in _NO_CONNECTION:
+    if isinstance(exc, LocalEntryNotFoundError) or type(exc).__name__ in _CONNECTION_ERROR_NAMES:
         return f"{what} is not in the local cache and the hub cannot be reached ({first_line(cause)}); {instead}"
-    if isinstance(fault, OSError) and fault.errno is not None:  # a disk error; the client's own have no errno
-        return f"{what} cannot be stored: {fault.strerror}; make room, or set HF_HOME"
-    return f"{what} was not downloaded completely ({first_line(fault)}); repeat the command, which keeps finished files"
+    if isinstance(exc, OSError) and exc.errno is not None:  # a disk error; the client's own have no errno
+        return f"{what} cannot be stored: {exc.strerror}; make room, or set HF_HOME"
+    return f"{what} was not downloaded completely ({first_line(exc)}); repeat the command, which keeps finished files"

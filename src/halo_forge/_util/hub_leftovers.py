@@ -15,7 +15,7 @@ from halo_forge._util.text import format_bytes
 
 _log = logging.getLogger(__name__)
 
-_PATTERN = "*.*.incomplete"  # older clients have no random part in the name, and do resume their file
+_LEFTOVER_GLOB = "*.*.incomplete"  # older clients use no random part, and resume their files
 
 
 def mention_leftovers(repository: str, kind: str = "model") -> None:
@@ -23,8 +23,8 @@ def mention_leftovers(repository: str, kind: str = "model") -> None:
     from huggingface_hub.constants import HF_HUB_CACHE
 
     folder = Path(HF_HUB_CACHE, f"{kind}s--{repository.replace('/', '--')}", "blobs")
-    with suppress(OSError):  # a running download has just finished its file
-        if size := sum(file.stat().st_size for file in folder.glob(_PATTERN)):
+    with suppress(OSError):  # a running download may rename its file at any moment
+        if size := sum(file.stat().st_size for file in folder.glob(_LEFTOVER_GLOB)):
             _warn_once(folder, format_bytes(size))
 
 
@@ -33,5 +33,5 @@ def _warn_once(folder: Path, size: str) -> None:
     _log.warning(
         "unfinished downloads take %s, and cannot be resumed; unless one is still running, delete %s",
         size,
-        folder / _PATTERN,
+        folder / _LEFTOVER_GLOB,
     )

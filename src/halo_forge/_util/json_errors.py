@@ -9,11 +9,11 @@ def json_fault(error: Exception, *, with_line: bool = True) -> str:
     """What is wrong with a JSON text and where, such as ``a trailing comma at line 3, column 9``."""
     if not isinstance(error, json.JSONDecodeError):
         return str(error)
-    what = error.msg.removesuffix(" at")
+    description = error.msg.removesuffix(" at")
     if (comma := trailing_comma(error)) is not None:
-        what, error = "a trailing comma", json.JSONDecodeError("", error.doc, comma)
+        description, error = "a trailing comma", json.JSONDecodeError("", error.doc, comma)
     line = f"line {error.lineno}, " if with_line else ""
-    return f"{what} at {line}column {error.colno}"
+    return f"{description} at {line}column {error.colno}"
 
 
 def trailing_comma(error: json.JSONDecodeError) -> int | None:

@@ -5,20 +5,20 @@ A text's length says little about its memory: ``{},`` has three bytes, and takes
 
 from __future__ import annotations
 
-BYTES_PER_VALUE = 80
+BYTES_PER_VALUE = 80  # a rough upper estimate of the memory of one parsed value
 _SLICE_BYTES = 256 * 1024  # splitting the whole text at once would itself take too much memory
 
 
 def count_values(text: bytes, limit: int) -> int:
     """An upper bound of the number of values in a JSON text. Counting stops soon after `limit`."""
     if b"\0" in text[:4]:  # UTF-16 or UTF-32, in which a quotation mark's byte may be a part of any character
-        return 1 + _separators(text)
+        return 1 + _count_separators(text)
     unescaped = text.replace(b"\\\\", b"").replace(b'\\"', b"")
     count, quotes = 1, 0
     for start in range(0, len(unescaped), _SLICE_BYTES):
         pieces = unescaped[start : start + _SLICE_BYTES].split(b'"')
         outside_strings = pieces[quotes % 2 :: 2]
-        count += _separators(b"".join(outside_strings))
+        count += _count_separators(b"".join(outside_strings))
         quotes += len(pieces) - 1
         if count > limit:
             break
@@ -36,6 +36,6 @@ def is_deeper(value: object, limit: int) -> bool:
     return bool(level)
 
 
-def _separators(text: bytes) -> int:
-    """Every value but the outermost one follows a comma, or is the first in its array or object."""
+def _count_separators(text: bytes) -> int:
+    """Count commas and opening brackets. Every value except the outermost one follows one of them."""
     return text.count(b",") + text.count(b"[") + text.count(b"{")

@@ -11,10 +11,10 @@ from halo_forge import _compat
 Value = TypeVar("Value")
 
 _MAX_CHARACTERS = 32 * 1024 * 1024
-_OVERHEAD = 16 * 1024  # added to the size of each entry, which limits the number of small entries
+_ENTRY_OVERHEAD = 16 * 1024  # added to each entry's size, to limit the number of small entries
 
 
-def _characters(*arguments: object) -> int:
+def _total_string_length(*arguments: object) -> int:
     return sum(len(argument) for argument in arguments if isinstance(argument, str))
 
 
@@ -25,7 +25,10 @@ class LruCache(Generic[Value]):
     """
 
     def __init__(
-        self, function: Callable[..., Value], size: Callable[..., int] = _characters, max_size: int = _MAX_CHARACTERS
+        self,
+        function: Callable[..., Value],
+        size: Callable[..., int] = _total_string_length,
+        max_size: int = _MAX_CHARACTERS,
     ) -> None:
         """Wrap `function` in a cache whose entries have a total size of at most `max_size`.
 
@@ -45,11 +48,11 @@ class LruCache(Generic[Value]):
         result = self._function(*arguments)
         with self._lock:
             if arguments not in self._results:
-                self._total_size += self._size(*arguments) + _OVERHEAD
+                self._total_size += self._size(*arguments) + _ENTRY_OVERHEAD
                 while self._results and self._total_size > self._max_size:
                     oldest = next(iter(self._results))
                     del self._results[oldest]
-                    self._total_size -= self._size(*oldest) + _OVERHEAD
+                    self._total_size -= self._size(*oldest) + _ENTRY_OVERHEAD
                 self._results[arguments] = result
         return result
 

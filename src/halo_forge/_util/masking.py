@@ -12,15 +12,15 @@ from collections.abc import Iterable, Mapping
 
 _NAMED_LIKE_A_SECRET = re.compile(r"KEY|SECRET|TOKEN|PASS|CREDENTIAL", re.IGNORECASE)
 # Masking a value such as "1" or "test" would make all output unreadable.
-_MIN_LENGTH, _MIN_LENGTH_IF_NAMED = 8, 4
+_MIN_LENGTH, _MIN_LENGTH_IF_SECRET_NAME = 8, 4
 
 
 def secrets_among(variables: Mapping[str, str], public_files: Iterable[bytes]) -> dict[str, str]:
-    """The variables whose values may be secret: those that are not very short, and that no public file has."""
+    """The variables whose values may be secret: they are not very short, and appear in no public file."""
     files = list(public_files)
 
     def is_secret(name: str, value: str) -> bool:
-        min_length = _MIN_LENGTH_IF_NAMED if _NAMED_LIKE_A_SECRET.search(name) else _MIN_LENGTH
+        min_length = _MIN_LENGTH_IF_SECRET_NAME if _NAMED_LIKE_A_SECRET.search(name) else _MIN_LENGTH
         return len(value) >= min_length and not any(_encoded(value) in content for content in files)
 
     return {name: value for name, value in variables.items() if is_secret(name, value)}
@@ -28,7 +28,7 @@ def secrets_among(variables: Mapping[str, str], public_files: Iterable[bytes]) -
 
 def masked(content: bytes, secrets: Mapping[str, str]) -> bytes:
     """`content` with ``${NAME}`` in place of each secret, also where JSON, XML or Python has escaped it."""
-    for name, value in sorted(secrets.items(), key=lambda item: -len(item[1])):  # one may contain another
+    for name, value in sorted(secrets.items(), key=lambda item: -len(item[1])):  # longest first: secrets may overlap
         in_xml = html.escape(value, quote=False)
         for form in {value, json.dumps(value)[1:-1], repr(value)[1:-1], in_xml, in_xml.replace('"', "&quot;")}:
             content = content.replace(_encoded(form), f"${{{name}}}".encode())

@@ -7,7 +7,7 @@ from contextlib import contextmanager
 
 @contextmanager
 def periodically(every_s: float, action: Callable[[], None]) -> Iterator[None]:
-    """Call `action` in a thread after each `every_s` seconds. No call is under way once the context has ended."""
+    """Call `action` in a thread every `every_s` seconds. Leaving the context waits for a call in progress."""
     ended = threading.Event()
 
     def repeat() -> None:

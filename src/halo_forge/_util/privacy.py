@@ -13,19 +13,19 @@ from typing import Any, TypeVar
 
 _Value = TypeVar("_Value")
 # A path starts after a character that is not part of one, or after a compiler's flag, as in -I/home/ada/include.
-_START = r"(?:(?<![\w.~-])|(?<=-[A-Za-z]))"
+_PATH_START = r"(?:(?<![\w.~-])|(?<=-[A-Za-z]))"
 
 
 def without_home(value: _Value) -> _Value:
     """A copy of a text or a JSON value with ``~`` for the home directory and ``$VIRTUAL_ENV`` for our environment."""
     environment = sys.prefix if sys.prefix != sys.base_prefix else ""
-    replaced: _Value = _replaced(value, _replacements(environment, os.path.expanduser("~")))
+    replaced: _Value = _replace_paths(value, _replacements(environment, os.path.expanduser("~")))
     return replaced
 
 
 @functools.cache
 def _replacements(environment: str, home: str) -> tuple[tuple[str, re.Pattern[str], str], ...]:
-    """For each path its pattern and its replacement. The environment comes first, because it may be in the home."""
+    """Triples of a path, its pattern and its replacement. The environment is first, as it may be inside the home."""
     replacements = []
     for directory, name in ((environment, "$VIRTUAL_ENV"), (home, "~")):
         if not os.path.isabs(directory):
@@ -35,18 +35,18 @@ def _replacements(environment: str, home: str) -> tuple[tuple[str, re.Pattern[st
             # could also be a division in a program.
             end = r"(?![\w-]|\.\w)" if path.count(os.sep) > 1 else r"(?=/)"
             if os.path.dirname(path) != path:  # not the root directory
-                replacements.append((path, re.compile(_START + re.escape(path) + end), name))
+                replacements.append((path, re.compile(_PATH_START + re.escape(path) + end), name))
     return tuple(replacements)
 
 
-def _replaced(value: Any, replacements: tuple[tuple[str, re.Pattern[str], str], ...]) -> Any:
+def _replace_paths(value: Any, replacements: tuple[tuple[str, re.Pattern[str], str], ...]) -> Any:
     if isinstance(value, str):
         for path, pattern, name in replacements:
             if path in value:
                 value = pattern.sub(name, value)
         return value
     if isinstance(value, dict):
-        return {_replaced(key, replacements): _replaced(item, replacements) for key, item in value.items()}
+        return {_replace_paths(key, replacements): _replace_paths(item, replacements) for key, item in value.items()}
     if type(value) in (list, tuple):
-        return type(value)(_replaced(item, replacements) for item in value)
+        return type(value)(_replace_paths(item, replacements) for item in value)
     return value

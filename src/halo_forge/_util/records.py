@@ -18,13 +18,13 @@ class Item:
 
     Attributes:
         number: the line number, or the position in the list if the file is one JSON list; from 1.
-        unit: what `number` counts, ``line`` or ``item``.
+        unit: what `number` counts: ``line``, ``item`` or ``row``.
         non_finite_numbers: whether the line, or the whole list, has a NaN or Infinity. Python's json module writes
             them, but JSON does not allow them.
         is_text: whether all values are text, as in a CSV file, even those that stand for numbers.
-        has_decimal_commas: whether it is a row of a CSV file of the kind that has ``2,5`` for 2.5.
+        has_decimal_commas: whether the row is from a CSV file whose numbers may be written like ``2,5`` for 2.5.
         columns: all columns of a spreadsheet, also those that are empty in this row.
-        size: about how many bytes of the file it takes; 0 in formats that are read as a whole.
+        size: roughly how many bytes it takes in the file; 0 in formats that are read as a whole.
     """
 
     number: int
@@ -56,12 +56,12 @@ class Source:
     Attributes:
         name: the path as the user typed it, or the name of a built-in set.
         error: `ProblemFileError` or `SampleFileError`.
-        columns: the keys that the reader of the records knows. They show which row of a spreadsheet is its header.
-        notes: gets a line for each guess that was made while the file was read.
+        columns: the field names that the caller expects. They identify the header row of a spreadsheet.
+        notes: collects a message for the user about each guess that was made while reading the file.
         folder: the real path of the file's directory; ``None`` if the records do not come from a user's file.
         trees: a cache of the project directories that the records refer to.
         objects: a cache of the stored objects that the records refer to, by their names.
-        limits_lines: whether a very long line is refused. A published set may have rows of hundreds of megabytes.
+        limits_lines: whether to reject very long lines. Off for published sets, whose rows may be huge.
     """
 
     name: str
@@ -74,7 +74,7 @@ class Source:
     limits_lines: bool = True
 
     def bad(self, what: str, where: int | Item | None = None) -> UserError:
-        """An error with the message `what`, about a line, an item or the whole file."""
+        """Build an error with the message `what`, prefixed with the position of a line, an item or the whole file."""
         return self.error(f"{self.at(where)}: {what}")
 
     def at(self, where: int | Item | None = None) -> str:

@@ -28,20 +28,16 @@ from halo_forge.errors import Cancelled, HaloForgeError, HostLost, JudgeError, f
 
 _POLL_S = 0.1  # how soon a caller notices that it was cancelled
 _END_TIMEOUT_S = 30  # for the child to remove its files and stop its own children
-_GRACE_S = 5  # the same, after the parent has ended; the sandbox's guards do the rest
-_MAX_THREADS = 65_536  # a call never waits for a thread, because the call that it would wait for may wait for it
-_FACTORY_CALL = 0  # the number under which the child reports that it could not make the object
-_END = b""
+_GRACE_S = 5  # the same after the parent has died; the sandbox's guard processes clean up the rest
+_MAX_THREADS = 65_536  # practically unlimited: calls may wait for each other, so a full pool could deadlock
+_FACTORY_CALL = 0  # the call number with which the child reports that the factory failed
+_END_MESSAGE = b""
 
 _log = logging.getLogger(__name__)
 
 
 def start_connected(module: str, *arguments: str, grace_s: int = 0, cwd: str | None = None) -> tuple[Child, Connection]:
-    """Start ``python -m module DESCRIPTOR arguments``, and return the child with our end of a pipe to it.
-
-    Raises:
-        OSError: the process cannot be started.
-    """
+    """Start ``python -m module DESCRIPTOR arguments``, and return the child and our end of a pipe to it."""
     ours, theirs = Pipe()
     with theirs:
         command = python_module(module, str(theirs.fileno()), *arguments)
@@ -49,11 +45,7 @@ def start_connected(module: str, *arguments: str, grace_s: int = 0, cwd: str | N
 
 
 class RemoteObject:
-    """An object in a child process.
-
-    Attributes:
-        is_alive: whether the child has not ended yet.
-    """
+    """A proxy for an object in a child process. `is_alive` is true until the child has exited."""
 
     def __init__(self, factory: str, *arguments: object, cwd: str | None = None) -> None:
         """Start the child, and return without waiting for it.
@@ -67,7 +59,7 @@ class RemoteObject:
         """
         self.is_alive = True
         self._lock = threading.Lock()
-        self._numbers = itertools.count(_FACTORY_CALL + 1)
+        self._call_numbers = itertools.count(_FACTORY_CALL + 1)
         self._pending: dict[int, Future[Any]] = {}
         self._error: HaloForgeError | None = None  # why the child has ended, if that is known
         self._outgoing: queue.SimpleQueue[bytes] = queue.SimpleQueue()
@@ -77,7 +69,7 @@ class RemoteObject:
             raise JudgeError(f"no process can be started for the episodes: {error.strerror}") from error
         _open_objects.add(self)
         self._outgoing.put(pickle.dumps(arguments))
-        # A thread of its own sends, so that Ctrl-C in a caller can't cut a message in two.
+        # Send from a dedicated thread, so that Ctrl-C in a caller cannot interrupt a message halfway.
         self._sender = threading.Thread(target=self._send_all, name="halo-forge-calls", daemon=True)
         self._receiver = threading.Thread(target=self._receive_all, name="halo-forge-returns", daemon=True)
         self._sender.start()
@@ -87,7 +79,7 @@ class RemoteObject:
         """Call a method, and return its value.
 
         Raises:
-            HaloForgeError: the method's. Any other exception of the method becomes a `JudgeError`.
+            HaloForgeError: the method raised it. Any other exception of the method becomes a `JudgeError`.
             HostLost: the child has ended.
             Cancelled: `cancel` was set. The method is not interrupted.
         """
@@ -101,34 +93,34 @@ class RemoteObject:
         """Start a `call`. Its future can't be cancelled. Calls with the same `in_order_with` run one after another."""
         future: Future[Any] = Future()
         future.set_running_or_notify_cancel()
-        number = next(self._numbers)
+        number = next(self._call_numbers)
         message = pickle.dumps((in_order_with, number, method, arguments))
         with self._lock:
             if self.is_alive:
                 self._pending[number] = future
                 self._outgoing.put(message)
             else:
-                future.set_exception(self._why_ended())
+                future.set_exception(self._exit_error())
         return future
 
     def notify(self, method: str, *arguments: object) -> None:
-        """Call a method without waiting for it. This takes no lock, so a finalizer may do it."""
+        """Call a method without waiting for it. This takes no lock, so it is safe in a finalizer."""
         self._outgoing.put(pickle.dumps((None, None, method, arguments)))
 
     def stop(self) -> None:
-        """Tell the child to end, without waiting for it. A finalizer may do this."""
+        """Tell the child to exit, without waiting for it. This is safe in a finalizer."""
         self._error = self._error or JudgeError("the episodes were closed")
-        self._outgoing.put(_END)
+        self._outgoing.put(_END_MESSAGE)
 
     def close(self, timeout_s: float = _END_TIMEOUT_S) -> None:
         """End the child, and wait until it has cleaned up. Calls that are under way raise `JudgeError`."""
         self.stop()
-        if self in _open_objects:  # in a fork, the child is the parent's
+        if self in _open_objects:  # false after a fork, where the child belongs to the original process
             self._receiver.join(timeout_s)
-            self._child.kill()  # what it leaves behind is removed by the sandbox's guards
+            self._child.kill()  # the sandbox's guard processes clean up whatever it leaves
             self._receiver.join()
 
-    def _why_ended(self) -> HaloForgeError:
+    def _exit_error(self) -> HaloForgeError:
         if self._error is not None:
             return type(self._error)(str(self._error))
         return HostLost(f"the process of the episodes has ended (exit status {self._child.process.returncode})")
@@ -137,7 +129,7 @@ class RemoteObject:
         with suppress(OSError):  # the child has ended, which the receiver notices too
             while message := self._outgoing.get():
                 self._connection.send_bytes(message)
-            self._connection.send_bytes(_END)
+            self._connection.send_bytes(_END_MESSAGE)
 
     def _receive_all(self) -> None:
         with suppress(EOFError, OSError):
@@ -149,8 +141,8 @@ class RemoteObject:
         with self._lock:
             self.is_alive = False
         while self._pending:
-            self._pending.popitem()[1].set_exception(self._why_ended())
-        self._outgoing.put(_END)
+            self._pending.popitem()[1].set_exception(self._exit_error())
+        self._outgoing.put(_END_MESSAGE)
         self._sender.join()  # the sender must not use the descriptor after its number is reused
         _open_objects.discard(self)
         self._connection.close()
@@ -166,7 +158,7 @@ class RemoteObject:
             self._pending.pop(number).set_exception(error)
 
     def _forget(self) -> None:
-        """In a fork, drop the child. It still belongs to the parent, and has to notice when that ends."""
+        """After a fork, drop our handles to the child, so that it still notices when its real parent exits."""
         self._lock = threading.Lock()
         self.is_alive = False
         self._error = JudgeError("this belongs to the process from which this one was forked")
@@ -184,22 +176,22 @@ def _forget_children() -> None:
 
 
 class ParentConnection(logging.Handler):
-    """The child's end of the pipe of `start_connected`. It gets halo-forge's warnings, which `emit` has to send."""
+    """The child's end of the `start_connected` pipe. It is also a log handler: subclasses send warnings in `emit`."""
 
     def __init__(self, descriptor: int) -> None:
         super().__init__(logging.WARNING)
         os.set_inheritable(descriptor, False)
         self.connection = Connection(descriptor)
-        self._sending = threading.Lock()
+        self._send_lock = threading.Lock()
         logging.getLogger("halo_forge").addHandler(self)
 
     def send(self, message: object) -> None:
-        with self._sending, suppress(OSError):  # the parent has ended
+        with self._send_lock, suppress(OSError):  # the parent has ended
             self.connection.send(message)
 
 
 class _Parent(ParentConnection):
-    """Sends the parent ``(call number, value, error)``. A warning has no number, and is logged again there."""
+    """Sends ``(call number, value, error)`` to the parent. A warning has no number, and the parent logs it."""
 
     def emit(self, record: logging.LogRecord) -> None:
         self.send((None, self.format(record), None))
@@ -217,33 +209,33 @@ class _Parent(ParentConnection):
         value, error = None, None
         try:
             value = getattr(target, method)(*arguments)
-        except BaseException as raised:  # the caller waits for an answer, whatever has happened
+        except BaseException as raised:  # the caller is waiting, so always reply
             error = sendable(raised)
         if number is not None:
             self.send((number, value, error))
 
 
 def sendable(error: BaseException) -> HaloForgeError:
-    """An exception as one of `halo_forge.errors`, for another process. A library's class may not survive pickling."""
+    """Convert an exception to a class of `halo_forge.errors`, because other classes may not survive pickling."""
     if not isinstance(error, HaloForgeError):
         return JudgeError(f"{type(error).__name__}: {first_line(error)}")
-    public: type[HaloForgeError] = next(kind for kind in type(error).__mro__ if kind.__module__ == errors.__name__)
-    return public(str(error))
+    error_class: type[HaloForgeError] = next(kind for kind in type(error).__mro__ if kind.__module__ == errors.__name__)
+    return error_class(str(error))
 
 
 def _serve(descriptor: int, factory: str) -> None:
     parent = _Parent(descriptor)
-    for number in (signal.SIGINT, signal.SIGTERM):  # a scheduler sends them to every process, and the parent decides
-        signal.signal(number, lambda *_: None)
+    for signal_number in (signal.SIGINT, signal.SIGTERM):  # a scheduler signals every process; leave it to the parent
+        signal.signal(signal_number, lambda *_: None)
     threads = ThreadPoolExecutor(_MAX_THREADS)
     last_calls = WeakValueDictionary[int, Future[None]]()  # the latest call for each value of `in_order_with`
     try:
         with resolve_name(factory)(*parent.connection.recv()) as target, suppress(EOFError, OSError):
             while message := parent.connection.recv_bytes():
-                order, *call = pickle.loads(message)
-                answering = threads.submit(parent.answer, target, last_calls.get(order), *call)
-                if order is not None:
-                    last_calls[order] = answering
+                order_key, *call = pickle.loads(message)
+                call_future = threads.submit(parent.answer, target, last_calls.get(order_key), *call)
+                if order_key is not None:
+                    last_calls[order_key] = call_future
     except Exception as error:
         parent.send((_FACTORY_CALL, None, sendable(error)))
     os._exit(0)  # without waiting for calls that are under way

@@ -1,8 +1,8 @@
 """Reads spreadsheets: CSV files with any usual separator, and ``.xlsx``. Each row is a record.
 
-The header is the row that has most of the reader's keys (`Source.columns`), whatever their letter case and spaces. Rows
-above it are titles. An empty cell is a missing key. Cells are text and stay text: ``007`` is never a number. Where a
-format needs a number or a list, `halo_forge.problems.fields.checked` reads it from the text.
+The header is the row with the most expected column names (`Source.columns`), ignoring case and spaces. Rows above it
+are titles. An empty cell is a missing key. Cells are text and stay text: ``007`` is never a number. Where a
+format needs a number or a list, `halo_forge.problems.fields.checked` parses it from the text.
 """
 
 from __future__ import annotations
@@ -58,37 +58,39 @@ class _Formula(str):
 def has_header(lines: Sequence[bytes], source: Source) -> bool:
     """Whether the first lines of a file look like CSV, with a header that contains expected column names."""
     head = [line for raw in lines for line in raw.decode("utf-8", "replace").splitlines(keepends=True)]
-    minimum = 1 if source.name.lower().endswith(".txt") else 2
-    return any(_find_header(_parsed(head, delimiter), source)[1] >= minimum for delimiter in _DELIMITERS)
+    min_matches = 1 if source.name.lower().endswith(".txt") else 2
+    return any(_find_header(_parse_rows(head, delimiter), source)[1] >= min_matches for delimiter in _DELIMITERS)
 
 
 def read_csv(raw_lines: Iterable[bytes], source: Source) -> Iterator[Record]:
     """Yield the rows of a CSV file, numbered as a spreadsheet shows them."""
     csv.field_size_limit(_MAX_CELL_CHARS)
-    lines = _decoded(raw_lines, source)
+    lines = _decode_lines(raw_lines, source)
     head = list(itertools.islice(lines, MAX_TITLE_ROWS + 2))
 
     def header_score(delimiter: str) -> tuple[int, int]:
         """How well a delimiter fits: the number of expected column names, and then the number of columns."""
-        rows = _parsed(head, delimiter)
-        position, known = _find_header(rows, source)
-        return known, len(rows[position]) if rows else 0
+        rows = _parse_rows(head, delimiter)
+        position, matches = _find_header(rows, source)
+        return matches, len(rows[position]) if rows else 0
 
     separator_line = _SEPARATOR_LINE.fullmatch(head[0]) if head else None
     head = head[1:] if separator_line else head
     delimiter = separator_line[1] if separator_line else max(_DELIMITERS, key=header_score)
-    first_rows = _parsed(head, delimiter)
+    first_rows = _parse_rows(head, delimiter)
     header_index, _ = _find_header(first_rows, source)
     header, *body = first_rows[header_index:] or [[]]
-    is_spaced = _has_space_after_separators(header, 1) or (bool(body) and _has_space_after_separators(body[0], 2))
+    is_spaced = _has_space_after_separators(header, minimum=1) or (
+        bool(body) and _has_space_after_separators(body[0], minimum=2)
+    )
     reader = csv.reader(itertools.chain(head, lines), delimiter=delimiter, skipinitialspace=is_spaced, strict=True)
     try:
-        yield from _records(reader, source, delimiter)
-    except csv.Error as fault:
-        raise source.bad(f"not CSV: {fault}; save the table again", reader.line_num + bool(separator_line)) from None
+        yield from _rows_to_records(reader, source, delimiter)
+    except csv.Error as error:
+        raise source.bad(f"not CSV: {error}; save the table again", reader.line_num + bool(separator_line)) from None
 
 
-def _parsed(lines: Sequence[str], delimiter: str) -> list[Cells]:
+def _parse_rows(lines: Sequence[str], delimiter: str) -> list[Cells]:
     """The rows of the first lines of a file, as far as they can be read."""
     rows: list[Cells] = []
     with suppress(csv.Error):
@@ -98,11 +100,11 @@ def _parsed(lines: Sequence[str], delimiter: str) -> list[Cells]:
 
 def _has_space_after_separators(cells: Cells, minimum: int) -> bool:
     """Whether a CSV row has a space after each separator, judging by at least `minimum` non-empty cells."""
-    later = [cell for cell in cells[1:] if cell.strip()]
-    return len(later) >= minimum and all(cell.startswith(" ") for cell in later)
+    later_cells = [cell for cell in cells[1:] if cell.strip()]
+    return len(later_cells) >= minimum and all(cell.startswith(" ") for cell in later_cells)
 
 
-def _decoded(raw_lines: Iterable[bytes], source: Source) -> Iterator[str]:
+def _decode_lines(raw_lines: Iterable[bytes], source: Source) -> Iterator[str]:
     """The lines as text: UTF-8, or else Windows-1252, in which Excel saves CSV in Western countries."""
     encodings = ["utf-8", "cp1252"]  # the first line that is not ASCII decides
     for number, raw in enumerate(raw_lines, 1):
@@ -115,8 +117,8 @@ def _decoded(raw_lines: Iterable[bytes], source: Source) -> Iterator[str]:
                 )
         try:
             text = raw.decode(encodings[0])
-        except UnicodeDecodeError as fault:
-            message = f"not UTF-8 (byte {fault.start + 1} is 0x{raw[fault.start]:02x}); save the file as CSV UTF-8"
+        except UnicodeDecodeError as error:
+            message = f"not UTF-8 (byte {error.start + 1} is 0x{raw[error.start]:02x}); save the file as CSV UTF-8"
             raise source.bad(message, number) from None
         yield from io.StringIO(text, newline=None)  # every kind of line ending becomes a newline, inside cells too
 
@@ -124,17 +126,17 @@ def _decoded(raw_lines: Iterable[bytes], source: Source) -> Iterator[str]:
 def read_workbook(content: bytes, source: Source) -> Iterator[Record]:
     """Yield the rows of an ``.xlsx`` file, from the visible sheet that has the most expected column names."""
     try:
-        sheets = _sheets(content)
-    except Exception as fault:  # openpyxl passes on the exceptions of zipfile and of its XML parser
-        raise source.bad(f"a zip archive, but not a readable .xlsx ({first_line(fault)}); save it as CSV") from None
-    known = {name: _find_header(rows, source)[1] for name, rows in sheets.items()}
-    chosen = max(known, key=known.__getitem__, default="")
-    if others := [quote(name) for name, count in known.items() if count and name != chosen]:
-        source.notes.append(f"only the sheet {quote(chosen)} is read, and not {', '.join(others)}")
-    yield from _records(iter(sheets.get(chosen, ())), source, None)
+        sheets = _read_sheets(content)
+    except Exception as error:  # openpyxl passes on the exceptions of zipfile and of its XML parser
+        raise source.bad(f"a zip archive, but not a readable .xlsx ({first_line(error)}); save it as CSV") from None
+    header_matches = {name: _find_header(rows, source)[1] for name, rows in sheets.items()}
+    best_sheet = max(header_matches, key=header_matches.__getitem__, default="")
+    if other_sheets := [quote(name) for name, count in header_matches.items() if count and name != best_sheet]:
+        source.notes.append(f"only the sheet {quote(best_sheet)} is read, and not {', '.join(other_sheets)}")
+    yield from _rows_to_records(iter(sheets.get(best_sheet, ())), source, None)
 
 
-def _sheets(content: bytes) -> dict[str, list[Cells]]:
+def _read_sheets(content: bytes) -> dict[str, list[Cells]]:
     import openpyxl
 
     with zipfile.ZipFile(io.BytesIO(content)) as archive:
@@ -146,7 +148,7 @@ def _sheets(content: bytes) -> dict[str, list[Cells]]:
         with_formulas = openpyxl.load_workbook(io.BytesIO(content), read_only=True)
         for sheet, formulas in zip(with_values.worksheets, with_formulas.worksheets, strict=True):
             if sheet.sheet_state == "visible":
-                sheet.reset_dimensions()  # many programs state them wrongly
+                sheet.reset_dimensions()  # many programs write wrong dimensions
                 formulas.reset_dimensions()
                 rows = zip(sheet.iter_rows(), formulas.iter_rows(values_only=True), strict=True)
                 sheets[sheet.title] = [list(map(_cell_text, cells, entries)) for cells, entries in rows]
@@ -158,7 +160,9 @@ def _cell_text(cell: Any, entry: object) -> str:
     from openpyxl.utils.escape import unescape
 
     match cell.value:
-        case None if entry is not None and cell.data_type == "n":  # a computed empty text has another type
+        case None if (
+            entry is not None and cell.data_type == "n"
+        ):  # a formula with no cached result; "" has another type
             return _Formula(getattr(entry, "text", entry))
         case None:
             return ""
@@ -182,21 +186,23 @@ def _normalized(name: str) -> str:
 
 def _find_header(rows: Sequence[Cells], source: Source) -> tuple[int, int]:
     """The index of the header row, and the number of expected column names (`Source.columns`) in it."""
-    known = set(map(_normalized, source.columns))
+    expected_names = set(map(_normalized, source.columns))
     # If no row has an expected name, the first one that is not empty wins.
-    counts = [(len(known.intersection(map(_normalized, cells))), any(cells)) for cells in rows[: MAX_TITLE_ROWS + 1]]
+    counts = [
+        (len(expected_names.intersection(map(_normalized, cells))), any(cells)) for cells in rows[: MAX_TITLE_ROWS + 1]
+    ]
     best = max(counts, default=None)
     return (0, 0) if best is None else (counts.index(best), best[0])
 
 
-def _records(rows: Iterator[Cells], source: Source, delimiter: str | None) -> Iterator[Record]:
+def _rows_to_records(rows: Iterator[Cells], source: Source, delimiter: str | None) -> Iterator[Record]:
     head = list(itertools.islice(rows, MAX_TITLE_ROWS + 1))
     position, _ = _find_header(head, source)
     header = head[position] if head else []
     keys = {_normalized(key): key for key in sorted(source.columns)}
     names = [name if name in source.columns else keys.get(_normalized(name), name) for name in map(str.strip, header)]
     for number, cells in enumerate(itertools.chain(head[position + 1 :], rows), position + 2):
-        # Tables that were joined repeat the header, and one that was copied from a chat ends with a fence.
+        # Concatenated tables repeat the header, and a table that was copied from a chat ends with a code fence.
         if cells == header or "".join(cells).strip() in ("", "```"):
             continue
         record = Record(number, {}, "row", is_text=True, has_decimal_commas=delimiter in (";", "\t"), columns=names)

@@ -10,7 +10,7 @@ from halo_forge.errors import first_line, pip_install
 
 _PARQUET, _ARROW, _ARROW_STREAM = b"PAR1", b"ARROW1", b"\xff\xff\xff\xff"
 MAGIC = (_PARQUET, _ARROW, _ARROW_STREAM)
-_BATCH_BYTES = 4 * 1024 * 1024  # of rows that are converted at a time
+_BATCH_BYTES = 4 * 1024 * 1024  # how much is converted to Python objects at a time
 
 
 def read_table(file: BinaryIO, source: Source) -> Iterator[Record]:
@@ -32,22 +32,22 @@ def read_table(file: BinaryIO, source: Source) -> Iterator[Record]:
         else:
             batches = ipc.open_stream(file)
         for batch in batches:
-            size = batch.nbytes // max(batch.num_rows, 1) + 1
-            step = max(1, _BATCH_BYTES // size)
-            for start in range(0, batch.num_rows, step):
-                for row in batch.slice(start, step).to_pylist():
+            row_bytes = batch.nbytes // max(batch.num_rows, 1) + 1
+            rows_per_slice = max(1, _BATCH_BYTES // row_bytes)
+            for start in range(0, batch.num_rows, rows_per_slice):
+                for row in batch.slice(start, rows_per_slice).to_pylist():
                     number += 1
-                    yield Record(number, without_null(row), "row", size=size)
-    except (pyarrow.ArrowException, OSError) as fault:
-        raise source.bad(f"the table is cut off or damaged ({first_line(fault)}); fetch or save it again") from None
+                    yield Record(number, without_null(row), "row", size=row_bytes)
+    except (pyarrow.ArrowException, OSError) as error:
+        raise source.bad(f"the table is cut off or damaged ({first_line(error)}); fetch or save it again") from None
 
 
 def _batches(table: Any) -> Iterator[Any]:
     """The rows of a Parquet file, a few megabytes at a time."""
     for number in range(table.num_row_groups):
         group = table.metadata.row_group(number)
-        rows = max(1, _BATCH_BYTES * group.num_rows // max(group.total_byte_size, _BATCH_BYTES))
-        yield from table.iter_batches(rows, row_groups=[number], use_threads=False)
+        rows_per_batch = max(1, _BATCH_BYTES * group.num_rows // max(group.total_byte_size, _BATCH_BYTES))
+        yield from table.iter_batches(rows_per_batch, row_groups=[number], use_threads=False)
 
 
 def without_null(value: Any) -> Any:

@@ -7,7 +7,7 @@ NO_NETWORK = re.compile(
     r"Network is unreachable|(?:Temporary )?failure in name resolution|Name or service not known"
     r"|Could(?: not|n't) resolve host|ENOTFOUND|EAI_AGAIN|UnknownHostException"
 )
-"""What libc, curl, Node.js and Java say without a network. It explains a failure, and decides no verdict."""
+"""The errors that libc, curl, Node.js and Java print without a network. Used for messages, never for verdicts."""
 
 
 def format_bytes(size: float) -> str:

@@ -35,7 +35,7 @@ def _label(value: str) -> str:
     return value
 
 
-Characters = Annotated[str, AfterValidator(_valid_unicode)]
-Text = Annotated[str, AfterValidator(_text)]
+Characters = Annotated[str, AfterValidator(_valid_unicode)]  # any valid Unicode
+Text = Annotated[str, AfterValidator(_text)]  # also not blank, and without NUL
 Code = Annotated[str, AfterValidator(_not_empty)]  # also for prompts; `escape_invalid_characters` handles NUL etc.
-Label = Annotated[str, AfterValidator(_label)]
+Label = Annotated[str, AfterValidator(_label)]  # like `Text`, and one printable line

@@ -1,6 +1,6 @@
 """The commands as functions, for notebooks and scripts (docs/reference/python.md). `halo_forge` exports them.
 
-Each function makes a spec of its arguments and executes it in a child process, so the caller's process stays as it is.
+Each function builds a spec from its arguments and executes it in a child process, which leaves the caller's unchanged.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from halo_forge.api.signatures import (
     like_sft,
 )
 from halo_forge.data.from_repo.spec import FromRepoSettings, FromRepoSpec, RepositorySet
-from halo_forge.errors import HaloForgeError, UserError, about_keywords
+from halo_forge.errors import HaloForgeError, UserError, options_to_keywords
 from halo_forge.models.function import ModelFunction
 from halo_forge.report.caveat_text import Severity, lines_of
 from halo_forge.report.notebook import open_display
@@ -48,7 +48,7 @@ if TYPE_CHECKING:
     from halo_forge.comparison.decision import Decision
     from halo_forge.runs.experiments.suite import SuiteResult
 
-_SAME_CALL = "make the same call"
+_RESUME_HINT = "make the same call"
 
 
 @like_run(RunSettings)
@@ -60,18 +60,18 @@ def run(
     The keywords are the options of ``halo-forge benchmark run``, with ``_`` for ``-``.
 
     Args:
-        model: what ``--model`` takes, or a function from chat messages to a text. The function is called in this
-            thread. Its run can only be resumed if `model_name` names it.
+        model: any value of ``--model``, or a function from chat messages to a text. The function is called in this
+            thread. A run of a function can only be resumed if `model_name` is given.
         prompts: the name or the file of a problem set, or its problems as dicts.
         dry_run: only check the run, and return its plan (docs/reference/dry-run.md).
 
     Returns:
-        the result. If generating or judging failed on the way, its `missing` or `unscored` is above 0.
+        the result. If generating or judging failed for some samples, its `missing` or `unscored` is above 0.
 
     Raises:
         UserError: a mistake in the arguments or their files.
     """
-    resume_hint = _SAME_CALL
+    resume_hint = _RESUME_HINT
     if callable(model) and settings.get("model_name") is None:
         # The function may differ from that of an earlier call, so a random name keeps it from reusing those samples.
         name = getattr(model, "__name__", type(model).__name__).strip("<>")
@@ -80,9 +80,9 @@ def run(
     if dry_run:
         # A dry run never calls the function, which may not be picklable. So any other function can stand in for it.
         fields = {"model": str if callable(model) else model, "prompts": prompts, **settings}
-        plan: DryRun = _call("halo_forge.runs.dry_run:dry_run", RunSpec, fields)
+        plan: DryRun = _call_task("halo_forge.runs.dry_run:dry_run", RunSpec, fields)
         return plan
-    return _execute(resume_hint, model=model, prompts=prompts, **settings)
+    return _execute_run(resume_hint, model=model, prompts=prompts, **settings)
 
 
 @like_score(ScoreSettings)
@@ -93,7 +93,7 @@ def score(samples: PathLike, prompts: Prompts, **settings: Any) -> Result:
     """
     if not isinstance(samples, str | os.PathLike):
         raise UserError(f"samples is a {type(samples).__name__}; give a file or a folder of samples")
-    return _execute(_SAME_CALL, samples_file=samples, prompts=prompts, **settings)
+    return _execute_run(_RESUME_HINT, samples_file=samples, prompts=prompts, **settings)
 
 
 def compare(
@@ -112,7 +112,7 @@ def compare(
 
     Args:
         results: results, their files or folders of them; the first is the baseline, unless `baseline` names another.
-        k: report pass@k for these k. The verdict is on the first.
+        k: report pass@k for these k. The first k decides which result is better.
         tries: compare the pass rates after this many tries instead.
         force: compare results that are not comparable; the comparison then says so.
         require: the condition that the other results must meet relative to the baseline, within `margin` points. The
@@ -129,10 +129,17 @@ def compare(
     for source in sources:
         if not isinstance(source, Result | str | os.PathLike):
             raise UserError(f"a {type(source).__name__} is not a result; give what run or score returned, or its file")
-    with _errors_about_keywords():
-        ks, further = parse_ks(k), parse_metrics(metrics)
+    with _reword_errors():
+        ks, extra_metrics = parse_ks(k), parse_metrics(metrics)
         return comparison.compare(
-            sources, baseline=baseline, ks=ks, metrics=further, force=force, require=require, margin=margin, tries=tries
+            sources,
+            baseline=baseline,
+            ks=ks,
+            metrics=extra_metrics,
+            force=force,
+            require=require,
+            margin=margin,
+            tries=tries,
         )
 
 
@@ -142,19 +149,19 @@ def decide(
 ) -> Decision | DryRun:
     """Sample two models only until their difference is settled, as ``halo-forge benchmark decide`` does.
 
-    The keywords are its options. Each model is what `run` takes; one of them may be a result or its file. Functions
-    can only be resumed if `model_name` names both models. With `dry_run`, it only returns the plan.
+    The keywords are the command's options. Each model is given as for `run`; one may be a result or its file. To
+    resume with functions as models, name both in `model_name`. With `dry_run`, only the plan is returned.
 
     Raises:
         UserError: a mistake in the arguments or their files.
-        HaloForgeError: too many samples are missing for a decision. The others are kept.
+        HaloForgeError: too many samples are missing for a decision. Finished samples are kept.
     """
     from halo_forge.runs.experiments import decide as deciding  # imports numpy and scipy
 
-    with _errors_about_keywords(), _listening() as listener:
-        checked = DecideSettings(**_without_none(settings))
+    with _reword_errors(), _open_listener() as listener:
+        decide_settings = DecideSettings(**_without_none(settings))
         function = deciding.plan_decision if dry_run else deciding.decide
-        return function([baseline, candidate], prompts, checked, listener, threading.Event())
+        return function([baseline, candidate], prompts, decide_settings, listener, threading.Event())
 
 
 @overload
@@ -199,10 +206,10 @@ def suite(
     from halo_forge.runs.experiments.suite import plan_suite, run_suite
     from halo_forge.runs.experiments.suite_file import read_suite
 
-    with _errors_about_keywords(), _listening() as listener:
-        loaded = read_suite(file).with_outputs(output, html)
+    with _reword_errors(), _open_listener() as listener:
+        loaded_suite = read_suite(file).with_outputs(output, html)
         function = plan_suite if dry_run else run_suite
-        return function(loaded, listener, threading.Event(), fresh=fresh, rejudge=rejudge)
+        return function(loaded_suite, listener, threading.Event(), fresh=fresh, rejudge=rejudge)
 
 
 @like_full(FullSettings)
@@ -219,10 +226,10 @@ def full(
         HaloForgeError: sampling or training failed. Finished work is kept.
     """
     fields = {"model": model, "prompts": prompts, **settings}
-    done: TrainingResult | DryRun = _call(
+    result: TrainingResult | DryRun = _call_task(
         f"halo_forge.training.raft.execute:{'dry_run' if dry_run else 'execute'}", FullSpec, fields
     )
-    return done
+    return result
 
 
 @like_raft(RaftSettings)
@@ -232,30 +239,30 @@ def train_raft(model: PathLike, prompts: PathLike, **settings: Any) -> TrainingR
     This is `full` without the measurements before and after training.
     """
     fields = {"model": model, "prompts": prompts, **settings}
-    trained: TrainingResult = _call("halo_forge.training.raft.execute:execute", RaftSpec, fields)
-    return trained
+    result: TrainingResult = _call_task("halo_forge.training.raft.execute:execute", RaftSpec, fields)
+    return result
 
 
 @like_sft(SftSettings)
 def train_sft(model: PathLike, data: PathLike, **settings: Any) -> TrainingResult:
     """Train a model on the answers in a file or a data set, as ``halo-forge sft train`` does. See `full` for errors."""
     fields = {"model": model, "data": data, **settings}
-    trained: TrainingResult = _call("halo_forge.training.sft:execute", SftSpec, fields)
-    return trained
+    result: TrainingResult = _call_task("halo_forge.training.sft:execute", SftSpec, fields)
+    return result
 
 
 @like_from_repo(FromRepoSettings)
 def problems_from_repo(repository: PathLike, **settings: Any) -> RepositorySet:
     """Make a problem set from a repository's commits or Python functions, as ``halo-forge data from-repo`` does.
 
-    The keywords are its options, of which `output` is required. `run` takes the set that is returned.
+    The keywords are the command's options, of which `output` is required. The returned set can be passed to `run`.
 
     Raises:
         UserError: a mistake in the arguments, or a project whose tests do not run.
     """
     fields = {"repository": repository, **settings}
-    made: RepositorySet = _call("halo_forge.data.from_repo.build:make_set", FromRepoSpec, fields)
-    return made
+    problem_set: RepositorySet = _call_task("halo_forge.data.from_repo.build:make_set", FromRepoSpec, fields)
+    return problem_set
 
 
 @like_export(ExportSettings)
@@ -272,18 +279,18 @@ def export(source: Exported | Sequence[Exported], **settings: Any) -> DataExport
     """
     sources = source if isinstance(source, list | tuple) else [source]
     fields = {"sources": [item.path if isinstance(item, Result) else item for item in sources], **settings}
-    made: DataExport = _call("halo_forge.training.exporting.data:export_data", ExportSpec, fields)
-    return made
+    result: DataExport = _call_task("halo_forge.training.exporting.data:export_data", ExportSpec, fields)
+    return result
 
 
-def _call(task: str, spec_type: type[Settings], fields: Mapping[str, Any]) -> Any:
+def _call_task(task: str, spec_type: type[Settings], fields: Mapping[str, Any]) -> Any:
     """Validate `fields` as a `spec_type`, and call the function `task` with that spec in a child process."""
-    with _errors_about_keywords(), _listening() as listener:
+    with _reword_errors(), _open_listener() as listener:
         return call_in_child(task, spec_type(**_without_none(fields)), listener, threading.Event())
 
 
-def _execute(resume_hint: str, /, **fields: Any) -> Result:
-    with _errors_about_keywords(), _listening(resume_hint) as listener:
+def _execute_run(resume_hint: str, /, **fields: Any) -> Result:
+    with _reword_errors(), _open_listener(resume_hint) as listener:
         return execute_in_child(RunSpec(**_without_none(fields)), listener, threading.Event())
 
 
@@ -292,7 +299,7 @@ def _without_none(keywords: Mapping[str, Any]) -> dict[str, Any]:
 
 
 @contextmanager
-def _listening(resume_hint: str = _SAME_CALL) -> Iterator[Listener]:
+def _open_listener(resume_hint: str = _RESUME_HINT) -> Iterator[Listener]:
     """Yield a listener that displays events, with command-line options reworded as Python keywords.
 
     `resume_hint` replaces "run the same command" in messages. It tells the user how to resume the work.
@@ -303,7 +310,9 @@ def _listening(resume_hint: str = _SAME_CALL) -> Iterator[Listener]:
             match event:
                 case Note(text, alarming):
                     display(
-                        Note(about_keywords(text, _KEYWORDS).replace("run the same command", resume_hint), alarming)
+                        Note(
+                            options_to_keywords(text, _KEYWORDS).replace("run the same command", resume_hint), alarming
+                        )
                     )
                 case Finished(result):  # show the caveats now, because the caller may only print the score
                     for line in lines_of(caveats_of(result)):
@@ -316,11 +325,11 @@ def _listening(resume_hint: str = _SAME_CALL) -> Iterator[Listener]:
 
 
 @contextmanager
-def _errors_about_keywords() -> Iterator[None]:
+def _reword_errors() -> Iterator[None]:
     try:
         yield
     except HaloForgeError as error:
-        error.args = (about_keywords(str(error), _KEYWORDS).replace("run the same command", _SAME_CALL),)
+        error.args = (options_to_keywords(str(error), _KEYWORDS).replace("run the same command", _RESUME_HINT),)
         raise
 
 

@@ -28,8 +28,8 @@ if TYPE_CHECKING:
 
 PathLike = str | os.PathLike[str]
 Prompts = PathLike | Iterable[Mapping[str, Any]]
-Contender = PathLike | ModelFunction | Result
-Exported = PathLike | Result
+Contender = PathLike | ModelFunction | Result  # one of the two models that `decide` compares
+Exported = PathLike | Result  # a source for `export`
 _Keywords = ParamSpec("_Keywords")
 
 
@@ -142,13 +142,13 @@ def like_export(
 def _with_keywords(function: Callable[..., Any], settings: Any, excluded: Sequence[str] = ()) -> Any:
     """Add the fields of `settings` to a function's ``__signature__``, which `help` and notebooks read at run time."""
     signature = inspect.signature(function)
-    *own, _ = signature.parameters.values()  # the last one is **settings
+    *own_parameters, _ = signature.parameters.values()  # the last one is **settings
     keywords = []
     for name, field in settings.model_fields.items():
         if name not in excluded:
             default = Parameter.empty if field.is_required() else field.default
-            # `PathName` would show its validators.
+            # Show plain `PathLike`, because the pydantic type `PathName` would print its validators.
             annotation = PathLike | None if PathName in get_args(field.annotation) else field.annotation
             keywords.append(Parameter(name, Parameter.KEYWORD_ONLY, default=default, annotation=annotation))
-    function.__signature__ = signature.replace(parameters=[*own, *keywords])  # type: ignore[attr-defined]
+    function.__signature__ = signature.replace(parameters=[*own_parameters, *keywords])  # type: ignore[attr-defined]
     return function

@@ -35,7 +35,7 @@ from halo_forge.sandbox.workspace.files import OutsideWorkspace
 from halo_forge.types import Execution, KilledBy
 
 _MAX_TIMEOUT_S = 24 * 3600  # for a command without a timeout
-_CANNOT_EXECUTE, _KILLED = 126, 137  # as in a shell
+_EXIT_CANNOT_EXECUTE, _EXIT_KILLED = 126, 137  # as in a shell
 _READ_ERRORS = (errno.ENOENT, errno.EISDIR, errno.EACCES, errno.ENOTDIR)
 
 
@@ -88,14 +88,14 @@ class WorkspaceEnvironment(SandboxEnvironment):
         if result.killed_by is KilledBy.OUTPUT:
             raise OutputLimitExceededError(SandboxEnvironmentLimits.MAX_EXEC_OUTPUT_SIZE_STR, out + err)
         if result.killed_by is not None:
-            return ExecResult(False, _KILLED, out, f"{err}\nKilled at the sandbox's limit on {result.killed_by}\n")
-        if result.exit_code == _CANNOT_EXECUTE and f"{cmd[0]}: cannot execute: Permission denied" in err:
+            return ExecResult(False, _EXIT_KILLED, out, f"{err}\nKilled at the sandbox's limit on {result.killed_by}\n")
+        if result.exit_code == _EXIT_CANNOT_EXECUTE and f"{cmd[0]}: cannot execute: Permission denied" in err:
             raise PermissionError(errno.EACCES, os.strerror(errno.EACCES), cmd[0])
         return ExecResult(result.exit_code == 0, result.exit_code or 0, out, err)
 
     async def read_file(self, file: str, text: bool = True, *, user: str | None = None) -> Any:
         _refuse_user(user)
-        max_bytes = SandboxEnvironmentLimits.MAX_READ_FILE_SIZE + 1
+        max_bytes = SandboxEnvironmentLimits.MAX_READ_FILE_SIZE + 1  # one more, to detect a file that is too large
         try:
             content = await anyio.to_thread.run_sync(lambda: self.workspace.read(file, max_bytes=max_bytes))
         except OutsideWorkspace:
@@ -151,12 +151,12 @@ def verdict(python: str | None = None, **problem: Any) -> Scorer:
     async def score(state: TaskState, target: Target) -> Score:
         reply = state.output.completion
         row = {"task_id": str(state.sample_id), **problem, **state.metadata}
-        if not has_tests(row):  # every answer that compiles would pass
+        if not has_tests(row):  # without tests, every answer that compiles would pass
             raise UserError(f"the metadata of sample {state.sample_id} has no tests (docs/reference/formats.md)")
-        (judged,) = await judge.abatch([reply], [row])
-        details = {"answer": reply, "explanation": judged.detail, "metadata": {"outcome": judged.outcome.value}}
-        if judged.score is None:  # not the model's failure
+        (result,) = await judge.abatch([reply], [row])
+        details = {"answer": reply, "explanation": result.detail, "metadata": {"outcome": result.outcome.value}}
+        if result.score is None:  # not the model's failure
             return Score.unscored(**details)
-        return Score(value=CORRECT if judged.passed else INCORRECT, **details)
+        return Score(value=CORRECT if result.passed else INCORRECT, **details)
 
     return score

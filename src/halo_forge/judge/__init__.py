@@ -19,14 +19,16 @@ from typing import Any, NamedTuple
 from weakref import WeakSet
 
 from halo_forge._util.child import after_fork
-from halo_forge.errors import UserError, errors_about_keywords
+from halo_forge.errors import UserError, reword_options_in_errors
 from halo_forge.judge.client import JudgingClient, no_verdict
 from halo_forge.problems.rows import read_row
 from halo_forge.types import Feedback, Language, Limits, Problem, Sample, Turn, Verdict
 from halo_forge.verifiers.config import VERDICT_SETTINGS, JudgeConfig
 from halo_forge.verifiers.feedback import feedback
 
-_KEYWORDS = {name: name for name in ("workers", "python", "sandbox", *VERDICT_SETTINGS)}
+_KEYWORDS = {
+    name: name for name in ("workers", "python", "sandbox", *VERDICT_SETTINGS)
+}  # errors name these, not options
 
 
 class Judge:
@@ -71,9 +73,9 @@ class Judge:
         )
         self._lock = threading.Lock()
         self._client: JudgingClient | None = None
-        self._working_languages: set[Language] = set()  # those that have had a verdict
+        self._working_languages: set[Language] = set()  # the languages in which an answer has had a verdict
         self._closed = False
-        _judges.add(self)
+        _live_judges.add(self)
 
     @staticmethod
     def from_config(config: JudgeConfig, workers: int | None = None) -> Judge:
@@ -101,8 +103,8 @@ class Judge:
         """Judge one answer. If it failed, also return the message that a run with ``--tries`` would send next.
 
         Args:
-            kind: ``errors``, which tells nothing of the hidden tests, or ``full``.
-            earlier: the earlier answers. For a project, `answer` edits the files as those answers left them.
+            kind: ``errors``, which reveals nothing about the hidden tests, or ``full``.
+            earlier: the previous answers. For a project, `answer` is applied on top of their edits.
         """
         request = _FeedbackRequest.of(answer, kind, earlier, problem)
         return request.reply(self.batch([answer], [request.problem])[0])
@@ -150,11 +152,11 @@ class Judge:
         """
         deadline = _monotonic_deadline(deadline_s)
         futures: dict[Future[Verdict], str] = {}
-        with _cancelled_afterwards(futures):
-            for future, name in self._submit_all(answers, problems):
-                futures[future] = name
+        with _cancel_on_exit(futures):
+            for future, problem_id in self._submit_all(answers, problems):
+                futures[future] = problem_id
             wait(futures, _seconds_until(deadline))
-        return _verdicts(futures, deadline_s)
+        return _collect_verdicts(futures, deadline_s)
 
     async def abatch(
         self,
@@ -166,21 +168,21 @@ class Judge:
         """Like `batch`, without blocking the event loop. Cancelling it ends the programs."""
         deadline = _monotonic_deadline(deadline_s)
         futures: dict[Future[Verdict], str] = {}
-        with _cancelled_afterwards(futures):
+        with _cancel_on_exit(futures):
             for future, name in self._submit_all(answers, problems):
                 futures[future] = name
                 await asyncio.sleep(0)  # let other tasks run
             with suppress(TimeoutError):
                 async with asyncio.timeout(_seconds_until(deadline)):
                     await asyncio.gather(*map(asyncio.wrap_future, futures), return_exceptions=True)
-        return _verdicts(futures, deadline_s)
+        return _collect_verdicts(futures, deadline_s)
 
     def _submit_all(
         self, answers: Iterable[str], problems: Iterable[Mapping[str, Any] | Problem]
     ) -> Iterator[tuple[Future[Verdict], str]]:
         """Submit the answers lazily, one per iteration, and yield each future with its problem's id."""
-        for number, (answer, fields) in enumerate(zip(answers, problems, strict=True), 1):
-            problem = fields if isinstance(fields, Problem) else read_row(fields, number=number)
+        for number, (answer, row) in enumerate(zip(answers, problems, strict=True), 1):
+            problem = row if isinstance(row, Problem) else read_row(row, number=number)
             yield self._submit(answer, problem), problem.id
 
     def _submit(self, answer: str, problem: Problem) -> Future[Verdict]:
@@ -213,7 +215,7 @@ def _split_flags(flags: str | Sequence[str] | None) -> tuple[str, ...] | None:
 
 
 class _FeedbackRequest(NamedTuple):
-    """An answer on which feedback is wanted."""
+    """The validated arguments of `Judge.feedback`."""
 
     problem: Problem
     answer: str
@@ -235,17 +237,17 @@ class _FeedbackRequest(NamedTuple):
         return verdict, message
 
 
-_judges: WeakSet[Judge] = WeakSet()
+_live_judges: WeakSet[Judge] = WeakSet()
 
 
 @after_fork
 def _forget_processes() -> None:
-    for judge in _judges:
+    for judge in _live_judges:
         judge._after_fork()
 
 
 @contextmanager
-def _cancelled_afterwards(futures: Collection[Future[Verdict]]) -> Iterator[None]:
+def _cancel_on_exit(futures: Collection[Future[Verdict]]) -> Iterator[None]:
     """Cancel all pending futures when the context ends. After a deadline, an error or Ctrl-C, nobody waits for them."""
     try:
         yield
@@ -262,8 +264,11 @@ def _seconds_until(deadline: float | None) -> float | None:
     return None if deadline is None else max(0.0, deadline - time.monotonic())
 
 
-def _verdicts(futures: Mapping[Future[Verdict], str], deadline_s: float | None) -> list[Verdict]:
+def _collect_verdicts(futures: Mapping[Future[Verdict], str], deadline_s: float | None) -> list[Verdict]:
     """The verdicts in order, with a judge error for each cancelled future. `futures` maps futures to problem ids."""
-    late = f"not judged within {deadline_s} s"
-    with errors_about_keywords(_KEYWORDS):
-        return [no_verdict(name, late) if future.cancelled() else future.result() for future, name in futures.items()]
+    timeout_detail = f"not judged within {deadline_s} s"
+    with reword_options_in_errors(_KEYWORDS):
+        return [
+            no_verdict(name, timeout_detail) if future.cancelled() else future.result()
+            for future, name in futures.items()
+        ]

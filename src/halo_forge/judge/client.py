@@ -1,7 +1,7 @@
 """The caller's side of a judging process (`halo_forge.judge.process`).
 
-One thread sends answers and another one receives verdicts, so that no caller ever waits for the process, whatever state
-it is in. If the process ends, pending answers get no verdict. It is not started again here.
+One thread sends answers and another receives verdicts, so a caller never blocks on the process, even if it hangs.
+If the process exits, pending answers get no verdict. `Judge` then starts a new process for the next answer.
 """
 
 from __future__ import annotations
@@ -22,8 +22,8 @@ from halo_forge.types import Language, Outcome, Problem, Sample, Verdict
 from halo_forge.verifiers.config import JudgeConfig
 
 IDLE_S = 300.0  # the process exits after this long without an answer to judge
-_END_TIMEOUT_S = 10.0  # for the process to end when it is told to
-_GRACE_S = 2  # for the process to close its sandbox after the caller has ended
+_END_TIMEOUT_S = 10.0  # how long `close` waits for the process before killing it
+_GRACE_S = 2  # time for the process to close its sandbox after the caller has exited
 
 
 def default_workers() -> int:
@@ -44,8 +44,8 @@ class JudgingClient:
         """Start the process.
 
         Args:
-            working_languages: those that had a verdict. If one fails later, for example because memory is full, the
-                answer gets no verdict. In other languages it is an error of the set-up, and is raised.
+            working_languages: the languages that have had a verdict. If one of them fails later, for example because
+                memory is full, the answer gets no verdict. A failure in any other language is raised as a setup error.
 
         Raises:
             OSError: no process can be started.
@@ -55,15 +55,15 @@ class JudgingClient:
 
         self._working_languages = working_languages
         self._lock = threading.Lock()
-        self._pending: dict[int, tuple[Future[Verdict], Problem]] = {}
-        self._numbers = itertools.count()
+        self._pending: dict[int, tuple[Future[Verdict], Problem]] = {}  # by answer number
+        self._answer_numbers = itertools.count()
         self._usable = True
         self._error: HaloForgeError | None = None  # why the process ended, if that is known
-        self._messages: queue.SimpleQueue[object] = queue.SimpleQueue()
+        self._outbox: queue.SimpleQueue[object] = queue.SimpleQueue()  # `None` tells the process to exit
         self._child, self._connection = start_connected("halo_forge.judge.process", grace_s=_GRACE_S)
         self._process = self._child.process
         self._pidfd = pidfd_open(self._process.pid)
-        self._messages.put((workers, config))
+        self._outbox.put((workers, config))
         self._sender = threading.Thread(target=self._send_all, name="halo-forge-answers", daemon=True)
         self._receiver = threading.Thread(target=self._receive_all, name="halo-forge-verdicts", daemon=True)
         self._sender.start()
@@ -75,20 +75,20 @@ class JudgingClient:
         with self._lock:
             if not self._usable:
                 return None
-            number = next(self._numbers)
+            number = next(self._answer_numbers)
             self._pending[number] = future, problem
-            self._messages.put((number, problem, sample))
+            self._outbox.put((number, problem, sample))
         future.add_done_callback(partial(self._stop_cancelled, number))
         return future
 
     def close(self) -> None:
         """Stop the process, and wait until it has exited. Pending answers get no verdict."""
         self._error = self._error or JudgeError("the judge was closed")
-        self._messages.put(None)
+        self._outbox.put(None)
         try:
             self._process.wait(_END_TIMEOUT_S)
         except subprocess.TimeoutExpired:
-            self._child.kill()  # what it leaves behind is killed by the sandbox's guard
+            self._child.kill()  # the sandbox's guard process kills any remaining descendants
         # A future's callback may call this from the receiver thread.
         if threading.current_thread() is not self._receiver:
             self._receiver.join()
@@ -100,8 +100,8 @@ class JudgingClient:
 
     def _stop_cancelled(self, number: int, future: Future[Verdict]) -> None:
         if future.cancelled() and self._pop_pending(number) is not None:
-            future.set_running_or_notify_cancel()  # wakes up those who wait for it
-            self._messages.put((number, None, None))  # tells the process to stop this answer
+            future.set_running_or_notify_cancel()  # wakes the threads that wait for this future
+            self._outbox.put((number, None, None))  # tells the process to stop this answer
 
     def _pop_pending(self, number: int) -> tuple[Future[Verdict], Problem] | None:
         """Remove and return a pending answer. The thread that gets it has to complete its future."""
@@ -110,7 +110,7 @@ class JudgingClient:
 
     def _send_all(self) -> None:
         with suppress(OSError):  # the process has ended, which the receiver notices too
-            while (message := self._messages.get()) is not None:
+            while (message := self._outbox.get()) is not None:
                 self._connection.send(message)
             self._connection.send(None)
 
@@ -124,7 +124,7 @@ class JudgingClient:
         error = self._error or JudgeError(f"the judging process has ended, and not by itself (exit status {status})")
         for number in tuple(self._pending):
             self._complete(number, error)
-        self._messages.put(None)
+        self._outbox.put(None)
         self._sender.join()  # the sender must not use the descriptor after its number is reused
         self._connection.close()
         os.close(self._pidfd)
@@ -151,13 +151,13 @@ class JudgingClient:
         with self._lock:
             if not self._pending:
                 self._usable = False
-                self._messages.put(None)
+                self._outbox.put(None)
 
     def _complete(self, number: int, result: Verdict | HaloForgeError) -> None:
-        taken = self._pop_pending(number)
-        if taken is None or not taken[0].set_running_or_notify_cancel():
+        entry = self._pop_pending(number)
+        if entry is None or not entry[0].set_running_or_notify_cancel():
             return
-        future, problem = taken
+        future, problem = entry
         if isinstance(result, Verdict):
             self._working_languages.add(problem.language)
             future.set_result(result)

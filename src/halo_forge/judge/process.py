@@ -1,8 +1,8 @@
 """The process that judges for a `halo_forge.Judge`. It holds the sandbox, the verifiers and one thread for each worker.
 
-The caller's process is not changed: it adopts no orphan processes, and has none of the memory and descriptors that
-judging needs. Messages are pickled, because both sides are the same program. This process exits when it is told to, or
-when the caller exits for any reason. Everything that it runs ends with it.
+A separate process leaves the caller's unchanged: it adopts no orphans, and holds none of the memory and descriptors
+that judging needs. Messages are pickled, because both sides are the same program. This process exits when it is told
+to, or when the caller exits for any reason. All programs that it runs are killed then.
 """
 
 from __future__ import annotations
@@ -22,18 +22,18 @@ from halo_forge.tasks.opening import OpenJudge, open_judge
 from halo_forge.types import Problem, Sample, Verdict
 from halo_forge.verifiers.verdict import judge
 
-_END_TIMEOUT_S = 1.0  # for running programs to be killed at the end
+_END_TIMEOUT_S = 1.0  # time to kill the running programs at shutdown
 
 
 class _PendingAnswers:
     """Judges answers and sends their verdicts."""
 
-    def __init__(self, connection: Connection, opened: OpenJudge, cancel: ThreadCancel) -> None:
+    def __init__(self, connection: Connection, local_judge: OpenJudge, cancel: ThreadCancel) -> None:
         self._connection = connection
-        self._opened = opened
+        self._local_judge = local_judge
         self._cancel = cancel
         self._stop_events: dict[int, threading.Event] = {}  # by the answer's number
-        self._sending = threading.Lock()
+        self._send_lock = threading.Lock()
 
     def add(self, number: int) -> None:
         """Register an answer, so that `stop` can cancel it. Call this before `judge`."""
@@ -57,16 +57,16 @@ class _PendingAnswers:
 
     def _judge(self, problem: Problem, sample: Sample) -> Verdict | HaloForgeError:
         try:
-            if problem.custom is None:
-                self._opened.prepare_once(problem.language)
+            if problem.custom is None:  # a problem with a custom judge needs no toolchain
+                self._local_judge.prepare_once(problem.language)
         except Cancelled:
             raise
         except HaloForgeError as error:
             return error
-        return judge(self._opened.verifier, problem, sample)
+        return judge(self._local_judge.verifier, problem, sample)
 
     def _send(self, number: int, result: Verdict | HaloForgeError) -> None:
-        with self._sending, suppress(OSError):  # the caller has ended
+        with self._send_lock, suppress(OSError):  # the caller has ended
             self._connection.send((number, result))
 
 
@@ -75,24 +75,24 @@ def serve(connection: Connection) -> None:
     workers, config = connection.recv()
     cancel = ThreadCancel()
     try:
-        opened = open_judge(config, cancel)
+        local_judge = open_judge(config, cancel)
     except HaloForgeError as error:
         connection.send((None, error))
         return
-    if opened.sandbox.notice is not None:
-        logging.getLogger(__name__).warning("halo-forge: %s", opened.sandbox.notice)
-    with opened, ThreadPoolExecutor(default_workers() if workers is None else workers) as pool:
-        answers = _PendingAnswers(connection, opened, cancel)
+    if local_judge.sandbox.notice is not None:
+        logging.getLogger(__name__).warning("halo-forge: %s", local_judge.sandbox.notice)
+    with local_judge, ThreadPoolExecutor(default_workers() if workers is None else workers) as pool:
+        answers = _PendingAnswers(connection, local_judge, cancel)
         with suppress(EOFError, OSError):
             while (message := connection.recv()) is not None:
                 number, problem, sample = message
-                if problem is None:
+                if problem is None:  # a request to cancel this answer
                     answers.stop(number)
                 else:
                     answers.add(number)
                     pool.submit(answers.judge, number, problem, sample)
         cancel.set()
-        # A plug-in may never return. The sandbox's guard then kills what is left.
+        # Force an exit, as a verifier plug-in may never return. The sandbox's guard process kills any leftovers.
         timer = threading.Timer(_END_TIMEOUT_S, os._exit, (1,))
         timer.daemon = True
         timer.start()

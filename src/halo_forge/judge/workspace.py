@@ -6,7 +6,7 @@ import os
 from collections.abc import Mapping
 from typing import Any
 
-from halo_forge.errors import errors_about_keywords, require_linux
+from halo_forge.errors import require_linux, reword_options_in_errors
 from halo_forge.sandbox import workspace
 from halo_forge.sandbox.workspace import File, arguments
 from halo_forge.sandbox.workspace.arguments import PathName, Paths
@@ -35,7 +35,7 @@ class Workspace(workspace.Workspace):
         from halo_forge.verifiers.python.interpreter import find_interpreter, own_interpreter  # needs Linux
 
         path = None if python is None else arguments.path_name("python", python)
-        with errors_about_keywords({"python": "python"}):
+        with reword_options_in_errors({"python": "python"}):
             interpreter = own_interpreter() if path is None else find_interpreter(path)
         links = dict.fromkeys(("python", "python3"), interpreter.executable) if python is None else {}
         super().__init__(

@@ -30,8 +30,8 @@ from halo_forge.judge import Judge
 from halo_forge.judge.client import default_workers
 from halo_forge.problems.jsonl import FORMAT, TEST_KEYS
 from halo_forge.problems.rows import JUDGING_KEYS, TEST_COLUMNS, has_tests, row_of
-from halo_forge.rewards.episodes import Text, to_judge
-from halo_forge.rewards.opened_thinking import with_opening_mark
+from halo_forge.rewards.episodes import Text, answer_and_problem
+from halo_forge.rewards.opened_thinking import add_opening_thinking_tag
 from halo_forge.rewards.queries import answer_of
 from halo_forge.rewards.settings import RewardSettings
 from halo_forge.types import JSONObject, Outcome, Problem, Verdict
@@ -41,11 +41,11 @@ __all__ = ["answer_of", "async_code_reward", "code_reward", "compute_score", "cu
 _log = logging.getLogger(__name__)
 
 _MAX_UNJUDGED_SHARE = 0.05  # share of answers without a verdict, above which a warning says why
-# Columns that do not affect a verdict. A data set may use the names of such keys differently.
+# Columns that do not affect a verdict. They are dropped, because a data set may use these names for something else.
 _IGNORED_COLUMNS = (FORMAT.keys - JUDGING_KEYS) | {"completion_ids", "environments"}
-_MAY_BE_EMPTY = set(TEST_KEYS) - {"expected_output"}
-_RUN_BY_VERL = ("apps", "codecontests", "codeforces", "taco")  # its own scorer would run these without a sandbox
-_lock = threading.Lock()
+_DROPPED_IF_EMPTY = set(TEST_KEYS) - {"expected_output"}
+_VERL_CODE_SOURCES = ("apps", "codecontests", "codeforces", "taco")  # verl would run these without a sandbox
+_judge_lock = threading.Lock()
 
 
 def code_reward(
@@ -60,11 +60,11 @@ def code_reward(
 
     Args:
         log_metric, log_extra: passed by the trainer.
-        keywords: the data set's columns, which say how to judge, and settings. A row without tests has no reward, so
-            that a data set can also have tasks for other reward functions.
+        keywords: the data set's columns, such as ``tests``, and `RewardSettings`. A row without tests gets ``None``,
+            so that a data set can also have tasks for other reward functions.
     """
-    batch = _Batch.of_columns(prompts, completions, keywords)
-    return batch.logged_rewards(batch.judged(), log_metric, log_extra)
+    batch = _Batch.from_columns(prompts, completions, keywords)
+    return batch.log_and_get_rewards(batch.judge_all(), log_metric, log_extra)
 
 
 async def async_code_reward(
@@ -76,8 +76,8 @@ async def async_code_reward(
     **keywords: Any,
 ) -> list[float | None]:
     """The asynchronous version of `code_reward`, which lets other reward functions run while it judges."""
-    batch = _Batch.of_columns(prompts, completions, keywords)
-    return batch.logged_rewards(await batch.ajudged(), log_metric, log_extra)
+    batch = _Batch.from_columns(prompts, completions, keywords)
+    return batch.log_and_get_rewards(await batch.ajudge_all(), log_metric, log_extra)
 
 
 def compute_score(
@@ -97,15 +97,15 @@ def compute_score(
     Rows that are not code problems, such as maths, get the reward of verl's own scorer.
 
     Args:
-        ground_truth: the tests, as a published data set has them, or the keys of a problem as an object or as JSON.
-        extra_info: may have more of these keys.
+        ground_truth: the tests in the format of a published data set, or a problem's fields as a dict or as JSON.
+        extra_info: further fields of the problem.
     """
     settings = RewardSettings.of(keywords)
     if solution_strs is None:
         return _verl_rewards([data_source], [solution_str], [ground_truth], [extra_info], settings)[0]
-    nothing = [None] * len(solution_strs)
-    sources = nothing if data_sources is None else data_sources
-    extras = nothing if extra_infos is None else extra_infos
+    all_none = [None] * len(solution_strs)
+    sources = all_none if data_sources is None else data_sources
+    extras = all_none if extra_infos is None else extra_infos
     return _verl_rewards(sources, solution_strs, ground_truths, extras, settings)
 
 
@@ -116,7 +116,7 @@ def reward_func(queries: Sequence[str], prompts: Sequence[str], labels: Sequence
     answers = [answer_of(query, prompt) for query, prompt in zip(queries, prompts, strict=True)]
     try:
         batch = _Batch.of(answers, [row_of(label) for label in labels], RewardSettings.of(keywords), prompts)
-        verdicts = batch.judged(retry=True)
+        verdicts = batch.judge_all(retry=True)
         rewards = torch.tensor([batch.required_reward(row, verdicts) for row in range(len(answers))])
     except (UserError, JudgeError) as error:
         _log.warning("%s", error)  # OpenRLHF swallows exceptions
@@ -133,7 +133,7 @@ async def custom_rm(args: Any, sample: Any, **keywords: Any) -> float | list[flo
     rows = [row_of(item.label, item.metadata) for item in samples]
     prompts = [getattr(item, "prompt", None) for item in samples]
     batch = _Batch.of([item.response for item in samples], rows, RewardSettings.of(keywords), prompts)
-    verdicts = await batch.ajudged(retry=True)
+    verdicts = await batch.ajudge_all(retry=True)
     rewards = [batch.required_reward(row, verdicts) for row in range(len(samples))]
     for row, item in enumerate(samples):
         if row not in verdicts or verdicts[row].score is None:
@@ -161,46 +161,52 @@ class _Batch:
         batch = cls(rows, {}, {}, settings)
         for position, (episode, row, prompt) in enumerate(zip(episodes, rows, prompts, strict=True)):
             if has_tests(row):
-                whole = with_opening_mark(episode, prompt, settings.thinking_opened)
-                batch.answers[position], batch.problems[position] = to_judge(whole, settings.problem(row))
+                tagged_episode = add_opening_thinking_tag(episode, prompt, settings.thinking_opened)
+                batch.answers[position], batch.problems[position] = answer_and_problem(
+                    tagged_episode, settings.problem(row)
+                )
         return batch
 
     @classmethod
-    def of_columns(cls, prompts: Sequence[Text], completions: Sequence[Text], keywords: Mapping[str, Any]) -> _Batch:
+    def from_columns(cls, prompts: Sequence[Text], completions: Sequence[Text], keywords: Mapping[str, Any]) -> _Batch:
         """The batch of a call by TRL, whose keywords are the data set's columns, mixed with settings."""
         columns = {name: values for name, values in keywords.items() if _is_column(values)}
         settings = RewardSettings.of({name: keywords[name] for name in keywords.keys() - columns.keys()})
         used_columns = {name: columns[name] for name in columns.keys() - _IGNORED_COLUMNS} | {"prompt": prompts}
-        rows = [_row(used_columns, position) for position in range(len(completions))]
+        rows = [_row_at(used_columns, position) for position in range(len(completions))]
         batch = cls.of(completions, rows, settings, prompts)
         if not batch.problems and not columns.keys() & TEST_COLUMNS:
-            # A misspelt name would leave every row without a reward.
+            # Probably a misspelt column name, which would silently leave every row without a reward.
             names = ", ".join(map(quote, sorted(columns))) or "none"
             raise UserError(f"the data set has no column {' or '.join(map(repr, TEST_KEYS))}, only {names}; add one")
         # A completion that continues the code of its prompt is only a whole program together with that prompt.
-        are_code = columns.get("prompt_is_code", [False] * len(rows))
+        prompt_is_code = columns.get("prompt_is_code", [False] * len(rows))
         for row, answer in batch.answers.items():
             problem = batch.problems[row]
-            if problem.suffix is not None:  # the judge puts the answer into the gap
+            if problem.suffix is not None:  # fill-in-the-middle: the judge adds the prefix and suffix itself
                 continue
-            is_body = problem.prompt_starts_program and answer.lstrip("\n").startswith(("  ", "\t"))
-            if prompts[row] == problem.prompt and (are_code[row] or is_body) and not is_chat_answer(answer):
+            is_function_body = problem.prompt_starts_program and answer.lstrip("\n").startswith(("  ", "\t"))
+            if (
+                prompts[row] == problem.prompt
+                and (prompt_is_code[row] or is_function_body)
+                and not is_chat_answer(answer)
+            ):
                 batch.answers[row] = problem.program_of(trim_completion(problem, answer))
         return batch
 
-    def judged(self, *, retry: bool = False) -> dict[int, Verdict]:
+    def judge_all(self, *, retry: bool = False) -> dict[int, Verdict]:
         """Judge the answers, and return the verdicts by row index. With `retry`, a missing verdict is retried once."""
         verdicts: dict[int, Verdict] = {}
         for _ in range(2 if retry else 1):
             if rows := self._rows_without_verdict(verdicts):
-                verdicts.update(zip(rows, _judge().batch(*self._answers_and_problems(rows)), strict=True))
+                verdicts.update(zip(rows, _shared_judge().batch(*self._answers_and_problems(rows)), strict=True))
         return verdicts
 
-    async def ajudged(self, *, retry: bool = False) -> dict[int, Verdict]:
+    async def ajudge_all(self, *, retry: bool = False) -> dict[int, Verdict]:
         verdicts: dict[int, Verdict] = {}
         for _ in range(2 if retry else 1):
             if rows := self._rows_without_verdict(verdicts):
-                verdicts.update(zip(rows, await _judge().abatch(*self._answers_and_problems(rows)), strict=True))
+                verdicts.update(zip(rows, await _shared_judge().abatch(*self._answers_and_problems(rows)), strict=True))
         return verdicts
 
     def _rows_without_verdict(self, verdicts: Mapping[int, Verdict]) -> list[int]:
@@ -215,12 +221,12 @@ class _Batch:
         if reward is not None:
             return float(reward)
         if row not in verdicts:
-            raise _no_tests(self.rows[row])
-        if (fault := self.problems[row].fault) is not None:
+            raise _no_tests_error(self.rows[row])
+        if (fault := self.problems[row].fault) is not None:  # why the problem cannot be judged
             raise UserError(f"{fault}; correct it, or leave such rows out")
         raise JudgeError(f"no verdict, and so no reward: {verdicts[row].detail}")
 
-    def logged_rewards(
+    def log_and_get_rewards(
         self,
         verdicts: Mapping[int, Verdict],
         log_metric: Callable[[str, float], None] | None,
@@ -240,13 +246,13 @@ class _Batch:
         return [self.settings.reward(verdicts[row]) if row in verdicts else None for row in positions]
 
 
-def _row(columns: Mapping[str, Sequence[Any]], position: int) -> JSONObject:
+def _row_at(columns: Mapping[str, Sequence[Any]], position: int) -> JSONObject:
     """One row of the data set, without test columns that are empty, as they are in the rows of other tasks.
 
     An empty ``expected_output`` is kept, because a program may be expected to print nothing.
     """
     row = {name: values[position] for name, values in columns.items()}
-    return {name: value for name, value in row.items() if name not in _MAY_BE_EMPTY or not _is_empty(value)}
+    return {name: value for name, value in row.items() if name not in _DROPPED_IF_EMPTY or not _is_empty(value)}
 
 
 def _is_empty(value: Any) -> bool:
@@ -267,17 +273,17 @@ def _verl_rewards(
 ) -> list[float]:
     rows = [row_of(truth, extra) for truth, extra in zip(truths, extras, strict=True)]
     batch = _Batch.of(episodes, rows, settings, [None] * len(rows))
-    verdicts = batch.judged(retry=True)
+    verdicts = batch.judge_all(retry=True)
     rewards = []
     for row, source in enumerate(sources):
-        score = None if row in verdicts else _verls_own_score(source, episodes[row], truths[row], extras[row])
+        score = None if row in verdicts else _verl_default_score(source, episodes[row], truths[row], extras[row])
         rewards.append(batch.required_reward(row, verdicts) if score is None else score)
     return rewards
 
 
-def _verls_own_score(source: str | None, answer: Text, truth: Any, extra: Mapping[str, Any] | None) -> float | None:
+def _verl_default_score(source: str | None, answer: Text, truth: Any, extra: Mapping[str, Any] | None) -> float | None:
     """The score from verl's default scorer; ``None`` if it lacks this source, or would run code without a sandbox."""
-    if source is None or source in _RUN_BY_VERL:
+    if source is None or source in _VERL_CODE_SOURCES:
         return None
     try:
         from verl.utils.reward_score import default_compute_score
@@ -287,18 +293,18 @@ def _verls_own_score(source: str | None, answer: Text, truth: Any, extra: Mappin
         score = default_compute_score(source, answer, truth, extra)
     except NotImplementedError:
         return None
-    # verl collects the keys of all rewards in a batch as columns, so they cannot differ between its rows.
+    # Return only the number: verl needs the same keys in all rewards of a batch.
     return float(score["score"] if isinstance(score, dict) else score)
 
 
 def problem_of(truth: Any, more: Mapping[str, Any] | None = None) -> JSONObject:
     """Convert a trainer's label (ground truth) to a problem's row. Raises `UserError` if it has no tests."""
     if not has_tests(row := row_of(truth, more)):
-        raise _no_tests(row)
+        raise _no_tests_error(row)
     return row
 
 
-def _no_tests(row: JSONObject) -> UserError:
+def _no_tests_error(row: JSONObject) -> UserError:
     truth = quote(str(row["ground_truth"]))
     return UserError(f"there are no tests in the ground truth {truth}; add some, or leave such rows out")
 
@@ -307,7 +313,7 @@ def _workers() -> int:
     """How many answers this process judges at the same time."""
     value = os.environ.get("HALO_FORGE_WORKERS")
     if value is None:
-        ranks = int(os.environ.get("LOCAL_WORLD_SIZE", "1"))  # torchrun and accelerate start as many such processes
+        ranks = int(os.environ.get("LOCAL_WORLD_SIZE", "1"))  # the processes per machine, under torchrun
         return max(1, default_workers() // ranks)
     if not value.isdecimal() or int(value) == 0:
         raise UserError(f"HALO_FORGE_WORKERS is {quote(value)}; set it to a number of answers, such as 8")
@@ -319,7 +325,6 @@ def _cached_judge() -> Judge:
     return Judge(_workers(), python=os.environ.get("HALO_FORGE_PYTHON"))
 
 
-def _judge() -> Judge:
-    """The judge of this process."""
-    with _lock:
+def _shared_judge() -> Judge:
+    with _judge_lock:
         return _cached_judge()

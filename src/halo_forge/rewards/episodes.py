@@ -3,8 +3,8 @@
 An episode is a list of chat messages, or their decoded tokens, with or without the special ones. What the user or a
 tool wrote is never the answer. Code in the arguments of a tool call is the assistant's.
 
-Limits: in decoded text, turns are known by the marks of the usual chat templates. A model can write such marks itself,
-which only changes which of its own texts is judged.
+Limits: in decoded text, turns are recognised by the role markers of common chat templates. A model can write such
+markers itself, but that only changes which of its own texts is judged.
 """
 
 from __future__ import annotations
@@ -42,14 +42,14 @@ _ASSISTANT_TURN_START = re.compile(
     r"|<\|(?:assistant|CHATBOT_TOKEN)\|>|<\|im_assistant\|>assistant<\|im_middle\|>|<tool_response\|>"
     r"|<｜(?:Assistant|tool▁outputs?▁end)｜>|\[/(?:INST|TOOL_RESULTS)\]|<assistant>|<end_of_utterance>\nAssistant:"
 )
-_BARE_ASSISTANT = re.compile(r"(?<![ \t])(?:assistant|model)\n")  # not the last word of a sentence
-_TO_THE_USER = re.compile(r"\A ?to=user<\|message\|>")  # the rest of a header that names its recipient
+_BARE_ASSISTANT_HEADER = re.compile(r"(?<![ \t])(?:assistant|model)\n")  # not the last word of a sentence
+_RECIPIENT_HEADER = re.compile(r"\A ?to=user<\|message\|>")  # e.g. " to=user<|message|>"
 _FENCE = re.compile(r"^[ \t]*+`{3,}", re.MULTILINE)
 # A code block, <<<<<<< SEARCH, a hunk of a diff, or *** Begin Patch.
 _EDITS = re.compile(r"^[ \t]*+(?:`{3}|[<-]{5,9} ?SEARCH|@@ |\*{3} Begin Patch)", re.MULTILINE)
 
 _CODE_ARGUMENTS = ("code", "source", "source_code", "program", "solution", "script", "file_text", "content")
-_NAME = f"(?:{'|'.join(_CODE_ARGUMENTS)})"
+_NAME = f"(?:{'|'.join(_CODE_ARGUMENTS)})"  # matches the name of a tool argument that holds code
 # <tool_call>, [TOOL_CALLS], <function=run>, or a line that starts with {"name":
 _TOOL_CALL = re.compile(
     r"<\|?tool_call|\[TOOL_CALLS\]|tool▁call|<\|python_tag\|>|to=functions\."
@@ -66,12 +66,12 @@ _ARGUMENT = re.compile(
 _DEFINITION = re.compile(r"^(?:(?:async )?def|class) +(\w+)|^(\w+) *= *lambda\b", re.MULTILINE)  # def f, f = lambda
 
 
-def to_judge(episode: Text, problem: Problem) -> tuple[str, Problem]:
+def answer_and_problem(episode: Text, problem: Problem) -> tuple[str, Problem]:
     """The answer to judge in an episode, and the problem to judge it against.
 
     In a project, the edits of earlier turns still apply, so they become the problem's history.
     """
-    if problem.suffix is not None and isinstance(episode, str):
+    if problem.suffix is not None and isinstance(episode, str):  # fill-in-the-middle: the text is the answer
         return episode, problem
     if not problem.is_tree:
         return last_code(episode, problem), problem
@@ -91,14 +91,13 @@ def last_code(episode: Text, problem: Problem) -> str:
         return "".join(parts)
     programs = [(part, code) for part in reversed(parts) if (code := extract_code(part, problem.language))]
     if problem.tests is not None and problem.language is Language.PYTHON:
-        programs.sort(key=lambda program: not _defines(program[1], problem))
+        programs.sort(key=lambda program: not _defines_tested_name(program[1], problem))
     return programs[0][0] if programs else ""
 
 
-def _defines(code: str, problem: Problem) -> bool:
-    """Whether code defines a name that the tests use."""
-    used = {*re.findall(r"\w+", f"{problem.tests} {problem.entry_point}")}
-    return any((match[1] or match[2]) in used for match in _DEFINITION.finditer(code))
+def _defines_tested_name(code: str, problem: Problem) -> bool:
+    tested_names = {*re.findall(r"\w+", f"{problem.tests} {problem.entry_point}")}
+    return any((match[1] or match[2]) in tested_names for match in _DEFINITION.finditer(code))
 
 
 def _assistant_texts(episode: Text) -> Iterator[str]:
@@ -122,30 +121,30 @@ def _parts_of_messages(messages: Sequence[Mapping[str, Any]]) -> Iterator[str]:
 
 
 def _parts_of_text(text: str) -> Iterator[str]:
-    for turn in _turns(text):
+    for turn in _assistant_turns(text):
         call = _TOOL_CALL.search(turn, answer_start(turn) or 0)
         if call is None or _is_in_fence(turn, call.start()):
-            yield _TO_THE_USER.sub("", turn)
+            yield _RECIPIENT_HEADER.sub("", turn)
         else:
             yield turn[: call.start()]
             yield from _code_arguments(turn[call.start() :])
 
 
-def _turns(text: str) -> Iterator[str]:
+def _assistant_turns(text: str) -> Iterator[str]:
     """Yield the assistant's turns in a decoded conversation that starts with an assistant turn."""
-    start = position = fences = 0
-    while other := _OTHER_TURN_START.search(text, position):
-        fences += len(_FENCE.findall(text, position, other.start()))
-        position = other.end()
-        if _is_false_header(text, other, in_fence=fences % 2 == 1):
+    start = position = fence_count = 0
+    while header := _OTHER_TURN_START.search(text, position):
+        fence_count += len(_FENCE.findall(text, position, header.start()))
+        position = header.end()
+        if _is_false_header(text, header, in_fence=fence_count % 2 == 1):
             continue
-        end = _next_assistant_turn(text, other)
-        if end is None and other["bare"]:
+        end = _next_assistant_turn(text, header)
+        if end is None and header["bare"]:
             break  # an ordinary word: a real header of another role would be followed by the assistant's
-        yield text[start : other.start()]
+        yield text[start : header.start()]
         if end is None:
             return
-        start, position, fences = end, end, 0
+        start, position, fence_count = end, end, 0
     yield text[start:]
 
 
@@ -154,9 +153,9 @@ def _is_false_header(text: str, mark: re.Match[str], *, in_fence: bool) -> bool:
     if mark["bare"]:
         return in_fence and not text.startswith("<tool_response>", mark.end())
     # An odd number of quotes or backticks earlier in the line means that it is inside a string or inline code.
-    before = text[max(0, mark.start() - 200) : mark.start()].rpartition("\n")[2].replace("```", "")
-    is_string = any(before.count(quote) % 2 for quote in ('"', "'")) and in_fence
-    return is_string or before.count("`") % 2 == 1
+    line_prefix = text[max(0, mark.start() - 200) : mark.start()].rpartition("\n")[2].replace("```", "")
+    is_string = any(line_prefix.count(quote) % 2 for quote in ('"', "'")) and in_fence
+    return is_string or line_prefix.count("`") % 2 == 1
 
 
 def _next_assistant_turn(text: str, header: re.Match[str]) -> int | None:
@@ -164,7 +163,7 @@ def _next_assistant_turn(text: str, header: re.Match[str]) -> int | None:
     if header["tag"]:
         end = text.find(closing := f"</{header['tag']}>", header.end())
         return None if end < 0 else end + len(closing)
-    match = (_BARE_ASSISTANT if header["bare"] else _ASSISTANT_TURN_START).search(text, header.end())
+    match = (_BARE_ASSISTANT_HEADER if header["bare"] else _ASSISTANT_TURN_START).search(text, header.end())
     return None if match is None else match.end()
 
 
@@ -174,7 +173,7 @@ def _is_in_fence(text: str, position: int) -> bool:
 
 def _code_arguments(calls: str) -> Iterator[str]:
     for match in _ARGUMENT.finditer(calls):
-        with suppress(ValueError):  # an escape that does not exist, so no tool got this code
+        with suppress(ValueError):  # an invalid escape sequence, so no tool could have received this code
             yield _unquoted(match["quoted"]) if match["quoted"] else match["raw"]
 
 

@@ -12,25 +12,28 @@ from typing import Any
 from halo_forge.rewards.episodes import Text, text_of
 from halo_forge.types import thinking
 
-_PARSED_THINKING = ("reasoning_content", "reasoning", "thinking")  # keys of a message whose content is only the answer
+_PARSED_THINKING = ("reasoning_content", "reasoning", "thinking")  # set if the thinking was split from the content
 # <|im_start|>assistant\n, <|assistant|>, Assistant: or [/INST]
 _ASSISTANT_HEADER = re.compile(
     r"(?i)(?:^|[>|｜])(?:assistant|model)(?:<\|end_header_id\|>|\|>|｜>|:|\n)|\[/INST\]", re.M
 )
 
 
-def with_opening_mark(episode: Text, prompt: Text | None, is_opened: bool | None) -> Text:
+def add_opening_thinking_tag(episode: Text, prompt: Text | None, is_opened: bool | None) -> Text:
     """The episode with an opening thinking tag prepended, if the prompt opened the thinking.
 
     Args:
         prompt: ``None`` if the trainer does not pass it.
-        is_opened: the user's setting, which overrides the prompt.
+        is_opened: the setting ``thinking_opened``, which overrides what the prompt suggests.
     """
     if not (_opens_thinking(prompt) if is_opened is None else is_opened):
         return episode
     if isinstance(episode, str):
-        return _tagged(episode)
-    return [{**message, "content": _tagged(text_of(message))} if _is_raw(message) else message for message in episode]
+        return _with_opening_tag(episode)
+    return [
+        {**message, "content": _with_opening_tag(text_of(message))} if _has_unparsed_thinking(message) else message
+        for message in episode
+    ]
 
 
 def _opens_thinking(prompt: Text | None) -> bool:
@@ -38,10 +41,10 @@ def _opens_thinking(prompt: Text | None) -> bool:
         return False
     if isinstance(prompt, str):
         return bool(thinking.opened_by(prompt)) or _has_prefilled_thinking(prompt)
-    last = prompt[-1]  # the assistant's, if the model continues it
-    if not (isinstance(last, Mapping) and last.get("role") == "assistant"):
+    last_message = prompt[-1]  # an assistant message here is a prefill, which the model continues
+    if not (isinstance(last_message, Mapping) and last_message.get("role") == "assistant"):
         return False
-    return _opens_thinking(text_of(last)) or thinking.is_thinking_still(text_of(last))
+    return _opens_thinking(text_of(last_message)) or thinking.is_thinking_still(text_of(last_message))
 
 
 def _has_prefilled_thinking(prompt: str) -> bool:
@@ -50,12 +53,12 @@ def _has_prefilled_thinking(prompt: str) -> bool:
     return len(turns) > 1 and thinking.is_thinking_still(turns[-1])
 
 
-def _is_raw(message: Mapping[str, Any]) -> bool:
+def _has_unparsed_thinking(message: Mapping[str, Any]) -> bool:
     """Whether this is an assistant's message whose thinking has not been split off from its content."""
     return message.get("role", "assistant") == "assistant" and all(message.get(key) is None for key in _PARSED_THINKING)
 
 
-def _tagged(text: str) -> str:
+def _with_opening_tag(text: str) -> str:
     """The text with an opening thinking tag prepended if it needs one. Its closing tag decides which tag that is."""
     if thinking.thinks(text) or any(marks.end in text for marks in thinking.WITHOUT_TOKENS):
         return text

@@ -1,7 +1,7 @@
 """Separates the answer from the prompt in a query of OpenRLHF.
 
-A query is the decoded tokens of the prompt and the answer together. So the prompt in it may lack its beginning, or be
-spelt as the tokenizer spells it: with other white space, other forms of the same letters, or in lower case.
+A query is the decoded tokens of the prompt and the answer together. So the prompt in it may be truncated at the start,
+or normalised by the tokenizer: with different white space, different Unicode forms, or in lower case.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from functools import cache
 from itertools import takewhile
 from operator import eq
 
-_TAIL = 12  # characters at the end of the prompt that are searched for
+_TAIL_CHARS = 12  # characters at the end of the prompt that are searched for
 _MAX_OCCURRENCES = 200  # a model may repeat those characters without end
 
 
@@ -19,32 +19,32 @@ def answer_of(query: str, prompt: str) -> str:
     """The text after the prompt in an OpenRLHF query. If the prompt is not found, the whole query is the answer."""
     if prompt in query:
         return query[query.index(prompt) + len(prompt) :]
-    backwards = "".join(map(_normalized, prompt))[::-1]
+    reversed_prompt = "".join(map(_normalized, prompt))[::-1]
     # For each normalised character, the index in `query` after the character that it comes from.
-    ends = [end for end, character in enumerate(query, 1) for _ in _normalized(character)]
+    query_offsets = [end for end, character in enumerate(query, 1) for _ in _normalized(character)]
     normalized_query = "".join(map(_normalized, query))
-    # If the tokenizer lost the prompt's last characters, those before them are looked for.
-    for lost in range(0, len(backwards), _TAIL):
-        if (end := _end_of(backwards[lost:], normalized_query)) is not None:
+    # The tokenizer may have dropped the prompt's last characters, so retry with ever shorter prefixes of the prompt.
+    for lost_chars in range(0, len(reversed_prompt), _TAIL_CHARS):
+        if (end := _find_prompt_end(reversed_prompt[lost_chars:], normalized_query)) is not None:
             trailing_whitespace = prompt[len(prompt.rstrip()) :]
-            return query[ends[end - 1] :].removeprefix(trailing_whitespace)
+            return query[query_offsets[end - 1] :].removeprefix(trailing_whitespace)
     return query
 
 
-def _end_of(backwards: str, text: str) -> int | None:
-    """The index in `text` at which the prompt ends, or ``None``. `backwards` is the prompt, reversed.
+def _find_prompt_end(reversed_prompt: str, text: str) -> int | None:
+    """The index in `text` at which the prompt ends, or ``None``.
 
     Of all occurrences of the prompt's last characters, the first with the longest match is chosen.
     """
-    tail = backwards[:_TAIL][::-1]
-    matched: dict[int, int] = {}  # end of an occurrence -> number of matching characters
+    tail = reversed_prompt[:_TAIL_CHARS][::-1]
+    match_lengths: dict[int, int] = {}  # end of an occurrence -> number of matching characters
     start = text.find(tail)
-    while start >= 0 and len(matched) < _MAX_OCCURRENCES:
+    while start >= 0 and len(match_lengths) < _MAX_OCCURRENCES:
         end = start + len(tail)
-        are_equal = map(eq, text[end - 1 :: -1], backwards)
-        matched[end] = sum(takewhile(bool, are_equal))
+        are_equal = map(eq, text[end - 1 :: -1], reversed_prompt)
+        match_lengths[end] = sum(takewhile(bool, are_equal))
         start = text.find(tail, start + 1)
-    return max(matched, key=matched.__getitem__, default=None)
+    return max(match_lengths, key=match_lengths.__getitem__, default=None)
 
 
 @cache

@@ -16,9 +16,9 @@ from halo_forge.types import JSONObject, Problem, Verdict
 _log = logging.getLogger(__name__)
 
 _PROBLEM_KEYS = JUDGING_KEYS - set(TEST_KEYS)  # such as language; as keywords, they are defaults for all rows
-_OTHER_NAMES = {**FORMAT.other_names, "timeout": "time_limit", "lang": "language", "continuous": "partial_credit"}
+_ALIASES = {**FORMAT.other_names, "timeout": "time_limit", "lang": "language", "continuous": "partial_credit"}
 _TRAINER_KEYWORDS = frozenset({"reward_router_address", "sandbox_fusion_url", "memory_limit_mb", "evaluation"})
-_MIN_SIMILARITY = 0.8
+_MIN_SIMILARITY = 0.8  # for a keyword to count as a misspelt setting
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,11 +26,11 @@ class RewardSettings:
     """The settings of a reward function, which decide how a verdict becomes a reward.
 
     Attributes:
-        partial_credit: reward the share of passed tests.
-        no_verdict: the reward of an answer without a verdict; ``None`` gives none.
+        partial_credit: use the fraction of passed tests as the reward.
+        no_verdict: the reward of an answer that could not be judged; ``None`` means no reward.
         allow_in_process: accept problems whose tests run in the answer's own process, and projects without a warning.
-        thinking_opened: whether the chat template opens the model's thinking; ``None`` lets the prompt's text decide.
-        defaults: keys of a problem, for rows that lack them.
+        thinking_opened: whether the chat template ends with a tag like ``<think>``; ``None`` checks the prompt.
+        defaults: default values of problem fields, for rows that lack them.
     """
 
     partial_credit: bool = False
@@ -41,13 +41,9 @@ class RewardSettings:
 
     @classmethod
     def of(cls, keywords: Mapping[str, Any]) -> RewardSettings:
-        """The settings among a call's keywords.
-
-        Raises:
-            UserError: a keyword looks like a misspelt setting.
-        """
+        """Extract the settings from a call's keywords. Raises `UserError` for a misspelt or invalid setting."""
         for name in keywords.keys() - _SETTING_NAMES - _PROBLEM_KEYS - _TRAINER_KEYWORDS:
-            if isinstance(keywords[name], str | int | float):  # trainers pass objects, such as a tokenizer
+            if isinstance(keywords[name], str | int | float):  # ignore the objects that trainers pass
                 _refuse_if_misspelt(name)
         settings = {name: keywords[name] for name in keywords.keys() & _SETTING_NAMES}
         if not isinstance(settings.get("no_verdict"), int | float | None):
@@ -76,7 +72,7 @@ _SETTING_NAMES = frozenset(setting.name for setting in fields(RewardSettings)) -
 
 
 def check_forgeable(problem: Problem, *, allow_in_process: bool) -> None:
-    """Raise `UserError` for a problem whose pass is easy to forge, and warn of a project, unless both are allowed."""
+    """Guard against tests that share the answer's process: reject in-process problems, and warn about projects."""
     if problem.in_process and not allow_in_process:
         raise UserError(
             "a problem's tests run in the answer's own process, where training can learn to forge the verdict; "
@@ -96,7 +92,7 @@ def _warn_of_projects() -> None:
 
 @cache  # so that it warns once
 def _refuse_if_misspelt(name: str) -> None:
-    meant = _OTHER_NAMES.get(name) or closest(name, sorted(_SETTING_NAMES | _PROBLEM_KEYS), cutoff=_MIN_SIMILARITY)
-    if meant in _SETTING_NAMES | _PROBLEM_KEYS:
-        raise UserError(f"{quote(name)} is not a setting of the reward; did you mean {quote(str(meant))}?")
+    suggestion = _ALIASES.get(name) or closest(name, sorted(_SETTING_NAMES | _PROBLEM_KEYS), cutoff=_MIN_SIMILARITY)
+    if suggestion in _SETTING_NAMES | _PROBLEM_KEYS:
+        raise UserError(f"{quote(name)} is not a setting of the reward; did you mean {quote(str(suggestion))}?")
     _log.warning("%s is not a setting of halo-forge's reward, and is ignored", quote(name))

@@ -6,7 +6,7 @@ import io
 
 import pytest
 
-from halo_forge._util.files import SPREAD_OUT, Source, read_items
+from halo_forge._util.files import MULTILINE_JSON_MESSAGE, Source, read_items
 from halo_forge.errors import UserError
 from halo_forge.results.result_file import parse_object
 
@@ -21,7 +21,7 @@ SOURCE = Source("f.json", UserError)
         ('[\n {"a": 1},\n]\n', "a trailing comma at line 2, column 10; remove it"),
         ('\n{\n "a": {"b": 1},\n}\n', "a trailing comma at line 3, column 15; remove it"),
         ('{\n "a": 1\n "b": 2\n}\n', "Expecting ',' delimiter at line 3, column 2; correct it"),
-        ('{\n "a": 1\n}\n{\n "a": 2\n}\n', SPREAD_OUT),
+        ('{\n "a": 1\n}\n{\n "a": 2\n}\n', MULTILINE_JSON_MESSAGE),
     ],
 )
 def test_the_message_names_the_fault_and_its_place(text: str, message: str) -> None:

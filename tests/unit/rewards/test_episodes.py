@@ -8,7 +8,7 @@ import pytest
 from halo_forge.answers.edits import edited_files
 from halo_forge.answers.extract import extract_code
 from halo_forge.problems.rows import read_row
-from halo_forge.rewards.episodes import last_code, to_judge
+from halo_forge.rewards.episodes import answer_and_problem, last_code
 from halo_forge.rewards.queries import answer_of
 from halo_forge.types import Language, Problem, Sample
 
@@ -126,5 +126,5 @@ def test_a_completion_keeps_its_indentation() -> None:
 def test_in_a_project_the_edits_of_earlier_turns_stay() -> None:
     problem = read_row({"project": {"editable": ["a.py", "b.py"], "test": "true", "expected_tests": "t"}})
     turns = ["a.py\n```\na = 1\n```", "b.py\n```\nb = 2\n```", "That is all."]
-    answer, later = to_judge([{"role": "assistant", "content": turn} for turn in turns], problem)
+    answer, later = answer_and_problem([{"role": "assistant", "content": turn} for turn in turns], problem)
     assert edited_files(later, Sample("-", 0, answer)) == {"a.py": "a = 1\n", "b.py": "b = 2\n"}

@@ -157,7 +157,7 @@ def test_trainers_that_need_a_reward_get_an_exception_and_never_a_0() -> None:
 
 
 def test_an_answer_is_judged_again_if_the_sandbox_failed_once(monkeypatch: pytest.MonkeyPatch) -> None:
-    judge, failures = rewards._judge(), iter([Verdict("-", 0, Outcome.JUDGE_ERROR, None, detail="killed")])
+    judge, failures = rewards._shared_judge(), iter([Verdict("-", 0, Outcome.JUDGE_ERROR, None, detail="killed")])
 
     def batch(answers: Sequence[str], problems: Sequence[Any]) -> list[Verdict]:
         failure = next(failures, None)

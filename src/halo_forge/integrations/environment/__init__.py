@@ -1,7 +1,7 @@
 """`Environment` opens the tasks of a problem set for a trainer (docs/reference/agent-training.md).
 
 This module is the caller's side, and holds no sandbox. `process` does the work in a child process, with the same code
-as a run. `trl` adapts an environment to TRL, and `halo_forge.integrations.serve.sessions` offers one over HTTP.
+as a run. `trl` adapts an environment to TRL, and `halo_forge.integrations.serve.sessions` serves it over HTTP.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any, ClassVar, NamedTuple, Self
 
 from halo_forge._util.child import after_fork
 from halo_forge._util.remote import RemoteObject
-from halo_forge.errors import JudgeError, UserError, did_you_mean, errors_about_keywords, quote, require_linux
+from halo_forge.errors import JudgeError, UserError, did_you_mean, quote, require_linux, reword_options_in_errors
 from halo_forge.types import JSONObject, Verdict
 from halo_forge.verifiers.config import VERDICT_SETTINGS
 
@@ -36,10 +36,10 @@ EPISODE_OVER = "The episode is over, so the command was not run."
 
 
 class Description(NamedTuple):
-    """What a caller knows of an environment without asking its process.
+    """The facts about an environment that the caller caches, so that it need not ask the child process.
 
     Attributes:
-        prompts: the system message and the task, by the ids of the problems that can be judged.
+        prompts: maps the id of each problem that can be judged to its system message and task text.
         max_episodes: how many may be open at once; ``None`` on a Ray cluster.
     """
 
@@ -57,7 +57,7 @@ class Environment:
     Args:
         prompts: anything that `halo_forge.run` takes as problems.
         allow_in_process: accept problems whose tests run in the answer's own process, and projects without a warning.
-        settings: those of `SETTINGS`, as for `halo_forge.run`.
+        settings: any of the keywords in `SETTINGS`, with the same meaning as in `halo_forge.run`.
 
     Raises:
         UserError: a setting is invalid, or the problems can't be judged on this machine.
@@ -83,19 +83,19 @@ class Environment:
                 raise UserError(f"an environment has no setting {quote(name)}{did_you_mean(name, SETTINGS)}")
         if not isinstance(allow_in_process, bool):
             raise UserError(f"allow_in_process is {allow_in_process!r:.60}; give True or False")
-        with errors_about_keywords(self._KEYWORDS):
+        with reword_options_in_errors(self._KEYWORDS):
             spec = RunSpec.model_validate({"prompts": prompts, "model": "the trainer's", "agent": True, **settings})
             self._opening = (spec, allow_in_process)  # the arguments of `process.open_episodes`
-            self._directory = os.getcwd()  # a copy finds the same files, wherever it is used
-            self._forget_process()
-            remote = self._process()
+            self._directory = os.getcwd()  # so that a pickled copy resolves relative paths the same way
+            self._reset_process_state()
+            remote = self._ensure_process()
             try:
                 self._description: Description = remote.call("description")
             except BaseException:  # after Ctrl-C, the process would continue to build or to wait for a cluster
                 remote.close(timeout_s=0)
                 raise
 
-    def _forget_process(self) -> None:
+    def _reset_process_state(self) -> None:
         self._remote: RemoteObject | None = None
         self._rollouts: TrlRollouts | None = None
         self._episode_keys = itertools.count()
@@ -106,7 +106,7 @@ class Environment:
 
     def __setstate__(self, state: dict[str, object]) -> None:
         vars(self).update(state)
-        self._forget_process()
+        self._reset_process_state()
 
     def __enter__(self) -> Self:
         return self
@@ -127,12 +127,12 @@ class Environment:
 
     @property
     def tools(self) -> list[JSONObject]:
-        """The tool ``bash`` in the form of OpenAI's chat API; no tool in the format ``text``."""
+        """The definition of the ``bash`` tool for OpenAI's chat API. Empty if ``agent_format`` is ``text``."""
         return self._description.tools
 
     @property
     def max_steps(self) -> int:
-        """The most commands of one episode."""
+        """The maximum number of commands per episode."""
         return self._description.max_steps
 
     @property
@@ -141,7 +141,7 @@ class Environment:
         return self._description.max_episodes
 
     def rows(self) -> list[JSONObject]:
-        """One row of a data set for each problem: its ``problem_id``, and its first messages as ``prompt``."""
+        """One data set row per problem: its ``problem_id``, and its initial messages as ``prompt``."""
         return [{"prompt": _messages(*texts), "problem_id": name} for name, texts in self._description.prompts.items()]
 
     def open(self, problem_id: str) -> OpenEpisode:
@@ -149,7 +149,7 @@ class Environment:
 
         Raises:
             UserError: there is no such problem.
-            JudgeError: the workspace can't be opened, or the problem's reference fails here.
+            JudgeError: the workspace can't be opened, or the problem's reference solution fails on this machine.
         """
         episode = self.start(problem_id)
         try:
@@ -173,7 +173,7 @@ class Environment:
         """Like `open`, but return at once. If the workspace can't be opened, the episode's methods raise the error."""
         self.check_id(problem_id)
         first_messages = self._description.prompts[problem_id]
-        return OpenEpisode(self, self._process(), next(self._episode_keys), problem_id, *first_messages)
+        return OpenEpisode(self, self._ensure_process(), next(self._episode_keys), problem_id, *first_messages)
 
     def check_id(self, problem_id: object) -> None:
         """Raise `UserError` unless this is one of `problem_ids`."""
@@ -198,7 +198,7 @@ class Environment:
         if remote is not None:
             remote.close()
 
-    def _process(self) -> RemoteObject:
+    def _ensure_process(self) -> RemoteObject:
         """The environment's process. A copy starts its own, and one that has ended is replaced."""
         with _process_lock:
             if self._is_closed:
@@ -228,7 +228,7 @@ class OpenEpisode:
         self.system_prompt = system_prompt
         self.prompt = prompt
         self.done = False
-        self._environment = environment  # which would otherwise be collected, and end the episode
+        self._environment = environment  # keeps it alive: collecting it would end this episode
         self._remote = remote
         self._key = key
         self._command_numbers = itertools.count()
@@ -254,18 +254,18 @@ class OpenEpisode:
 
     def run(self, command: str) -> str:
         """Run a command in a new shell, and return the text that the model gets. After `done`, nothing is run."""
-        with self._command(command) as running:
-            observation, self.done = running.result()
+        with self._command(command) as future:
+            observation, self.done = future.result()
         return str(observation)
 
     async def arun(self, command: str) -> str:
         """Like `run`, without blocking the event loop. If it is cancelled, the command is killed."""
-        with self._command(command) as running:
-            observation, self.done = await asyncio.wrap_future(running)
+        with self._command(command) as future:
+            observation, self.done = await asyncio.wrap_future(future)
         return str(observation)
 
     def patch(self) -> str:
-        """What would be judged now: the patch, or for an ordinary problem the text of its file."""
+        """The text that would be judged now: a patch, or the solution file if the problem is a single program."""
         return str(self._submit("patch").result())
 
     async def apatch(self) -> str:
@@ -304,11 +304,11 @@ class OpenEpisode:
         if not isinstance(command, str):
             raise UserError(f"a command has to be a string, not {type(command).__name__}")
         number = next(self._command_numbers)
-        running = self._submit("run", number, command)
+        future = self._submit("run", number, command)
         try:
-            yield running
+            yield future
         finally:
-            if not running.done():
+            if not future.done():
                 self._remote.notify("interrupt", self._key, number)
 
     def _submit(self, method: str, *arguments: object) -> Future[Any]:

@@ -1,6 +1,6 @@
 """The process behind an `Environment`. It is a run with ``--agent`` in which the caller takes the model's place.
 
-The problems, the judge, the workspaces and the prompts are opened by the run's own code, so they can't differ from it.
+It opens the problems, judge, workspaces and prompts with the same code as a run, so both behave the same.
 """
 
 from __future__ import annotations
@@ -39,20 +39,20 @@ _log = logging.getLogger(__name__)
 
 @dataclass(slots=True)
 class _EpisodeState:
-    """An open episode. Its calls come one after the other."""
+    """The state of an open episode. Calls for one episode never overlap, so it needs no lock."""
 
     problem: Problem
-    started: float
+    started: float  # from time.monotonic()
     steps: int = 0
-    submitted: str | None = None
-    failure: str | None = None
+    submitted: str | None = None  # the agent's submission, once it has made one
+    failure: str | None = None  # the first error, which all later calls raise again
 
 
 class Episodes:
     """The open episodes of an environment, by keys that the caller chooses. See `OpenEpisode` for the methods."""
 
     def __init__(self, spec: RunSpec, solver: AgentSolver, judging: Judging, host: Host) -> None:
-        assert solver.agent.max_steps is not None  # without prices, nothing else could end an episode
+        assert solver.agent.max_steps is not None  # a cost limit needs prices, so only steps can end an episode
         self._config = solver.config
         self._max_steps = solver.agent.max_steps
         self._sampling = spec.sampling_settings()
@@ -78,7 +78,7 @@ class Episodes:
         if problem_id not in self._problems:
             raise JudgeError("the set has changed since the environment was made, and no longer has this problem")
         self._states[key] = _EpisodeState(self._problems[problem_id], time.monotonic())
-        with self._healthy_state(key) as state:
+        with self._guarded_state(key) as state:
             with self._lock:
                 if self._capacity is not None and len(self._open_keys) >= self._capacity.episodes:
                     raise JudgeError(f"{len(self._open_keys)} episodes are open already, and {self._capacity.limit}")
@@ -91,8 +91,8 @@ class Episodes:
                 raise
 
     def run(self, key: int, number: int, command: str) -> tuple[str, bool]:
-        """The observation, and whether the episode is over. For `number`, see `Host.run`."""
-        with self._healthy_state(key) as state:
+        """Run a command. Return the observation, and whether the episode is over. `interrupt` takes its `number`."""
+        with self._guarded_state(key) as state:
             if state.submitted is not None or state.steps >= self._max_steps:
                 return EPISODE_OVER, True
             state.steps += 1
@@ -101,7 +101,7 @@ class Episodes:
             except Cancelled:
                 if key not in self._states:
                     raise
-                return "", False  # it was interrupted, so nobody waits for this
+                return "", False  # the command was interrupted, so nobody reads this value
             state.submitted = self._config.submitting.submission(result)
             if state.submitted is not None:
                 return "", True
@@ -113,11 +113,11 @@ class Episodes:
         self._host.interrupt(key, number)
 
     def patch(self, key: int) -> str:
-        with self._healthy_state(key) as state:
+        with self._guarded_state(key) as state:
             return self._answer(key, state).text
 
     def verdict(self, key: int) -> Verdict:
-        with self._healthy_state(key) as state:
+        with self._guarded_state(key) as state:
             answer = self._answer(key, state)
             episode = Episode(self._config.format, "", "", left_out=answer.left_out)
             sample = Sample(state.problem.id, 0, answer.text, answer.form, episode=episode)
@@ -136,8 +136,8 @@ class Episodes:
         self._host.close_episode(key)
 
     @contextmanager
-    def _healthy_state(self, key: int) -> Iterator[_EpisodeState]:
-        """Yield an episode's state. After one exception, all later calls fail: its files may be in any state."""
+    def _guarded_state(self, key: int) -> Iterator[_EpisodeState]:
+        """Yield an episode's state. After any exception, all later calls fail, as the workspace may be corrupt."""
         state = self._states.get(key)
         if state is None:
             raise JudgeError("the episode is closed")
@@ -152,27 +152,27 @@ class Episodes:
 
 @contextmanager
 def open_episodes(spec: RunSpec, allow_in_process: bool) -> Iterator[Episodes]:
-    """Open what a run of `spec` would. Raises `UserError` if that run could not start."""
+    """Open the problems, judge and workspaces of `spec`. Raises `UserError` if a run of it could not start."""
     problems = choose_problems(spec).problems
     refuse_gaps(problems.problems, "an environment for agents")
     for problem in problems.problems:
         check_forgeable(problem, allow_in_process=allow_in_process)
-    solver = agent_solver(spec, ignore)  # its notes are about sampling and prices, which are the trainer's business
+    solver = agent_solver(spec, ignore)  # ignore its notes on sampling and prices: the trainer does the sampling
     assert solver is not None
     cancel = ThreadCancel()
     with open_judging(problems, spec, _log_note, cancel, for_trainer=True) as judging:
-        _leave_out_faulty(judging.problems.problems)
+        _report_unjudgeable(judging.problems.problems)
         with open_workspaces(judging, cancel, None) as workspaces, closing(Host(workspaces, cancel)) as host:
             yield Episodes(spec, solver, judging, host)
 
 
-def _leave_out_faulty(problems: tuple[Problem, ...]) -> None:
-    faulty = [problem for problem in problems if problem.fault is not None]
-    if len(faulty) == len(problems):
-        raise UserError(f"no problem of the set can be judged: {faulty[0].fault}")
-    if faulty:
+def _report_unjudgeable(problems: tuple[Problem, ...]) -> None:
+    unjudgeable = [problem for problem in problems if problem.fault is not None]
+    if len(unjudgeable) == len(problems):
+        raise UserError(f"no problem of the set can be judged: {unjudgeable[0].fault}")
+    if unjudgeable:
         message = "%d of %d problems cannot be judged, and are left out ('%s': %s)"
-        _log.warning(message, len(faulty), len(problems), faulty[0].id, faulty[0].fault)
+        _log.warning(message, len(unjudgeable), len(problems), unjudgeable[0].id, unjudgeable[0].fault)
 
 
 def _log_note(event: Event) -> None:

@@ -1,7 +1,7 @@
 """Fits an `Environment` into TRL's ``environment_factory``. TRL itself is not imported.
 
-TRL makes one object for each rollout of a batch, and uses it again in later batches. It offers every public method but
-``reset`` and ``get_reward`` to the model, shows the model any exception of such a method, and closes nothing.
+TRL makes one object per rollout of a batch, and reuses it in later batches. It exposes every public method except
+``reset`` and ``get_reward`` to the model as a tool, shows the model their exceptions, and never closes the object.
 """
 
 from __future__ import annotations
@@ -18,14 +18,14 @@ if TYPE_CHECKING:
 
 _log = logging.getLogger(__name__)
 
-_FAILED = "The shell is no longer available. Reply without a command."
+_SHELL_FAILED_MESSAGE = "The shell is no longer available. Reply without a command."
 
 
 class TrlRollouts:
     """The rollouts of one environment.
 
-    ``GRPOTrainer`` asks for one reward after the other, when all rollouts have ended. So the first request starts
-    judging them all. If a rollout continues after that, its verdict was wasted, and from then on each is judged alone.
+    ``GRPOTrainer`` requests the rewards one by one after all rollouts have ended, so the first request starts judging
+    them all in parallel. If a rollout continues after that, its verdict was wasted, so we switch to judging on request.
     """
 
     def __init__(self) -> None:
@@ -33,22 +33,22 @@ class TrlRollouts:
         self.members: WeakSet[Agent] = WeakSet()
 
     def add(self, environment: Environment) -> Agent:
-        """A new rollout."""
+        """Create and register the object that TRL uses for one rollout."""
         self.members.add(agent := Agent(environment, self))
         return agent
 
 
 class Agent:
-    """One rollout at a time. TRL logs the reward under the name of this class."""
+    """Runs one rollout at a time. TRL logs the reward under the name of this class."""
 
     def __init__(self, environment: Environment, rollouts: TrlRollouts) -> None:
         self._environment = environment
         self._rollouts = rollouts
         self._episode: OpenEpisode | None = None
-        self._reward: asyncio.Future[float | str] | None = None  # or why there is none
+        self._reward: asyncio.Future[float | str] | None = None  # a string is the reason why there is no reward
 
     def reset(self, problem_id: str | None = None, **_: object) -> None:
-        """Start an episode for a row of `Environment.rows`, which has the prompt. It does not wait for it."""
+        """Start an episode for a row of `Environment.rows`, without waiting for its workspace to open."""
         if problem_id is None:
             raise UserError("the data set has no column 'problem_id'; make it from the environment's rows()")
         if self._episode is not None:
@@ -65,14 +65,14 @@ class Agent:
         Args:
             command: The bash command to execute
         """  # the model reads this, so it has the text of `halo_forge.types.episode.TOOL_PARAMETERS`
-        if self._reward is not None:
+        if self._reward is not None:  # judging started too early: this rollout is still running
             self._reward, self._rollouts.judge_together = None, False
         try:
-            return _FAILED if self._episode is None else await self._episode.arun(command)
+            return _SHELL_FAILED_MESSAGE if self._episode is None else await self._episode.arun(command)
         except (JudgeError, UserError):  # the episode has no reward now, so nothing is learnt from this text
             if not isinstance(command, str):  # the model's own mistake, which TRL shows it
                 raise
-            return _FAILED
+            return _SHELL_FAILED_MESSAGE
 
     del bash.__annotations__["return"]  # it would become a part of the tool's schema, and so of the prompt
 

@@ -4,7 +4,7 @@ from http import HTTPStatus
 
 
 class Refused(Exception):
-    """The request is past a limit, or is for something that no longer exists. The response gets the given status."""
+    """The request exceeds a limit, or refers to something that no longer exists. `status` is the response's status."""
 
     def __init__(self, status: HTTPStatus, message: str) -> None:
         super().__init__(message)

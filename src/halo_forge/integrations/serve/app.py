@@ -37,20 +37,20 @@ from halo_forge.judge import Judge
 from halo_forge.judge.cluster.node import Installation, installed_version
 from halo_forge.problems.wire import WireProblem
 from halo_forge.rewards import answer_of, problem_of
-from halo_forge.rewards.episodes import to_judge
+from halo_forge.rewards.episodes import answer_and_problem
 from halo_forge.rewards.settings import RewardSettings
 from halo_forge.tasks.dependencies.store import installed
 from halo_forge.types import JSONObject, Language, Problem, Sample, SampleForm, Verdict
 from halo_forge.version import __version__
 
 MAX_BODY_BYTES = 64 * 1024 * 1024
-MAX_VALUES = 2_000_000  # of a request's JSON
-MAX_OPEN_BYTES = 256 * 1024 * 1024  # of all open requests: their bodies, or their values if those take more
-_RUN_CODE_MARGIN_S = 8.0  # verl's client waits 10 s longer than both time limits
+MAX_VALUES = 2_000_000  # JSON values per request
+MAX_OPEN_BYTES = 256 * 1024 * 1024  # memory for all open requests; each counts its body or its parsed size
+_RUN_CODE_MARGIN_S = 8.0  # added to the two time limits; verl's client adds 10 s
 _JUDGE_DEADLINE_S = 110.0  # slime waits for 120 s, OpenRLHF for 180 s
-_CLIENT_LEFT = 499  # nginx's status for this case; only the metrics see it
-_BUCKETS = (0.01, 0.03, 0.1, 0.3, 1, 3, 10, 30, 100)  # seconds, for the histogram of response times
-_WRONG_TOKEN = "the token is missing or wrong"
+_STATUS_CLIENT_CLOSED = 499  # nginx's status for a client that disconnected; only the metrics see it
+_LATENCY_BUCKETS = (0.01, 0.03, 0.1, 0.3, 1, 3, 10, 30, 100)  # seconds
+_WRONG_TOKEN_MESSAGE = "the token is missing or wrong"
 _INTERNAL_FIELDS = ("problem_id", "index", "program", "same_as", "errors")  # fields of a verdict that only runs need
 
 Handler = Callable[[bytes], Awaitable[Any]]
@@ -60,10 +60,10 @@ Handler = Callable[[bytes], Awaitable[Any]]
 class RewardRequest(BaseModel):
     """A trainer's request to ``/get_reward``. OpenRLHF sends lists of answers, and slime sends a single answer."""
 
-    query: list[str] | None = None  # prompts with their answers
+    query: list[str] | None = None  # OpenRLHF: each item is a prompt followed by its answer
     prompts: list[str] = []
     labels: list[Any] = []
-    response: str | None = None
+    response: str | None = None  # slime: one answer, with `label`
     label: Any = None
 
 
@@ -73,13 +73,13 @@ class _Answer(BaseModel):
 
 
 class VerdictsRequest(WireProblem):
-    """What a run on another machine sends to ``/verdicts``."""
+    """The body of ``/verdicts``: a problem and its answers, sent by a run with ``--cluster URL``."""
 
     answers: list[_Answer]
 
 
 class ToolsRequest(BaseModel):
-    """What a run on another machine sends to ``/tools`` before it asks for verdicts."""
+    """The body of ``/tools``, with which such a run checks this server's tool versions before it sends answers."""
 
     languages: frozenset[Language] = frozenset()
 
@@ -103,7 +103,7 @@ class JudgeServer:
             workers: how many answers the judge judges at the same time.
             queue: how many further requests may wait.
             token: if given, every request except ``/health`` has to include it.
-            sessions: if given, they are offered through NeMo Gym's routes.
+            sessions: agent episodes, which are served through NeMo Gym's routes.
         """
         self._judge = judge
         self._programs = programs
@@ -114,14 +114,18 @@ class JudgeServer:
         self._open_requests = 0
         self._open_bytes = 0
         self._registry = registry = CollectorRegistry()
-        self._requests = Counter(
+        self._request_counter = Counter(
             "halo_forge_requests", "Requests by HTTP status.", ["path", "status"], registry=registry
         )
-        self._results = Counter(
+        self._result_counter = Counter(
             "halo_forge_results", "Programs and answers by what became of them.", ["path", "result"], registry=registry
         )
-        self._seconds = Histogram(
-            "halo_forge_request_seconds", "Time to answer, with waiting.", ["path"], registry=registry, buckets=_BUCKETS
+        self._latency_histogram = Histogram(
+            "halo_forge_request_seconds",
+            "Time to answer, with waiting.",
+            ["path"],
+            registry=registry,
+            buckets=_LATENCY_BUCKETS,
         )
         open_requests = Gauge("halo_forge_open_requests", "Requests that wait or are worked on.", registry=registry)
         open_requests.set_function(lambda: self._open_requests)
@@ -132,7 +136,7 @@ class JudgeServer:
         """The ASGI application."""
         return Starlette(
             routes=[
-                # verl's client tries again after 504, but after no other error.
+                # When the queue is full, respond with 504: it is the only status after which verl's client retries.
                 self._route("/run_code", self._run_code, when_full=HTTPStatus.GATEWAY_TIMEOUT),
                 self._route("/judge", self._judge_answer),
                 self._route("/verdicts", self._judge_samples),
@@ -153,26 +157,26 @@ class JudgeServer:
         return Route(path, answer, methods=["POST"])
 
     async def _respond(self, path: str, request: Request, work: Awaitable[Response]) -> Response:
-        """The response of `work`, or the HTTP error for its exception. It is counted in the metrics under `path`."""
+        """Await `work`, turn its exception into an HTTP error, and record the response in the metrics for `path`."""
         started = time.monotonic()
-        response = await _response_of(work)
-        self._requests.labels(path, response.status_code).inc()
-        self._seconds.labels(path).observe(time.monotonic() - started)
-        # NeMo Gym's agents keep only the cookies of the latest response, and post to any route that the model names.
+        response = await _response_or_error(work)
+        self._request_counter.labels(path, response.status_code).inc()
+        self._latency_histogram.labels(path).observe(time.monotonic() - started)
+        # Always echo the cookie: NeMo Gym's agents keep only the cookies of the latest response, whatever its route.
         if (session := request.cookies.get(COOKIE)) is not None and "set-cookie" not in response.headers:
             response.set_cookie(COOKIE, session)
         return response
 
     def _session_routes(self, sessions: Sessions) -> list[Route]:
-        """NeMo Gym's routes. Its agents post a tool call to the tool's name, whichever the model has written."""
+        """NeMo Gym's routes. Its agents post a tool call to /TOOL_NAME, with any name that the model wrote."""
 
         async def rows(request: Request) -> Response:
-            if not self._is_allowed(request):
-                return _error(HTTPStatus.UNAUTHORIZED, _WRONG_TOKEN)
+            if not self._is_authorized(request):
+                return _error_response(HTTPStatus.UNAUTHORIZED, _WRONG_TOKEN_MESSAGE)
             return Response("".join(f"{json.dumps(row)}\n" for row in sessions.rows()), media_type="application/jsonl")
 
         async def seed(request: Request) -> Response:
-            return await self._respond("/seed_session", request, self._seed(sessions, request))
+            return await self._respond("/seed_session", request, self._seed_session(sessions, request))
 
         async def aggregate(request: Request) -> Response:
             handler = partial(_aggregate, sessions, request.cookies.get(COOKIE))
@@ -199,90 +203,86 @@ class JudgeServer:
             Route("/{tool:path}", call, methods=["POST"]),
         ]
 
-    async def _seed(self, sessions: Sessions, request: Request) -> Response:
+    async def _seed_session(self, sessions: Sessions, request: Request) -> Response:
         """Handle ``/seed_session``: start a session for the posted row, and set its cookie."""
-        async with self._admitted(request, HTTPStatus.SERVICE_UNAVAILABLE) as body:
-            problem_id = sessions.problem_of(_json_object(body))
-        # Wait for a free session without the body or a place in the queue, because the open sessions need those.
+        async with self._admit_request(request, HTTPStatus.SERVICE_UNAVAILABLE) as body:
+            problem_id = sessions.problem_of(_parse_json_object(body))
+        # Release the body and the queue slot before waiting for a free session: the open sessions need them to finish.
         del body
         response = _json_response({})
-        response.set_cookie(COOKIE, await _until_client_leaves(request, sessions.seed(problem_id)))
+        response.set_cookie(COOKIE, await _cancel_on_disconnect(request, sessions.seed(problem_id)))
         return response
 
     async def _verify(self, sessions: Sessions, session_id: str | None, body: bytes) -> Response:
-        shortened = bodies.without_token_ids(body)
-        row = _json_object(shortened)
-        if not bodies.is_rollout(row):
+        stripped_body = bodies.without_token_ids(body)
+        row = _parse_json_object(stripped_body)
+        if not bodies.is_rollout(row):  # the model has called a tool named "verify"
             return await _call_tool(sessions, session_id, "verify", b"")
         verdict = await sessions.verify(session_id, row)
-        self._results.labels("/verify", verdict.outcome).inc()
-        fields = {"reward": verdict.score, "outcome": verdict.outcome}  # NeMo Gym wants the request back with them
-        if len(shortened) == len(body):
-            return _json_response(row | fields)
-        return Response(bodies.with_fields(body, fields), media_type="application/json")
+        self._result_counter.labels("/verify", verdict.outcome).inc()
+        result_fields = {"reward": verdict.score, "outcome": verdict.outcome}  # NeMo Gym expects the request plus these
+        if len(stripped_body) == len(body):
+            return _json_response(row | result_fields)
+        return Response(bodies.with_fields(body, result_fields), media_type="application/json")
 
     @asynccontextmanager
     async def _expiring_sessions(self, _: Starlette) -> AsyncIterator[None]:
-        expiring = None if self._sessions is None else asyncio.ensure_future(self._sessions.expire())
+        expiry_task = None if self._sessions is None else asyncio.ensure_future(self._sessions.expire())
         yield
-        if expiring is not None:
-            expiring.cancel()
+        if expiry_task is not None:
+            expiry_task.cancel()
 
     async def _handle(
         self, request: Request, handler: Handler, when_full: HTTPStatus = HTTPStatus.SERVICE_UNAVAILABLE
     ) -> Response:
-        async with self._admitted(request, when_full) as body:
-            answer = await _until_client_leaves(request, handler(body))
+        async with self._admit_request(request, when_full) as body:
+            answer = await _cancel_on_disconnect(request, handler(body))
             return answer if isinstance(answer, Response) else _json_response(answer)
 
     @asynccontextmanager
-    async def _admitted(self, request: Request, when_full: HTTPStatus) -> AsyncIterator[bytes]:
-        """Yield a request's body. Meanwhile the request counts towards the queue's length and `MAX_OPEN_BYTES`.
-
-        Raises:
-            Refused: the token is wrong, or the request is past a limit.
-        """
-        if not self._is_allowed(request):
-            raise Refused(HTTPStatus.UNAUTHORIZED, _WRONG_TOKEN)
+    async def _admit_request(self, request: Request, when_full: HTTPStatus) -> AsyncIterator[bytes]:
+        """Yield a request's body, and count it against the queue and memory limits. Raises `Refused` if not allowed."""
+        if not self._is_authorized(request):
+            raise Refused(HTTPStatus.UNAUTHORIZED, _WRONG_TOKEN_MESSAGE)
         if self._open_requests >= self._max_requests:
             async for _ in request.stream():  # clients do not read the response until they have sent everything
                 pass
             raise Refused(when_full, f"{self._max_requests} requests are open already; try again")
-        reserved = 0
+        reserved_bytes = 0
 
         def reserve(size: int) -> bool:
             """Change this request's reservation to `size` bytes. If they do not fit, release it and return false."""
-            nonlocal reserved
-            self._open_bytes -= reserved
-            reserved = size if self._open_bytes + size <= MAX_OPEN_BYTES else 0
-            self._open_bytes += reserved
-            return reserved == size
+            nonlocal reserved_bytes
+            self._open_bytes -= reserved_bytes
+            reserved_bytes = size if self._open_bytes + size <= MAX_OPEN_BYTES else 0
+            self._open_bytes += reserved_bytes
+            return reserved_bytes == size
 
-        full = f"the open requests may have {MAX_OPEN_BYTES // 1024**2} MB together; try again"
+        memory_full_message = f"the open requests may have {MAX_OPEN_BYTES // 1024**2} MB together; try again"
         self._open_requests += 1
         try:
             received, fits = io.BytesIO(), True
-            async for chunk in request.stream():  # to its end, as for a full queue
+            async for chunk in request.stream():  # drain the stream even if it does not fit, as above
                 fits = fits and reserve(received.tell() + len(chunk))
                 if fits:
                     received.write(chunk)
                 else:
                     received.close()
             if not fits:
-                raise Refused(when_full, full)
+                raise Refused(when_full, memory_full_message)
             body = received.getvalue()
             is_rollout = self._sessions is not None and request.url.path == "/verify"
-            values = count_values(bodies.without_token_ids(body) if is_rollout else body, MAX_VALUES)
-            if values > MAX_VALUES:
+            value_count = count_values(bodies.without_token_ids(body) if is_rollout else body, MAX_VALUES)
+            if value_count > MAX_VALUES:
                 raise Refused(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, f"a request may have {MAX_VALUES:,} JSON values")
-            if not reserve(max(len(body), BYTES_PER_VALUE * values)):
-                raise Refused(when_full, full)
+            if not reserve(max(len(body), BYTES_PER_VALUE * value_count)):
+                raise Refused(when_full, memory_full_message)
             yield body
         finally:
             self._open_requests -= 1
-            self._open_bytes -= reserved
+            self._open_bytes -= reserved_bytes
 
-    def _is_allowed(self, request: Request) -> bool:
+    def _is_authorized(self, request: Request) -> bool:
         """Whether the request has the token: as a bearer, or as the password in ``http://any:TOKEN@host``.
 
         Trainers' HTTP clients cannot send custom headers, but accept a URL with a password.
@@ -301,33 +301,33 @@ class JudgeServer:
         request = run_code.RunCodeRequest.model_validate_json(body)
         async with asyncio.timeout(request.compile_timeout + request.run_timeout + _RUN_CODE_MARGIN_S):
             response = await run_code.run_code(self._programs, request)
-        self._results.labels("/run_code", response.status).inc()
+        self._result_counter.labels("/run_code", response.status).inc()
         return response.model_dump()
 
     async def _judge_answer(self, body: bytes) -> JSONObject:
         """Handle ``/judge``. The body has ``answer``, the keys of the problem format, and optionally ``feedback``."""
-        request = _json_object(body)
+        request = _parse_json_object(body)
         if not isinstance(answer := request.pop("answer", None), str):
             raise UserError("'answer' is missing, or not a string")
         feedback_field = {}
         if (kind := request.pop("feedback", None)) in (None, False):
-            (verdict,) = await self._verdicts("/judge", [answer], [request])
+            (verdict,) = await self._judge_batch("/judge", [answer], [request])
         else:
             async with asyncio.timeout(_JUDGE_DEADLINE_S):
                 verdict, feedback_field["feedback"] = await self._judge.afeedback(answer, **{**request, "kind": kind})
-            self._results.labels("/judge", verdict.outcome).inc()
-        shown = {name: value for name, value in asdict(verdict).items() if name not in _INTERNAL_FIELDS}
+            self._result_counter.labels("/judge", verdict.outcome).inc()
+        public_fields = {name: value for name, value in asdict(verdict).items() if name not in _INTERNAL_FIELDS}
         return {
             "passed": None if verdict.score is None else verdict.passed,
             "score": verdict.score,
             "partial_score": verdict.partial_score,
-            **shown,
+            **public_fields,
             **feedback_field,
         }
 
     async def _judge_samples(self, body: bytes) -> JSONObject:
         """Judge answers to one problem for a run on another machine (`halo_forge.judge.cluster.servers`)."""
-        request = VerdictsRequest.model_validate(_json_object(body))
+        request = VerdictsRequest.model_validate(_parse_json_object(body))
         problem = request.whole_problem()
         samples = [Sample(problem.id, index, answer.text, answer.form) for index, answer in enumerate(request.answers)]
         futures = [self._judge.submit_sample(problem, sample) for sample in samples]
@@ -340,8 +340,8 @@ class JudgeServer:
 
     async def _tools(self, body: bytes) -> JSONObject:
         """Handle ``/tools``: this machine's versions, sandbox and workers, for a run on another machine."""
-        languages = ToolsRequest.model_validate(_json_object(body)).languages
-        # A request never causes dependencies to be prepared.
+        languages = ToolsRequest.model_validate(_parse_json_object(body)).languages
+        # Report only the dependencies that are already installed. A request must never trigger an installation.
         tools = await self._programs.tools(languages) | installed()
         installation = Installation(installed_version(), tools, self._programs.packages)
         return {
@@ -353,7 +353,7 @@ class JudgeServer:
         }
 
     async def _get_reward(self, body: bytes) -> JSONObject | float:
-        request = RewardRequest.model_validate(_json_object(body))
+        request = RewardRequest.model_validate(_parse_json_object(body))
         if request.response is not None:
             return (await self._rewards([request.response], [request.label]))[0]
         if request.query is None or not len(request.query) == len(request.prompts) == len(request.labels):
@@ -365,86 +365,89 @@ class JudgeServer:
     async def _rewards(self, answers: list[str], labels: list[Any]) -> list[float]:
         rewards = []
         problems = (RewardSettings().problem(problem_of(label)) for label in labels)
-        pairs = list(map(to_judge, answers, problems))
+        pairs = list(map(answer_and_problem, answers, problems))
         codes = [code for code, _ in pairs]
-        for verdict in await self._verdicts("/get_reward", codes, [problem for _, problem in pairs]):
+        for verdict in await self._judge_batch("/get_reward", codes, [problem for _, problem in pairs]):
             if verdict.score is None:
                 raise JudgeError(verdict.detail)
             rewards.append(verdict.score)
         return rewards
 
-    async def _verdicts(self, path: str, answers: list[str], problems: Sequence[JSONObject | Problem]) -> list[Verdict]:
+    async def _judge_batch(
+        self, path: str, answers: list[str], problems: Sequence[JSONObject | Problem]
+    ) -> list[Verdict]:
         """Judge the answers as one batch, so that no program keeps running after its request has failed."""
         async with asyncio.timeout(_JUDGE_DEADLINE_S):
             verdicts = await self._judge.abatch(answers, problems)
         for verdict in verdicts:
-            self._results.labels(path, verdict.outcome).inc()
+            self._result_counter.labels(path, verdict.outcome).inc()
         return verdicts
 
     async def _health(self, _: Request) -> Response:
         return _json_response({"status": "ok", "version": __version__, "open_requests": self._open_requests})
 
     async def _metrics(self, request: Request) -> Response:
-        if not self._is_allowed(request):
-            return _error(HTTPStatus.UNAUTHORIZED, _WRONG_TOKEN)
+        if not self._is_authorized(request):
+            return _error_response(HTTPStatus.UNAUTHORIZED, _WRONG_TOKEN_MESSAGE)
         return Response(generate_latest(self._registry), media_type=CONTENT_TYPE_LATEST)
 
 
-async def _response_of(work: Awaitable[Response]) -> Response:
+async def _response_or_error(work: Awaitable[Response]) -> Response:
     """The response that `work` returns, or the HTTP error for its exception."""
     try:
         return await work
     except Refused as refused:
-        return _error(refused.status, str(refused))
+        return _error_response(refused.status, str(refused))
     except ClientDisconnect:
-        return Response(status_code=_CLIENT_LEFT)
-    except asyncio.CancelledError:  # only the HTTP server cancels, when it shuts down
-        return _error(HTTPStatus.SERVICE_UNAVAILABLE, "the server is being stopped")
+        return Response(status_code=_STATUS_CLIENT_CLOSED)
+    except asyncio.CancelledError:  # only the HTTP server cancels a handler, when it shuts down
+        return _error_response(HTTPStatus.SERVICE_UNAVAILABLE, "the server is being stopped")
     except TimeoutError:
-        return _error(HTTPStatus.GATEWAY_TIMEOUT, "the request timed out; try again, or send fewer at once")
+        return _error_response(HTTPStatus.GATEWAY_TIMEOUT, "the request timed out; try again, or send fewer at once")
     except ValidationError as error:
         first = error.errors()[0]
         where = ".".join(map(str, first["loc"]))
-        return _error(HTTPStatus.UNPROCESSABLE_ENTITY, f"{where}: {first['msg']}" if where else first["msg"])
+        return _error_response(HTTPStatus.UNPROCESSABLE_ENTITY, f"{where}: {first['msg']}" if where else first["msg"])
     except ToolchainError as error:
-        return _error(HTTPStatus.NOT_IMPLEMENTED, str(error))
+        return _error_response(HTTPStatus.NOT_IMPLEMENTED, str(error))
     except UserError as error:
-        return _error(HTTPStatus.UNPROCESSABLE_ENTITY, str(error))
+        return _error_response(HTTPStatus.UNPROCESSABLE_ENTITY, str(error))
     except JudgeError as error:
-        return _error(HTTPStatus.SERVICE_UNAVAILABLE, f"no verdict, and so no reward: {error}")
+        return _error_response(HTTPStatus.SERVICE_UNAVAILABLE, f"no verdict, and so no reward: {error}")
 
 
 async def _aggregate(sessions: Sessions, session_id: str | None, body: bytes) -> Response:
-    rollouts = _json_object(body).get("verify_responses")
+    rollouts = _parse_json_object(body).get("verify_responses")
     if isinstance(rollouts, list):
         return _json_response(bodies.aggregate(rollouts))
     if session_id is None:
         raise UserError("'verify_responses' is missing, or not a list")
+    # The model has called a tool named "aggregate_metrics".
     return await _call_tool(sessions, session_id, "aggregate_metrics", b"")
 
 
 async def _call_tool(sessions: Sessions, session_id: str | None, tool: str, body: bytes) -> Response:
     arguments = None
-    with suppress(UserError):  # the model has written them
-        arguments = _json_object(body)
+    with suppress(UserError):  # the model wrote the arguments, so they may be invalid
+        arguments = _parse_json_object(body)
     return PlainTextResponse((await sessions.call(session_id, tool, arguments)).encode(errors="replace"))
 
 
-async def _until_client_leaves(request: Request, work: Awaitable[Any]) -> Any:
+async def _cancel_on_disconnect(request: Request, work: Awaitable[Any]) -> Any:
     """The result of `work`, which is cancelled when the client closes the connection."""
-    working = asyncio.ensure_future(work)
-    leaving = asyncio.ensure_future(request.receive())  # after the body, nothing else can arrive
+    work_task = asyncio.ensure_future(work)
+    disconnect_task = asyncio.ensure_future(request.receive())  # after the body, only a disconnect can arrive
     try:
-        await asyncio.wait((working, leaving), return_when=asyncio.FIRST_COMPLETED)
-        if not working.done():
+        await asyncio.wait((work_task, disconnect_task), return_when=asyncio.FIRST_COMPLETED)
+        if not work_task.done():
             raise ClientDisconnect
-        return working.result()
+        return work_task.result()
     finally:
-        working.cancel()
-        leaving.cancel()
+        work_task.cancel()
+        disconnect_task.cancel()
 
 
-def _json_object(text: str | bytes) -> JSONObject:
+def _parse_json_object(text: str | bytes) -> JSONObject:
     try:
         value = json.loads(text)
     except (ValueError, RecursionError) as error:
@@ -459,5 +462,5 @@ def _json_response(content: object, status: HTTPStatus = HTTPStatus.OK) -> Respo
     return Response(json.dumps(content), status, media_type="application/json")
 
 
-def _error(status: HTTPStatus, message: str) -> Response:
+def _error_response(status: HTTPStatus, message: str) -> Response:
     return _json_response({"error": message}, status)

@@ -28,10 +28,10 @@ from halo_forge.verifiers.config import JudgeConfig
 from halo_forge.verifiers.python.shipped import ARCHIVE
 from halo_forge.verifiers.registry import AutoVerifier
 
-_MAX_BUILDS = 64  # compiled programs that are kept; each has up to a few megabytes
+_MAX_CACHED_BUILDS = 64  # each takes up to a few megabytes
 _MAIN, _PREAMBLE = "main.py", "preamble.py"
-# Arguments: a file descriptor, the files to fetch, and the command. Runs it, and writes the files there as a tar.
-_RUN_AND_FETCH = """\
+# Arguments: a file descriptor, the files to fetch, and a command. Runs the command, then tars the files to the fd.
+_RUN_AND_FETCH_SCRIPT = """\
 result=$1 fetched=$2; shift 2; "$@"; status=$?
 eval "tar -P --ignore-failed-read -cf /proc/self/fd/$result -- $fetched" 2>/dev/null; exit $status
 """
@@ -45,9 +45,9 @@ class ProgramToRun:
 
     Attributes:
         files: further files in its working directory, by relative path.
-        fetched: files to return when it has ended.
+        fetched: the paths of the files to return to the client after the program has exited.
         compile_s: CPU seconds for the compiler.
-        run_s: seconds for the program, of CPU time and of elapsed time.
+        run_s: the program's limit in seconds, for both CPU time and wall-clock time.
     """
 
     language: Language
@@ -65,7 +65,7 @@ class BuildResult:
 
     Attributes:
         command: ``None`` if it does not compile.
-        wall_s: how long the compiler took; ``None`` if there is none.
+        wall_s: how long the compiler took; ``None`` for an interpreted language.
         error: the compiler's output if the program does not compile.
         killed_by: the limit that the compiler exceeded, if any.
     """
@@ -80,11 +80,7 @@ class ProgramRunner:
     """Builds and runs programs in the sandbox, one in each of `workers` threads."""
 
     def __init__(self, config: JudgeConfig, workers: int) -> None:
-        """Start the sandbox and try Python in it.
-
-        Raises:
-            UserError: one of them does not work on this machine.
-        """
+        """Start the sandbox and test Python in it. Raises `UserError` if either does not work on this machine."""
         self._cancel = ThreadCancel()
         self._judge = open_judge(config, self._cancel)
         self._context, self._verifier = self._judge.context, self._judge.verifier
@@ -93,7 +89,9 @@ class ProgramRunner:
         self.config = config
         self._threads = ThreadPoolExecutor(workers, "halo-forge-programs")
         self._builds: OrderedDict[ProgramToRun, BuildResult] = OrderedDict()
-        self._build_locks: WeakValueDictionary[ProgramToRun, asyncio.Lock] = WeakValueDictionary()  # while one is used
+        self._build_locks: WeakValueDictionary[ProgramToRun, asyncio.Lock] = (
+            WeakValueDictionary()
+        )  # dropped when unused
         try:
             self._prepare(Language.PYTHON)
         except BaseException:
@@ -101,11 +99,7 @@ class ProgramRunner:
             raise
 
     async def tools(self, languages: frozenset[Language]) -> dict[str, str]:
-        """The versions of the tools for some languages, after trying them.
-
-        Raises:
-            ToolchainError: one of them does not work.
-        """
+        """Test the toolchains of `languages` and return their versions. Raises `ToolchainError` if one is broken."""
         return dict(await self._in_thread(lambda: self._verifier.prepare(languages)))
 
     @property
@@ -114,28 +108,25 @@ class ProgramRunner:
         return dict(self._python.packages or {})
 
     async def build(self, program: ProgramToRun) -> BuildResult:
-        """Compile a program, unless that was done before.
+        """Compile a program, or return its cached build.
 
         Raises:
             JudgeError: the compiler could not be run.
-            UserError: it is not installed.
+            UserError: the compiler is not installed.
         """
         async with self._build_locks.setdefault(program, asyncio.Lock()):
             if program not in self._builds:
                 self._builds[program] = await self._in_thread(lambda: self._build(program))
             self._builds.move_to_end(program)
-            while len(self._builds) > _MAX_BUILDS:
+            while len(self._builds) > _MAX_CACHED_BUILDS:
                 self._builds.popitem(last=False)
             return self._builds[program]
 
     async def run(self, command: Command, stdin: str) -> Execution:
-        """Run a program that was built. Cancelling this ends it.
-
-        Raises:
-            JudgeError: the sandbox failed.
-        """
-        ready = replace(command, stdin=stdin.encode("utf-8", "surrogatepass"))
-        execution = await self._in_thread(lambda: self._context.run(ready))
+        """Run a built program, and kill it on cancellation. Raises `JudgeError` if the sandbox fails."""
+        with_stdin = replace(command, stdin=stdin.encode("utf-8", "surrogatepass"))
+        execution = await self._in_thread(lambda: self._context.run(with_stdin))
+        # The zygote's runner always writes a result, so an empty one means that it never started.
         if command.zygote is self._python.zygote and not execution.result and execution.killed_by is None:
             raise JudgeError("python did not start in the sandbox")
         return execution
@@ -160,13 +151,13 @@ class ProgramRunner:
     def _build(self, program: ProgramToRun) -> BuildResult:
         self._prepare(program.language)
         overrides = LimitOverrides(cpu_s=program.run_s, memory_mb=program.memory_mb)
-        problem = Problem("-", "", program.language, limits=overrides)
+        problem = Problem("-", "", program.language, limits=overrides)  # a placeholder that carries the limits
         if program.language is Language.PYTHON:
             limits = self._context.run_limits(problem, program.code, address_space=self._python.packages is None)
             return BuildResult(_with_fetching(self._python_command(program, _with_wall_limit(limits)), program.fetched))
-        programs = self._judge.tasks.programs
-        assert isinstance(programs, AutoVerifier)
-        verifier = programs.by_language[program.language]
+        auto_verifier = self._judge.tasks.programs
+        assert isinstance(auto_verifier, AutoVerifier)
+        verifier = auto_verifier.by_language[program.language]
         assert isinstance(verifier, CompiledVerifier)
         toolchain = verifier.toolchain(program.language)
         spec = toolchain.spec
@@ -175,29 +166,31 @@ class ProgramRunner:
         files[names.source] = source.encode("utf-8", "replace")
         limits = run_limits(self._context, spec, problem, source)
         wall_s = None
-        if spec.product:
-            compiling = replace(self._context, limits=replace(self._context.limits, compile_cpu_s=program.compile_s))
+        if spec.product:  # the language has a compile step
+            compile_context = replace(
+                self._context, limits=replace(self._context.limits, compile_cpu_s=program.compile_s)
+            )
             started = time.monotonic()
             try:
-                built, _ = replace(verifier, context=compiling).compile(toolchain, names, files)
+                built_files, _ = replace(verifier, context=compile_context).compile(toolchain, names, files)
             except CompileError as error:
                 return BuildResult(None, time.monotonic() - started, str(error), error.killed_by)
             wall_s = time.monotonic() - started
-            files = {**dict(program.files), **built}
+            files = {**dict(program.files), **built_files}
         return BuildResult(
             _with_fetching(run_command(toolchain, names, files, "", _with_wall_limit(limits)), program.fetched), wall_s
         )
 
     def _prepare(self, language: Language) -> None:
-        """Test the tools of a language once. A client that leaves does not cancel this: others need the tools too."""
-        stop = self._cancel.use(None)
+        """Test a language's toolchain once. A disconnect does not cancel this, because other clients need it too."""
+        previous_event = self._cancel.use(None)
         try:
             self._judge.prepare_once(language)
         finally:
-            self._cancel.use(stop)
+            self._cancel.use(previous_event)
 
     def _python_command(self, program: ProgramToRun, limits: ResourceLimits) -> Command:
-        """The command for a Python program: a quick fork, or a normal start if there are files to import or fetch."""
+        """The command for a Python program: a fork of the zygote, or a new Python if it has files to read or fetch."""
         python, source = self._python, program.code.encode("utf-8", "surrogatepass")
         if program.files or program.fetched:
             files = {**dict(program.files), _MAIN: source}
@@ -232,7 +225,7 @@ def _with_fetching(command: Command, names: tuple[str, ...]) -> Command:
     """Wrap `command` so that it also returns the files `names` as a tar archive."""
     if not names:
         return command
-    argv = ("/bin/sh", "-c", _RUN_AND_FETCH, "run", RESULT_FD, shlex.join(names), *command.argv)
+    argv = ("/bin/sh", "-c", _RUN_AND_FETCH_SCRIPT, "run", RESULT_FD, shlex.join(names), *command.argv)
     return replace(command, argv=argv, wants_result=True)
 
 

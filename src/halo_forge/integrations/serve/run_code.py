@@ -1,7 +1,7 @@
 """Implements SandboxFusion's ``/run_code`` API, which trainers such as verl call, on halo-forge's sandbox.
 
-Unlike in SandboxFusion, the time limit leaves out the time that a program waits for a CPU. If the request sets no
-memory limit, it is 4 GB. Languages that halo-forge does not have are a `SandboxError`, never a failure of the program.
+Unlike in SandboxFusion, the time limit excludes the time that a program waits for a CPU. If the request sets no
+memory limit, it is 4 GB. An unsupported language gives the status ``SandboxError``, never a failure of the program.
 """
 
 from __future__ import annotations
@@ -43,15 +43,15 @@ class RunCodeRequest(BaseModel):
     stdin: str | None = None
     compile_timeout: _Seconds = 10.0
     run_timeout: _Seconds = 10.0
-    memory_limit_MB: Annotated[int, Field(le=MAX_MEMORY_MB)] = -1
+    memory_limit_MB: Annotated[int, Field(le=MAX_MEMORY_MB)] = -1  # -1 selects the default
     files: dict[_Path, str | None] = {}
     fetch_files: list[_Path] = []
 
 
 class RunCodeStatus(StrEnum):
     SUCCESS = "Success"
-    FAILED = "Failed"  # the program does not compile, does not end in time, or ends with another status than 0
-    SANDBOX_ERROR = "SandboxError"  # nothing is known about the program
+    FAILED = "Failed"  # a compile error, a timeout, or a non-zero exit status
+    SANDBOX_ERROR = "SandboxError"  # our failure, which says nothing about the program
 
 
 class CommandStatus(StrEnum):
@@ -78,14 +78,14 @@ class Response(BaseModel):
     message: str = ""
     compile_result: CommandResult | None = None
     run_result: CommandResult | None = None
-    executor_pod_name: str | None = None
+    executor_pod_name: str | None = None  # part of SandboxFusion's schema; never set
     files: dict[str, str] = {}
 
 
 async def run_code(programs: ProgramRunner, request: RunCodeRequest) -> Response:
-    """Compile and run a program. Cancelling this ends it."""
+    """Compile and run a program. Cancelling the coroutine kills the program."""
     try:
-        program = _program(request)
+        program = _program_from_request(request)
         build = await programs.build(program)
         if build.command is None:
             return Response(status=RunCodeStatus.FAILED, compile_result=_compile_result(build))
@@ -102,7 +102,7 @@ async def run_code(programs: ProgramRunner, request: RunCodeRequest) -> Response
     )
 
 
-def _program(request: RunCodeRequest) -> ProgramToRun:
+def _program_from_request(request: RunCodeRequest) -> ProgramToRun:
     language = _LANGUAGES.get(request.language.lower())
     if language is None:
         known = ", ".join(sorted({"nodejs", *Language} - {Language.JAVASCRIPT}))

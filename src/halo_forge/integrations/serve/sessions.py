@@ -1,7 +1,7 @@
 """Offers an `Environment` as the sessions of a NeMo Gym resources server. `app` has the HTTP routes.
 
-Clients show the model the body of any response to a tool call, even of an error. One client also takes the reward of
-``/verify`` whatever else the response says. So if halo-forge has failed, ``/verify`` answers with an HTTP error.
+A session is one episode, identified by a cookie. Clients show the model any response to a tool call, even an error.
+Some also use the reward from ``/verify`` unconditionally, so if halo-forge fails, ``/verify`` returns an HTTP error.
 """
 
 from __future__ import annotations
@@ -21,35 +21,35 @@ from halo_forge.types import JSONObject, Verdict
 from halo_forge.types.episode import TOOL_ARGUMENT, TOOL_NAME
 
 COOKIE = "halo_forge_session"
-_CHECKS_PER_EXPIRY = 10
+_CHECKS_PER_EXPIRY = 10  # how often idle sessions are looked for within one idle timeout
 MAX_WAITING = 4096  # requests that wait for a free slot; each holds a connection
-_MAX_ENDED = 10_000  # sessions whose result is kept for a repeated request
+_MAX_ENDED = 10_000  # finished sessions that are kept, in case a client repeats /verify
 
 
 @dataclass(slots=True)
 class _Session:
     episode: OpenEpisode
-    used_at: float
+    last_used_at: float
     open_requests: int = 0
-    failure: str | None = None
-    verdict: asyncio.Future[Verdict | str] | None = None  # or why there is none
+    failure: str | None = None  # why the session gets no reward
+    verdict: asyncio.Future[Verdict | str] | None = None  # set by /verify; a string says why there is no verdict
 
 
 class Sessions:
     """The sessions of a server, by the values of their cookies. Use it from one event loop."""
 
     def __init__(self, environment: Environment, *, max_open: int, idle_s: float, wait_s: float) -> None:
-        """At most `max_open` sessions are open at once, and further ones wait for up to `wait_s` seconds.
+        """At most `max_open` sessions are open at once, and a new one waits up to `wait_s` seconds for a slot.
 
-        One without a request for `idle_s` seconds is closed.
+        A session is closed after `idle_s` seconds without a request.
         """
         self.max_steps = environment.max_steps
         self._environment = environment
         self._max_open = max_open
         self._idle_s = idle_s
         self._wait_s = wait_s
-        self._free_slots = asyncio.Semaphore(max_open)  # also the queue of those who wait
-        self._waiting = 0
+        self._free_slots = asyncio.Semaphore(max_open)
+        self._waiting_count = 0  # requests that wait for a slot
         self._open: dict[str, _Session] = {}
         self._ended: dict[str, _Session] = {}
 
@@ -57,7 +57,7 @@ class Sessions:
         return len(self._open)
 
     def rows(self) -> Iterator[JSONObject]:
-        """The data set, as NeMo Gym and verifiers read it."""
+        """The rows of the data set, in the format of NeMo Gym and of the ``verifiers`` library."""
         tools = [{"type": "function", **tool["function"], "strict": False} for tool in self._environment.tools]
         for row in self._environment.rows():
             yield {"responses_create_params": {"input": row["prompt"], "tools": tools}, "problem_id": row["problem_id"]}
@@ -82,22 +82,22 @@ class Sessions:
         return session_id
 
     async def _wait_for_slot(self) -> None:
-        full = f"{self._max_open} sessions are open already"
-        if self._waiting >= MAX_WAITING:
-            raise Refused(HTTPStatus.SERVICE_UNAVAILABLE, f"{full}, and {MAX_WAITING:,} more wait; try again")
-        self._waiting += 1
+        full_message = f"{self._max_open} sessions are open already"
+        if self._waiting_count >= MAX_WAITING:
+            raise Refused(HTTPStatus.SERVICE_UNAVAILABLE, f"{full_message}, and {MAX_WAITING:,} more wait; try again")
+        self._waiting_count += 1
         try:
             async with asyncio.timeout(self._wait_s):
                 await self._free_slots.acquire()
         except TimeoutError:
-            why = f"{full}, and this one got no turn within {self._wait_s:g} s (--session-wait); try again"
+            why = f"{full_message}, and this one got no turn within {self._wait_s:g} s (--session-wait); try again"
             raise Refused(HTTPStatus.SERVICE_UNAVAILABLE, why) from None
         finally:
-            self._waiting -= 1
+            self._waiting_count -= 1
 
     async def call(self, session_id: str | None, tool: str, arguments: object) -> str:
-        """The text that the model gets for a tool call. A wrong call is the model's mistake, and gets a text too."""
-        with self._using(session_id) as session:
+        """Run a tool call, and return the text for the model. An invalid call returns an explanation, not an error."""
+        with self._use_session(session_id) as session:
             command = arguments.get(TOOL_ARGUMENT) if isinstance(arguments, dict) else None
             if tool != TOOL_NAME:
                 return f"There is no tool {tool[:100]!r}."
@@ -106,17 +106,13 @@ class Sessions:
             return EPISODE_OVER if session.verdict is not None else await session.episode.arun(command)
 
     def fail(self, session_id: str | None, why: str) -> None:
-        """Give a session no reward, because its model has not got the result of a call."""
+        """Withhold a session's reward, because the model did not receive the result of a tool call."""
         if session_id in self._open and self._open[session_id].verdict is None:
             self._open[session_id].failure = self._open[session_id].failure or why
 
     async def verify(self, session_id: str | None, row: JSONObject) -> Verdict:
-        """End a session, and return its verdict. A repeated request gets the same one.
-
-        Raises:
-            JudgeError: it has none.
-        """
-        with self._using(session_id) as session:
+        """End a session, and return its verdict, also on a repeated request. Raises `JudgeError` if there is none."""
+        with self._use_session(session_id) as session:
             assert session_id is not None
             if row.get("problem_id", session.episode.problem_id) != session.episode.problem_id:
                 raise UserError(f"the session is of problem {quote(session.episode.problem_id)}, and this row is not")
@@ -147,11 +143,11 @@ class Sessions:
             await asyncio.sleep(self._idle_s / _CHECKS_PER_EXPIRY)
             now = time.monotonic()
             for session_id, session in list(self._open.items()):
-                if not session.open_requests and session.verdict is None and now - session.used_at > self._idle_s:
+                if not session.open_requests and session.verdict is None and now - session.last_used_at > self._idle_s:
                     self._close(session_id)
 
     @contextmanager
-    def _using(self, session_id: str | None) -> Iterator[_Session]:
+    def _use_session(self, session_id: str | None) -> Iterator[_Session]:
         if session_id is None:
             raise UserError("the session's cookie is missing; start with POST /seed_session")
         session = self._open.get(session_id) or self._ended.get(session_id)
@@ -163,4 +159,4 @@ class Sessions:
             yield session
         finally:
             session.open_requests -= 1
-            session.used_at = time.monotonic()
+            session.last_used_at = time.monotonic()

@@ -32,19 +32,19 @@ def open_cluster(
 
     Args:
         local: the judge on this machine, which was opened with the job's configuration.
-        tools: the versions of its tools for the job's languages.
+        tools: the versions of the local compilers and interpreters for the job's languages.
 
     Raises:
         UserError: the cluster cannot be joined, or none of its machines can judge.
     """
-    here = Installation(installed_version(), tools, local.packages)
-    by_id = {problem.id: problem for problem in problems.problems}
+    local_installation = Installation(installed_version(), tools, local.packages)
+    problems_by_id = {problem.id: problem for problem in problems.problems}
     with ExitStack() as stack:
         cluster: Cluster
         if not is_ray:
-            cluster = ServerCluster(read_urls(address, "--cluster"), job, by_id, here)
+            cluster = ServerCluster(read_urls(address, "--cluster"), job, problems_by_id, local_installation)
         else:
-            cluster = stack.enter_context(closing(RayProcess(address, job, by_id, here, cancel)))
-        judges = stack.enter_context(closing(ClusterVerifier(local.verifier, tools, cluster, cancel)))
-        judges.open()
-        yield judges
+            cluster = stack.enter_context(closing(RayProcess(address, job, problems_by_id, local_installation, cancel)))
+        verifier = stack.enter_context(closing(ClusterVerifier(local.verifier, tools, cluster, cancel)))
+        verifier.open()
+        yield verifier

@@ -1,7 +1,7 @@
 """`ClusterVerifier`: a verifier whose samples are judged on other machines.
 
-Samples that wait at the same time are sent as one batch. Every judge has two batches in flight, so that it never waits
-for the next one. The samples of a lost judge go to the others. Judges that join during a run get work within seconds.
+A "judge" here is one remote process; a machine may have several. Queued samples are sent in batches, two per judge
+at a time, so that no judge idles. The samples of a lost judge are requeued. New judges get work within seconds.
 """
 
 from __future__ import annotations
@@ -25,21 +25,21 @@ from halo_forge.verifiers.registry import judges_by_program
 
 _log = logging.getLogger(__name__)
 
-BATCHES_IN_FLIGHT = 2  # for each judge
+BATCHES_IN_FLIGHT = 2  # per judge
 _MAX_LOST_JUDGES = 3  # a sample gets no verdict after this many judges were lost while judging it alone
 _CHECK_EVERY_S = 2.0  # between checks for new judges, and between probes of one that does not answer
 _POLL_S = 0.1  # how soon callers notice that the run was cancelled
-_END_TIMEOUT_S = 2.0  # for threads at the end
+_END_TIMEOUT_S = 2.0  # how long `close` waits for the threads
 _GRACE_S = 5.0  # how long to wait for the other judges once the first one is ready
-_BATCH_S = 1.0  # how long judging a batch should take: a lost one has to be judged again
-_MAX_BATCH = 32  # samples; sending a single one takes several times as long as judging a short program
+_BATCH_S = 1.0  # target duration of a batch; it is short because a lost batch has to be judged again
+_MAX_BATCH = 32  # samples per batch; the overhead of a call is several times the cost of judging a short program
 _WORKERS_PER_CPU = 4  # samples in flight for each CPU of the judges
 _MIN_WORKERS, _MAX_WORKERS = 128, 512  # threads that wait for verdicts: enough for machines that join later
 _MAX_CPUS = 256  # one process cannot keep more CPUs busy, so the rest are left to other runs
 
 
 class JudgeLost(Exception):
-    """A judge does not answer. Its samples have to be judged by others."""
+    """A judge does not respond, so its samples have to go to other judges."""
 
 
 class CpusBusy(Exception):
@@ -70,21 +70,16 @@ class RemoteJudge(Protocol):
         """The number of CPUs of this judge, which is how many samples it judges at the same time."""
 
     def open(self) -> str:
-        """Prepare the judge for work. Returns the tier of its sandbox.
+        """Prepare the judge for work, and return its sandbox tier (the kind of isolation, such as ``strict``).
 
         Raises:
-            HaloForgeError: this machine must not judge; the message says why, and is shown after its name.
+            HaloForgeError: this machine must not judge; the message is shown after the machine's name.
             JudgeLost: the judge no longer answers.
             CpusBusy: other work uses its CPUs.
         """
 
     def judge(self, answers: Sequence[SampleToJudge]) -> list[Verdict]:
-        """Judge a batch.
-
-        Raises:
-            JudgeLost: the judge no longer answers.
-            CpusBusy: other work uses its CPUs.
-        """
+        """Judge a batch. Raises `JudgeLost` or `CpusBusy`, like `open`."""
 
     def is_reachable(self) -> bool | None:
         """Probe a judge that was lost, and return whether it can judge again; ``None`` if that is not known yet."""
@@ -113,23 +108,23 @@ class Cluster(Protocol):
 class _QueuedSample:
     answer: SampleToJudge
     verdict: Future[Verdict]
-    is_alone: bool = False  # a judge was lost while it had this sample, so it is sent alone in case it was the cause
-    lost_machines: list[str] = field(default_factory=list)  # machines that were lost while it was alone
+    send_alone: bool = False  # set when a judge was lost while judging this sample, which may have been the cause
+    lost_machines: list[str] = field(default_factory=list)  # machines lost while judging only this sample
 
 
 class ClusterVerifier:
     """Judges with all machines of `cluster`. Callers of `verify` wait for their verdict.
 
     Attributes:
-        by_program: see `halo_forge.verifiers.registry.judges_by_program`.
-        tiers: the sandbox tiers that its judges use.
+        by_program: whether verdicts depend only on the extracted program (see `judges_by_program`).
+        tiers: the kinds of sandbox that the judges use, such as ``strict``.
     """
 
     def __init__(self, inner: Verifier, tools: Mapping[str, str], cluster: Cluster, cancel: threading.Event) -> None:
         """Create the verifier. `open` starts the judges.
 
         Args:
-            inner: the verifier that every machine has.
+            inner: the local verifier. Every machine opens an identical one.
             tools: the tool versions that `inner` returned when it was prepared on this machine.
         """
         self.name = inner.name
@@ -143,17 +138,17 @@ class ClusterVerifier:
         self._queue: queue.SimpleQueue[_QueuedSample | None] = queue.SimpleQueue()  # `None` wakes a thread at the end
         self._watcher = threading.Thread(target=self._watch, name="halo-forge-cluster", daemon=True)
         self._threads: list[threading.Thread] = []  # one for each judge that was started
-        self._why_lost: str | None = None  # why the whole cluster was lost, if it was
+        self._cluster_lost_reason: str | None = None  # set if the whole cluster was lost
         self._pending: set[Future[Verdict]] = set()
         self._changed = threading.Condition()  # guards everything below
         self._starting: set[RemoteJudge] = set()
         self._ready: set[RemoteJudge] = set()
-        self._suspected_lost: set[RemoteJudge] = set()  # have to answer before they get samples again
-        self._is_busy = False  # whether a judge could not start because no CPUs were free
+        self._suspected_lost: set[RemoteJudge] = set()  # these get no samples until they respond again
+        self._saw_busy_cpus = False  # whether a judge could not start because no CPUs were free
         self._busy_failures = Counter[str]()  # judges that did not start because their CPUs were busy, by machine
-        self._batch_sizes: dict[RemoteJudge, int] = {}  # as many samples as a judge manages in `_BATCH_S`
+        self._batch_sizes: dict[RemoteJudge, int] = {}  # how many samples each judge finishes in `_BATCH_S`
         self._samples_by_machine: dict[str, int] = {}
-        self._warned: dict[str, str] = {}  # machine -> the last warning, because it may have many judges
+        self._last_warnings: dict[str, str] = {}  # by machine, so that its judges do not repeat a warning
 
     def open(self) -> None:
         """Start the judges, and return when all are ready, or some seconds after the first one.
@@ -163,14 +158,14 @@ class ClusterVerifier:
             Cancelled: the run was cancelled.
         """
         while not self._ready:
-            self._is_busy = False
-            self._start_new()
+            self._saw_busy_cpus = False
+            self._start_new_judges()
             with self._changed:
                 while self._starting and not (self._ready or self._cancel.is_set()):
                     self._changed.wait(_POLL_S)
             if self._cancel.is_set():
                 raise Cancelled("stopped")
-            if not (self._ready or self._is_busy):
+            if not (self._ready or self._saw_busy_cpus):
                 raise ToolchainError("no machine of the cluster can judge; the lines above say why")
         with self._changed:
             self._changed.wait_for(lambda: not self._starting, _GRACE_S)
@@ -202,12 +197,12 @@ class ClusterVerifier:
             return {**self._cluster.description(), "machines": dict(sorted(self._samples_by_machine.items()))}
 
     def prepare(self, languages: frozenset[Language]) -> Mapping[str, str]:
-        """Check that the tools for these languages are installed. All machines have the same tools."""
+        """Return the local tool versions. Machines with other versions are left out, so nothing is checked here."""
         return self._tools
 
     def verify(self, problem: Problem, sample: Sample) -> Verdict:
         """Have a machine of the cluster judge one sample, and wait for the verdict."""
-        sample = replace(sample, episode=None)  # it is large, and no verifier reads it
+        sample = replace(sample, episode=None)  # the agent's transcript is large, and no verifier reads it
         queued = _QueuedSample(SampleToJudge(sample, problem.history if problem.wants_errors else None), Future())
         self._pending.add(queued.verdict)
         self._queue.put(queued)
@@ -221,8 +216,8 @@ class ClusterVerifier:
 
     def check_connection(self) -> None:
         """Raise `ClusterLost` if there will never be a judge again."""
-        if self._why_lost is not None:
-            raise ClusterLost(self._why_lost)
+        if self._cluster_lost_reason is not None:
+            raise ClusterLost(self._cluster_lost_reason)
 
     def usable_judges(self) -> list[RemoteJudge]:
         """The judges that are ready, and are not suspected to be lost."""
@@ -230,7 +225,7 @@ class ClusterVerifier:
             return list(self._ready - self._suspected_lost)
 
     def suspect(self, judge: RemoteJudge, error: JudgeLost) -> None:
-        """Give the machine of a judge that did not answer no more work, until it answers again."""
+        """Mark all judges on this judge's machine as possibly lost. They get no work until they respond again."""
         with self._changed:
             if judge not in self._ready:  # its machine may have a new judge by now
                 return
@@ -245,15 +240,15 @@ class ClusterVerifier:
         """Start judges on machines that join, and cancel all pending verdicts once the run has to end."""
         checked_at, had_judges = time.monotonic(), True
         while not self._closed.wait(_POLL_S):
-            if self._cancel.is_set() or self._why_lost is not None:
+            if self._cancel.is_set() or self._cluster_lost_reason is not None:
                 for verdict in tuple(self._pending):
                     verdict.cancel()
             elif time.monotonic() - checked_at > _CHECK_EVERY_S:
                 checked_at = time.monotonic()
                 try:
-                    self._start_new()
+                    self._start_new_judges()
                 except ClusterLost as error:
-                    self._why_lost = str(error)
+                    self._cluster_lost_reason = str(error)
                     continue
                 except Exception:  # raised by the cluster's library; the next check may succeed
                     _log.debug("checking for new machines failed", exc_info=True)
@@ -262,7 +257,7 @@ class ClusterVerifier:
                     _log.warning("no machine is left to judge; the run waits for one, and Ctrl-C keeps what is judged")
                 had_judges = has_judges
 
-    def _start_new(self) -> None:
+    def _start_new_judges(self) -> None:
         judges = iter(self._cluster.new_judges())
         while self._cpu_count() < _MAX_CPUS and (judge := next(judges, None)) is not None:
             with self._changed:
@@ -278,7 +273,7 @@ class ClusterVerifier:
             self._starting.discard(judge)
             if is_ready:
                 self._ready.add(judge)
-                self._warned.pop(judge.machine, None)
+                self._last_warnings.pop(judge.machine, None)
             self._changed.notify_all()
         if not is_ready:
             return
@@ -294,17 +289,14 @@ class ClusterVerifier:
         judge.close()
 
     def _open_judge(self, judge: RemoteJudge) -> bool:
-        """Open a judge, and return whether it is ready.
-
-        A failed one is retried later, unless its machine was refused.
-        """
+        """Open a judge, and return whether it is ready. Closing a failed judge lets the cluster offer it again."""
         try:
             self.tiers.add(self._open_when_free(judge))
         except HaloForgeError as error:
             self._warn(judge, f"is left out: {error}")
-            return False
+            return False  # not closed, so it is never retried
         except CpusBusy:
-            self._is_busy = True
+            self._saw_busy_cpus = True
         except Exception as error:
             self._warn(judge, f"cannot judge: {first_line(error)}")
         else:
@@ -313,28 +305,28 @@ class ClusterVerifier:
         return False
 
     def _open_when_free(self, judge: RemoteJudge) -> str:
-        """Open a judge, and keep waiting while its machine is busy: a new judge would only start from the beginning.
+        """Open a judge, and keep waiting while its machine is busy: a replacement would have to wait all over again.
 
-        The judge is given up only if the cluster has more CPUs than this run uses, so that others may be free. Each
-        time a machine's judge is given up, the next one waits a round longer.
+        We give up on the judge only if the cluster has more CPUs than this run uses, so that other CPUs may be free.
+        Each time that happens on a machine, its next judge waits one round longer.
         """
-        for waits in itertools.count():
+        for rounds_waited in itertools.count():
             with suppress(CpusBusy):
                 return judge.open()
             if not self._ready:
                 self._warn(judge, "is busy with other work; the run starts when CPUs are free")
-            has_alternatives = self._cpu_count() >= _MAX_CPUS and waits >= self._busy_failures[judge.machine]
+            has_alternatives = self._cpu_count() >= _MAX_CPUS and rounds_waited >= self._busy_failures[judge.machine]
             if has_alternatives or self._closed.wait(_CHECK_EVERY_S):
                 break
         self._busy_failures[judge.machine] += 1
         raise CpusBusy
 
-    def _warn(self, judge: RemoteJudge, what: str) -> None:
+    def _warn(self, judge: RemoteJudge, message: str) -> None:
         with self._changed:
-            is_known = self._warned.get(judge.machine) == what
-            self._warned[judge.machine] = what
-        if not is_known:
-            _log.warning("%s %s", judge.machine, what)
+            is_repeat = self._last_warnings.get(judge.machine) == message
+            self._last_warnings[judge.machine] = message
+        if not is_repeat:
+            _log.warning("%s %s", judge.machine, message)
 
     def _feed(self, judge: RemoteJudge) -> None:
         """Send batches to a judge, one after another, until it is lost permanently."""
@@ -348,7 +340,7 @@ class ClusterVerifier:
                 self._suspected_lost.discard(judge)
             batch = self._next_batch(judge)
             if judge in self._suspected_lost:  # its machine was lost meanwhile
-                self._put_back(batch)
+                self._requeue(batch)
             elif batch:
                 self._judge_batch(judge, batch)
 
@@ -357,7 +349,7 @@ class ClusterVerifier:
         try:
             verdicts = judge.judge([queued.answer for queued in batch])
         except CpusBusy:
-            self._put_back(batch)
+            self._requeue(batch)
             self._closed.wait(_CHECK_EVERY_S)
         except JudgeLost as error:
             if self._closed.is_set() or self._cancel.is_set():
@@ -390,26 +382,26 @@ class ClusterVerifier:
                 queued = self._queue.get(timeout=0.0 if batch else _CHECK_EVERY_S)
                 if queued is None:
                     break
-                if batch and queued.is_alone:
+                if batch and queued.send_alone:
                     self._queue.put(queued)
                     break
                 batch.append(queued)
-                if not queued.is_alone:
-                    # One share stays in the queue, for the judge that is done next.
+                if not queued.send_alone:
+                    # The + 1 leaves one share in the queue, for the next judge that finishes.
                     share = len(self._pending) // (BATCHES_IN_FLIGHT * len(self._ready) + 1)
                     max_size = max(max_size, min(share, self._batch_sizes.get(judge, 1)))
         return batch
 
-    def _put_back(self, batch: Iterable[_QueuedSample]) -> None:
+    def _requeue(self, batch: Iterable[_QueuedSample]) -> None:
         for queued in batch:
             self._queue.put(queued)
 
     def _requeue_lost(self, batch: Iterable[_QueuedSample], judge: RemoteJudge) -> None:
         """Queue the samples of a lost judge again. A sample that seems to crash every judge fails instead."""
         for queued in batch:
-            if queued.is_alone:
+            if queued.send_alone:
                 queued.lost_machines.append(judge.machine)
-            queued.is_alone = True
+            queued.send_alone = True
             if len(queued.lost_machines) < _MAX_LOST_JUDGES:
                 self._queue.put(queued)
             else:

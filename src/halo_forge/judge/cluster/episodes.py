@@ -26,75 +26,70 @@ _POLL_S = 0.1
 
 
 class HostingJudge(RemoteJudge, Protocol):
-    """A judge that also keeps workspaces.
+    """A remote judge that also hosts the workspaces of episodes."""
 
-    Attributes:
-        capacity: how many episodes it can keep open, and what limits that.
-        slots: see `HostHandle`.
-    """
-
-    capacity: EpisodeCapacity
-    slots: CommandSlots
+    capacity: EpisodeCapacity  # how many episodes it can keep open
+    slots: CommandSlots  # limits how many of their commands run at once
 
     def call_host(self, cancel: threading.Event, method: str, *arguments: object) -> Any:
-        """Like `HostHandle.call`, with a problem's id for the problem. Raises `JudgeLost` if the judge is lost."""
+        """Call a method of the judge's `Host`, passing problems by id. Raises `JudgeLost` if the judge is lost."""
 
 
 class NodeHosts:
     """Chooses a judge of the cluster for each episode. Safe to use from several threads at once."""
 
     def __init__(self, cluster: ClusterVerifier, cancel: threading.Event, *, waits_for_capacity: bool) -> None:
-        """Without `waits_for_capacity`, an episode fails if all nodes are full: its caller may never close one."""
+        """If all nodes are full, a new episode waits only with `waits_for_capacity`: waiting could deadlock."""
         self._cluster = cluster
         self._cancel = cancel
         self._waits_for_capacity = waits_for_capacity
         self._changed = threading.Condition()
-        self._episodes = Counter[HostingJudge]()
-        self._commands = Counter[str]()
-        self._warned: set[str] = set()
+        self._open_episodes = Counter[HostingJudge]()
+        self._commands_by_machine = Counter[str]()
+        self._warned_machines: set[str] = set()
 
     def commands(self) -> dict[str, int]:
         """How many commands each machine has run."""
         with self._changed:
-            return dict(sorted(self._commands.items()))
+            return dict(sorted(self._commands_by_machine.items()))
 
     @contextmanager
     def place(self, problem: Problem) -> Iterator[HostHandle]:
-        """The least busy judge, until the context ends. If none is left, wait for one."""
+        """Assign an episode to the least busy judge until the context ends. Wait if no judge is available."""
         with self._changed:
-            while (judge := self._choose()) is None:
+            while (judge := self._choose_judge()) is None:
                 if self._cancel.is_set():
                     raise Cancelled("stopped")
                 self._changed.wait(_POLL_S)
-            self._episodes[judge] += 1
+            self._open_episodes[judge] += 1
         try:
             yield HostHandle(partial(self._call, judge), judge.slots, self._cancel)
         finally:
             with self._changed:
-                self._episodes[judge] -= 1
+                self._open_episodes[judge] -= 1
                 self._changed.notify()
 
-    def _choose(self) -> HostingJudge | None:
+    def _choose_judge(self) -> HostingJudge | None:
         self._cluster.check_connection()
         judges = cast(list[HostingJudge], self._cluster.usable_judges())
-        full = [judge for judge in judges if self._episodes[judge] >= judge.capacity.episodes]
-        for judge in full:
-            if judge.machine not in self._warned:
-                self._warned.add(judge.machine)
+        full_judges = [judge for judge in judges if self._open_episodes[judge] >= judge.capacity.episodes]
+        for judge in full_judges:
+            if judge.machine not in self._warned_machines:
+                self._warned_machines.add(judge.machine)
                 _log.warning("%s takes no more episodes, because %s", judge.machine, judge.capacity.limit)
-        if judges and len(full) == len(judges):
+        if judges and len(full_judges) == len(judges):
             if not any(judge.capacity.episodes for judge in judges):
                 raise ToolchainError(f"no node can run episodes: {judges[0].capacity.limit}")
             if not self._waits_for_capacity:
                 raise JudgeError(f"no node has room for another episode, because {judges[0].capacity.limit}")
-        free = (judge for judge in judges if judge not in full)
-        return min(free, key=lambda judge: self._episodes[judge] / judge.cpus, default=None)
+        free_judges = (judge for judge in judges if judge not in full_judges)
+        return min(free_judges, key=lambda judge: self._open_episodes[judge] / judge.cpus, default=None)
 
     def _call(self, judge: HostingJudge, method: str, *arguments: object) -> Any:
-        # Every node has the problems already.
-        sent = (value.id if isinstance(value, Problem) else value for value in arguments)
+        # Send only a problem's id, because every node already has the problems.
+        remote_arguments = (value.id if isinstance(value, Problem) else value for value in arguments)
         try:
-            value = judge.call_host(self._cancel, method, *sent)
+            value = judge.call_host(self._cancel, method, *remote_arguments)
         except JudgeLost as error:
             self._cluster.suspect(judge, error)
             raise HostLost(f"{judge.machine} was lost ({first_line(error)})") from error
@@ -102,5 +97,5 @@ class NodeHosts:
             raise JudgeError(f"on {judge.machine}: {error}") from error
         if method == "run":
             with self._changed:
-                self._commands[judge.machine] += 1
+                self._commands_by_machine[judge.machine] += 1
         return value

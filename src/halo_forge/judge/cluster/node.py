@@ -31,7 +31,7 @@ from halo_forge.verifiers.registry import default_judges
 from halo_forge.verifiers.verdict import judge
 from halo_forge.version import __version__
 
-WAITING_PER_CPU = 16  # idle commands, on top of the working ones; Ray starts a thread for each in advance
+WAITING_PER_CPU = 16  # idle commands allowed besides the active ones; Ray starts a thread for each in advance
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,7 +40,7 @@ class NodeJob:
 
     config: JudgeConfig
     languages: frozenset[Language]
-    reserves_cpus: bool = True
+    reserves_cpus: bool = True  # whether Ray reserves the CPUs; a trainer's judges do not
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,39 +86,38 @@ class NodeJudge:
         """Open the sandbox and the verifier, and prepare the dependencies.
 
         Returns:
-            The versions, the sandbox's tier, and this process's share of the capacity for episodes.
+            The installed versions, the kind of sandbox, and this process's share of the capacity for episodes.
 
         Raises:
-            HaloForgeError: one of them does not work on this machine.
+            HaloForgeError: the sandbox, a toolchain or a dependency does not work on this machine.
         """
         self._problems = problems
         self._threads = ThreadPoolExecutor(threads)
         cancel = ThreadCancel()
-        opened = open_judge(job.config, cancel)
-        self._verifier = opened.verifier
+        local_judge = open_judge(job.config, cancel)
+        self._verifier = local_judge.verifier
         tools = dict(self._verifier.prepare(job.languages))
-        for dependency in opened.tasks.dependencies(list(problems.values())):
+        for dependency in local_judge.tasks.dependencies(list(problems.values())):
             dependency.prepare()
             tools |= store.versions([dependency])
-        check_installed_packages(opened.tasks, problems.values())
+        check_installed_packages(local_judge.tasks, problems.values())
         try:
-            self._host = Host(AgentWorkspaces(opened.tasks), cancel)
+            self._host = Host(AgentWorkspaces(local_judge.tasks), cancel)
             capacity = episode_capacity(threads, memory_share=min(1.0, threads / len(os.sched_getaffinity(0))))
-        except ToolchainError as error:  # it can still judge
+        except ToolchainError as error:  # this machine cannot host episodes, but it can still judge
             capacity = EpisodeCapacity(0, str(error))
-        return Installation(installed_version(), tools, opened.packages), opened.sandbox.tier, capacity
+        return Installation(installed_version(), tools, local_judge.packages), local_judge.sandbox.tier, capacity
 
     def call_host(self, method: str, key: int, *arguments: Any) -> Any:
-        """Call a method of the `Host`, with a problem's id in place of the problem. An error is returned."""
+        """Call a `Host` method for episode `key`, passing problems by id. Exceptions are returned, not raised."""
         if method == "open":
             arguments = (self._problems[arguments[0]], *arguments[1:])
         try:
             return getattr(self._host, method)(key, *arguments)
-        except Exception as error:  # raised in Ray, it would look like the loss of this process
+        except Exception as error:  # if Ray raised it, the caller would think that this process was lost
             return sendable(error)
 
     def judge(self, answers: Sequence[SampleToJudge]) -> list[Verdict]:
-        """A verdict for each answer, in order."""
         problems = [answer.problem(self._problems) for answer in answers]
         samples = [answer.sample for answer in answers]
         return list(self._threads.map(functools.partial(judge, self._verifier), problems, samples))
@@ -143,15 +142,15 @@ class NodeReport:
 
 
 def report() -> NodeReport:
-    """Try the sandbox and the tools of this machine."""
+    """Check which sandbox and which toolchains work on this machine."""
     niceness = os.getpriority(os.PRIO_PROCESS, 0)
     try:
-        opened = open_judge(JudgeConfig())
+        local_judge = open_judge(JudgeConfig())
     except HaloForgeError as error:
         return NodeReport(installed_version(), niceness, str(error), {})
     tools = {}
-    with opened:
-        for language in sorted(default_judges(opened.context)):
+    with local_judge:
+        for language in sorted(default_judges(local_judge.context)):
             with suppress(ToolchainError):
-                tools[language] = dict(opened.verifier.prepare(frozenset({language})))
+                tools[language] = dict(local_judge.verifier.prepare(frozenset({language})))
     return NodeReport(installed_version(), niceness, None, tools)

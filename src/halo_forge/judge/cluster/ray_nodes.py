@@ -5,7 +5,7 @@ programs. Ray is not asked to restart or retry anything: it waits 15 seconds to 
 can give that machine's samples to others after one second.
 
 Limits: several runs can share a cluster, but a judge keeps its CPUs until its run ends. A trainer's judges
-reserve none, because each of its processes has its own.
+reserve no CPUs, because each process of the trainer starts its own judges.
 """
 
 from __future__ import annotations
@@ -36,18 +36,14 @@ _CPUS_PER_JUDGE = 4
 _CONNECT_TIMEOUT_S = 10.0
 _REPORT_TIMEOUT_S = 120.0
 _START_TIMEOUT_S = 30.0  # if a judge's process has not started by then, its CPUs count as busy
-_SPARE_CALLS = 4  # for a probe, and for asking about a command, interrupting it and closing its episode
+_SPARE_CALLS = 4  # extra concurrent calls per actor: ping, is_waiting, interrupt and close_episode
 
 
 @contextmanager
 def joined(address: str) -> Iterator[None]:
-    """Connect to a running Ray cluster until the context ends.
-
-    Raises:
-        UserError: there is none at `address`, or it does not accept this machine.
-    """
+    """Connect to a running Ray cluster until the context ends. Raises `UserError` if that fails."""
     _check_address(address)
-    on_terminate = signal.getsignal(signal.SIGTERM)  # Ray sets its own, which ends the process at once
+    sigterm_handler = signal.getsignal(signal.SIGTERM)  # Ray installs a handler that exits at once
     try:
         ray.init(address, log_to_driver=False, logging_level=logging.ERROR, configure_logging=False)
     except ConnectionError as error:
@@ -59,7 +55,7 @@ def joined(address: str) -> Iterator[None]:
         raise UserError(f"--cluster {quote(address)}: {first_line(error)}") from error
     finally:
         if threading.current_thread() is threading.main_thread():
-            signal.signal(signal.SIGTERM, on_terminate)
+            signal.signal(signal.SIGTERM, sigterm_handler)
     try:
         yield
     finally:
@@ -83,7 +79,7 @@ def _check_address(address: str) -> None:
 class _CpuGroup:
     """The CPUs of one node that one judge uses."""
 
-    node: str
+    node: str  # Ray's node id
     first_cpu: int
     machine: str = field(compare=False)
     cpus: int = field(compare=False)
@@ -92,11 +88,11 @@ class _CpuGroup:
 class RayCluster:
     """Implements `dispatch.Cluster` for the Ray cluster to which `joined` has connected."""
 
-    def __init__(self, job: NodeJob, problems: Mapping[str, Problem], here: Installation) -> None:
-        """Machines whose installation differs from `here` are left out."""
+    def __init__(self, job: NodeJob, problems: Mapping[str, Problem], local_installation: Installation) -> None:
+        """Machines whose installation differs from `local_installation` are left out."""
         self._job = job
         self._problems = ray.put(problems)  # sent to each machine once
-        self._here = here
+        self._local_installation = local_installation
         self._in_use: set[_CpuGroup] = set()
 
     def new_judges(self) -> Iterator[RayJudge]:
@@ -105,7 +101,7 @@ class RayCluster:
         for group in groups:
             if group not in self._in_use:
                 self._in_use.add(group)
-                yield RayJudge(group, self._job, self._problems, self._here, self._in_use.discard)
+                yield RayJudge(group, self._job, self._problems, self._local_installation, self._in_use.discard)
 
     def description(self) -> JSONObject:
         return {"ray": ray.__version__}
@@ -119,7 +115,7 @@ class RayJudge:
         group: _CpuGroup,
         job: NodeJob,
         problems: ray.ObjectRef,
-        here: Installation,
+        local_installation: Installation,
         release: Callable[[_CpuGroup], None],
     ) -> None:
         self._group = group
@@ -127,7 +123,7 @@ class RayJudge:
         self.machine = group.machine
         self.cpus = group.cpus
         self._open_arguments = (job, problems, group.cpus)
-        self._here = here
+        self._local_installation = local_installation
         options = {
             "num_cpus": group.cpus if job.reserves_cpus else 0,
             "max_concurrency": BATCHES_IN_FLIGHT + (COMMANDS_PER_CPU + WAITING_PER_CPU) * group.cpus + _SPARE_CALLS,
@@ -141,7 +137,7 @@ class RayJudge:
         """Prepare this Ray actor for judging, and return the tier of its sandbox and its capacity for episodes."""
         try:
             ray.get(self._actor.ping.remote(), timeout=_START_TIMEOUT_S)
-            there, tier, capacity = ray.get(self._actor.open.remote(*self._open_arguments))
+            installation, tier, capacity = ray.get(self._actor.open.remote(*self._open_arguments))
         except RayTaskError as error:
             ray.kill(self._actor)
             if isinstance(error.cause, HaloForgeError):
@@ -151,7 +147,7 @@ class RayJudge:
             raise CpusBusy from error
         except RayError as error:
             raise JudgeLost(_last_line(error)) from error
-        if (difference := self._here.difference(there)) is not None:
+        if (difference := self._local_installation.difference(installation)) is not None:
             ray.kill(self._actor)
             raise ToolchainError(difference)
         return str(tier), capacity
@@ -192,19 +188,19 @@ class RayJudge:
 def reports() -> Iterator[tuple[str, int, NodeReport | str]]:
     """For each node: its name, its number of CPUs, and its report or the reason why there is none."""
     groups = list(_cpu_groups())
-    nodes = {group.node: group.machine for group in groups}
-    cpus = {name: sum(group.cpus for group in groups if group.node == name) for name in nodes}
-    pending = {
-        name: ray.remote(report)
-        .options(num_cpus=0, max_retries=0, scheduling_strategy=NodeAffinitySchedulingStrategy(name, soft=False))
+    machine_names = {group.node: group.machine for group in groups}
+    cpus = {node_id: sum(group.cpus for group in groups if group.node == node_id) for node_id in machine_names}
+    pending_reports = {
+        node_id: ray.remote(report)
+        .options(num_cpus=0, max_retries=0, scheduling_strategy=NodeAffinitySchedulingStrategy(node_id, soft=False))
         .remote()
-        for name in nodes
+        for node_id in machine_names
     }
-    for name, machine in nodes.items():
+    for node_id, machine in machine_names.items():
         try:
-            yield machine, cpus[name], ray.get(pending[name], timeout=_REPORT_TIMEOUT_S)
+            yield machine, cpus[node_id], ray.get(pending_reports[node_id], timeout=_REPORT_TIMEOUT_S)
         except RayError as error:
-            yield machine, cpus[name], _last_line(error)
+            yield machine, cpus[node_id], _last_line(error)
 
 
 def _cpu_groups() -> Iterator[_CpuGroup]:

@@ -1,7 +1,7 @@
-"""Keeps Ray's client in a child process, and offers the judges of `halo_forge.judge.cluster.ray_nodes` through it.
+"""Runs Ray's client in a child process, and proxies the judges of `halo_forge.judge.cluster.ray_nodes` through it.
 
-When its cluster goes away, Ray's client ends its whole process with status 1, from native code that no handler sees.
-Here that ends only the child, and the run can say what has happened.
+When its cluster goes away, Ray's client exits with status 1 from native code, which Python cannot catch.
+This way only the child exits, and the run can report what happened.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from halo_forge.judge.hosts.concurrency import CommandSlots
 from halo_forge.judge.hosts.placing import COMMANDS_PER_CPU
 from halo_forge.types import JSONObject, Problem, Verdict
 
-_END_TIMEOUT_S = 5.0  # without its cluster, Ray's client waits for a minute
+_END_TIMEOUT_S = 5.0  # shorter than the minute that Ray's client would wait for a lost cluster
 
 
 def import_ray_nodes() -> ModuleType:
@@ -41,19 +41,24 @@ class RayProcess:
     """Implements `dispatch.Cluster`. Its first call raises `UserError` if Ray can't be joined."""
 
     def __init__(
-        self, address: str, job: NodeJob, problems: Mapping[str, Problem], here: Installation, cancel: threading.Event
+        self,
+        address: str,
+        job: NodeJob,
+        problems: Mapping[str, Problem],
+        local_installation: Installation,
+        cancel: threading.Event,
     ) -> None:
         self._address = address
         self._cancel = cancel
         self._description: JSONObject | None = None
-        self._child = RemoteObject(f"{__name__}:open_client", address, job, problems, here)
+        self._child = RemoteObject(f"{__name__}:open_client", address, job, problems, local_installation)
 
     def new_judges(self) -> Iterator[RemoteJudge]:
         try:
-            # It is asked for now, because the result needs it even if the cluster is gone by then.
+            # Fetch the description now: the result needs it, and the cluster may be gone by then.
             self._description = self._description or self._child.call("description", cancel=self._cancel)
-            while (identity := self._child.call("new_judge", cancel=self._cancel)) is not None:
-                yield _JudgeProxy(self._child, *identity)
+            while (judge_info := self._child.call("new_judge", cancel=self._cancel)) is not None:
+                yield _JudgeProxy(self._child, *judge_info)
         except HostLost as error:
             raise ClusterLost(
                 f"the connection to the Ray cluster {quote(self._address)} has ended. Finished work is kept: to "
@@ -109,8 +114,8 @@ class _JudgeProxy:
         return value
 
 
-class _Judges:
-    """The object in the child process. It keeps the judges, which the parent refers to by number."""
+class _JudgeRegistry:
+    """Lives in the child process and holds the judges, which the parent refers to by number."""
 
     def __init__(self, cluster: Cluster) -> None:
         self.description = cluster.description
@@ -126,7 +131,7 @@ class _Judges:
         return number, judge.machine, judge.cpus
 
     def call_judge(self, number: int, method: str, *arguments: object) -> Any:
-        """Call a judge's method. The two exceptions that `RemoteObject` would not pass on are returned."""
+        """Call a judge's method. `JudgeLost` and `CpusBusy` are returned, as `RemoteObject` would convert them."""
         if (judge := self._judges.get(number)) is None:
             return JudgeLost("it was closed")
         try:
@@ -140,8 +145,10 @@ class _Judges:
 
 
 @contextmanager
-def open_client(address: str, job: NodeJob, problems: Mapping[str, Problem], here: Installation) -> Iterator[_Judges]:
-    """Join the cluster, in the child."""
+def open_client(
+    address: str, job: NodeJob, problems: Mapping[str, Problem], local_installation: Installation
+) -> Iterator[_JudgeRegistry]:
+    """Connect to the cluster. This runs in the child process."""
     ray_nodes = import_ray_nodes()
     with ray_nodes.joined(address):
-        yield _Judges(ray_nodes.RayCluster(job, problems, here))
+        yield _JudgeRegistry(ray_nodes.RayCluster(job, problems, local_installation))

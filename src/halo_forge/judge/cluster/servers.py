@@ -23,7 +23,7 @@ from halo_forge.tasks.registry import kind_of
 from halo_forge.types import JSONObject, Language, Limits, Outcome, Problem, SampleKey, Verdict
 from halo_forge.verifiers.registry import AUTO
 
-_CONNECT_S = 10.0
+_CONNECT_TIMEOUT_S = 10.0
 _KEEP_ALIVE = (  # a machine that is switched off is noticed after 20 s
     (socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1),
     (socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, 5),
@@ -36,13 +36,9 @@ class ServerCluster:
     """Implements `dispatch.Cluster` for the ``halo-forge serve`` servers at the given addresses."""
 
     def __init__(
-        self, addresses: Sequence[str], job: NodeJob, problems: Mapping[str, Problem], here: Installation
+        self, addresses: Sequence[str], job: NodeJob, problems: Mapping[str, Problem], local_installation: Installation
     ) -> None:
-        """Check the settings. Servers whose installation differs from `here` are left out.
-
-        Raises:
-            UserError: servers cannot judge with these settings.
-        """
+        """Raise `UserError` for settings that servers can't apply. Servers with another installation are left out."""
         config = job.config
         option = "--unsafe" if config.unsafe else _unsupported_option(config.changed())
         if option is not None:
@@ -52,15 +48,17 @@ class ServerCluster:
         limits = config.limits
         if replace(Limits(), cpu_s=limits.cpu_s, memory_mb=limits.memory_mb) != limits:
             raise UserError("these problems have limits that no server applies; judge them here or on a Ray cluster")
-        self._problems = {name: _with_own_limits(problem, limits) for name, problem in problems.items()}
+        self._problems = {name: _with_explicit_limits(problem, limits) for name, problem in problems.items()}
         self._languages = job.languages
-        self._here = here
-        self._unused = set(addresses)
+        self._local_installation = local_installation
+        self._unused_addresses = set(addresses)
 
     def new_judges(self) -> Iterator[ServerJudge]:
-        for address in tuple(self._unused):
-            self._unused.discard(address)
-            yield ServerJudge(address, self._languages, self._problems, self._here, self._unused)
+        for address in tuple(self._unused_addresses):
+            self._unused_addresses.discard(address)
+            yield ServerJudge(
+                address, self._languages, self._problems, self._local_installation, self._unused_addresses
+            )
 
     def description(self) -> JSONObject:
         return {}
@@ -74,21 +72,21 @@ class ServerJudge:
         address: str,
         languages: frozenset[Language],
         problems: Mapping[str, Problem],
-        here: Installation,
-        unused: set[str],
+        local_installation: Installation,
+        unused_addresses: set[str],
     ) -> None:
         self.machine = urlsplit(address).netloc.rpartition("@")[2]  # without a password
-        self.cpus = 1  # `open` asks for the number
+        self.cpus = 1  # a placeholder until `open` asks the server
         self._address = address
         self._languages = languages
         self._problems = problems
-        self._here = here
-        self._unused = unused
+        self._local_installation = local_installation
+        self._unused_addresses = unused_addresses  # shared with the `ServerCluster`, which reconnects to these
         token = os.environ.get("HALO_FORGE_TOKEN")
         self._client = httpx.Client(
             base_url=address,
             headers={} if token is None else {"Authorization": f"Bearer {token}"},
-            timeout=httpx.Timeout(None, connect=_CONNECT_S),  # a batch may have many slow programs
+            timeout=httpx.Timeout(None, connect=_CONNECT_TIMEOUT_S),  # a batch may have many slow programs
             transport=httpx.HTTPTransport(socket_options=_KEEP_ALIVE),
         )
 
@@ -96,12 +94,12 @@ class ServerJudge:
         """Check that the server can judge this run, and return the tier of its sandbox."""
         response = self._post("/tools", {"languages": sorted(self._languages)})
         if response.is_error:
-            raise self._refused(f"it refuses: {response.text}")
+            raise self._close_with_error(f"it refuses: {response.text}")
         server = response.json()
-        if (difference := self._here.difference(Installation(**server["installation"]))) is not None:
-            raise self._refused(difference)
+        if (difference := self._local_installation.difference(Installation(**server["installation"]))) is not None:
+            raise self._close_with_error(difference)
         if (option := _unsupported_option(server["settings"])) is not None:
-            raise self._refused(f"it was started with {option}")
+            raise self._close_with_error(f"it was started with {option}")
         self.cpus = server["workers"]
         return str(server["sandbox"])
 
@@ -117,14 +115,14 @@ class ServerJudge:
             if response.is_error:
                 raise JudgeError(f"{self.machine} refuses it: {response.text}")
             for sample, verdict in zip(samples, response.json()["verdicts"], strict=True):
-                own = {"problem_id": problem.id, "index": sample.index, "outcome": Outcome(verdict["outcome"])}
-                verdicts[sample.key] = Verdict(**{**verdict, **own})
+                local_fields = {"problem_id": problem.id, "index": sample.index, "outcome": Outcome(verdict["outcome"])}
+                verdicts[sample.key] = Verdict(**{**verdict, **local_fields})
         return [verdicts[answer.sample.key] for answer in answers]
 
     def is_reachable(self) -> bool | None:
         """Whether this server, which was lost, can judge again; ``None`` if that is not known yet.
 
-        This is never true: a restarted server may have another version, so it has to be opened again.
+        This never returns true: a restarted server may have another version, so it must be closed and reopened.
         """
         try:
             self._client.get("/health")
@@ -134,14 +132,11 @@ class ServerJudge:
 
     def close(self) -> None:
         self._client.close()
-        self._unused.add(self._address)
+        self._unused_addresses.add(self._address)
 
     def _post(self, path: str, body: JSONObject) -> httpx.Response:
-        """Post `body` and return the response.
-
-        Raises `JudgeLost` or `CpusBusy` if the server cannot judge now.
-        """
-        content = json.dumps(body).encode()  # ASCII, because answers may have half a surrogate pair
+        """Post `body`. Raises `JudgeLost` or `CpusBusy` if the server cannot judge now."""
+        content = json.dumps(body).encode()  # escapes non-ASCII text, because answers may contain lone surrogates
         try:
             response = self._client.post(path, content=content)
         except httpx.HTTPError as error:
@@ -152,18 +147,18 @@ class ServerJudge:
             raise JudgeLost(f"HTTP {response.status_code}")
         return response
 
-    def _refused(self, why: str) -> ToolchainError:
+    def _close_with_error(self, why: str) -> ToolchainError:
         self._client.close()
         return ToolchainError(why)
 
 
 def _unsupported_option(changed: JSONObject) -> str | None:
-    """An option that requests can't carry, among the changed settings of a run or a server. They do carry limits."""
+    """The option of the first non-default setting that a request cannot carry. Only limits can be sent."""
     return next((option_of(name) for name in changed if name != "limits"), None)
 
 
-def _with_own_limits(problem: Problem, run_limits: Limits) -> Problem:
-    """The problem with the run's limits where it has none, because a server does not know the run."""
+def _with_explicit_limits(problem: Problem, run_limits: Limits) -> Problem:
+    """The problem with its missing limits filled in from the run's, because a server does not know the run."""
     own, limits = problem.limits, kind_of(problem).limits(run_limits)
     if limits is None:
         return problem

@@ -17,9 +17,9 @@ from halo_forge.sandbox.cgroups import own_cgroups
 from halo_forge.sandbox.environment import MEBIBYTE, max_open_files
 
 _SPARE_FILES = 128  # for the run's own files, and for its engine
-_FILES_PER_WORKER = 32  # for two commands and a verdict at once
+_FILES_PER_WORKER = 32  # enough to run two commands and judge one answer at the same time
 _SPARE_MB = 512
-# For cgroups v2 and v1: the folder, the files of the limit and of the usage, and the key of the page cache.
+# For cgroups v2 and v1: the directory, the limit file, the usage file, and the page cache's key in memory.stat.
 _CGROUP_FILES = (
     ("", "memory.max", "memory.current", "file"),
     ("memory", "memory.limit_in_bytes", "memory.usage_in_bytes", "total_cache"),
@@ -27,14 +27,14 @@ _CGROUP_FILES = (
 
 
 class EpisodeFootprint(NamedTuple):
-    """The open files and the memory of one episode, in whichever sandbox needs more."""
+    """The open files and memory that one episode needs, in the most demanding kind of sandbox."""
 
     files: int
     memory_mb: int
 
 
 SHELL_FOOTPRINT = EpisodeFootprint(files=10, memory_mb=16)
-# With an agent program in Node.js or Python, before its conversation grows.
+# An episode with an external agent program in Node.js or Python, before its conversation grows.
 PROGRAM_FOOTPRINT = EpisodeFootprint(files=24, memory_mb=200)
 
 
@@ -52,28 +52,30 @@ def episode_capacity(
     """How many episodes fit on this machine, if `workers` of them are judged at once. One episode always fits.
 
     Args:
-        memory_share: the part of the memory that is this process's, if others keep episodes too.
+        memory_share: the fraction of free memory that this process may use, if other processes host episodes too.
     """
     files, memory_mb = max_open_files(), free_memory() // MEBIBYTE
-    usable = files - _SPARE_FILES
-    # With fewer episodes than workers, only that many workers are busy.
-    by_files = max((usable - _FILES_PER_WORKER * workers) // needs.files, usable // (needs.files + _FILES_PER_WORKER))
-    by_memory = int(memory_share * (memory_mb - _SPARE_MB)) // needs.memory_mb
-    if by_memory < by_files:
-        return EpisodeCapacity(max(1, by_memory), f"only {memory_mb:,} MB of memory are free")
+    usable_files = files - _SPARE_FILES
+    # The second term covers fewer episodes than workers: then only one worker per episode is busy.
+    max_by_files = max(
+        (usable_files - _FILES_PER_WORKER * workers) // needs.files, usable_files // (needs.files + _FILES_PER_WORKER)
+    )
+    max_by_memory = int(memory_share * (memory_mb - _SPARE_MB)) // needs.memory_mb
+    if max_by_memory < max_by_files:
+        return EpisodeCapacity(max(1, max_by_memory), f"only {memory_mb:,} MB of memory are free")
     remedy = "; raise it (ulimit -Hn)" if files == resource.getrlimit(resource.RLIMIT_NOFILE)[1] else ""
-    return EpisodeCapacity(max(1, by_files), f"the limit of open files is {files:,}{remedy}")
+    return EpisodeCapacity(max(1, max_by_files), f"the limit of open files is {files:,}{remedy}")
 
 
 def free_memory() -> int:
-    """The bytes that this process can still get. In a container, the machine's figure is often far too high."""
+    """The bytes that this process can still allocate. In a container, the cgroup often allows far less than is free."""
     return max(0, min([psutil.virtual_memory().available, *_free_in_cgroups()]))
 
 
 def _free_in_cgroups() -> Iterator[int]:
-    for folder, limit, usage, cache in _CGROUP_FILES:
+    for folder, limit_file, usage_file, cache_key in _CGROUP_FILES:
         for group in own_cgroups(folder):
             with suppress(OSError, ValueError, KeyError):  # there is no such group, or its limit is "max"
                 statistics = dict(map(str.split, (group / "memory.stat").read_text().splitlines()))
-                used = int((group / usage).read_text()) - int(statistics[cache])
-                yield int((group / limit).read_text()) - used
+                used = int((group / usage_file).read_text()) - int(statistics[cache_key])
+                yield int((group / limit_file).read_text()) - used

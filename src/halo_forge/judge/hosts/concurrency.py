@@ -11,30 +11,30 @@ from dataclasses import dataclass, field
 from halo_forge.errors import Cancelled
 
 _POLL_S = 0.1
-_MIN_HOLD_S = 0.25  # most commands have ended by then, so their hosts are never asked
+_MIN_HOLD_S = 0.25  # younger commands are not polled for idleness; most have finished by then
 
 
 @dataclass(eq=False, slots=True)
-class _Holder:
+class _SlotHolder:
     is_waiting: Callable[[], bool] | None
     started: float = field(default_factory=time.monotonic)
 
 
 class CommandSlots:
-    """Like a semaphore, but a holder that only waits loses its slot to the next one. Safe to use from several threads.
+    """A thread-safe semaphore for commands, which takes the slot back from a command that is idle.
 
-    Such a command, for example ``vi`` or a server in the foreground, keeps running, and needs no new slot.
+    An idle command, such as ``vi`` or a server in the foreground, keeps running without a slot.
     """
 
     def __init__(self, count: int, *, max_waiting: int | None = None) -> None:
-        """`count` holders have a slot at once. At most `max_waiting` others continue without one."""
-        self._free = threading.Semaphore(count)
+        """Create `count` slots. At most `max_waiting` idle commands may keep running without a slot."""
+        self._free_slots = threading.Semaphore(count)
         self._max_waiting = max_waiting
         self._lock = threading.Lock()
-        self._polling = threading.Lock()
+        self._poll_lock = threading.Lock()
         self._polled_at = 0.0
-        self._holders: set[_Holder] = set()
-        self._waiting: set[_Holder] = set()
+        self._holders: set[_SlotHolder] = set()
+        self._idle_holders: set[_SlotHolder] = set()
 
     @contextmanager
     def take(self, cancel: threading.Event, is_waiting: Callable[[], bool] | None = None) -> Iterator[None]:
@@ -43,40 +43,40 @@ class CommandSlots:
         Raises:
             Cancelled: `cancel` was set before a slot was free.
         """
-        while not self._free.acquire(timeout=_POLL_S):
+        while not self._free_slots.acquire(timeout=_POLL_S):
             if cancel.is_set():
                 raise Cancelled("stopped")
             self._reclaim_idle_slots()
-        holder = _Holder(is_waiting)
+        holder = _SlotHolder(is_waiting)
         with self._lock:
             self._holders.add(holder)
         try:
             yield
         finally:
             with self._lock:
-                self._waiting.discard(holder)
+                self._idle_holders.discard(holder)
                 if holder in self._holders:
                     self._holders.remove(holder)
-                    self._free.release()
+                    self._free_slots.release()
 
     def _reclaim_idle_slots(self) -> None:
         # Hundreds of threads may want a slot, and each `is_waiting` is a call to another process or machine.
-        if time.monotonic() - self._polled_at < _POLL_S or not self._polling.acquire(blocking=False):
+        if time.monotonic() - self._polled_at < _POLL_S or not self._poll_lock.acquire(blocking=False):
             return
         try:
             with self._lock:
                 holders = [holder for holder in self._holders if time.monotonic() - holder.started > _MIN_HOLD_S]
             for holder in holders:
-                may_reclaim = self._max_waiting is None or len(self._waiting) < self._max_waiting
+                may_reclaim = self._max_waiting is None or len(self._idle_holders) < self._max_waiting
                 if may_reclaim and holder.is_waiting is not None and holder.is_waiting():
                     self._reclaim(holder)
         finally:
             self._polled_at = time.monotonic()
-            self._polling.release()
+            self._poll_lock.release()
 
-    def _reclaim(self, holder: _Holder) -> None:
+    def _reclaim(self, holder: _SlotHolder) -> None:
         with self._lock:
             if holder in self._holders:  # otherwise it has just ended
                 self._holders.remove(holder)
-                self._waiting.add(holder)
-                self._free.release()
+                self._idle_holders.add(holder)
+                self._free_slots.release()

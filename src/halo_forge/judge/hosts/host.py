@@ -26,11 +26,11 @@ class _Episode:
     resources: ExitStack = field(default_factory=ExitStack)
     lock: threading.Lock = field(default_factory=threading.Lock)
     is_closing: threading.Event = field(default_factory=threading.Event)
-    interrupted: set[int | None] = field(default_factory=set)  # the numbers of commands
+    interrupted: set[int | None] = field(default_factory=set)  # the numbers of the interrupted commands
 
 
 class _CallCancel(threading.Event):
-    """Counts as set once an episode is being closed, or its command with this number is interrupted."""
+    """A cancel event that is set once the episode is closing, or its command `number` is interrupted."""
 
     def __init__(self, episode: _Episode, number: int | None) -> None:
         super().__init__()
@@ -42,26 +42,26 @@ class _CallCancel(threading.Event):
 
 
 class Host:
-    """Open workspaces, by keys that the caller chooses. Safe to use from several threads at once.
+    """Holds the workspaces of open episodes, each under a key that the caller chooses. Thread-safe.
 
     The methods raise `JudgeError` if the sandbox fails, and `Cancelled` if the episode is closed meanwhile.
     """
 
     def __init__(self, workspaces: Workspaces, cancel: ThreadCancel | None = None) -> None:
-        """With the sandbox's `cancel`, closing an episode kills its command instead of waiting for it."""
+        """If `cancel` is the sandbox's cancel event, closing an episode kills its command instead of waiting."""
         self._workspaces = workspaces
         self._cancel = cancel or ThreadCancel()
         self._episodes: dict[int, _Episode] = {}
 
     def open(self, key: int, problem: Problem, path: str, env: Mapping[str, str], cpu_s: float) -> str:
-        """Open a workspace as `Workspaces.open` does, and return its path. Close the episode even if this fails."""
+        """Open a workspace and return its path. The caller must call `close_episode` even if this fails."""
         self._episodes.setdefault(key, _Episode()).has_started = True
         with self._locked(key) as episode:
             episode.shell = episode.resources.enter_context(self._workspaces.open(problem, path, env, cpu_s))
             return episode.shell.path
 
     def run(self, key: int, number: int, command: str) -> CommandResult:
-        """See `Shell.run`. The caller gives each command of an episode another `number`."""
+        """Run a shell command. `number` must be unique in the episode; `interrupt` refers to the command by it."""
         with self._locked(key, number) as episode:
             assert episode.shell is not None
             return episode.shell.run(command)
@@ -72,12 +72,12 @@ class Host:
             episode.interrupted.add(number)
 
     def is_waiting(self, key: int) -> bool:
-        """Whether an episode in this process runs a command that only waits."""
+        """Whether the episode's workspace is in this process, and its current command is idle."""
         shell = self._episodes.get(key, _Episode()).shell
         return isinstance(shell, AgentShell) and shell.workspace.is_waiting
 
     def answer(self, key: int, submitted: str | None) -> Answer:
-        """See `Shell.answer`."""
+        """Return the episode's work as an answer to judge (see `Shell.answer`)."""
         with self._locked(key) as episode:
             assert episode.shell is not None
             return episode.shell.answer(submitted)
@@ -88,7 +88,7 @@ class Host:
         episode.is_closing.set()
         with episode.lock:
             episode.resources.close()
-            if episode.has_started:  # otherwise this call has overtaken `open`, which has to find the episode closed
+            if episode.has_started:  # otherwise `open` has yet to arrive, and must find the episode closed
                 self._episodes.pop(key, None)
 
     def close(self) -> None:
@@ -108,22 +108,22 @@ class Host:
                 raise JudgeError("the episode is closed")
             if number in episode.interrupted:
                 raise Cancelled("stopped")
-            before = self._cancel.use(_CallCancel(episode, number))
+            previous_event = self._cancel.use(_CallCancel(episode, number))
             try:
                 yield episode
             finally:
-                self._cancel.use(before)
+                self._cancel.use(previous_event)
 
 
 @contextmanager
 def open_host(config: JudgeConfig) -> Iterator[Host]:
-    """A host with a sandbox of its own, for a child process. Its parent checks the problems' references."""
+    """Open a host with its own sandbox, in a child process. The parent checks the reference solutions."""
     cancel = ThreadCancel()
-    with open_judge(config, cancel) as opened:
-        # Where a project's setup is stored depends on the versions of its language's tools.
+    with open_judge(config, cancel) as local_judge:
+        # Detect the tool versions first: the cache path of a project's setup depends on them.
         def prepare(problem: Problem) -> None:
             if problem.is_tree:
-                opened.prepare_once(problem.language)
+                local_judge.prepare_once(problem.language)
 
-        with closing(Host(AgentWorkspaces(opened.tasks, check=prepare), cancel)) as host:
+        with closing(Host(AgentWorkspaces(local_judge.tasks, check=prepare), cancel)) as host:
             yield host

@@ -1,6 +1,6 @@
-"""The hosts of this machine: this process, and child processes that are started as more episodes are open.
+"""Places the workspaces of episodes in this process, or in child processes that start as more episodes open.
 
-Python runs one thread at a time, so a single process can supervise only the commands of a few CPUs. A few episodes stay
+Because of the GIL, one process can supervise only enough commands for a few CPUs. The first few episodes stay
 in this process, because starting a child costs more than their steps do.
 """
 
@@ -26,7 +26,7 @@ from halo_forge.tasks.shell import AgentWorkspaces
 from halo_forge.types import Problem
 from halo_forge.verifiers.config import JudgeConfig
 
-FEW_EPISODES = 8  # this process keeps this many; a further child starts when all others have as many
+EPISODES_PER_HOST = 8  # the most that this process hosts; another child starts when every child has this many
 _CPUS_PER_CHILD = 2
 
 
@@ -39,55 +39,55 @@ class LocalHosts:
         """Start no process yet. Raises `ToolchainError` if this machine can't run episodes.
 
         Args:
-            tasks: those of this process, which were opened with `config` and `cancel`.
+            tasks: this process's `Tasks`, opened with the same `config` and `cancel`.
             expected: how many episodes will be open at once, if that is known.
         """
         self._tasks = tasks
         self._cancel = cancel
         self._local_host = Host(AgentWorkspaces(tasks))
-        self._max_local = FEW_EPISODES if expected is None or expected <= FEW_EPISODES else 0
+        self._max_local = EPISODES_PER_HOST if expected is None or expected <= EPISODES_PER_HOST else 0
         self._max_children = math.ceil(workers / _CPUS_PER_CHILD)
         tier = tasks.context.judge.sandbox.tier
-        # A child judges nothing, so it needs no plug-in. It must not fall back to another sandbox.
+        # A child judges nothing, so it needs no verifier plug-in. It must use the same kind of sandbox as we do.
         self._config = replace(config, verifier=AUTO, sandbox=AUTO if tier is Tier.UNSAFE else tier.value)
         self._slots = CommandSlots(COMMANDS_PER_CPU * workers)
         self._lock = threading.Lock()
         self._children: list[RemoteObject] = []
-        self._episodes = Counter[RemoteObject | None]()  # `None` is this process
+        self._open_episodes = Counter[RemoteObject | None]()  # by host; `None` is this process
 
     @contextmanager
     def place(self, problem: Problem) -> Iterator[HostHandle]:
         """The host for an episode of `problem`, until the context ends."""
         with self._lock:
-            child = self._choose()
-            self._episodes[child] += 1
+            child = self._choose_child()
+            self._open_episodes[child] += 1
         try:
             if child is None:
                 yield HostHandle(self._call_local, self._slots, self._cancel)
                 return
-            # Check the reference in this process, whose judge needs the result too. Then no child has to run it again.
+            # Check the reference solution here: our judge needs the result too, and no child has to run it again.
             with self._slots.take(self._cancel):
                 self._tasks.of(problem).check(problem)
             yield HostHandle(partial(child.call, cancel=self._cancel), self._slots, self._cancel)
         finally:
             with self._lock:
-                self._episodes[child] -= 1
+                self._open_episodes[child] -= 1
 
     def close(self) -> None:
         """End the children."""
-        for child in self._children:  # all of them first, so that they end in parallel
+        for child in self._children:  # signal all children first, so that they exit in parallel
             child.stop()
         for child in self._children:
             child.close()
 
-    def _choose(self) -> RemoteObject | None:
-        if self._episodes[None] < self._max_local or not speedups_enabled():
+    def _choose_child(self) -> RemoteObject | None:
+        if self._open_episodes[None] < self._max_local or not speedups_enabled():
             return None
         self._children = [child for child in self._children if child.is_alive]
-        are_full = all(self._episodes[child] >= FEW_EPISODES for child in self._children)
+        are_full = all(self._open_episodes[child] >= EPISODES_PER_HOST for child in self._children)
         if are_full and len(self._children) < self._max_children:
             self._children.append(RemoteObject("halo_forge.judge.hosts.host:open_host", self._config))
-        return min(self._children, key=self._episodes.__getitem__)
+        return min(self._children, key=self._open_episodes.__getitem__)
 
     def _call_local(self, method: str, *arguments: object) -> Any:
         return getattr(self._local_host, method)(*arguments)

@@ -17,7 +17,7 @@ from halo_forge.judge.hosts.concurrency import CommandSlots
 from halo_forge.tasks.registry import kind_of
 from halo_forge.types import Answer, CommandResult, Problem
 
-COMMANDS_PER_CPU = 2  # a command may wait instead of computing
+COMMANDS_PER_CPU = 2  # more than one, because a command may block instead of computing
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,7 +28,7 @@ class HostHandle:
         call: calls a method of `host.Host`, given its name and its arguments. It raises `HostLost` if
             the host has ended.
         slots: limits how many episodes set up a workspace or run a command at once, because each needs memory.
-        cancel: ends a call, or the wait for a slot.
+        cancel: aborts a call, or the wait for a slot.
     """
 
     call: Callable[..., Any]
@@ -56,7 +56,7 @@ class HostedWorkspaces:
                     real_path = host.call("open", key, problem, path, dict(env), cpu_s)
                 yield _HostedShell(host, key, real_path)
             finally:
-                with suppress(JudgeError, Cancelled):  # the workspace ends with its host at the latest
+                with suppress(JudgeError, Cancelled):  # if this fails, the workspace is removed when its host exits
                     host.call("close_episode", key)
 
 
@@ -65,21 +65,21 @@ class _HostedShell:
     host: HostHandle
     key: int
     path: str
-    numbers: Iterator[int] = field(default_factory=itertools.count)
+    command_numbers: Iterator[int] = field(default_factory=itertools.count)
 
     def run(self, command: str) -> CommandResult:
-        number = next(self.numbers)
+        number = next(self.command_numbers)
         with self.host.slots.take(self.host.cancel, self._is_waiting):
             try:
                 result: CommandResult = self.host.call("run", self.key, number, command)
-            except Cancelled:  # only our wait has ended, and the command may still run in another process
+            except Cancelled:  # only our wait was cancelled; the command may still run in another process
                 with suppress(JudgeError, Cancelled):
                     self.host.call("interrupt", self.key, number)
                 raise
         return result
 
     def _is_waiting(self) -> bool:
-        with suppress(JudgeError, Cancelled):  # the command's own call reports that
+        with suppress(JudgeError, Cancelled):  # the pending "run" call reports such errors
             return bool(self.host.call("is_waiting", self.key))
         return False
 

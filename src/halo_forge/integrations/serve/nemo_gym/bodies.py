@@ -8,24 +8,24 @@ import statistics
 
 from halo_forge.types import JSONObject
 
-_MANY_NUMBERS = re.compile(rb"\[[-+.,\deE\s]{256,}+\]")  # "[151644, 8948, 198, …]"
+_LONG_NUMBER_LIST = re.compile(rb"\[[-+.,\deE\s]{256,}+\]")  # "[151644, 8948, 198, …]"
 
 
 def without_token_ids(body: bytes) -> bytes:
-    """A rollout with its long lists of numbers emptied.
+    """The body of a rollout, with its long lists of numbers replaced by empty lists.
 
-    In training, each step has the ids of all tokens before it. Parsed, they would take gigabytes.
+    In training, each step carries the ids of all earlier tokens. Parsing them would take gigabytes of memory.
     """
-    return _MANY_NUMBERS.sub(b"[]", body)
+    return _LONG_NUMBER_LIST.sub(b"[]", body)
 
 
 def is_rollout(body: JSONObject) -> bool:
-    """Whether a client sent this to ``/verify``. Otherwise the model has called a tool of that name."""
+    """Whether a body posted to ``/verify`` is a rollout, and not the model's call of a tool named "verify"."""
     return "problem_id" in body or "responses_create_params" in body or isinstance(body.get("response"), dict)
 
 
 def with_fields(body: bytes, fields: JSONObject) -> bytes:
-    """Append `fields` to a non-empty JSON object without parsing it. Of two equal keys, parsers take the later one."""
+    """Append `fields` to a non-empty JSON object without parsing it. For duplicate keys, parsers keep the last."""
     return b"".join((memoryview(body)[: body.rindex(b"}")], b", ", json.dumps(fields).encode()[1:]))
 
 

@@ -1,6 +1,6 @@
-"""A resources server of NeMo Gym that passes each episode on to ``halo-forge serve``.
+"""A NeMo Gym resources server that forwards each episode to ``halo-forge serve``.
 
-NeMo Gym starts this file in a Python of its own, which does not have halo-forge. The server's token, if it has one,
+NeMo Gym runs this file in its own Python environment, which lacks halo-forge. The server's token, if it has one,
 comes from the variable HALO_FORGE_TOKEN. An episode without a verdict is reported as NeMo Gym's ``judge_failed``.
 """
 
@@ -22,7 +22,7 @@ from nemo_gym.judge import JudgeError
 from nemo_gym.server_utils import get_global_aiohttp_client
 
 COOKIE = "halo_forge_session"
-FAILURE = "halo_forge_failure"  # like COOKIE, a key of NeMo Gym's own session, which travels in its cookie
+FAILURE = "halo_forge_failure"  # like COOKIE, a key in NeMo Gym's session, which is stored in its cookie
 NO_SHELL = "The shell is no longer available. Reply without a command."
 
 
@@ -50,7 +50,7 @@ class Relay(SimpleResourcesServer):
         return app
 
     async def seed_session(self, request: Request) -> dict[str, Any]:
-        if COOKIE in request.session:  # the model has called a tool of this name
+        if COOKIE in request.session:  # already seeded, so the model has called a tool named "seed_session"
             return {}
         row = await request.json()
         try:
@@ -68,7 +68,7 @@ class Relay(SimpleResourcesServer):
         try:
             return PlainTextResponse(await (await self._post(request, "bash", arguments)).text())
         except JudgeError as error:
-            # The agent shows any response to the model and carries on, so `verify` has to know of this.
+            # The agent shows any response to the model and continues, so record the failure for `verify`.
             request.session.setdefault(FAILURE, str(error)[:500])
             return PlainTextResponse(NO_SHELL)
 
@@ -76,7 +76,7 @@ class Relay(SimpleResourcesServer):
         return PlainTextResponse(f"There is no tool {tool[:100]!r}.")
 
     async def verify(self, request: Request, body: Rollout) -> JudgedRollout:
-        # The server is asked even after a failure, because that closes the session. It needs no token ids.
+        # Call the server even after a failure, because that closes the session. Token ids are not sent.
         response = await self._post(request, "verify", {"problem_id": body.problem_id})
         if FAILURE in request.session:
             raise JudgeError(request.session[FAILURE])
@@ -84,9 +84,9 @@ class Relay(SimpleResourcesServer):
         return JudgedRollout(**body.model_dump(), reward=judged["reward"], outcome=judged["outcome"])
 
     async def _post(self, request: Request, route: str, body: object) -> ClientResponse:
-        """The response of halo-forge. Unlike NeMo Gym's `request`, this never repeats a command that may have run."""
+        """Post to halo-forge. Unlike NeMo Gym's `request`, this never retries: the command may already have run."""
         url = f"{self.config.halo_forge_url}/{route}"
-        headers = {"Content-Type": "application/json", "Connection": "close"}  # an idle one may be closed under us
+        headers = {"Content-Type": "application/json", "Connection": "close"}  # the server may drop idle connections
         if token := os.environ.get("HALO_FORGE_TOKEN"):
             headers["Authorization"] = f"Bearer {token}"
         cookies = {COOKIE: request.session[COOKIE]} if COOKIE in request.session else {}
