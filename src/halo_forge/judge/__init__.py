@@ -26,9 +26,8 @@ from halo_forge.types import Feedback, Language, Limits, Problem, Sample, Turn, 
 from halo_forge.verifiers.config import VERDICT_SETTINGS, JudgeConfig
 from halo_forge.verifiers.feedback import feedback
 
-_KEYWORDS = {
-    name: name for name in ("workers", "python", "sandbox", *VERDICT_SETTINGS)
-}  # errors name these, not options
+# Error messages name these Python keywords instead of the command-line options.
+_KEYWORDS = {name: name for name in ("workers", "python", "sandbox", *VERDICT_SETTINGS)}
 
 
 class Judge:
