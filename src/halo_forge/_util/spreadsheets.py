@@ -160,9 +160,8 @@ def _cell_text(cell: Any, entry: object) -> str:
     from openpyxl.utils.escape import unescape
 
     match cell.value:
-        case None if (
-            entry is not None and cell.data_type == "n"
-        ):  # a formula with no cached result; "" has another type
+        # A formula without a cached result. A formula whose result is "" has another data type.
+        case None if entry is not None and cell.data_type == "n":
             return _Formula(getattr(entry, "text", entry))
         case None:
             return ""

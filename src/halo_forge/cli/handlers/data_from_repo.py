@@ -29,9 +29,8 @@ def from_repo(options: FromRepoOptions) -> int:
     if not new_set.problems:
         out().print(f"no {unit} makes a problem; {new_set.path / LEFT_OUT_FILE} says why", soft_wrap=True)
         return 1
-    name = (
-        str(new_set.path) if "/" in str(new_set.path) else f"./{new_set.path}"
-    )  # a bare name could mean a built-in set
+    # A bare name could be mistaken for a built-in set.
+    name = str(new_set.path) if "/" in str(new_set.path) else f"./{new_set.path}"
     if new_set.from_commits:
         _show_tasks(new_set, name)
         return 0

@@ -89,9 +89,8 @@ class ProgramRunner:
         self.config = config
         self._threads = ThreadPoolExecutor(workers, "halo-forge-programs")
         self._builds: OrderedDict[ProgramToRun, BuildResult] = OrderedDict()
-        self._build_locks: WeakValueDictionary[ProgramToRun, asyncio.Lock] = (
-            WeakValueDictionary()
-        )  # dropped when unused
+        # One lock per program that is being built; it is dropped when nobody uses it.
+        self._build_locks: WeakValueDictionary[ProgramToRun, asyncio.Lock] = WeakValueDictionary()
         try:
             self._prepare(Language.PYTHON)
         except BaseException:
