@@ -1,4 +1,4 @@
-"""Builds the solver of a run with ``--agent`` or ``--agent-program`` from its settings. No episode is played here."""
+"""Builds the solver of a run with ``--agent`` or ``--agent-program`` from its settings. It does not run episodes."""
 
 from __future__ import annotations
 
@@ -46,7 +46,6 @@ def agent_solver(spec: RunSpec, listener: Listener) -> AgentSolver | None:
 
 
 def _config(spec: RunSpec) -> AgentConfig:
-    """The prompts and rules for a run with ``--agent``."""
     chosen_format = None if spec.agent_format is None else AgentFormat(spec.agent_format)
     if spec.agent_config is None:
         return own_config(chosen_format or (AgentFormat.TEXT if callable(spec.model) else AgentFormat.TOOLS))

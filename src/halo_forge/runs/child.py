@@ -1,7 +1,7 @@
-"""Executes a run, or another long task, in a child process, and forwards its events. It is also the child's main.
+"""Executes a run, or another long task, in a child process, and forwards its events. The child runs this module.
 
-The caller's process is not changed: it adopts no orphan processes, gets no threads and no signal handlers, and all
-memory of the model is free afterwards. Messages are pickled, because both sides are the same program.
+The child isolates the caller from the run's side effects: it becomes a subreaper, starts threads, installs signal
+handlers and holds the model's memory. Messages are pickled, because both sides are the same program.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from halo_forge.runs.spec import RunSpec
 from halo_forge.types.events import Listener, Note
 
 _POLL_S = 0.1  # how quickly a cancellation is forwarded to the child
-_END_TIMEOUT_S = 10.0  # for the process to end after its last message
+_END_TIMEOUT_S = 10.0  # how long the process may take to exit after its last message
 # Chat messages for the caller's model function. The caller replies with a text, or with ``None`` to stop the run.
 _ChatMessages = list[dict[str, str]]
 
@@ -43,8 +43,8 @@ def execute_in_child(spec: RunSpec, listener: Listener, cancel: threading.Event)
     See `call_in_child` for errors.
     """
     function = spec.model if callable(spec.model) else None
-    sent = spec if function is None else spec.model_copy(update={"model": None})
-    result: Result = call_in_child("halo_forge.runs.execute:execute", sent, listener, cancel, function)
+    picklable_spec = spec if function is None else spec.model_copy(update={"model": None})
+    result: Result = call_in_child("halo_forge.runs.execute:execute", picklable_spec, listener, cancel, function)
     return result
 
 
@@ -58,7 +58,7 @@ def call_in_child(
 
     Args:
         task: ``MODULE:FUNCTION``. Only the child imports the module.
-        function: the model of a `RunSpec` that was sent without one.
+        function: the model of a `RunSpec`, if it is a Python function. The child calls it through the connection.
 
     Raises:
         RunKilled: the process ended without a result. Finished work is kept.
@@ -68,7 +68,7 @@ def call_in_child(
     process = child.process
     with connection, child:
         try:
-            with contextlib.suppress(OSError):  # the child has ended already, which `_listen` finds out
+            with contextlib.suppress(OSError):  # the child has already exited; `_listen` detects that
                 connection.send(argument)
             end = _listen(connection, process, listener, function, cancel)
             with contextlib.suppress(subprocess.TimeoutExpired):
@@ -77,11 +77,11 @@ def call_in_child(
             stop = threading.Event()
             stop.set()
             with contextlib.suppress(Exception):  # an interrupt may have cut a message in two
-                _listen(connection, process, listener, None, stop)
+                _listen(connection, process, listener, function=None, cancel=stop)
                 process.wait(_END_TIMEOUT_S)
             raise
     if end is None:
-        raise _killed(process.returncode)
+        raise _killed_error(process.returncode)
     if end.error is not None:
         raise end.error
     return end.value
@@ -100,7 +100,7 @@ def _listen(
         if cancel.is_set() and not cancel_sent:
             cancel_sent = True
             with contextlib.suppress(OSError):
-                connection.send(None)
+                connection.send(None)  # asks the child to stop
         has_ended = process.poll() is not None  # a fork may hold its end of the pipe open, so there may be no EOF
         if not connection.poll(0 if has_ended else _POLL_S):
             if has_ended:
@@ -124,7 +124,7 @@ def _listen(
                 connection.send(str(answer))
 
 
-def _killed(status: int) -> RunKilled:
+def _killed_error(status: int) -> RunKilled:
     if status == -signal.SIGKILL:
         return RunKilled(
             "the run's process was killed, as the system does when memory runs out; a smaller model, or fewer "
@@ -133,7 +133,7 @@ def _killed(status: int) -> RunKilled:
     return RunKilled(f"the run's process ended without a result (exit status {status})")
 
 
-class _Caller(ParentConnection):
+class _CallerConnection(ParentConnection):
     """The child's side of the connection. Warnings that are logged here reach the caller as notes."""
 
     def __init__(self, descriptor: int) -> None:
@@ -164,12 +164,12 @@ class _Caller(ParentConnection):
 
 def _serve(descriptor: int, task: str) -> None:
     call = resolve_name(task)
-    caller = _Caller(descriptor)
+    caller = _CallerConnection(descriptor)
     argument = caller.connection.recv()
     if isinstance(argument, RunSpec) and argument.model is None and argument.samples_file is None:
         argument = argument.model_copy(update={"model": caller.ask})
-    for number in (signal.SIGINT, signal.SIGTERM):  # a scheduler sends them to every process of a job
-        signal.signal(number, lambda *_: caller.stop())
+    for signal_number in (signal.SIGINT, signal.SIGTERM):  # a scheduler sends them to every process of a job
+        signal.signal(signal_number, lambda *_: caller.stop())
     threading.Thread(target=caller.receive_all, daemon=True).start()
     try:
         caller.send((call(argument, caller.send, caller.cancel), None))

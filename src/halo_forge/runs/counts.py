@@ -20,19 +20,19 @@ from halo_forge.types.events import Done, InterimResults, Listener, Progress
 
 _REPORT_EVERY_S = 0.2
 _FIRST_ESTIMATE_S = 3.0  # before this, the speed is too uncertain for an estimate of the time left
-_SHORTEST_OUTAGE_S = 2.0  # shorter ones are not shown, because one retried request is no outage
-_COMMAND_CHARS = 300  # more than a terminal's line; a command may hold a whole file
+_SHORTEST_OUTAGE_S = 2.0  # shorter outages are not shown, because one retried request is not an outage
+_COMMAND_CHARS = 300  # a command is truncated to this length for display, because it may contain a whole file
 _INTERIM_MAX_AGE_S = 1.0  # an `InterimResults` is reused for this long
 
 
 @dataclass(slots=True)
 class _ProblemCounts:
-    """Counts for one problem: samples with a verdict, samples that passed, timed samples and their total seconds."""
+    """The running totals of one problem."""
 
-    n: int = 0
+    n: int = 0  # samples with a verdict
     passed: int = 0
-    timed: int = 0
-    seconds: float = 0.0
+    timed: int = 0  # samples with a known judging time
+    seconds: float = 0.0  # their total judging time
 
 
 @dataclass(slots=True)
@@ -50,7 +50,7 @@ class Counts:
         steps: replies that an agent got in this session.
         is_busy: whether judging waits for other work on the machine.
         outage_s: for how long the model's server has been down; ``None`` while it works.
-        activities: what is being set up for judging now, in words.
+        activities: descriptions of the set-up work for judging that is in progress, such as installing packages.
         try_number: the try that is being counted, from 1.
         endings: how the episodes so far ended, including those of earlier sessions.
     """
@@ -73,10 +73,10 @@ class Counts:
     judged_at_last_sample: int = 0  # `judged_now` when the last sample was generated
     started: float = field(default_factory=time.monotonic)
     endings: Counter[Ending] = field(default_factory=Counter)
-    _playing: dict[SampleKey, EpisodeProgress] = field(default_factory=dict)
+    _active_episodes: dict[SampleKey, EpisodeProgress] = field(default_factory=dict)
     _outcomes: dict[Outcome, int] = field(default_factory=lambda: dict.fromkeys(Outcome, 0))
     _problems: defaultdict[str, _ProblemCounts] = field(default_factory=lambda: defaultdict(_ProblemCounts))
-    _interim_results: tuple[float, InterimResults] | None = None
+    _interim_results: tuple[float, InterimResults] | None = None  # cache: (computed at, value)
     _lock: threading.Lock = field(default_factory=threading.Lock)
 
     def resumed(self, key: SampleKey, outcome: Outcome, wall_s: float | None) -> None:
@@ -89,18 +89,18 @@ class Counts:
         """Count a sample that the model has finished."""
         with self._lock:
             self.generated_now += 1
-            self.tokens += (sample.n_tokens or 0) if sample.episode is None else 0  # `stepped` has counted them
+            self.tokens += (sample.n_tokens or 0) if sample.episode is None else 0  # `stepped` counts an episode's
             self.last_sample_at = time.monotonic()
             self.judged_at_last_sample = self.judged_now
-            self._playing.pop(sample.key, None)
+            self._active_episodes.pop(sample.key, None)
             if sample.episode is not None and sample.episode.ending is not None:
                 self.endings[sample.episode.ending] += 1
 
     def played(self, episode: EpisodeProgress) -> None:
-        """Record how far an episode is."""
+        """Record the progress of a running episode."""
         command = episode.last_command and episode.last_command[:_COMMAND_CHARS]
         with self._lock:
-            self._playing[episode.problem_id, episode.index] = replace(episode, last_command=command)
+            self._active_episodes[episode.problem_id, episode.index] = replace(episode, last_command=command)
 
     def stepped(self, reply: Reply) -> None:
         """Count a reply within an episode, so that progress shows long before the episode ends."""
@@ -164,15 +164,15 @@ class Counts:
         counts = {name: (n, passed) for name, n, passed, _, _ in problems if n}
         groups = [self.groups.get(name, name) for name in counts] if self.groups else None
         pass_at_1 = mean_pass_at_k(list(counts.values()), 1, groups)
-        means = [(name, seconds / timed) for name, _, _, timed, seconds in problems if timed]
-        results = InterimResults(pass_at_1, outcomes, tuple(heapq.nlargest(3, means, key=lambda mean: mean[1])))
+        mean_times = [(name, seconds / timed) for name, _, _, timed, seconds in problems if timed]
+        results = InterimResults(pass_at_1, outcomes, tuple(heapq.nlargest(3, mean_times, key=lambda mean: mean[1])))
         self._interim_results = (now, results)
         return results
 
     def progress(self, *, fresh: bool = False) -> Progress:
         """The current counts as a `Progress` event. With `fresh`, its interim results are recomputed, not cached."""
         with self._lock:
-            playing = tuple(self._playing.values())
+            playing = tuple(self._active_episodes.values())
             endings = tuple((ending, self.endings[ending]) for ending in Ending if self.endings[ending])
         outage_s = self.outage_s() or 0.0
         is_down = outage_s >= _SHORTEST_OUTAGE_S

@@ -16,26 +16,22 @@ from halo_forge.types.events import Listener, Note
 
 
 def mark_unavailable(problems: ProblemSet) -> ProblemSet:
-    """The problem set, with a `Problem.fault` on each problem that needs a package that could not be installed."""
-    marked = tuple(map(_marked, problems.problems))
+    """Set `Problem.fault` (why it cannot be judged) on each problem that needs a package that failed to install."""
+    marked = tuple(map(_with_known_fault, problems.problems))
     if all(new is old for new, old in zip(marked, problems.problems, strict=True)):
         return problems
-    outdated = caveats_of(problems.findings, problems.problems)
-    kept = (caveat for caveat in problems.caveats if caveat not in outdated)
-    return replace(problems, problems=marked, caveats=(*kept, *caveats_of(problems.findings, marked)))
+    outdated_caveats = caveats_of(problems.findings, problems.problems)
+    other_caveats = (caveat for caveat in problems.caveats if caveat not in outdated_caveats)
+    return replace(problems, problems=marked, caveats=(*other_caveats, *caveats_of(problems.findings, marked)))
 
 
-def _marked(problem: Problem) -> Problem:
+def _with_known_fault(problem: Problem) -> Problem:
     fault = kind_of(problem).known_fault(problem) if problem.fault is None else None
     return problem if fault is None else replace(problem, fault=fault)
 
 
 def with_faults(problems: ProblemSet, faults: Mapping[str, str]) -> ProblemSet:
-    """The problem set, with these faults by problem id, so that no model is asked about those problems.
-
-    Raises:
-        DependencyError: no problem is left.
-    """
+    """Mark problems as unjudgeable (`faults` maps ids to reasons). Raises `DependencyError` if none is left."""
     if not faults:
         return problems
     if len(faults) == len(problems.problems):
@@ -45,11 +41,7 @@ def with_faults(problems: ProblemSet, faults: Mapping[str, str]) -> ProblemSet:
 
 
 def dependency_versions(tasks: Tasks, problems: ProblemSet, listener: Listener) -> dict[str, str]:
-    """The versions of the problems' dependencies, by name, for the run's ``tools`` setting.
-
-    Raises:
-        DependencyError: a dependency is not prepared.
-    """
+    """The dependencies' versions by name, for the ``tools`` setting. Raises `DependencyError` if one is missing."""
     needed = list(tasks.dependencies(problems.problems))
     versions = store.versions(needed, problems.source)
     states = ((dependency.name, dependency.state()) for dependency in needed)

@@ -1,4 +1,4 @@
-"""`dry_run` makes the checks of `halo_forge.runs.execute` and returns the run's plan, without doing the run.
+"""`dry_run` performs the checks of `halo_forge.runs.execute` and returns the run's plan, without starting the run.
 
 It generates nothing, writes no run, builds no environment and downloads no model. Like `execute`, it opens a sandbox.
 """
@@ -26,11 +26,7 @@ from halo_forge.types.plan import Download, DryRun, RunPlan
 
 
 def dry_run(spec: RunSpec, listener: Listener, cancel: threading.Event) -> DryRun:
-    """The plan of `spec`.
-
-    Raises:
-        UserError: the run could not start.
-    """
+    """Check `spec` and return its plan. Raises `UserError` if the run could not start."""
     refuse_inputs(spec.output, spec.inputs)
     chosen = choose_problems(spec)
     if spec.samples_file is not None:
@@ -50,19 +46,19 @@ def checked_plan(source: FromModel, spec: RunSpec, chosen: ChosenProblems, judgi
         source.check_without_generating({**judging.identity(), **chosen.shard_settings}, judging)
         run = source.plan(judging.problems)
     run = with_downloads(run, [] if download is None else [download])
-    return _with_set_up(run, judging.problems.problems, spec, judging)
+    return _add_judging_set_up(run, judging.problems.problems, spec, judging)
 
 
 def _scoring_plan(spec: RunSpec, chosen: ChosenProblems, listener: Listener, cancel: threading.Event) -> RunPlan:
     source = FromFile(spec, chosen, listener, cancel)
     answered = set(count_samples(str(spec.samples_file), chosen.problems))
-    opening = open_judging(chosen.problems, spec, listener, cancel, spec.harness, dry_run=True, answered=answered)
-    with opening as judging:
+    context = open_judging(chosen.problems, spec, listener, cancel, spec.harness, dry_run=True, answered=answered)
+    with context as judging:
         check_outputs(spec, source.output)
         source.check_without_judging({**judging.identity(), **chosen.shard_settings}, judging)
         problems = [problem for problem in judging.problems.problems if problem.id in answered]
         run = source.plan(sum(problem.fault is None for problem in problems))
-        return _with_set_up(run, problems, spec, judging)
+        return _add_judging_set_up(run, problems, spec, judging)
 
 
 def check_outputs(spec: RunSpec, output: Path) -> None:
@@ -73,18 +69,18 @@ def check_outputs(spec: RunSpec, output: Path) -> None:
     Outputs.checked(spec, output)
 
 
-def _with_set_up(run: RunPlan, problems: Sequence[Problem], spec: RunSpec, judging: Judging) -> RunPlan:
-    """`run` with what has to be downloaded and built to judge its `problems`, and with those that are left out."""
+def _add_judging_set_up(run: RunPlan, problems: Sequence[Problem], spec: RunSpec, judging: Judging) -> RunPlan:
+    """Add to `run` the downloads and builds that judging needs, and a warning about problems that can't be judged."""
     downloads = [] if spec.cluster is not None else judging.tasks.downloads(problems)
-    if faulty := [problem for problem in problems if problem.fault is not None]:
-        count, first = f"{len(faulty)} of {len(problems)}", faulty[0]
+    if unjudgeable := [problem for problem in problems if problem.fault is not None]:
+        count, first = f"{len(unjudgeable)} of {len(problems)}", unjudgeable[0]
         warning = f"problems that cannot be judged, and are left out: {count} ('{first.id}': {first.fault})"
         run = replace(run, warnings=(warning, *run.warnings))
     return with_downloads(run, downloads)
 
 
 def unopened_plan(specs: Mapping[str, RunSpec], alpha: float, cancel: threading.Event) -> DryRun:
-    """The plan of runs on the same problems, by their titles, without opening a sandbox or an engine."""
+    """Plan several runs on the same problems without opening a sandbox or an engine. `specs` is keyed by title."""
     chosen = choose_problems(next(iter(specs.values())))
     runs = []
     for title, spec in specs.items():

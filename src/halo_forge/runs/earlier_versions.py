@@ -1,8 +1,8 @@
 """Recognises the problems of a run stored by an earlier version, which may have read the same file differently.
 
-A fixed reader may give a problem another id, or tests that were overlooked before. The stored texts still answer that
-problem, so they are kept and judged again. This module has to tell that case apart from a user who selected different
-problems. It also recognises a model whose hash an earlier version computed differently.
+A bug fix in a problem loader may change a problem's id, or find tests that were overlooked before. The stored answers
+still belong to that problem, so they are kept and judged again. This module tells that case apart from a user who
+selected different problems. It also recognises a model whose hash an earlier version computed differently.
 """
 
 from __future__ import annotations
@@ -43,13 +43,13 @@ class EarlierProblems:
 def with_earlier_model_hash(requested: JSONObject, files: RunFiles, weights: Path) -> JSONObject:
     """Adapt the `requested` run settings so that an earlier version's run of a split GGUF model can be resumed.
 
-    If the stored hash of the model is that of only the first part, `weights`, it replaces the hash in the returned
-    settings. Otherwise `requested` is returned unchanged.
+    Earlier versions hashed only the first file of the model, `weights`. If the stored run has that hash, it replaces
+    the hash in the returned settings. Otherwise `requested` is returned unchanged.
     """
-    stored = as_object(as_object(read_identity(files)).get("model")).get("sha256")
-    if stored in (None, requested["model"]["sha256"]) or stored != file_sha256(weights):
+    stored_hash = as_object(as_object(read_identity(files)).get("model")).get("sha256")
+    if stored_hash in (None, requested["model"]["sha256"]) or stored_hash != file_sha256(weights):
         return requested
-    return {**requested, "model": {**requested["model"], "sha256": stored}}
+    return {**requested, "model": {**requested["model"], "sha256": stored_hash}}
 
 
 def earlier_problems(
@@ -59,28 +59,28 @@ def earlier_problems(
     if stored is None or stored.get("format") == FORMAT:
         return None
     if "format" in stored:  # the first format has no number, and one hash for all problems
-        return _by_each_hash(problems, **stored_hashes(stored))
-    return _by_one_hash(files, as_object(stored.get("problems")), problems, spec)
+        return _match_each_hash(problems, **stored_hashes(stored))
+    return _match_set_hash(files, as_object(stored.get("problems")), problems, spec)
 
 
-def _by_each_hash(problems: ProblemSet, hashes: Mapping[str, str], prompts: Mapping[str, str]) -> EarlierProblems:
+def _match_each_hash(problems: ProblemSet, hashes: Mapping[str, str], prompts: Mapping[str, str]) -> EarlierProblems:
     former_ids = {new_id: old_id for old_id, new_id in problems.earlier_ids.items()}
-    recognised = {}  # by stored id
+    recognised = {}  # stored id -> current problem
     for problem in problems.problems:
         old_id = former_ids.get(problem.id, problem.id)
-        if old_id in prompts and prompts[old_id] in map(prompt_hash, _former_readings(replace(problem, id=old_id))):
+        if old_id in prompts and prompts[old_id] in map(prompt_hash, _earlier_variants(replace(problem, id=old_id))):
             recognised[old_id] = problem
     are_corrected = any(hashes.get(old_id) != problem.hash for old_id, problem in recognised.items())
     renamed = {old_id: problem.id for old_id, problem in recognised.items() if old_id != problem.id}
-    kept = {
+    migrated_hashes = {
         "hashes": {renamed.get(name, name): value for name, value in hashes.items()},
         "prompts": {name: value for name, value in prompts.items() if name not in recognised}
         | {problem.id: prompt_hash(problem) for problem in recognised.values()},
     }
-    return EarlierProblems(kept, renamed, are_corrected)
+    return EarlierProblems(migrated_hashes, renamed, are_corrected)
 
 
-def _former_readings(problem: Problem) -> Iterator[Problem]:
+def _earlier_variants(problem: Problem) -> Iterator[Problem]:
     """Yield the problem, and each variant that an earlier version may have read from the same record.
 
     Earlier versions kept carriage returns and the space after a comma in table cells, and ignored a column
@@ -93,11 +93,11 @@ def _former_readings(problem: Problem) -> Iterator[Problem]:
         yield Problem(problem.id, prompt, Language.CPP)
 
 
-def _by_one_hash(files: RunFiles, stored: Mapping[str, Any], problems: ProblemSet, spec: RunSpec) -> EarlierProblems:
-    unknown = EarlierProblems(None, {}, are_corrected=False)
+def _match_set_hash(files: RunFiles, stored: Mapping[str, Any], problems: ProblemSet, spec: RunSpec) -> EarlierProblems:
+    no_match = EarlierProblems(None, {}, are_corrected=False)
     count = stored.get("count")
     if type(count) is not int or count < 1 or not isinstance(spec.prompts, str):
-        return unknown
+        return no_match
     candidates = [problems, problems.limited(count)]
     with contextlib.suppress(UserError):  # the file has changed since then
         candidates.append(load_problems(spec.prompts, count))  # the current selection may differ from the stored one
@@ -107,15 +107,15 @@ def _by_one_hash(files: RunFiles, stored: Mapping[str, Any], problems: ProblemSe
             return EarlierProblems(problem_hashes(candidate), {}, are_corrected=False)
     # A single hash cannot show whether the tests or the prompts changed. So the file has to be older than the
     # unfinished run, or the user has to confirm it with --rejudge.
-    is_trusted = spec.rejudge or (not files.result.exists() and _is_older(spec.prompts, files))
+    is_trusted = spec.rejudge or (not files.result.exists() and _predates_run(spec.prompts, files))
     for candidate in candidates:
         former_ids = {new_id: old_id for old_id, new_id in candidate.earlier_ids.items()}
         with_old_ids = [replace(problem, id=former_ids.get(problem.id, problem.id)) for problem in candidate.problems]
         if problems_hash(with_old_ids) == stored.get("hash") or (is_trusted and candidate.name == stored.get("name")):
             renamed = {former_ids[problem.id]: problem.id for problem in candidate.problems if problem.id in former_ids}
             return EarlierProblems(problem_hashes(candidate), renamed, are_corrected=True)
-    return unknown
+    return no_match
 
 
-def _is_older(prompts: str, files: RunFiles) -> bool:
+def _predates_run(prompts: str, files: RunFiles) -> bool:
     return os.path.isfile(prompts) and os.stat(prompts).st_mtime_ns < files.run.stat().st_mtime_ns

@@ -9,8 +9,8 @@ from halo_forge.types import FinishReason, Sample
 from halo_forge.types.events import Listener, Note
 from halo_forge.types.thinking import advised_budget, is_thinking_still
 
-_MIN_CUT_SAMPLES = 4  # the warning needs this many samples that were cut off while thinking,
-_MIN_CUT_SHARE = 0.25  # and they must be this share of the samples so far
+_MIN_CUT_SAMPLES = 4  # warn only after this many samples were truncated while thinking
+_MIN_CUT_SHARE = 0.25  # and only if they are at least this fraction of the samples so far
 
 
 def warn_of_cut_thinking(
@@ -19,7 +19,7 @@ def warn_of_cut_thinking(
     """Yield from `generate()`, and tell `listener` once if many samples reach the token limit while they think."""
     samples, cut = generate(), 0
     for seen, sample in enumerate(samples, 1):
-        cut += _is_cut_thinking(sample)
+        cut += _is_truncated_while_thinking(sample)
         if cut >= max(_MIN_CUT_SAMPLES, _MIN_CUT_SHARE * seen):
             budget = advised_budget(settings.max_total_tokens)
             text = (
@@ -33,6 +33,6 @@ def warn_of_cut_thinking(
     yield from samples
 
 
-def _is_cut_thinking(sample: Sample) -> bool:
+def _is_truncated_while_thinking(sample: Sample) -> bool:
     only_thought = is_thinking_still(sample.text) or bool(sample.reasoning and not sample.text.strip())
     return only_thought and sample.finish_reason is FinishReason.LENGTH

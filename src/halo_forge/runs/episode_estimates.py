@@ -1,4 +1,4 @@
-"""Estimates an agent's typical tokens and cost for a run's plan, whose upper bound is often a thousand times as high.
+"""Estimates an agent's typical tokens and cost. The upper bound in a run's plan is often a thousand times too high.
 
 The tokens per step, and the number of steps for SWE-bench, are fitted to the means of 500 published trajectories
 (docs/reference/watching.md). The number of steps for other problems is an assumption.
@@ -15,7 +15,7 @@ from halo_forge.types.plan import RunPlan, Typical
 from halo_forge.types.usage import Usage
 
 _REPLY_TOKENS = 275
-_ADDED_TOKENS = 760  # what a reply and the output of its commands add to the conversation
+_GROWTH_PER_STEP_TOKENS = 760  # what a reply and the output of its commands add to the conversation
 _SYSTEM_TOKENS = 200
 
 
@@ -24,10 +24,10 @@ def with_typical(plan: RunPlan, workload: Workload) -> RunPlan:
     remaining = plan.samples - plan.generated
     if workload.agent is None or not remaining:
         return plan
-    episodes = [_episode(problem, workload, plan) for problem in workload.problems]
-    per_problem = remaining / len(episodes)
-    prompt_tokens = round(per_problem * sum(prompt for prompt, _ in episodes))
-    completion_tokens = round(per_problem * sum(completion for _, completion in episodes))
+    episodes = [_typical_episode_tokens(problem, workload, plan) for problem in workload.problems]
+    episodes_per_problem = remaining / len(episodes)
+    prompt_tokens = round(episodes_per_problem * sum(prompt for prompt, _ in episodes))
+    completion_tokens = round(episodes_per_problem * sum(completion for _, completion in episodes))
     prices = workload.spec.prices
     cost = None if prices is None else prices.cost(Usage(prompt_tokens, completion_tokens))
     if cost is not None and plan.cost is not None:
@@ -35,13 +35,13 @@ def with_typical(plan: RunPlan, workload: Workload) -> RunPlan:
     return replace(plan, typical=Typical(prompt_tokens, completion_tokens, cost))
 
 
-def _episode(problem: Problem, workload: Workload, plan: RunPlan) -> tuple[int, int]:
+def _typical_episode_tokens(problem: Problem, workload: Workload, plan: RunPlan) -> tuple[int, int]:
     """The prompt tokens and the generated tokens of one typical episode."""
     kind = kind_of(problem)
     steps = min(kind.typical_steps, plan.max_steps or kind.typical_steps)
-    first_prompt = _SYSTEM_TOKENS + estimated_tokens(kind.describe(problem))
-    prompts = [first_prompt + number * _ADDED_TOKENS for number in range(steps)]
+    first_prompt_tokens = _SYSTEM_TOKENS + estimated_tokens(kind.describe(problem))
+    lengths = [first_prompt_tokens + number * _GROWTH_PER_STEP_TOKENS for number in range(steps)]
     if plan.engine.context is not None:
-        prompts = [tokens for tokens in prompts if tokens <= plan.engine.context]
-    reply = min(_REPLY_TOKENS, workload.sampling.of(problem).max_total_tokens)
-    return sum(prompts), len(prompts) * reply
+        lengths = [tokens for tokens in lengths if tokens <= plan.engine.context]
+    reply_tokens = min(_REPLY_TOKENS, workload.sampling.of(problem).max_total_tokens)
+    return sum(lengths), len(lengths) * reply_tokens

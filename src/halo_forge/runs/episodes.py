@@ -1,4 +1,4 @@
-"""Decides how many episodes of a run are played at once, and where their workspaces are. No episode is played here."""
+"""Decides how many episodes of a run execute concurrently, and on which machines their workspaces are."""
 
 from __future__ import annotations
 
@@ -14,14 +14,14 @@ from halo_forge.runs.spec import RunSpec
 from halo_forge.solvers.base import AgentSettings
 from halo_forge.types.plan import EpisodePlan
 
-_DEFAULT_AT_ONCE = 32  # episodes of halo-forge's own agent loop; each has a workspace
-_PROGRAMS_PER_WORKER = 2  # by default. A program takes up to 1 GB, and times its commands by the clock
+_DEFAULT_CONCURRENCY = 32  # episodes of halo-forge's own agent loop; each has a workspace
+_PROGRAMS_PER_WORKER = 2  # default; each agent program takes up to 1 GB and uses wall-clock timeouts
 
 
 def plan_episodes(spec: RunSpec, agent: AgentSettings, lanes: int | None, episodes: int) -> EpisodePlan:
     """Plan the remaining `episodes`. `lanes` is how many conversations the engine runs in parallel, if it is known."""
     is_program = agent.program is not None
-    default = _PROGRAMS_PER_WORKER * spec.worker_count if is_program else _DEFAULT_AT_ONCE
+    default = _PROGRAMS_PER_WORKER * spec.worker_count if is_program else _DEFAULT_CONCURRENCY
     at_once = min(spec.concurrency or default, episodes, lanes or episodes)
     if spec.uses_ray and not is_program:
         return EpisodePlan(at_once, on_nodes=True)
@@ -32,7 +32,7 @@ def plan_episodes(spec: RunSpec, agent: AgentSettings, lanes: int | None, episod
 
 @contextmanager
 def open_workspaces(judging: Judging, cancel: threading.Event, at_once: int | None) -> Iterator[HostedWorkspaces]:
-    """The workspaces for our own loop: on the nodes of the run's Ray cluster, or else on this machine."""
+    """The workspaces for the built-in agent loop: on the run's Ray cluster, or else on this machine."""
     if judging.nodes is not None:
         yield HostedWorkspaces(judging.nodes.place)
         return

@@ -1,7 +1,7 @@
 """`execute` performs a whole run, whether its samples come from a model or from a file.
 
-It opens a sandbox, which makes this process adopt orphan processes permanently. Callers that must not change their
-process, such as the Python API, use `halo_forge.runs.child` instead.
+It opens a sandbox, which makes this process a subreaper (it adopts orphan processes) permanently. Callers that must not
+change their process, such as the Python API, use `halo_forge.runs.child` instead.
 """
 
 from __future__ import annotations
@@ -45,54 +45,53 @@ def execute(spec: RunSpec, listener: Listener, cancel: threading.Event) -> Resul
     refuse_inputs(spec.output, spec.inputs)
     chosen = choose_problems(spec)
     source = (FromModel if spec.samples_file is None else FromFile)(spec, chosen, listener, cancel)
-    answered = source.answered() if isinstance(source, FromFile) else None
+    answered_ids = source.answered() if isinstance(source, FromFile) else None
     with (
-        open_judging(chosen.problems, spec, listener, cancel, spec.harness, answered=answered) as opened,
+        open_judging(chosen.problems, spec, listener, cancel, spec.harness, answered=answered_ids) as opened_judging,
         source.open(),
     ):
-        judging = source.within_context(opened) if isinstance(source, FromModel) else opened
+        judging = source.within_context(opened_judging) if isinstance(source, FromModel) else opened_judging
         outputs = Outputs.checked(spec, source.output)
         settings = {**source.settings(), **judging.identity(), **chosen.shard_settings}
         groups = {problem.id: problem.group for problem in judging.problems.problems if problem.group is not None}
         counts = Counts(total=source.total, to_generate=0, scope=source.scope, groups=groups)
         with source.open_store(settings, judging, counts.resumed) as store:
             settings["sandbox"] = add_sandbox(store, judging.sandbox.tier.value, listener)
-            is_whole = _is_whole_run(store, source.scope, listener)
+            covers_whole_run = _is_whole_run(store, source.scope, listener)
             if counts.already_judged < counts.total or spec.max_tries > 1:
                 run = _run_section(spec, judging, settings, source.description(store))
                 mark_unfinished(store, judging.problems, run, source.total, spec)
-            measuring = measure_hardware(store, enabled=spec.hardware_metrics and counts.already_judged < counts.total)
+            monitor = measure_hardware(store, enabled=spec.hardware_metrics and counts.already_judged < counts.total)
             try:
-                with source.work(store, judging, counts) as work, measuring:  # the model's loading is not measured
+                with source.work(store, judging, counts) as work, monitor:  # the model's loading is not measured
                     failure = judge_all(judging, store, counts, work, listener, cancel)
             except Cancelled:
-                listener(Note(f"stopped: {_what_is_kept(store)}; {HOW_TO_RESUME}"))
+                listener(Note(f"stopped: {_describe_kept_work(store)}; {HOW_TO_RESUME}"))
                 raise
             if isinstance(source, FromModel) and spec.max_tries > 1 and failure is None:
                 failure = _try_again(source, store, judging, listener)
             result = summarize(
                 judging.problems,
-                source.counted(source.scope.of(store.read_judged(), timed=is_whole)),
+                source.counted(source.scope.of(store.read_judged(), timed=covers_whole_run)),
                 spec.ks,
                 _run_section(spec, judging, settings, source.description(store)),
                 source.wanted,
                 metrics=parse_metrics(spec.metrics),
                 prices=spec.prices,
-                measured=measured_sessions(store) if is_whole else (),
-                earlier_times=earlier_times(store.identity) if is_whole else (),
-                load_s=load_time(store.identity) if is_whole else None,
+                measured=measured_sessions(store) if covers_whole_run else (),
+                earlier_times=earlier_times(store.identity) if covers_whole_run else (),
+                load_s=load_time(store.identity) if covers_whole_run else None,
             )
             result = add_tries(result, judging.problems, store, spec.prices)
             model_names = source.model_names if isinstance(source, FromFile) else None
             result = deliver(result, judging.problems, store, listener, failure=failure, model_names=model_names)
-            if answered is not None:
-                _note_missing_predictions(judging.problems, answered, listener)
+            if answered_ids is not None:
+                _note_missing_predictions(judging.problems, answered_ids, listener)
             publish(result, outputs, source.result_lines(store), spec.track, listener, cancel)
             return result
 
 
 def _run_section(spec: RunSpec, judging: Judging, settings: JSONObject, model: JSONObject) -> JSONObject:
-    """The section ``run`` of the result."""
     prompts = {"prompts": str(spec.prompts)} if isinstance(spec.prompts, str | Path) else {}
     return {**judging.settings(settings, spec.ks), "model": model, **prompts}
 
@@ -105,21 +104,21 @@ def _try_again(source: FromModel, store: RunStore, judging: Judging, listener: L
         raise
 
 
-def _note_missing_predictions(problems: ProblemSet, answered: set[str], listener: Listener) -> None:
-    """Explain a low official rate, if the predictions cover only a part of the instances."""
-    if missing := len(set(instance_ids(problems.problems)) - answered):
+def _note_missing_predictions(problems: ProblemSet, answered_ids: set[str], listener: Listener) -> None:
+    """Explain a low official SWE-bench rate, if the predictions cover only some of the instances."""
+    if missing := len(set(instance_ids(problems.problems)) - answered_ids):
         fact = f"the official rate counts {pluralise(missing, 'instance')} without a prediction as not resolved"
         listener(Note(f"note: {fact}; to score a part of the set, give --only"))
 
 
-def _what_is_kept(store: RunStore) -> str:
+def _describe_kept_work(store: RunStore) -> str:
     kept = f"{pluralise(len(store.judged_keys), 'sample')} judged and {len(store.waiting_keys)} waiting are kept"
     return f"{kept}, and so are the steps of unfinished episodes" if store.files.steps.exists() else kept
 
 
 def _is_whole_run(store: RunStore, scope: Scope, listener: Listener) -> bool:
-    """Whether the request covers all samples of the stored run. If not, tell the user about the others."""
-    if others := sum(len(keys) - scope.count(keys) for keys in (store.judged_keys, store.waiting_keys)):
-        kept = f"{others} more of this run are kept, and count when they are asked for again"
+    """Whether the request covers all samples of the stored run. If not, tell the user how many it omits."""
+    if unrequested_count := sum(len(keys) - scope.count(keys) for keys in (store.judged_keys, store.waiting_keys)):
+        kept = f"{unrequested_count} more of this run are kept, and count when they are asked for again"
         listener(Note(f"{PART_OF_A_RUN}; {kept}"))
-    return not others
+    return not unrequested_count

@@ -1,7 +1,7 @@
 """Building blocks for the fields of a spec: range checks, and parsers for option values that are given as text.
 
-Every mistake becomes a `UserError` that names the option. pydantic does not catch it, because it is not a `ValueError`.
-The specs themselves are defined elsewhere.
+Invalid values raise a `UserError` that names the option. pydantic lets it through, because it is not a `ValueError`.
+The specs themselves are in `halo_forge.runs.spec`.
 """
 
 from __future__ import annotations
@@ -33,10 +33,10 @@ from halo_forge.errors import UserError, did_you_mean, option_of, pip_install, q
 from halo_forge.metrics import Metric
 from halo_forge.report.tracking.base import TRACKERS
 
-SCRIPTED = "scripted:"
+SCRIPTED = "scripted:"  # the prefix of a --model that replays answers from a file
 _MAX_SHARDS = 100_000
-_WORD = re.compile(r"[A-Za-z][\w./:-]*")  # such as flex or openai/gpt-5, which need no JSON quotes
-_OWN_REQUEST_FIELDS = {  # the fields that halo-forge sets itself, each with the option to use instead
+_BARE_WORD = re.compile(r"[A-Za-z][\w./:-]*")  # such as flex or openai/gpt-5, which need no JSON quotes
+_RESERVED_REQUEST_FIELDS = {  # the fields that halo-forge sets itself, each with the option to use instead
     **{name: option_of(name) for name in ("model", "temperature", "top_p", "seed")},
     **dict.fromkeys(("max_tokens", "max_completion_tokens", "max_output_tokens"), "--max-tokens"),
     **dict.fromkeys(("messages", "prompt", "input"), "--prompts and --system-prompt"),
@@ -90,8 +90,8 @@ def allowed(is_allowed: Callable[[Any], bool], advice: str, fault: str | None = 
     def check(value: Any, info: ValidationInfo) -> Any:
         if value is not None and not is_allowed(value):
             shown = f"{value:g}" if isinstance(value, float) else value
-            typed = f"{option_of(str(info.field_name))} {shown}"
-            raise UserError(f"{typed}: {advice}" if fault is None else f"{typed} {fault}; {advice}")
+            argument = f"{option_of(str(info.field_name))} {shown}"
+            raise UserError(f"{argument}: {advice}" if fault is None else f"{argument} {fault}; {advice}")
         return value
 
     return AfterValidator(check)
@@ -133,16 +133,16 @@ def path_or_rows(value: Any) -> Any:
         value = value.to_dict("records")
     if isinstance(value, Mapping) or not isinstance(value, Iterable):
         raise UserError(f"--prompts is a {type(value).__name__}; give a name, a file, or a list of dicts")
-    return tuple(_row(number, row) for number, row in enumerate(value, 1))
+    return tuple(_json_row(number, row) for number, row in enumerate(value, 1))
 
 
-def _row(number: int, row: object) -> Any:
+def _json_row(number: int, row: object) -> Any:
     if not isinstance(row, Mapping):
         raise UserError(f"--prompts: item {number} is a {type(row).__name__}; give a dict, with a 'prompt'")
     nan_keys = {key for key, cell in row.items() if isinstance(cell, float) and math.isnan(cell)}  # pandas' empty cell
-    filled = {key: cell for key, cell in row.items() if cell is not None and key not in nan_keys}
+    non_empty_cells = {key: cell for key, cell in row.items() if cell is not None and key not in nan_keys}
     try:
-        return json.loads(json.dumps(filled, default=_as_json_value))
+        return json.loads(json.dumps(non_empty_cells, default=_as_json_value))
     except (TypeError, ValueError, RecursionError) as error:
         raise UserError(f"--prompts: item {number} cannot be written as JSON: {error}") from None
 
@@ -162,7 +162,7 @@ def several(value: object) -> Any:
     return tuple(value) if isinstance(value, Iterable) else value
 
 
-def _parts(value: object) -> list[str]:
+def _comma_separated(value: object) -> list[str]:
     """The parts of ``"1,5"``, ``[1, 5]`` or ``1``, as texts."""
     is_list = isinstance(value, Iterable) and not isinstance(value, str)
     return [str(part) for part in several(value)] if is_list else str(value).split(",")
@@ -171,7 +171,7 @@ def _parts(value: object) -> list[str]:
 def parse_ks(value: object) -> tuple[int, ...]:
     """The numbers in ``"1,5,10"`` or in a list, in their order and without repeats."""
     try:
-        ks = tuple(dict.fromkeys(int(part) for part in _parts(value)))
+        ks = tuple(dict.fromkeys(int(part) for part in _comma_separated(value)))
         smallest = min(ks)
     except ValueError:
         raise UserError(f"--k {value!r} is not a list of numbers; write for example --k 1,5,10") from None
@@ -183,9 +183,9 @@ def parse_ks(value: object) -> tuple[int, ...]:
 def parse_metrics(value: object) -> tuple[Metric, ...]:
     """The metrics in ``"pass^4,g-pass@8_0.5"`` or in a list; none for ``None``."""
     try:
-        return () if value is None else tuple(dict.fromkeys(map(Metric.parse, _parts(value))))
-    except ValueError as fault:
-        raise UserError(f"--metrics: {fault}; write for example --metrics pass^4,g-pass@8_0.5") from None
+        return () if value is None else tuple(dict.fromkeys(map(Metric.parse, _comma_separated(value))))
+    except ValueError as error:
+        raise UserError(f"--metrics: {error}; write for example --metrics pass^4,g-pass@8_0.5") from None
 
 
 def parse_flags(value: object) -> Any:
@@ -220,12 +220,12 @@ def parse_request_fields(value: object) -> dict[str, Any]:
             raise UserError(f"--request-field {quote(str(text))}: give KEY=JSON, such as service_tier=flex")
         if key in fields:
             raise UserError(f"--request-field {key} is given twice; give it once")
-        if key in _OWN_REQUEST_FIELDS:  # the result would record another value than the server got
-            raise UserError(f"--request-field {key}: halo-forge sets that field; use {_OWN_REQUEST_FIELDS[key]}")
+        if key in _RESERVED_REQUEST_FIELDS:  # the result would record a different value than the server received
+            raise UserError(f"--request-field {key}: halo-forge sets that field; use {_RESERVED_REQUEST_FIELDS[key]}")
         try:
             if isinstance(value, Mapping):
                 setting = json.dumps(value[text])
-            is_word = _WORD.fullmatch(setting) and setting.lower() not in ("true", "false", "null", "none")
+            is_word = _BARE_WORD.fullmatch(setting) and setting.lower() not in ("true", "false", "null", "none")
             fields[key] = setting if is_word or setting == "none" else json.loads(setting)
             json.dumps(fields[key], allow_nan=False, ensure_ascii=False).encode()
         except (ValueError, TypeError, RecursionError):
@@ -236,7 +236,7 @@ def parse_request_fields(value: object) -> dict[str, Any]:
 
 def check_trackers(names: object) -> tuple[str, ...]:
     """The requested trackers without duplicates. This checks that they are installed, but does not import them."""
-    requested = tuple(dict.fromkeys(_parts(names)))
+    requested = tuple(dict.fromkeys(_comma_separated(names)))
     for name in requested:
         if name not in TRACKERS:
             raise UserError(f"--track {name}: there is no such tracker; write one of {', '.join(TRACKERS)}")
@@ -250,7 +250,7 @@ class Shard(NamedTuple):
     """One of several parts of the problems, numbered from 1."""
 
     number: int
-    parts: int
+    parts: int  # the total number of shards
 
     @classmethod
     def parse(cls, text: object) -> Shard:

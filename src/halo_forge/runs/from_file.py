@@ -30,15 +30,15 @@ from halo_forge.types import JSONObject
 from halo_forge.types.events import Listener, Note
 from halo_forge.types.plan import EnginePlan, RunPlan
 
-_SAMPLES = ".samples.jsonl"
+_SAMPLES_SUFFIX = ".samples.jsonl"
 
 
 def _model_of_run(samples: Path) -> str | None:
     """The name of the model, if `samples` is the file of a run whose result or settings are in the same folder."""
-    if not samples.name.endswith(_SAMPLES):
+    if not samples.name.endswith(_SAMPLES_SUFFIX):
         return None
     for suffix in (".json", ".run.json"):
-        sibling = samples.with_name(samples.name.removesuffix(_SAMPLES) + suffix)
+        sibling = samples.with_name(samples.name.removesuffix(_SAMPLES_SUFFIX) + suffix)
         with contextlib.suppress(OSError, ValueError, RecursionError):
             match json.loads(sibling.read_bytes()) if sibling.is_file() else None:
                 case {"run": {"model": {"name": str(name)}}} | {"model": {"name": str(name)}}:
@@ -52,28 +52,28 @@ class FromFile:
     def __init__(self, spec: RunSpec, chosen: ChosenProblems, listener: Listener, cancel: threading.Event) -> None:
         """Count the samples, and validate every line while doing so."""
         self._spec, self._problems, self._listener = spec, chosen.problems, listener
-        typed = str(spec.samples_file)
-        self._path = typed.rstrip("/") or typed  # a folder may be typed with a slash at its end
+        given_path = str(spec.samples_file)
+        self._path = given_path.rstrip("/") or given_path  # a folder may be typed with a slash at its end
         self.output = result_file(spec.output, chosen.run_name(stem(self._path)))
         self._files = RunFiles.of(self.output)
-        self._stored = None if spec.fresh else read_identity(self._files)
-        self._has_old_format = predates_format_3(self._stored)
-        self._counted = self._counted_before() or CountedSamples.count(self._path, self._problems)
+        self._stored_identity = None if spec.fresh else read_identity(self._files)
+        self._has_old_format = predates_format_3(self._stored_identity)
+        self._counted_samples = self._stored_count() or CountedSamples.count(self._path, self._problems)
         if Path(self._path).resolve() in {path.resolve() for path in self._files.all()}:
             raise UserError(f"{self._path} is among the files of the result {self.output}; give another --output")
         self.scope = Scope({problem.id for problem in self._problems.problems})
-        self.wanted = self.total = self._counted.total
+        self.wanted = self.total = self._counted_samples.total
 
-    def _counted_before(self) -> CountedSamples | None:
+    def _stored_count(self) -> CountedSamples | None:
         """The count that the resumed run has stored; ``None`` if it has none, or the samples or problems changed."""
-        match self._stored:
+        match self._stored_identity:
             case {"samples_file": {"sha256": str(sha256), "samples": int(total), "problems": self._problems.hash}}:
                 if not self._has_old_format:
                     return CountedSamples.counted_before(self._path, sha256, total)
         return None
 
     def answered(self) -> set[str] | None:
-        """The ids of the problems that have a sample; ``None`` for ordinary problems, whose files may be huge."""
+        """The ids of the problems that have a sample. ``None`` unless the set has projects: files may be huge."""
         if not any(problem.is_tree for problem in self._problems.problems):
             return None
         return set(count_samples(self._path, self._problems))
@@ -84,21 +84,21 @@ class FromFile:
 
     def settings(self) -> JSONObject:
         """The part of the run's identity that identifies the samples file."""
-        described = {"name": Path(self._path).name, "sha256": self._counted.sha256, "samples": self.total}
+        described = {"name": Path(self._path).name, "sha256": self._counted_samples.sha256, "samples": self.total}
         return {"model": None, "samples_file": described}
 
     def open_store(self, settings: JSONObject, judging: Judging, on_verdict: OnVerdict) -> RunStore:
         """Create the stored run, or resume it. Samples may have been added to the file since, but not changed."""
-        identity, spec, differences = self._request(settings, judging)
+        identity, spec, differences = self._store_arguments(settings, judging)
         return open_run(self.output, identity, spec, judging.problems, on_verdict, self._listener, differences)
 
     def check_without_judging(self, judging_settings: JSONObject, judging: Judging) -> None:
         """Raise the error that `open_store` would raise. Nothing is written."""
-        identity, spec, differences = self._request({**self.settings(), **judging_settings}, judging)
+        identity, spec, differences = self._store_arguments({**self.settings(), **judging_settings}, judging)
         check_resumable(self.output, identity, spec, judging.problems, differences)
 
     def plan(self, problems: int) -> RunPlan:
-        """The plan of judging the samples, which answer this many `problems` that can be judged."""
+        """The plan for judging the samples. `problems` is the number of answered problems that can be judged."""
         with store_errors(self.output):
             judged = 0 if self._spec.fresh else self.scope.count(peek(self._files).judged)
         return RunPlan(
@@ -116,19 +116,19 @@ class FromFile:
             samples_file=self._path,
         )
 
-    def _request(self, settings: JSONObject, judging: Judging) -> tuple[JSONObject, RunSpec, tuple[str, ...]]:
-        """The identity and the spec with which the run is opened, and how the file differs from the stored run's."""
+    def _store_arguments(self, settings: JSONObject, judging: Judging) -> tuple[JSONObject, RunSpec, tuple[str, ...]]:
+        """The identity and spec for `open_run`, and messages on how the samples file differs from the stored run's."""
         identity = stored_settings(settings, judging.problems)
         # The count of samples is only valid for these problems, so their hash is stored with it.
         identity["samples_file"] = {**settings["samples_file"], "problems": self._problems.hash}
         differences: tuple[str, ...] = ()
         spec = self._spec
-        match self._stored:
-            case {"samples_file": {"sha256": str(sha256)}} if sha256 != self._counted.sha256:
+        match self._stored_identity:
+            case {"samples_file": {"sha256": str(sha256)}} if sha256 != self._counted_samples.sha256:
                 if changed := changed_sample(self._path, self._problems, self._files.samples):
                     differences = (f"samples_file: sample {changed[1]} of '{changed[0]}' has changed",)
             case {"samples_file": _} if self._has_old_format:
-                if changed_sample(self._path, self._problems, self._files.samples):  # its lines were read differently
+                if changed_sample(self._path, self._problems, self._files.samples):  # parsed differently then
                     spec = spec.model_copy(update={"fresh": True})
         return identity, spec, differences
 
@@ -136,24 +136,24 @@ class FromFile:
     def work(self, store: RunStore, judging: Judging, counts: Counts) -> Iterator[RemainingWork]:
         """Yield the samples that have no verdict yet, and check afterwards that the file is still the same."""
         store.ensure_writable()
-        yield RemainingWork(self._not_judged(store, counts.total - counts.already_judged), None)
-        if self._counted.has_grown():
+        yield RemainingWork(self._unjudged_samples(store, counts.total - counts.already_judged), None)
+        if self._counted_samples.has_grown():
             judged = f"only its first {self.total} samples were judged"
             self._listener(Note(f"note: {self._path} grew meanwhile; {judged}"))
 
-    def _not_judged(self, store: RunStore, remaining: int) -> Iterator[GeneratedSample]:
+    def _unjudged_samples(self, store: RunStore, remaining: int) -> Iterator[GeneratedSample]:
         try:
             for sample in islice(read_samples(self._path, self._problems, store.judged_keys), remaining):
                 yield GeneratedSample(sample, Times())
         except SampleFileError as error:  # the file had no error when it was counted
-            raise self._counted.changed() from error
+            raise self._counted_samples.changed() from error
 
     def counted(self, judged: Iterable[JudgedSample]) -> Iterable[JudgedSample]:
         """The samples that the result counts. For a samples file, these are exactly the stored ones."""
         return judged
 
     def description(self, store: RunStore) -> JSONObject:
-        """The model's description for the result. It has a name, and the name that predictions give."""
+        """The model's description for the result: its name, and the model name in SWE-bench predictions, if any."""
         described = {"name": _model_of_run(Path(self._path)) or Path(self._path).name}
         if predicted_by := next(iter(self.model_names.values()), None):
             described[MODEL_KEY] = predicted_by
@@ -161,7 +161,7 @@ class FromFile:
 
     @cached_property
     def model_names(self) -> dict[str, str]:
-        """The model that the first prediction for each problem names, by the problem's id. A file may mix models."""
+        """For each problem id, the model name in its first SWE-bench prediction. A file may mix models."""
         if not any(problem.is_tree for problem in self._problems.problems):
             return {}
         names: dict[str, object] = {}

@@ -93,17 +93,17 @@ class FromModel:
 
     output: Path
     _engine: Engine | Sampler
-    _size: int | None = None
+    _size_bytes: int | None = None
     _gguf_file: Path | None = None
-    _request: EngineRequest | None = None  # for `_engine`, unless the model is a function
+    _request: EngineRequest | None = None  # the request that opened `_engine`; None if the model is a function
     _is_open = _is_loaded = False
     _warnings: Sequence[str] = ()  # from the solver's checks, for the plan
-    _announced: EpisodePlan | None = None  # as it was shown before the model was loaded
-    _why_engine: str | None = None  # why this engine was chosen, for the user
-    _keeps_stored_revision = False
-    _fim_note: Note | None = None
-    _weights_note: Note | None = None
-    _other_weights: tuple[str, ...] = ()  # how a server's weights differ from those of the stored run
+    _shown_plan: EpisodePlan | None = None  # the episode plan shown before the model was loaded
+    _engine_reason: str | None = None  # why this engine was chosen, for the user
+    _keeps_stored_revision = False  # whether a resumed run keeps an older revision of the prompts
+    _fim_note: Note | None = None  # says which fill-in-the-middle template is used
+    _weights_note: Note | None = None  # says that a server's weights could not be verified
+    _weight_differences: tuple[str, ...] = ()  # how a server's weights differ from those of the stored run
 
     def __init__(self, spec: RunSpec, chosen: ChosenProblems, listener: Listener, cancel: threading.Event) -> None:
         """Check what can be checked without loading the model."""
@@ -137,13 +137,13 @@ class FromModel:
             self._listener(Note(f"note: {len(custom)} of {len(problems)} problems have their own sampling settings"))
 
     def check(self, output: Path) -> JSONObject:
-        """Run early the checks of `open` and `open_store` that need no loaded model, for a caller that loads it later.
+        """Run the checks of `open` and `open_store` that need no loaded model, so that a caller can fail early.
 
         Returns:
             the sampling settings, as far as they are known without the model.
         """
         spec, model, files = self._spec, self._model, RunFiles.of(output)
-        self._take_stored_revision(output)
+        self._adopt_stored_revision(output)
         sampling: JSONObject = json.loads(json.dumps(self._sampling_identity()))
         if not isinstance(model, ModelSource):
             return sampling
@@ -153,10 +153,10 @@ class FromModel:
         stored = None if spec.fresh or spec.sampling == "model" else read_identity(files)
         if stored is not None and files.samples.exists() and files.samples.stat().st_size:
             if step_limit.raises_limit(stored, spec):
-                step_limit.check_continuable(files, stored, {"sampling": sampling, **self._prompt_facts()})
+                step_limit.check_continuable(files, stored, {"sampling": sampling, **self._prompt_flags()})
                 stored = step_limit.with_limit(stored, spec.max_steps)
             chosen_template = identity.as_object(stored.get("sampling")).get("fim_template")
-            if chosen_template is not None:  # unless the user gives one, only the open model shows it
+            if chosen_template is not None:  # a detected template is known only after opening the model, so reuse it
                 sampling.setdefault("fim_template", chosen_template)
             stored_sampling = identity.generation_settings({"sampling": stored.get("sampling")})
             requested_sampling = identity.generation_settings({"sampling": sampling})
@@ -167,12 +167,12 @@ class FromModel:
     @contextlib.contextmanager
     def open(self, *, dry_run: bool = False) -> Iterator[None]:
         """Open the model's engine, and free it when the context ends. `work` loads the model."""
-        self._take_stored_revision(self._result_file())
+        self._adopt_stored_revision(self._result_file())
         self._engine = self._open_model(dry_run)
         try:
             self._is_open = True
             self.output = self._result_file()
-            if self._take_stored_revision(self.output):  # a server has only now told the name of its model
+            if self._adopt_stored_revision(self.output):  # only now do we know a server's model name
                 self._engine.close()
                 self._engine = self._open_model(dry_run)
             self._keep_stored_engine()
@@ -199,7 +199,7 @@ class FromModel:
         model = self._model
         return self._open_engine(model, dry_run) if isinstance(model, ModelSource) else self._open_function(model)
 
-    def _take_stored_revision(self, output: Path) -> bool:
+    def _adopt_stored_revision(self, output: Path) -> bool:
         """Use the stored run's prompt revision, unless the user chose one. Returns whether the settings changed."""
         if self._spec.fresh or self._spec.prompt_revision is not None:
             return False
@@ -209,8 +209,8 @@ class FromModel:
         return revision != before.prompt_revision
 
     def _report_engine_and_prompts(self) -> None:
-        if self._why_engine is not None:
-            self._listener(opening_notes.engine_note(self._engine, self._why_engine))
+        if self._engine_reason is not None:
+            self._listener(opening_notes.engine_note(self._engine, self._engine_reason))
         choice, is_stored = prompt_choice(self._engine), self._keeps_stored_revision
         for note in opening_notes.prompt_notes(choice, self._sampling, is_stored_revision=is_stored):
             self._listener(note)
@@ -219,25 +219,25 @@ class FromModel:
 
     def _keep_stored_engine(self) -> None:
         """Switch to the fallback engine if the stored run used it, for example because the first did not start."""
-        second = None if self._request is None or self._spec.fresh else fallback(self._request)
-        if second is None or second.source.engine in (self._engine.info.engine, *GGUF_ENGINES):
+        fallback_request = None if self._request is None or self._spec.fresh else fallback(self._request)
+        if fallback_request is None or fallback_request.source.engine in (self._engine.info.engine, *GGUF_ENGINES):
             return
         with store_errors(self.output):
             stored = read_identity(RunFiles.of(self.output)) or {}
-        if identity.as_object(stored.get("model")).get("engine") == second.source.engine:
-            self._change_engine(second, "the stored run has it")
+        if identity.as_object(stored.get("model")).get("engine") == fallback_request.source.engine:
+            self._change_engine(fallback_request, "the stored run has it")
 
     def _change_engine(self, request: EngineRequest, why: str) -> None:
         self._engine.close()
         self._engine, self._request = open_engine(request), request
-        self._why_engine = why
+        self._engine_reason = why
 
     def missing_download(self) -> Download | None:
         """The model, if `open` would download it."""
         return missing_download(self._model) if isinstance(self._model, ModelSource) else None
 
     def preview(self, *, can_open: bool) -> AbstractContextManager[None]:
-        """Like `open`, for a plan. A plug-in's engine stays closed, because opening it may do anything."""
+        """Like `open`, for a dry run. A plug-in's engine is not opened, because that may have side effects."""
         if can_open and (not isinstance(self._model, ModelSource) or self._model.engine in ENGINES):
             return self.open(dry_run=True)
         self.output = self._result_file()
@@ -253,7 +253,7 @@ class FromModel:
         self._warnings = self._solver.check(self._engine, partial(AgentWorkspaces, judging.tasks))
 
     def workload(self, problems: ProblemSet) -> Workload:
-        """The samples that the run requests. `problems` is `Judging.problems`, which may have further faults."""
+        """The requested samples. Pass `Judging.problems`, in which more problems may be marked as unjudgeable."""
         judgeable = [p for p in problems.problems if p.fault is None and p.id in self.scope.problems]
         return Workload(self._spec, self._sampling, judgeable, self._solver.agent)
 
@@ -267,7 +267,7 @@ class FromModel:
             files = RunFiles.of(self.output)
             with store_errors(self.output):
                 stored = peek(files)
-                for key in self._to_reopen(files):
+                for key in self._keys_to_regenerate(files):
                     stored.judged.discard(key)
                     stored.waiting.discard(key)
             if self._spec.rejudge:
@@ -286,8 +286,8 @@ class FromModel:
             return None
         return plan_episodes(self._spec, agent, capabilities(self._engine).lanes if self._is_open else None, remaining)
 
-    def _to_reopen(self, files: RunFiles) -> Iterator[SampleKey]:
-        """The stored samples that opening the run will take out of it."""
+    def _keys_to_regenerate(self, files: RunFiles) -> Iterator[SampleKey]:
+        """The stored samples that resuming will regenerate: refused ones, and episodes at a raised step limit."""
         if self._spec.retry_refused:
             yield from (stored.sample.key for stored in stored_samples(files, is_refused))
         if step_limit.raises_limit(read_identity(files), self._spec):
@@ -310,13 +310,13 @@ class FromModel:
 
     @property
     def _info(self) -> ModelInfo:
-        """The engine's description of the model. No seed fixes an episode, whose commands may print anything."""
+        """The engine's description of the model. Episodes are never deterministic, because command output varies."""
         return self._engine.info if self._solver.agent is None else replace(self._engine.info, deterministic=False)
 
     def _open_function(self, function: ModelFunction) -> Engine:
         # A function does its own sampling, so only a setting that --greedy implies is known.
-        unknown = tuple(name for name in SETTINGS_OF_FUNCTION if name not in self._spec.chosen_sampling())
-        self._sampling = replace(self._sampling, left_to_server=unknown)
+        unknown_settings = tuple(name for name in SETTINGS_OF_FUNCTION if name not in self._spec.chosen_sampling())
+        self._sampling = replace(self._sampling, left_to_server=unknown_settings)
         return FunctionEngine(function, self._sampling, self._spec.model_name or "function")
 
     def _open_engine(self, source: ModelSource, dry_run: bool) -> Engine | Sampler:
@@ -327,14 +327,15 @@ class FromModel:
         if spec.sampling == "model":
             self._sampling = with_model_sampling(source, self._sampling, spec.chosen_sampling())
             self._listener(Note(described(self._sampling)))
-        prompt = longest_prompt(problems, self._sampling)
-        answer = longest_answer(problems, self._sampling)
-        prompt += (spec.max_tries - 1) * (_SIZING_BYTES_PER_TOKEN * answer + feedback.MAX_BYTES)
+        prompt_bytes = longest_prompt(problems, self._sampling)
+        answer_tokens = longest_answer(problems, self._sampling)
+        # The prompt of a later try also contains all earlier answers and their feedback.
+        prompt_bytes += (spec.max_tries - 1) * (_SIZING_BYTES_PER_TOKEN * answer_tokens + feedback.MAX_BYTES)
         self._request = EngineRequest(
             source,
             self._sampling,
-            prompt,
-            answer,
+            prompt_bytes,
+            answer_tokens,
             spec.concurrency,
             spec.engine_option,
             spec.chosen_sampling(),
@@ -347,13 +348,13 @@ class FromModel:
         # An engine may have unpacked a GGUF file, but the size that counts is that of the user's file.
         is_gguf = source.path is not None and source.path.suffix == ".gguf" and source.path.is_file()
         self._gguf_file = source.path if is_gguf else None
-        self._size = info.size_bytes if self._gguf_file is None else gguf.file_size(self._gguf_file)
+        self._size_bytes = info.size_bytes if self._gguf_file is None else gguf.file_size(self._gguf_file)
         has_fallen_back = info.engine == source.otherwise
-        self._why_engine = f"{source.engine} could not" if has_fallen_back else source.why or "asked for"
+        self._engine_reason = f"{source.engine} could not" if has_fallen_back else source.why or "asked for"
         return engine
 
     def _with_fim_template(self, engine: Engine, request: EngineRequest) -> Engine | Sampler:
-        """The engine, with the user's template for fill-in-the-middle, or else with the one that its model shows."""
+        """The engine with the user's fill-in-the-middle template, or else one detected from the model's tokens."""
         name, chosen = engine.info.name, self._spec.fim_template
         if chosen is not None:
             self._fim_note = opening_notes.fim_note(chosen, fim.missing_tokens(engine, chosen), is_given=True)
@@ -370,22 +371,22 @@ class FromModel:
         spec = self._spec
         tries = {} if spec.max_tries == 1 else {"tries": spec.max_tries, "feedback": spec.feedback_kind.value}
         model, sampling = self._model_identity(), self._sampling_identity()
-        return {"model": model, "sampling": sampling, "samples": spec.samples_each, **tries, **self._prompt_facts()}
+        return {"model": model, "sampling": sampling, "samples": spec.samples_each, **tries, **self._prompt_flags()}
 
     def _model_identity(self) -> JSONObject:
         info = {key: value for key, value in self._model_facts().items() if key not in ("source", "size_bytes")}
-        return info | self._prompts_in_effect()
+        return info | self._prompt_identity()
 
     def _model_facts(self) -> JSONObject:
         facts = asdict(self._info)
         stages = list(facts.pop("stages"))
         return facts | ({"stages": stages} if stages else {})
 
-    def _prompts_in_effect(self) -> JSONObject:
+    def _prompt_identity(self) -> JSONObject:
         choice = prompt_choice(self._engine)
         return {} if choice is None else {"prompt_style": choice.style.value, "thinking": choice.thinking}
 
-    def _prompt_facts(self) -> JSONObject:
+    def _prompt_flags(self) -> JSONObject:
         agent = self._solver.agent
         return {PROMPT_NAMES_STEP_LIMIT: True} if agent is not None and agent.names_limit else {}
 
@@ -411,8 +412,8 @@ class FromModel:
                 requested = with_earlier_model_hash(requested, files, self._gguf_file)
             if FINGERPRINT in requested["model"]:
                 changes, self._weights_note = check_weights(files, requested["model"][FINGERPRINT])
-        if self._spec.rejudge:  # that needs no model, so `work` refuses only if something is left to generate
-            self._other_weights, changes = changes, ()
+        if self._spec.rejudge:  # rejudging needs no model, so `work` refuses other weights only if it must generate
+            self._weight_differences, changes = changes, ()
         return requested, changes
 
     @contextlib.contextmanager
@@ -422,8 +423,8 @@ class FromModel:
         counts.already_generated = self._judgeable.count(store.judged_keys) + unjudged
         counts.to_generate = self.total - counts.already_generated
         counts.endings.update(ending for key, ending in store.endings.items() if self._judgeable.has(key))
-        if self._other_weights and (counts.to_generate or self._spec.max_tries > 1):
-            raise different_run(store.files, list(self._other_weights))
+        if self._weight_differences and (counts.to_generate or self._spec.max_tries > 1):
+            raise different_run(store.files, list(self._weight_differences))
         if counts.to_generate or unjudged:
             store.ensure_writable()
         if self.total and not counts.to_generate and self._spec.max_tries == 1:
@@ -431,7 +432,7 @@ class FromModel:
         self._report_engine_and_prompts()
         if self._weights_note is not None:
             self._listener(self._weights_note)
-        self._announce(store, judging.problems)
+        self._announce_plan(store, judging.problems)
         with contextlib.ExitStack() as stack:
             # Record the settings that a server refused, even if the run ends early.
             stack.callback(lambda: identity.add_omitted_settings(store, omitted_settings(self._engine)))
@@ -445,7 +446,7 @@ class FromModel:
                 problems = [problem for problem in judging.problems.problems if problem.id in self._judgeable.problems]
                 generate = partial(generate_missing, sampler, problems, self._spec.samples_each, store, self._cancel)
                 generate = partial(warn_of_cut_thinking, generate, self._sampling, self._listener)
-                generate = partial(self._generating, store, judging, generate)
+                generate = partial(self._start_generating, store, judging, generate)
             backlog = (stored for stored in store.waiting() if self._judgeable.has(stored.sample.key))
             history = None if self._spec.max_tries == 1 else lambda sample: ()  # a first try has no earlier tries
             yield RemainingWork(backlog, generate, history)
@@ -455,13 +456,13 @@ class FromModel:
         if self._is_loaded or not isinstance(self._engine, LoadsModel):
             return
         if self._sampling.offers_tools and capabilities(self._engine).tool_advice is None:
-            return  # the solver refuses this engine, and need not wait for it
+            return  # the solver will reject this engine, so skip the slow load
         started = time.monotonic()
         try:
             with waiting(self._listener, f"loading {self._name} with engine {self._engine.info.engine}"):
                 placement = self._engine.load_model(self._cancel)
         except EngineUnfit as unfit:
-            if self._request is None or store.judged_keys or store.waiting_keys:  # a run keeps its engine
+            if self._request is None or store.judged_keys or store.waiting_keys:  # a run with samples can't switch
                 raise
             why = f"{self._engine.info.engine} did not start"
             self._change_engine(with_fallback(self._request, unfit), why)
@@ -477,7 +478,7 @@ class FromModel:
     def _open_solver(self, store: RunStore, judging: Judging, counts: Counts) -> AbstractContextManager[Sampler]:
         episodes = self._episode_plan(counts.to_generate)
         at_once = 1 if episodes is None else episodes.at_once
-        if episodes is not None and self._announced is not None and at_once != self._announced.at_once:
+        if episodes is not None and self._shown_plan is not None and at_once != self._shown_plan.at_once:
             self._listener(Note(f"note: with the model loaded, {format_episodes(episodes)}"))
         session = SolverSession(
             store,
@@ -491,10 +492,10 @@ class FromModel:
         )
         return self._solver.open(self._engine, session)
 
-    def _announce(self, store: RunStore, problems: ProblemSet) -> None:
+    def _announce_plan(self, store: RunStore, problems: ProblemSet) -> None:
         """Tell the user the plan and its warnings, if anything is left to generate."""
         run = self.plan(problems, store)
-        self._announced = run.episodes
+        self._shown_plan = run.episodes
         if run.completion_tokens != 0:
             self._listener(Planned(DryRun((run,), (self.workload(problems).precision(problems.name),))))
             for warning in run.warnings:
@@ -507,7 +508,7 @@ class FromModel:
 
                 def generate(requests: Iterable[GenerationRequest]) -> Iterator[Sample]:
                     answers = partial(generate_requested, sampler, requests, self._cancel)
-                    return self._generating(store, judging, answers)
+                    return self._start_generating(store, judging, answers)
 
                 kind, load = self._spec.feedback_kind, partial(self._load, store)
                 outage = partial(outage_s, self._engine)
@@ -516,17 +517,17 @@ class FromModel:
         finally:
             identity.add_omitted_settings(store, omitted_settings(self._engine))
 
-    def _generating(
+    def _start_generating(
         self, store: RunStore, judging: Judging, generate: Callable[[], Iterator[Sample]]
     ) -> Iterator[Sample]:
         """Record the engine's version in the stored run, and return the samples that `generate` yields.
 
-        If the model runs on this machine's CPUs, judging gets a lower priority while it generates. An agent's commands
-        do not, because the model waits for them.
+        If the model runs on this machine's CPUs, judging gets a lower priority during generation. An agent's commands
+        keep their priority, because the model waits for them.
         """
         identity.add_engine_version(store, self._engine.info.engine_version, self._listener)
-        has_priority = runs_on_this_cpu(self._engine) and self._solver.agent is None
-        return judging.sandbox.with_low_priority_programs(generate) if has_priority else generate()
+        model_has_priority = runs_on_this_cpu(self._engine) and self._solver.agent is None
+        return judging.sandbox.with_low_priority_programs(generate) if model_has_priority else generate()
 
     def counted(self, judged: Iterable[JudgedSample]) -> Iterable[JudgedSample]:
         """The samples that the result counts: the stored ones, plus placeholders for problems that cannot be judged."""
@@ -537,8 +538,8 @@ class FromModel:
         stored = store.identity["model"]
         return (
             self._model_facts()
-            | {"name": self._name, "size_bytes": self._size}
-            | self._prompts_in_effect()
+            | {"name": self._name, "size_bytes": self._size_bytes}
+            | self._prompt_identity()
             | {key: stored[key] for key in identity.GROWING if key in stored}
         )
 

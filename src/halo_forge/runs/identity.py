@@ -25,14 +25,14 @@ from halo_forge.verifiers.config import read_record
 
 FORMAT = 5  # increase it when a reader of problems is fixed, see `halo_forge.runs.earlier_versions`
 _VERSION = re.compile(r"(\S+ )?v?\d\S*")  # such as "4.57" or "torch 2.8"
-# Runs with Ollama's models from other registries were stored as those of an unknown server.
-_MAY_BE_OLLAMA = ("server: Ollama", "server: unknown")
-_THEN = ", then "  # joins the engine versions of a run's sessions
-OMITTED = "omitted_settings"
+# Earlier versions recorded Ollama as "unknown" if its model came from another registry, so both labels are ignored.
+_IGNORED_SERVER_LABELS = ("server: Ollama", "server: unknown")
+_VERSION_SEPARATOR = ", then "  # joins the engine versions of a run's sessions
+OMITTED = "omitted_settings"  # the key for the sampling settings that a server refused
 DEVICES, _LOAD_TIME = "devices", "load_time"
-GROWING = ("engine_version", OMITTED, DEVICES)  # what a run's sessions add to the description of its model
+GROWING = ("engine_version", OMITTED, DEVICES)  # keys of the model's description that sessions add to
 _MAY_CHANGE = ("samples", "problems", "shard", "tries", "feedback")  # a resumed run may have other values for these
-_SHOWN_PACKAGES = 3
+_MAX_PACKAGES_SHOWN = 3
 Hashes = dict[str, dict[str, str]]  # see `problem_hashes`
 
 
@@ -48,7 +48,7 @@ def predates_format_3(stored: JSONObject | None) -> bool:
 
 
 def problem_hashes(problems: ProblemSet) -> Hashes:
-    """Two hashes for each problem id: of everything that decides its verdicts, and of what the model gets from it."""
+    """Two hashes per problem id: "hashes" covers everything that affects verdicts, "prompts" only generation."""
     return {
         "hashes": {problem.id: problem.hash for problem in problems.problems},
         "prompts": {problem.id: prompt_hash(problem) for problem in problems.problems},
@@ -62,8 +62,8 @@ def stored_hashes(identity: JSONObject) -> Hashes:
 
 def prompt_hash(problem: Problem) -> str:
     """The hash of the parts of a problem that affect generation: its id, prompt, language and sampling settings."""
-    bare = Problem(problem.id, problem.prompt, problem.language, prompt_is_code=problem.prompt_is_code)
-    return replace(bare, suffix=problem.suffix, stop=problem.stop, sampling=problem.sampling).hash
+    prompt_only = Problem(problem.id, problem.prompt, problem.language, prompt_is_code=problem.prompt_is_code)
+    return replace(prompt_only, suffix=problem.suffix, stop=problem.stop, sampling=problem.sampling).hash
 
 
 def run_differences(first: JSONObject, other: JSONObject) -> list[str]:
@@ -75,8 +75,8 @@ def add_engine_version(store: RunStore, version: str, listener: Listener) -> Non
     """Add `version` to the engine versions that the run lists, if it is new. Each of them generated some samples."""
     model = store.identity["model"]
     known = str(model["engine_version"])
-    if version not in known.split(_THEN):
-        versions = f"{known}{_THEN}{version}"
+    if version not in known.split(_VERSION_SEPARATOR):
+        versions = f"{known}{_VERSION_SEPARATOR}{version}"
         listener(Note(f"note: the engine's version has changed, and the result names both: {versions}"))
         store.update_identity({**store.identity, "model": {**model, "engine_version": versions}})
 
@@ -101,7 +101,7 @@ def load_time(*identities: JSONObject) -> float | None:
 
 
 def tiers_of(sandbox: Mapping[str, Any]) -> list[str]:
-    """The sandbox tiers that have judged samples of a run, read from its ``sandbox`` setting."""
+    """The kinds of sandbox ("tiers") that have judged samples of a run, read from its ``sandbox`` setting."""
     return [sandbox["tier"], *sandbox.get("also", ())]
 
 
@@ -134,10 +134,10 @@ def generation_settings(settings: JSONObject) -> JSONObject:
     if isinstance(model, dict):
         keys = ("engine", "sha256", "config_sha256") if model.get("sha256") else ("engine", "name")
         # Versions may change within a run, but the rest must not: "cpu float32" in "4.57, torch 2.8, cpu float32".
-        parts = str(model.get("engine_version")).split(_THEN)[0].split(", ")
-        runs_as = [part for part in parts if not _VERSION.fullmatch(part) and part not in _MAY_BE_OLLAMA]
-        model = {**{key: model.get(key) for key in keys}, "runs as": runs_as}
-        if model["engine"] in GGUF_ENGINES:  # `auto` changes to the other build once that has a GPU
+        parts = str(model.get("engine_version")).split(_VERSION_SEPARATOR)[0].split(", ")
+        runtime = [part for part in parts if not _VERSION.fullmatch(part) and part not in _IGNORED_SERVER_LABELS]
+        model = {**{key: model.get(key) for key in keys}, "runs as": runtime}
+        if model["engine"] in GGUF_ENGINES:  # treat the llama.cpp builds as one, since `auto` may switch them
             model["engine"] = GGUF_ENGINES[0]
     sampling = dict(as_object(settings.get("sampling")))
     if sampling:
@@ -153,16 +153,16 @@ def judging_differences(stored: JSONObject, requested: JSONObject) -> list[str]:
     Only tools that both sides list are compared, because a tool that one side lacks judged none of that side's
     programs.
     """
-    before, after = read_record(stored), read_record(requested)
-    for record, run in ((before, stored), (after, requested)):
+    stored_record, requested_record = read_record(stored), read_record(requested)
+    for record, run in ((stored_record, stored), (requested_record, requested)):
         record["sandbox"] = {"tier": comparable_tier(as_object(run.get("sandbox")).get("tier"))}
     tools = as_object(stored.get("tools"))
-    before["tools"] = {name: version for name, version in tools.items() if name in requested["tools"]}
-    after["tools"] = {name: requested["tools"][name] for name in before["tools"]}
+    stored_record["tools"] = {name: version for name, version in tools.items() if name in requested["tools"]}
+    requested_record["tools"] = {name: requested["tools"][name] for name in stored_record["tools"]}
     packages = differences(as_object(stored.get("packages")), as_object(requested.get("packages")))
-    if len(packages) > _SHOWN_PACKAGES:
+    if len(packages) > _MAX_PACKAGES_SHOWN:
         packages = [f"{len(packages)} packages of Python, such as {packages[0]}"]
-    return [*differences(before, after), *packages]
+    return [*differences(stored_record, requested_record), *packages]
 
 
 def as_object(value: Any) -> Mapping[str, Any]:

@@ -31,7 +31,7 @@ from halo_forge.types import JSONObject, SamplingOverrides
 from halo_forge.types.events import Listener, Note, Waiting, waiting
 
 _REPORT_EVERY_S = 0.1  # while a model is downloaded
-_ANSWER_TOKENS = 32  # the context must leave at least this many for the answer
+_MIN_ANSWER_TOKENS = 32  # the context must leave at least this many for the answer
 _WARM_UP_PROMPT = Prompt("a test", (Message("user", "?"),), "?", sampling=SamplingOverrides(max_tokens=1))
 
 
@@ -83,13 +83,8 @@ def fitting_problems(
 ) -> ProblemSet:
     """Leave out the long-context problems (those with `Problem.prompt_tokens`) that do not fit the model's context.
 
-    Returns `problems` itself if all fit, or if the context is unknown.
-
-    Args:
-        cancel: ``None`` if the model must not be asked anything.
-
-    Raises:
-        UserError: none fits.
+    Returns `problems` itself if all fit, or if the context is unknown. Raises `UserError` if none fits.
+    Pass ``cancel=None`` in a dry run: no warm-up request is then sent to the model.
     """
     lengths = [problem.prompt_tokens for problem in problems.problems if problem.prompt_tokens is not None]
     if not lengths:
@@ -97,12 +92,12 @@ def fitting_problems(
     if cancel is not None and capabilities(model).tells_context_later and not isinstance(model, Sampler):
         list(model.reply([Request(_WARM_UP_PROMPT)], cancel))  # Ollama has a context only once the model is loaded
     context = capabilities(model).context
-    if context is None or max(lengths) + _ANSWER_TOKENS <= context:
+    if context is None or max(lengths) + _MIN_ANSWER_TOKENS <= context:
         return problems
-    fitting = problems.fitting(context - _ANSWER_TOKENS)
+    fitting = problems.fitting(context - _MIN_ANSWER_TOKENS)
     if not fitting.problems:
         raise UserError(f"no problem of {problems.name} fits the context of {context:,} tokens; give a longer context")
-    too_long = [length for length in lengths if length + _ANSWER_TOKENS > context]
+    too_long = [length for length in lengths if length + _MIN_ANSWER_TOKENS > context]
     left_out = f"{pluralise(len(too_long), 'problem')} of {min(too_long):,} tokens or more"
     listener(Note(f"note: left out, because the context has {context:,} tokens: {left_out}"))
     return fitting
@@ -129,7 +124,7 @@ def id_file(ids: Iterable[str]) -> Iterator[str]:
 
 @contextmanager
 def _download_progress(name: str, total_bytes: int, listener: Listener) -> Iterator[Callable[[int], None]]:
-    """Show a download until the context ends. The function that it yields takes the bytes so far."""
+    """Report download progress until the context ends. Call the yielded function with the bytes received so far."""
     title, reported_at = f"fetching {name} ({format_bytes(total_bytes)})", time.monotonic()
 
     def report(done: int) -> None:
@@ -143,7 +138,6 @@ def _download_progress(name: str, total_bytes: int, listener: Listener) -> Itera
 
 
 def _built_in_file(model: BuiltInModel, listener: Listener, cancel: threading.Event) -> Path:
-    """The file with a built-in model's weights, downloaded unless it is cached."""
     if (path := cached(model)) is not None:
         return path
     with _download_progress(model.name, model.size_bytes, listener) as report:
@@ -159,7 +153,7 @@ def _hub_file(model: HubGGUF, listener: Listener, cancel: threading.Event) -> Pa
 
 
 def fetched(source: ModelSource, listener: Listener, cancel: threading.Event) -> ModelSource:
-    """`source` with the path of its GGUF file, downloaded if necessary. A built-in model may become its fallback."""
+    """Download the GGUF file if needed, and return `source` with its path. A built-in model may use a fallback."""
     if source.hub_gguf is not None and source.path is None:
         return with_file(source, _hub_file(source.hub_gguf, listener, cancel))
     model = source.built_in

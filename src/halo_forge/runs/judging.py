@@ -60,11 +60,11 @@ class Judging:
     verifier: Verifier
     context: JudgeContext
     sandbox: FairSandbox
-    tools: dict[str, str]
+    tools: dict[str, str]  # the versions of compilers and dependencies, by name
     workers: int  # samples that are judged at the same time
-    tasks: Tasks  # they run on this machine, even if `verifier` is a cluster
+    tasks: Tasks  # sets up and judges projects on this machine, even if `verifier` is a cluster
     config: JudgeConfig
-    local_workers: int  # `workers` without a cluster
+    local_workers: int  # the number of workers on this machine alone
     cluster: ClusterVerifier | None = None  # the same object as `verifier`, if other machines judge
     nodes: NodeHosts | None = None  # the hosts for an agent's workspaces, on a Ray cluster
     protocol: HarnessProtocol | None = None  # another harness's rules for finding the program in an answer
@@ -135,7 +135,7 @@ def open_judging(
     A dry run builds no environment and connects to no cluster, so it cannot judge.
 
     Args:
-        answered: the ids of the problems that have a sample, if not all do. Only their tasks are set up.
+        answered: the ids of the problems that have a sample; ``None`` means all. Only these problems are set up.
         for_trainer: whether a Ray cluster is shared with the trainer's other processes, so that no CPU is reserved.
     """
     config = settings.judge_config(problems.limits if protocol is None else protocol.limits)
@@ -164,9 +164,9 @@ def open_judging(
         tools |= dependency_versions(opened.tasks, problems, listener)
         special_judge.prepare(problems.problems)
         workers = settings.worker_count
-        builds = settings.cluster is None
+        builds_locally = settings.cluster is None
         to_set_up = [problem for problem in problems.problems if answered is None or problem.id in answered]
-        set_up = opened.tasks.set_up(to_set_up, listener, builds=builds, dry_run=dry_run)
+        set_up = opened.tasks.set_up(to_set_up, listener, builds=builds_locally, dry_run=dry_run)
         problems = with_faults(problems, set_up.faults)
         versions = {**tools, **set_up.versions}
         judging = Judging(
@@ -212,11 +212,11 @@ def as_judged(problems: ProblemSet, verifier_name: str, listener: Listener) -> P
     listener(Note(f"note: {verifier_name} compiles for another system, so no test is run: what compiles passes"))
     if name := next((p.id for p in problems.problems if p.test_style is TestStyle.PROGRAM), None):
         raise UserError(f"problem '{name}' is a function for its tests, which {verifier_name} can't run; leave it out")
-    bare = (
+    without_tests = (
         replace(problem, cases=(), tests=None, entry_point=None, checker=None, interactor=None)
         for problem in problems.problems
     )
-    return replace(problems, problems=tuple(bare))
+    return replace(problems, problems=tuple(without_tests))
 
 
 def measure_hardware(store: RunStore, *, enabled: bool) -> AbstractContextManager[None]:
@@ -244,14 +244,14 @@ def judge_all(
     cancel: threading.Event,
 ) -> str | None:
     """Generate and judge the samples of `work`, and report progress. Returns the error message if generation failed."""
-    by_id = {problem.id: problem for problem in judging.problems.problems}
+    problems_by_id = {problem.id: problem for problem in judging.problems.problems}
     verifier = judging.answer_verifier
     digest = verifier.digest if isinstance(verifier, ProtocolVerifier) else program_digest
-    counts.started = time.monotonic()  # the model has been loaded since
+    counts.started = time.monotonic()  # restart the clock, so that loading the model is not counted
     counts.is_busy = lambda: judging.sandbox.is_busy
     counts.activities = judging.tasks.activities
-    by_program = digest if judges_by_program(judging.verifier) else None
-    pipeline = Pipeline(verifier, by_id, store, counts, judging.workers, cancel, by_program, work.history)
+    dedup_digest = digest if judges_by_program(judging.verifier) else None
+    pipeline = Pipeline(verifier, problems_by_id, store, counts, judging.workers, cancel, dedup_digest, work.history)
     try:
         with reporting(counts, listener):
             pipeline.run(work.backlog, work.generate)

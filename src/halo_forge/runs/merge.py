@@ -67,8 +67,8 @@ class _ShardResult:
         identity = read_identity(files)
         needed = (files.run, files.samples, files.problems)
         if identity is None or not all(file.exists() for file in needed):
-            lacking = next((file for file in needed if not file.exists()), files.run)
-            raise ResultFileError(f"{path} lacks {lacking.name}; copy all files of the run")
+            missing_file = next((file for file in needed if not file.exists()), files.run)
+            raise ResultFileError(f"{path} lacks {missing_file.name}; copy all files of the run")
         for nth, later in result.later_tries.items():
             if later.samples and not files.of_try(result.feedback, nth).samples.exists():
                 raise ResultFileError(f"{path} lacks its later tries in {files.tries.name}; copy all files of the run")
@@ -78,7 +78,7 @@ class _ShardResult:
         return cls(result, path, files, identity, ids, number, count)
 
     @property
-    def wanted(self) -> int:
+    def requested_samples(self) -> int:
         """How many samples the result covers."""
         return self.result.samples.total + self.result.unscored
 
@@ -100,29 +100,29 @@ def merge(
     """Join the results, and write the merged one.
 
     Args:
-        prompts: where the problems are now; ``None`` for where the shards had them.
+        prompts: the current location of the problem set; ``None`` uses the location that the shards recorded.
     """
     refuse_inputs(output, (prompts,))
-    parts = sorted(map(_ShardResult.of, _load(results, listener)), key=lambda part: part.number)
-    _check_complete(parts)
-    problems = _problems(parts, prompts, listener)
-    identity = _identity(parts, problems)
-    run = _run_settings(parts, problems, listener)
-    subject = parts[0].result.model or "run"
+    shards = sorted(map(_ShardResult.of, _load(results, listener)), key=lambda shard: shard.number)
+    _check_complete(shards)
+    problems = _load_merged_problems(shards, prompts, listener)
+    identity = _merged_identity(shards, problems)
+    run = _run_settings(shards, problems, listener)
+    subject = shards[0].result.model or "run"
     name = safe_name(stem(subject) if "samples_file" in identity else subject, problems.name)
     merged = result_file(output, f"{name}-merged")
     files = RunFiles.of(merged)
-    if merged.resolve() in {part.files.result.resolve() for part in parts}:
+    if merged.resolve() in {shard.files.result.resolve() for shard in shards}:
         raise ResultFileError(f"{merged} is one of the parts; choose another --output")
     stored = read_identity(files)
     if stored is not None and (changes := run_differences(stored, identity)):
         raise different_run(files, changes)
     page = checked_page(html, files.all(), merged.stem)
-    cost = parts[0].result.cost
+    cost = shards[0].result.cost
     prices = None if cost is None else cost.prices
-    with RunStore.open(merged, identity, fresh=True) as store:  # an earlier merge may be of other verdicts
-        for part in parts:
-            part.add_to(store)
+    with RunStore.open(merged, identity, fresh=True) as store:  # an earlier merge may hold outdated verdicts
+        for shard in shards:
+            shard.add_to(store)
         judged = store.read_judged()
         if "samples" in run:
             judged = with_unjudgeable(judged, problems.problems, run["samples"])
@@ -131,11 +131,11 @@ def merge(
             judged,
             run["k"],
             run,
-            sum(part.wanted for part in parts),
-            metrics=[Metric.parse(name) for name in parts[0].result.metrics],
+            sum(shard.requested_samples for shard in shards),
+            metrics=[Metric.parse(name) for name in shards[0].result.metrics],
             prices=prices,
             measured=measured_sessions(store),
-            load_s=load_time(*(part.identity for part in parts)),
+            load_s=load_time(*(shard.identity for shard in shards)),
         )
         result = deliver(add_tries(result, problems, store, prices), problems, store, listener, advice=_RESUME_ADVICE)
     if page is not None:
@@ -150,107 +150,102 @@ def _load(paths: Sequence[str], listener: Listener) -> list[Result]:
     for line in loaded.notes:
         listener(Note(f"note: {line}"))
     results = loaded.results
-    others = [
+    non_shards = [
         result for result in results if result.setting("shard") is None and os.path.realpath(result.path) not in named
     ]
-    for other in others:
+    for other in non_shards:
         listener(Note(f"note: {quote_path(other.path)} is not a shard of a run; skipped"))
-    return [result for result in results if result not in others]
+    return [result for result in results if result not in non_shards]
 
 
-def _check_complete(parts: Sequence[_ShardResult]) -> None:
-    if not parts:
+def _check_complete(shards: Sequence[_ShardResult]) -> None:
+    if not shards:
         raise ResultFileError("there is no result of a run with --shard I/N")
-    count = parts[0].count
-    if other := next((part for part in parts if part.count != count), None):
-        raise ResultFileError(f"{other.path} is one of {other.count} parts, and {parts[0].path} one of {count}")
-    for previous, part in pairwise(parts):
-        if previous.number == part.number:
-            both = f"{previous.path} and {part.path} are both part {part.number} of {count}"
+    count = shards[0].count
+    if other := next((shard for shard in shards if shard.count != count), None):
+        raise ResultFileError(f"{other.path} is one of {other.count} parts, and {shards[0].path} one of {count}")
+    for previous, shard in pairwise(shards):
+        if previous.number == shard.number:
+            both = f"{previous.path} and {shard.path} are both part {shard.number} of {count}"
             raise ResultFileError(f"{both}; name one of them")
-    if missing := sorted(set(range(1, count + 1)) - {part.number for part in parts}):
+    if missing := sorted(set(range(1, count + 1)) - {shard.number for shard in shards}):
         listed = ", ".join(map(str, missing[:10])) + (", …" if len(missing) > 10 else "")
         raise ResultFileError(f"of {count} parts, these are missing: {listed}; name the results of all")
 
 
-def _problems(parts: Sequence[_ShardResult], prompts: str | None, listener: Listener) -> ProblemSet:
+def _load_merged_problems(shards: Sequence[_ShardResult], prompts: str | None, listener: Listener) -> ProblemSet:
     """The problems of all shards in the order of the whole set, loaded from `prompts` or the first shard's source."""
-    shard = parts[0].result.setting("shard")
-    for part in parts:
-        if part.result.setting("shard", "hash") != shard["hash"]:
-            both = f"{part.path} and {parts[0].path}"
+    settings = shards[0].result.setting("shard")
+    for shard in shards:
+        if shard.result.setting("shard", "hash") != settings["hash"]:
+            both = f"{shard.path} and {shards[0].path}"
             raise ResultFileError(f"{both} are parts of different problems, or of different choices of them")
-    source = os.path.expanduser(shard["prompts"]) if prompts is None else prompts
+    source = os.path.expanduser(settings["prompts"]) if prompts is None else prompts
     advice = "name the set that was judged with --prompts"
     try:
-        ids = [name for part in parts for name in part.ids]
-        problems = load_problems(source, shuffle=shard.get("shuffle"), only=ids)
+        ids = [name for shard in shards for name in shard.ids]
+        problems = load_problems(source, shuffle=settings.get("shuffle"), only=ids)
     except ProblemFileError as error:
         raise ResultFileError(f"the problems of these results cannot be read ({error}); {advice}") from error
-    if problems.hash != shard["hash"]:
+    if problems.hash != settings["hash"]:
         raise ResultFileError(f"the problems of {quote_path(source)} have changed since they were judged; {advice}")
-    return as_judged(problems, parts[0].identity["verifier"], listener)
+    return as_judged(problems, shards[0].identity["verifier"], listener)
 
 
-def _identity(parts: Sequence[_ShardResult], problems: ProblemSet) -> JSONObject:
-    """The identity of the run that would have judged all problems.
-
-    Raises:
-        ResultFileError: the parts have different settings.
-    """
-    first = parts[0]
+def _merged_identity(shards: Sequence[_ShardResult], problems: ProblemSet) -> JSONObject:
+    """The identity of a single run over all problems. Raises `ResultFileError` if the shards' settings differ."""
+    first = shards[0]
     merged = first.identity
-    for part in parts[1:]:
-        changes = differences(_summary_settings(first), _summary_settings(part))
-        changes += run_differences(merged, part.identity)
+    for shard in shards[1:]:
+        changes = differences(_summary_settings(first), _summary_settings(shard))
+        changes += run_differences(merged, shard.identity)
         if changes:
-            raise ResultFileError(f"{part.path} does not belong to {first.path}: {summarized(changes)}")
-        merged = {**merged, "sandbox": with_tiers(merged["sandbox"], tiers_of(part.identity["sandbox"]))}
-        merged = {**merged, "tools": {**merged["tools"], **part.identity["tools"]}}
+            raise ResultFileError(f"{shard.path} does not belong to {first.path}: {summarized(changes)}")
+        merged = {**merged, "sandbox": with_tiers(merged["sandbox"], tiers_of(shard.identity["sandbox"]))}
+        merged = {**merged, "tools": {**merged["tools"], **shard.identity["tools"]}}
     described = {"name": merged["problems"]["name"]}
     for kind in ("hashes", "prompts"):
-        by_id = {name: digest for part in parts for name, digest in part.identity["problems"][kind].items()}
+        by_id = {name: digest for shard in shards for name, digest in shard.identity["problems"][kind].items()}
         described[kind] = {problem.id: by_id[problem.id] for problem in problems.problems}
     merged = {**merged, "problems": described}
     if merged.get("samples_file"):
-        samples = sum(part.wanted for part in parts)
+        samples = sum(shard.requested_samples for shard in shards)
         merged["samples_file"] = {**merged["samples_file"], "samples": samples, "problems": problems.hash}
     return merged
 
 
-def _summary_settings(part: _ShardResult) -> dict[str, Any]:
+def _summary_settings(shard: _ShardResult) -> dict[str, Any]:
     """The settings that affect the numbers of a result, apart from its samples and verdicts."""
-    cost = part.result.cost
+    cost = shard.result.cost
     return {
-        "samples": part.result.setting("samples"),
-        "samples_file": part.result.setting("samples_file", "sha256"),
-        "tries": part.result.max_tries,
-        "feedback": part.result.feedback,
-        "k": part.result.setting("k"),
-        "metrics": list(part.result.metrics),
+        "samples": shard.result.setting("samples"),
+        "samples_file": shard.result.setting("samples_file", "sha256"),
+        "tries": shard.result.max_tries,
+        "feedback": shard.result.feedback,
+        "k": shard.result.setting("k"),
+        "metrics": list(shard.result.metrics),
         "prices": None if cost is None else list(astuple(cost.prices)),
     }
 
 
-def _run_settings(parts: Sequence[_ShardResult], problems: ProblemSet, listener: Listener) -> JSONObject:
-    """The section ``run`` of the merged result."""
-    run = {name: value for name, value in parts[0].result.run.items() if name != "shard"}
-    if any(part.result.setting("model", "engine_version") != run["model"].get("engine_version") for part in parts):
+def _run_settings(shards: Sequence[_ShardResult], problems: ProblemSet, listener: Listener) -> JSONObject:
+    run = {name: value for name, value in shards[0].result.run.items() if name != "shard"}
+    if any(shard.result.setting("model", "engine_version") != run["model"].get("engine_version") for shard in shards):
         listener(Note("note: the engine's version differs between the parts; the result names that of the first"))
-    if devices := [device for part in parts for device in part.result.setting("model", DEVICES) or ()]:
+    if devices := [device for shard in shards for device in shard.result.setting("model", DEVICES) or ()]:
         run["model"] = {**run["model"], DEVICES: distinct(devices)}
     run["problems"] = {**run["problems"], **problems.summary()}
-    run["tools"] = {name: version for part in parts for name, version in part.result.run["tools"].items()}
-    tiers = [tier for part in parts for tier in tiers_of(part.result.run["sandbox"])]
+    run["tools"] = {name: version for shard in shards for name, version in shard.result.run["tools"].items()}
+    tiers = [tier for shard in shards for tier in tiers_of(shard.result.run["sandbox"])]
     run["sandbox"] = with_tiers(run["sandbox"], tiers)
     if "samples_file" in run:
-        run["samples_file"] = {**run["samples_file"], "samples": sum(part.wanted for part in parts)}
-    clusters = [cluster for part in parts if (cluster := part.result.setting("cluster")) is not None]
+        run["samples_file"] = {**run["samples_file"], "samples": sum(shard.requested_samples for shard in shards)}
+    clusters = [cluster for shard in shards if (cluster := shard.result.setting("cluster")) is not None]
     if clusters:
-        judged: Counter[str] = Counter()
+        samples_by_machine: Counter[str] = Counter()
         for cluster in clusters:
-            judged.update(cluster["machines"])
-        run["cluster"] = {**clusters[0], "machines": dict(sorted(judged.items()))}
+            samples_by_machine.update(cluster["machines"])
+        run["cluster"] = {**clusters[0], "machines": dict(sorted(samples_by_machine.items()))}
         if commands := sum((Counter(cluster.get("commands", {})) for cluster in clusters), Counter[str]()):
             run["cluster"]["commands"] = dict(sorted(commands.items()))
     return run

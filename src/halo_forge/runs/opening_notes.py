@@ -1,4 +1,4 @@
-"""The notes that `FromModel` shows at the start of a run: its engine, its prompts, and if nothing is generated."""
+"""The messages that `FromModel` shows at the start of a run, such as the chosen engine and prompt style."""
 
 from __future__ import annotations
 
@@ -15,18 +15,18 @@ from halo_forge.types.events import Note
 from halo_forge.version import PROMPT_REVISION
 
 
-def engine_note(opened: Engine | Sampler, why: str) -> Note:
+def engine_note(open_engine: Engine | Sampler, why: str) -> Note:
     """The engine and the reason for it, with its device and context as far as they are known."""
-    engine = engine_plan(opened)
+    engine = engine_plan(open_engine)
     device = "" if engine.device is None else f"; device: {engine.device}"
     context = "" if engine.context is None else f"; context: {engine.context:,} tokens"
-    return Note(f"engine {opened.info.engine} ({opened.info.engine_version}): {why}{device}{context}")
+    return Note(f"engine {open_engine.info.engine} ({open_engine.info.engine_version}): {why}{device}{context}")
 
 
 def prompt_notes(
     choice: PromptChoice | None, settings: SamplingSettings, *, is_stored_revision: bool
 ) -> Iterator[Note]:
-    """The prompts and the reason for them. `choice` is ``None`` if the engine does not say."""
+    """Notes on the chosen prompt style and why. `choice` is ``None`` if the engine does not report it."""
     if choice is not None:
         thinking = ""
         if choice.thinking is not None:
@@ -40,7 +40,7 @@ def prompt_notes(
 
 
 def fim_note(template: str, missing_tokens: Sequence[str], *, is_given: bool) -> Note:
-    """The template for fill-in-the-middle and the reason for it. A wrong one only lowers the score, so it is shown."""
+    """A note on the fill-in-the-middle template. A wrong template raises no error and only lowers the score."""
     named = f"{template}, which is {fim.TEMPLATES[template]}" if template in fim.TEMPLATES else repr(template)
     if template not in fim.TEMPLATES and "{suffix}" not in template:
         return Note(f"WARNING: the template {named} has no {{suffix}}, so the model never sees it", alarming=True)
@@ -52,7 +52,7 @@ def fim_note(template: str, missing_tokens: Sequence[str], *, is_given: bool) ->
 
 
 def kept_revision_note(revision: int) -> Note:
-    """Says that stored work keeps the earlier prompts with which it was started."""
+    """A note that a resumed run keeps the older prompt revision with which it was started."""
     return Note(f"note: the stored run keeps revision {revision} of the prompts; --fresh gives {PROMPT_REVISION}")
 
 
@@ -66,7 +66,7 @@ def nothing_generated_note(store: RunStore, samples: int) -> Note:
 
 
 def placement_note(placement: Placement) -> Note:
-    """The note on a model that was meant for a GPU. It is a warning if the GPU has only a part of it."""
+    """A note on where a GPU model was loaded. It is a warning if only some layers were offloaded to the GPU."""
     if placement.gpu_layers == placement.layers:
         return Note(f"running on {placement}")
     advice = "other programs may hold its memory, and a smaller model or context needs less"

@@ -20,7 +20,7 @@ from halo_forge.store import RunFiles
 from halo_forge.store.files import atomic_write, store_errors
 from halo_forge.types import JSONObject, Outcome, Verdict
 
-_LONGEST_REASON = 200  # characters, in a line of --results-jsonl
+_MAX_REASON_CHARS = 200  # characters, in a line of --results-jsonl
 _HEAD_BYTES = 512  # bytes that are enough to recognise an HTML page
 
 
@@ -28,8 +28,8 @@ _HEAD_BYTES = 512  # bytes that are enough to recognise an HTML page
 class Outputs:
     """The paths of the optional output files of a run; ``None`` for a file that was not requested."""
 
-    sample_results: Path | None
-    page: Path | None
+    sample_results: Path | None  # the file of --results-jsonl
+    page: Path | None  # the HTML report
 
     @classmethod
     def checked(cls, spec: RunSpec, result: Path) -> Outputs:
@@ -62,14 +62,13 @@ def checked_page(html: str | None, taken: Iterable[Path], name: str = "report") 
         raise UserError(f"--html {quote_path(html)}: not a regular file; name one, such as report.html")
     if page.resolve() in {path.resolve() for path in taken}:
         raise UserError(f"--html {quote_path(html)}: a file of the results themselves; name another one")
-    if not _is_page(page):
+    if not _is_missing_or_html(page):
         raise UserError(f"--html {quote_path(html)}: the existing file is not an HTML page; name another one")
     check_writable(page.parent, f"--html {quote_path(html)}")
     return page
 
 
-def _is_page(file: Path) -> bool:
-    """Whether writing to `file` would replace nothing but an earlier HTML page."""
+def _is_missing_or_html(file: Path) -> bool:
     try:
         with file.open("rb") as content:
             start = content.read(_HEAD_BYTES).lstrip().lower()
@@ -118,15 +117,14 @@ def sample_results_file(path: Path, result: Path) -> Path:
     file = path.with_name(f"{stem(path.name)}_results.jsonl")
     if file.resolve() in {other.resolve() for other in RunFiles.of(result).all()}:
         raise UserError(f"{file} is among the files of the result {result}; give another --output")
-    if not _is_sample_results(file):
+    if not _is_missing_or_sample_results(file):
         raise UserError(f"{file} is there, and --results-jsonl did not write it; rename it, or leave out the option")
     if file.is_dir() or (file.parent.exists() and not os.access(file.parent, os.W_OK)):
         raise UserError(f"cannot write {file}; make its folder writable, or leave out --results-jsonl")
     return file
 
 
-def _is_sample_results(file: Path) -> bool:
-    """Whether writing to `file` would replace nothing but an earlier output of ``--results-jsonl``."""
+def _is_missing_or_sample_results(file: Path) -> bool:
     if not file.is_file():
         return True
     try:
@@ -142,7 +140,7 @@ def to_human_eval(verdict: Verdict) -> JSONObject:
 
     ``passed`` is ``null`` if the sample could not be judged, because neither true nor false would be correct.
     """
-    reason = without_home(next(iter(verdict.detail.splitlines()), ""))[:_LONGEST_REASON]
+    reason = without_home(next(iter(verdict.detail.splitlines()), ""))[:_MAX_REASON_CHARS]
     match verdict.outcome:
         case Outcome.ACCEPTED:
             result = "passed"
@@ -155,24 +153,24 @@ def to_human_eval(verdict: Verdict) -> JSONObject:
     return {"result": result, "passed": None if verdict.outcome is Outcome.JUDGE_ERROR else verdict.passed}
 
 
-def file_or_in_folder(typed: str, name: str) -> Path:
-    """The path to write to: the user's path `typed`, or the file `name` inside it if `typed` names a directory."""
-    return Path(typed, name) if typed.endswith("/") or os.path.isdir(typed) else Path(typed)
+def file_or_in_folder(user_path: str, name: str) -> Path:
+    """The path to write to: `user_path`, or the file `name` inside it if `user_path` is a directory."""
+    return Path(user_path, name) if user_path.endswith("/") or os.path.isdir(user_path) else Path(user_path)
 
 
-def result_file(typed: str | Path | None, name: str) -> Path:
+def result_file(user_path: str | Path | None, name: str) -> Path:
     """The result file for ``--output``. A missing ``.json`` is added; in a directory the file is called `name`.
 
     With ``-`` the JSON goes to standard output, and the files to the default path.
     """
-    if typed is None or typed == "-":
+    if user_path is None or user_path == "-":
         return Path("results", f"{name}.json")
-    path = Path(typed)
+    path = Path(user_path)
     is_device = path.exists() and not path.is_file() and not path.is_dir()  # such as /dev/null, which is refused later
     with_extension = path if path.suffix or not path.name or is_device else path.with_name(f"{path.name}.json")
     if path.name and with_extension.with_suffix(".run.json").exists():
         return with_extension  # resume this run, even if a directory of the same name exists by now
-    target = file_or_in_folder(str(typed), f"{name}.json")
+    target = file_or_in_folder(str(user_path), f"{name}.json")
     return with_extension if target == path else target
 
 

@@ -4,7 +4,7 @@ One thread generates and several threads judge. A bounded queue connects them, s
 while the next ones are still being generated. Every text and every verdict is stored immediately.
 
 Identical programs for the same problem are judged once. Later samples with that program take the stored verdict, even
-if it is from an earlier session. A judge error is not a verdict, so the next sample with that program is judged itself.
+if it is from an earlier session. A judge error is never reused: the next sample with that program is judged anew.
 
 Limits: sampling, judging and showing progress are left to the objects that the caller passes in.
 """
@@ -55,7 +55,7 @@ class Pipeline:
     Attributes:
         workers: how many samples are judged at once.
         cancel: set by the caller to stop the run; `run` then raises `Cancelled`.
-        digest: identifies identical programs, see `program_digest`. Without it every sample is judged.
+        digest: hashes a sample's program, so that identical programs are judged once. ``None`` judges every sample.
         history: the earlier tries of a sample, in a run with several tries.
     """
 
@@ -75,7 +75,7 @@ class Pipeline:
     _lock: threading.Lock = field(default_factory=threading.Lock, init=False)
     _program_locks: WeakValueDictionary[str, threading.Lock] = field(
         default_factory=WeakValueDictionary, init=False
-    )  # a lock lasts while a thread uses it
+    )  # one lock per program digest; an entry disappears when no thread uses it
 
     def run(self, backlog: Iterable[GeneratedSample], generate: Callable[[], Iterator[Sample]] | None = None) -> None:
         """Judge `backlog` and everything that `generate` yields. Returns when all samples are judged.
@@ -162,28 +162,28 @@ class Pipeline:
         problem = self.problems[sample.problem_id]
         if self.history is not None:
             problem = problem.in_try(self.history(sample))
-        program = self._digest(problem, sample)
+        digest = self._digest(problem, sample)
         with self._lock:
-            lock = nullcontext() if program is None else self._program_locks.setdefault(program, threading.Lock())
+            lock = nullcontext() if digest is None else self._program_locks.setdefault(digest, threading.Lock())
         with lock:
             started = time.time()
             start_s = time.monotonic()
-            known = None if program is None else self.store.find_verdict(program)
-            if known is None:
-                verdict = replace(judge(self.verifier, problem, sample), program=program, same_as=None)
+            earlier_verdict = None if digest is None else self.store.find_verdict(digest)
+            if earlier_verdict is None:
+                verdict = replace(judge(self.verifier, problem, sample), program=digest, same_as=None)
             else:
                 wall_s = time.monotonic() - start_s
-                verdict = replace(known, index=sample.index, wall_s=wall_s, same_as=known.index)
+                verdict = replace(earlier_verdict, index=sample.index, wall_s=wall_s, same_as=earlier_verdict.index)
             times = replace(generated.times, judging_started_at=started, judged_at=time.time())
             self.store.add_judged(sample, verdict, times)
         self.observer.judged(sample, verdict)
 
     def _digest(self, problem: Problem, sample: Sample) -> str | None:
         if sample.finish_reason is FinishReason.ERROR:
-            return None  # it must not take the verdict of an answer that is really empty
+            return None  # a failed request must not share the verdict of a really empty answer
         try:
             return None if self.digest is None else self.digest(problem, sample)
-        except Exception:  # our own bug; judging the sample will hit it too, and report it
+        except Exception:  # a bug in halo-forge; judging the sample will hit it too, and report it
             _log.debug("no digest of %s #%d", problem.id, sample.index, exc_info=True)
             return None
 
@@ -191,7 +191,7 @@ class Pipeline:
 def missing_requests(problems: Iterable[Problem], samples: int, store: RunStore) -> Iterator[GenerationRequest]:
     """The samples that still have to be generated, as ranges of consecutive indices."""
     for problem in problems:
-        # Waiting samples are checked first, because one that is judged meanwhile moves from there to the judged ones.
+        # Check `waiting_keys` first: another thread may move a sample from there to `judged_keys` between the checks.
         keys = ((problem.id, index) for index in range(samples))
         missing = (key not in store.waiting_keys and key not in store.judged_keys for key in keys)
         first = 0
@@ -212,11 +212,7 @@ def generate_missing(
 def generate_requested(
     sampler: Sampler, requests: Iterable[GenerationRequest], cancel: threading.Event
 ) -> Iterator[Sample]:
-    """Have `sampler` answer `requests`.
-
-    Raises:
-        EngineError: the engine failed permanently, whatever exception it raised.
-    """
+    """Generate the samples for `requests`. Any unexpected exception of the engine is raised as `EngineError`."""
     try:
         yield from sampler.generate(requests, cancel)
     except HaloForgeError:
@@ -233,9 +229,9 @@ def with_unjudgeable(
 
     Such samples are neither generated nor stored, so they are generated once their problem is fixed.
     """
-    faults = {problem.id: problem.fault for problem in problems if problem.fault is not None}
-    yield from (stored for stored in judged if stored.sample.problem_id not in faults)
-    for name, fault in faults.items():
+    reason_by_problem = {problem.id: problem.fault for problem in problems if problem.fault is not None}
+    yield from (stored for stored in judged if stored.sample.problem_id not in reason_by_problem)
+    for name, reason in reason_by_problem.items():
         for index in range(samples):
             sample = Sample(name, index, "", n_tokens=0, prompt_tokens=0, think_tokens=0)
-            yield JudgedSample(sample, Verdict(name, index, Outcome.JUDGE_ERROR, compiled=None, detail=fault), Times())
+            yield JudgedSample(sample, Verdict(name, index, Outcome.JUDGE_ERROR, compiled=None, detail=reason), Times())

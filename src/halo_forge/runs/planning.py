@@ -27,10 +27,10 @@ from halo_forge.types.plan import EnginePlan, Precision, RunPlan, total
 from halo_forge.types.usage import Usage
 from halo_forge.verifiers import feedback
 
-BYTES_PER_TOKEN = 3  # of code; prose has more
+BYTES_PER_TOKEN = 3  # typical for code; prose has more
 _TEMPLATE_TOKENS = 30  # what a typical chat template adds, with its default system prompt
 _ANSWER_MARGIN = 1.5  # an answer may be longer than the reference, and may explain itself
-_STORED_PER_SAMPLE, _STORED_PER_TOKEN = 2_000, 10  # bytes: a verdict, and a token's text and id
+_DISK_PER_SAMPLE, _DISK_PER_TOKEN = 2_000, 10  # bytes on disk: for a verdict, and for a token's text and id
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,11 +56,11 @@ class Workload:
         spec, agent, count = self.spec, self.agent, self.spec.samples_each
         scope = Scope({problem.id for problem in self.problems}, count)
         generated = Counter(key[0] for keys in (stored.judged, stored.waiting) for key in keys if scope.has(key))
-        prompts = [self._prompt_tokens(problem) for problem in self.problems]
+        lengths = [self._prompt_tokens(problem) for problem in self.problems]
         if agent is None:
             settled = self._settled_tries(RunFiles.of(output), scope, stored)
             settled.update({(name, 1): done for name, done in generated.items()})
-            bounds = list(self._answer_bounds(prompts, settled))
+            bounds = list(self._answer_bounds(lengths, settled))
         else:
             bounds = [self._episode_bound(p, count - generated[p.id], agent, engine.context) for p in self.problems]
         samples = count * len(self.problems)
@@ -81,7 +81,7 @@ class Workload:
             tries=spec.max_tries,
             is_agent=agent is not None,
             max_steps=None if agent is None else agent.max_steps,
-            warnings=(*self._long_references(), *self._long_prompts(prompts, engine.context)),
+            warnings=(*self._long_reference_warnings(), *self._long_prompt_warnings(lengths, engine.context)),
         )
 
     def precision(self, benchmark: str, alpha: float = ALPHA) -> Precision:
@@ -111,18 +111,20 @@ class Workload:
                 settled.update((judged.sample.problem_id, later) for later in range(max(2, number), last + 1))
         return settled
 
-    def _answer_bounds(self, prompts: Sequence[int], settled: Counter[tuple[str, int]]) -> Iterator[TokenUpperBound]:
+    def _answer_bounds(self, lengths: Sequence[int], settled: Counter[tuple[str, int]]) -> Iterator[TokenUpperBound]:
         """A bound for each try of each problem. It is reached if every answer is wrong and of maximum length."""
-        for problem, prompt in zip(self.problems, prompts, strict=True):
-            answer = self.sampling.of(problem).max_total_tokens
-            earlier_try = answer + feedback.MAX_BYTES // BYTES_PER_TOKEN
+        for problem, prompt in zip(self.problems, lengths, strict=True):
+            answer_tokens = self.sampling.of(problem).max_total_tokens
+            history_tokens = answer_tokens + feedback.MAX_BYTES // BYTES_PER_TOKEN
             for number in range(1, self.spec.max_tries + 1):
                 left = max(0, self.spec.samples_each - settled[problem.id, number])
-                if left and callable(self.spec.model):  # no token limit reaches a function
+                if left and callable(self.spec.model):  # the token limit does not apply to a model function
                     yield TokenUpperBound(None, None, None)
                 else:
                     yield TokenUpperBound(
-                        left * (prompt + (number - 1) * earlier_try), left * answer, left * _stored_bytes(answer)
+                        left * (prompt + (number - 1) * history_tokens),
+                        left * answer_tokens,
+                        left * _stored_bytes(answer_tokens),
                     )
 
     def _episode_bound(
@@ -145,7 +147,7 @@ class Workload:
             bounds.append(samples * agent.max_cost)
         return min((bound for bound in bounds if bound is not None), default=None)
 
-    def _long_references(self) -> Iterator[str]:
+    def _long_reference_warnings(self) -> Iterator[str]:
         if self.agent is not None or callable(self.spec.model):
             return
         references = [(p, estimated_tokens(p.solution)) for p in self.problems if p.solution is not None]
@@ -159,23 +161,23 @@ class Workload:
                 f"may be cut off, so {advice}"
             )
 
-    def _long_prompts(self, prompts: Sequence[int], context: int | None) -> Iterator[str]:
+    def _long_prompt_warnings(self, lengths: Sequence[int], context: int | None) -> Iterator[str]:
         if context is None:
             return
         # Problems with `prompt_tokens` need no warning, because the run leaves them out if they do not fit.
-        sized = [(p, tokens) for p, tokens in zip(self.problems, prompts, strict=True) if p.prompt_tokens is None]
-        sums = [tokens + self.sampling.of(problem).max_total_tokens for problem, tokens in sized]
+        estimates = [(p, tokens) for p, tokens in zip(self.problems, lengths, strict=True) if p.prompt_tokens is None]
+        sums = [tokens + self.sampling.of(problem).max_total_tokens for problem, tokens in estimates]
         advice = f"give the model a context of about {max(sums, default=0):,}, or leave these problems out with --only"
-        if too_long := sum(tokens >= context for _, tokens in sized):
-            longest, tokens = max(sized, key=lambda pair: pair[1])
+        if too_long := sum(tokens >= context for _, tokens in estimates):
+            longest, tokens = max(estimates, key=lambda pair: pair[1])
             yield (
-                f"prompts longer than the context of {context:,} tokens: about {too_long} of {len(prompts)} "
+                f"prompts longer than the context of {context:,} tokens: about {too_long} of {len(lengths)} "
                 f"('{longest.id}' has about {tokens:,}); they get no answer, so {advice}"
             )
         elif self.agent is None and (tight := sum(needed > context for needed in sums)):
             yield (
                 f"prompts that leave less than the token limit in the context of {context:,} tokens: about {tight} of "
-                f"{len(prompts)}; their answers may be cut off, so {advice}"
+                f"{len(lengths)}; their answers may be cut off, so {advice}"
             )
 
 
@@ -190,4 +192,4 @@ def suitable_max_tokens(longest_reference: int) -> int:
 
 
 def _stored_bytes(tokens: int) -> int:
-    return _STORED_PER_SAMPLE + _STORED_PER_TOKEN * tokens
+    return _DISK_PER_SAMPLE + _DISK_PER_TOKEN * tokens

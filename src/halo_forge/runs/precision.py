@@ -11,9 +11,9 @@ from halo_forge.metrics import wilson_interval
 
 ALPHA = 0.05
 _POWER = 0.8
-# The variance of a problem's difference between two typical models: the part that stays with any number of samples,
-# and the part from sampling once. With one sample each, such models disagree on a quarter of the problems.
-_BETWEEN_MODELS, _FROM_SAMPLING = 0.05, 0.20
+# Assumed variance of the per-problem difference between two typical models: a constant part, and a sampling part that
+# is divided by the number of samples. With one sample each, such models disagree on a quarter of the problems.
+_MODEL_VARIANCE, _SAMPLING_VARIANCE = 0.05, 0.20
 
 
 def half_width(problems: int) -> float | None:
@@ -27,7 +27,7 @@ def half_width(problems: int) -> float | None:
 
 
 def smallest_difference(problems: int, samples: int, alpha: float = ALPHA) -> float | None:
-    """The true difference that the paired test finds in 80% of the runs; ``None`` if it would not find any.
+    """The smallest difference that the paired test detects with 80% power; ``None`` if it can detect none.
 
     This is `halo_forge.comparison.power.Power.smallest_gap` with an assumed variance. Quantiles of t and a
     continuity correction of one sample keep it right for few problems, where the exact test is coarse.
@@ -37,6 +37,6 @@ def smallest_difference(problems: int, samples: int, alpha: float = ALPHA) -> fl
     from scipy.special import stdtrit
 
     quantiles = float(stdtrit(problems - 1, 1 - alpha / 2) + stdtrit(problems - 1, _POWER))
-    variance = _BETWEEN_MODELS + _FROM_SAMPLING / samples
+    variance = _MODEL_VARIANCE + _SAMPLING_VARIANCE / samples
     difference = quantiles * math.sqrt(variance / problems) + 1 / (problems * samples)
     return difference if difference < 1 else None

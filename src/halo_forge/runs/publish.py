@@ -40,13 +40,15 @@ _RETRY_ADVICE = "the result is kept; run the same command again to log it"
 _MAX_REASONS = 3  # the maximum number of reasons shown for samples that were not judged
 
 
-def mark_unfinished(store: RunStore, problems: ProblemSet, run: JSONObject, wanted: int, spec: RunSpec) -> None:
+def mark_unfinished(
+    store: RunStore, problems: ProblemSet, run: JSONObject, requested_samples: int, spec: RunSpec
+) -> None:
     """Store what `benchmark report` needs to show the run before it has a result."""
-    if not store.files.result.exists():  # otherwise the stored problems are those of that result, until it is replaced
+    if not store.files.result.exists():  # an existing result keeps its problems file until it is replaced
         store.write_problems(map(to_stored, problems.problems))
     facts = tuple(map(ProblemFacts.of, problems.problems))
     metrics = tuple(metric.name for metric in parse_metrics(spec.metrics))
-    store.write_pending(PendingResult(without_home(run), facts, wanted, spec.ks, metrics, spec.prices))
+    store.write_pending(PendingResult(without_home(run), facts, requested_samples, spec.ks, metrics, spec.prices))
 
 
 def deliver(
@@ -66,19 +68,19 @@ def deliver(
     Args:
         failure: why generating ended early, if it did.
         advice: what the user can do about samples that are missing or not judged.
-        model_names: see `FromFile.model_names`.
+        model_names: for SWE-bench predictions from a file, the model name for each problem id.
     """
-    written, path = without_home(result.model_dump(mode="json")), store.files.result
+    result_json, path = without_home(result.model_dump(mode="json")), store.files.result
     if not store.has_written_problems:
         store.write_problems(map(to_stored, problems.problems))
-    store.write_result(written)
+    store.write_result(result_json)
     if not result.unscored and not result.missing:
         store.finish()
-    result = result.model_copy(update={"run": written["run"], "path": str(path), "name": path.stem})
+    result = result.model_copy(update={"run": result_json["run"], "path": str(path), "name": path.stem})
     if result.swe_bench is not None:
-        _write_official_files(result, problems, store, model_names)
+        _write_swe_bench_files(result, problems, store, model_names)
     listener(Finished(result))
-    if len(result.judge_revisions) == 1 and has_other_revision(result):  # several revisions are a caveat
+    if len(result.judge_revisions) == 1 and has_other_revision(result):  # mixed revisions get a caveat instead
         again = f"repeat the command that judged them with {rejudging_option(result)}"
         listener(Note(f"note: the stored verdicts come from {describe_judges(result)}; for new ones, {again}"))
     if failure is not None:
@@ -97,7 +99,7 @@ def deliver(
     return result
 
 
-def _write_official_files(
+def _write_swe_bench_files(
     result: Result, problems: ProblemSet, store: RunStore, model_names: Mapping[str, str] | None
 ) -> None:
     folder = official_folder(store.files.result)
@@ -165,12 +167,12 @@ def track(
         logged = LoggedRecords.read(files.trackers)
         records = records_of(logged.run_id)
         for tracker in trackers:
-            listener(Note(f"{tracker}: {_log(tracker, records, logged, listener, cancel)}"))
+            listener(Note(f"{tracker}: {_log_to_tracker(tracker, records, logged, listener, cancel)}"))
     except StoreError as error:
         listener(Note(f"not logged: {error}; {_RETRY_ADVICE}"))
 
 
-def _log(
+def _log_to_tracker(
     tracker: str, records: Sequence[TrackerRecord], logged: LoggedRecords, listener: Listener, cancel: threading.Event
 ) -> str:
     """Log the records that the tracker does not have yet, and return a status message. Stops at the first failure."""

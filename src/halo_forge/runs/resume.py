@@ -63,7 +63,7 @@ def open_run(
         files.refuse_other_kinds()
         stored = None if spec.fresh else read_identity(files)
         resumption = _Resumption(spec, earlier_problems(files, stored, problems, spec), other_differences)
-    continues = step_limit.raises_limit(stored, spec)
+    raises_step_limit = step_limit.raises_limit(stored, spec)
     store = RunStore.open(
         output,
         identity,
@@ -71,13 +71,13 @@ def open_run(
         rejudge=resumption.rejudges,
         renamed={} if resumption.earlier is None else resumption.earlier.renamed,
         retry_refused=spec.retry_refused,
-        continues=step_limit.ended_at_limit if continues else None,
+        continues=step_limit.ended_at_limit if raises_step_limit else None,
         on_verdict=on_verdict,
         reconcile=resumption.reconcile,
     )
     if resumption.corrects_problems:
         listener(Note("note: this version reads the problems differently, so the stored samples are judged again"))
-    if continues:
+    if raises_step_limit:
         limits = f"from {step_limit.step_limit(stored)} to {spec.max_steps}"
         listener(Note(f"the step limit rises {limits}: the episodes that reached it continue, and the others are kept"))
     return store
@@ -106,8 +106,8 @@ def stored_prompt_revision(outputs: Iterable[Path]) -> int | None:
     return None
 
 
-def check_weights(files: RunFiles, now: JSONObject) -> tuple[tuple[str, ...], Note | None]:
-    """Check that a server still has the weights of the stored run. `now` is its current fingerprint.
+def check_weights(files: RunFiles, fingerprint: JSONObject) -> tuple[tuple[str, ...], Note | None]:
+    """Check that a server still has the weights of the stored run, given its current `fingerprint`.
 
     Returns:
         the difference that forbids resuming, if there is one, and a note for the user if the check is not conclusive.
@@ -116,15 +116,16 @@ def check_weights(files: RunFiles, now: JSONObject) -> tuple[tuple[str, ...], No
     if stored is None or _is_empty(files):
         return (), None
     before = as_object(stored.get("model")).get(FINGERPRINT)
-    finding = compare_fingerprints(dict(as_object(before)), now)
+    comparison = compare_fingerprints(dict(as_object(before)), fingerprint)
     advice = "if the model has changed, add --fresh"
-    if finding.match is Match.OTHER:
-        return (f"the server has other weights now: {finding.observed}",), None
-    if finding.match is Match.UNSURE:
+    if comparison.match is Match.OTHER:
+        return (f"the server has other weights now: {comparison.observed}",), None
+    if comparison.match is Match.UNSURE:
         causes = "another checkpoint or adapter does that, but so do other hardware, builds and options of the server"
-        return (), Note(f"WARNING: the server's model may have changed: {finding.observed}; {causes}; {advice}", True)
-    if finding.match is Match.UNKNOWN:
-        why = "an earlier version stored the run" if before is None and now else "the server does not show that"
+        warning = f"WARNING: the server's model may have changed: {comparison.observed}; {causes}; {advice}"
+        return (), Note(warning, alarming=True)
+    if comparison.match is Match.UNKNOWN:
+        why = "an earlier version stored the run" if before is None and fingerprint else "the server does not show that"
         return (), Note(f"note: whether the server still has the same weights was not checked, because {why}; {advice}")
     return (), None
 
@@ -158,7 +159,7 @@ class _Resumption:
         raises_limit = step_limit.raises_limit(stored, self.spec)
         resumed = step_limit.with_limit(stored, self.spec.max_steps) if raises_limit else stored
         hashes = self._check_same_texts(files, resumed, requested)
-        has_other_judging = self._check_same_verdicts(files, resumed, requested, hashes)
+        judging_differs = self._check_same_verdicts(files, resumed, requested, hashes)
         if raises_limit:
             step_limit.check_continuable(files, stored, requested)
 
@@ -166,15 +167,15 @@ class _Resumption:
         adds_samples = requested.get("samples_file") != stored.get("samples_file")
         if not (adds_problems or adds_samples or self.rejudges):
             return resumed
-        return self._extended(resumed, requested, hashes, has_other_judging=has_other_judging)
+        return self._extended_identity(resumed, requested, hashes, judging_differs=judging_differs)
 
     def _check_same_texts(self, files: RunFiles, stored: JSONObject, requested: JSONObject) -> Hashes:
-        """Raise `StoreError` if the stored texts do not answer what is asked now. Returns the stored hashes."""
+        """Raise `StoreError` if the current settings would generate other texts. Returns the stored hashes."""
         hashes = stored_hashes(stored) if self.earlier is None else self.earlier.hashes
         if hashes is None:
             changes = ["other problems; if only their tests changed, --rejudge keeps the texts"]
         else:
-            changes = _changed("prompt or sampling", hashes["prompts"], requested["problems"]["prompts"])
+            changes = _problem_changes("prompt or sampling", hashes["prompts"], requested["problems"]["prompts"])
         changes += self.other_differences
         changes += differences(generation_settings(stored), generation_settings(requested))
         if changes or hashes is None:
@@ -184,7 +185,7 @@ class _Resumption:
     def _check_same_verdicts(self, files: RunFiles, stored: JSONObject, requested: JSONObject, hashes: Hashes) -> bool:
         """Raise `StoreError` if verdicts of other settings would be kept. Returns whether those settings differ."""
         changes = judging_differences(stored, requested)
-        changes += _changed("tests", hashes["hashes"], requested["problems"]["hashes"])
+        changes += _problem_changes("tests", hashes["hashes"], requested["problems"]["hashes"])
         if not changes or self.rejudges:
             return bool(changes)
         what = f"the run of {files.run} was judged with other settings ({summarized(changes)})"
@@ -194,14 +195,14 @@ class _Resumption:
             f"{what}; start over with --fresh, or judge its texts again with --rejudge, which costs no token"
         )
 
-    def _extended(
-        self, stored: JSONObject, requested: JSONObject, hashes: Hashes, *, has_other_judging: bool
+    def _extended_identity(
+        self, stored: JSONObject, requested: JSONObject, hashes: Hashes, *, judging_differs: bool
     ) -> JSONObject:
-        """The requested identity, with what only the stored one knows about the samples that are kept."""
+        """The requested identity, merged with the stored identity's record of the samples that are kept."""
         problems = requested["problems"]
-        # Stored problems that are not requested now may still have the hashes that an earlier version gave them.
+        # Keep the old format number if unrequested problems remain, since they may still have old-format hashes.
         keeps_format = "format" in stored and not hashes["hashes"].keys() <= problems["hashes"].keys()
-        earlier_tools = {} if has_other_judging else as_object(stored.get("tools"))
+        earlier_tools = {} if judging_differs else as_object(stored.get("tools"))
         return {
             **requested,
             **({EARLIER_TIMES: stored[EARLIER_TIMES]} if EARLIER_TIMES in stored else {}),
@@ -219,7 +220,6 @@ def _is_empty(files: RunFiles) -> bool:
     return not any(path.exists() and path.stat().st_size for path in kept)
 
 
-def _changed(what: str, stored: Mapping[str, str], requested: Mapping[str, str]) -> list[str]:
-    """A list with one message if `what` has changed for some problems; an empty list if not."""
+def _problem_changes(what: str, stored: Mapping[str, str], requested: Mapping[str, str]) -> list[str]:
     changed = [name for name in requested if stored.get(name, requested[name]) != requested[name]]
     return [f"{what} of {pluralise(len(changed), 'problem')}, such as '{changed[0]}'"] if changed else []

@@ -22,8 +22,8 @@ from halo_forge.problems.samples import count_samples, fingerprint, read_samples
 from halo_forge.store import read_samples_file
 from halo_forge.types import SampleKey
 
-_BLOCK = 1 << 20
-_Status = tuple[int, int, int, int]  # a file's inode, size, mtime and ctime
+_READ_BLOCK_BYTES = 1 << 20
+_FileStat = tuple[int, int, int, int]  # a file's inode, size, mtime and ctime
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,18 +34,18 @@ class CountedSamples:
         total: the number of samples.
         size: the size of the file in bytes; 0 for a folder.
         sha256: the hash of the file's first `size` bytes, or the fingerprint of a folder.
-        state: shows whether the samples were written to; see `_state`.
+        state: changes when the samples are written to: (inode, size, mtime, ctime), or a folder's fingerprint.
     """
 
     path: str
     total: int
     size: int
     sha256: str
-    state: _Status | str
+    state: _FileStat | str
 
     @classmethod
     def count(cls, path: str, problems: ProblemSet) -> CountedSamples:
-        """Count the samples."""
+        """Count the samples at `path`, and record its size and hash."""
         state = _state(path)
         if state is None and os.path.exists(path):
             raise SampleFileError(f"{path} is not a regular file, and it has to be read twice; copy it to one")
@@ -92,20 +92,20 @@ def changed_sample(path: str, problems: ProblemSet, judged: Path) -> SampleKey |
     """
     if not judged.exists():
         return None
-    chosen = {problem.id for problem in problems.problems}
-    known = {
+    problem_ids = {problem.id for problem in problems.problems}
+    judged_text_hashes = {
         (sys.intern(stored.sample.problem_id), stored.sample.index): hash((stored.sample.form, stored.sample.text))
         for stored in read_samples_file(judged)
-        if stored.sample.problem_id in chosen
+        if stored.sample.problem_id in problem_ids
     }
     for sample in read_samples(path, problems):
         text_hash = hash((sample.form, sample.text))
-        if known.pop(sample.key, text_hash) != text_hash:
+        if judged_text_hashes.pop(sample.key, text_hash) != text_hash:
             return sample.key
-    return next(iter(known), None)
+    return next(iter(judged_text_hashes), None)  # a judged sample that the file no longer has
 
 
-def _state(path: str) -> _Status | str | None:
+def _state(path: str) -> _FileStat | str | None:
     """Values that change when the samples are written to: a file's status, or the fingerprint of a folder.
 
     ``None`` if `path` is neither.
@@ -121,7 +121,7 @@ def _state(path: str) -> _Status | str | None:
 def _hash(path: str, size: int) -> str:
     digest = hashlib.sha256()
     with open(path, "rb") as file:
-        while size and (block := file.read(min(_BLOCK, size))):
+        while size and (block := file.read(min(_READ_BLOCK_BYTES, size))):
             digest.update(block)
             size -= len(block)
     return digest.hexdigest()

@@ -15,10 +15,10 @@ SOLVERS: Mapping[str, Callable[[RunSpec, Listener], Solver | None]] = {
     "agent": agent_solver,
     "single turn": lambda spec, listener: SingleTurnSolver(),
 }
-"""Each function returns its solver, or ``None`` if the run does not ask for it. The first solver is taken."""
+"""Each function returns its solver, or ``None`` if the run does not ask for it. The first one returned is used."""
 
 
 def choose_solver(spec: RunSpec, listener: Listener) -> Solver:
     """The solver that the settings ask for. Raises `UserError` if it does not suit them."""
-    offered = (offer(spec, listener) for offer in SOLVERS.values())
-    return next(solver for solver in offered if solver is not None)
+    candidates = (make_solver(spec, listener) for make_solver in SOLVERS.values())
+    return next(solver for solver in candidates if solver is not None)

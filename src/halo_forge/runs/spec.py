@@ -49,11 +49,11 @@ from halo_forge.verifiers.config import VERDICT_SETTINGS, JudgeConfig, VerdictSe
 from halo_forge.version import FIRST_PROMPT_REVISION, PROMPT_REVISION
 
 DEFAULT_SAMPLES = 20
-AGENT_MAX_TOKENS = 4096  # of one reply, which may have to write a whole file
+AGENT_MAX_TOKENS = 4096  # per reply, which may have to write a whole file
 ONE_LINE_MAX_TOKENS = 64  # for fill-in-the-middle, if every reference is a single line
 DEFAULT_KS = (1, 5, 10)
 _PRICE = allowed(lambda price: 0 <= price < math.inf, "give US dollars for a million tokens, 0 or more", "is not valid")
-_SANDBOX = allowed(lambda name: name in SANDBOX_NAMES, f"give one of {', '.join(SANDBOX_NAMES)}", "is no sandbox")
+_VALID_SANDBOX = allowed(lambda name: name in SANDBOX_NAMES, f"give one of {', '.join(SANDBOX_NAMES)}", "is no sandbox")
 _AS_STYLE = AfterValidator(lambda name: PromptStyle(name))  # from Python 3.12, pydantic can't call an enum itself
 StyleName = Annotated[PromptStyle | Literal["auto", "chat", "completion"], _AS_STYLE]
 AGENT_SETTINGS = ("agent_format", "agent_config", "agent_program", "max_steps")
@@ -62,8 +62,8 @@ _NOT_FOR_FIM = (
     *AGENT_SETTINGS, "tries", "few_shot", "system_prompt", "thinking", "reasoning_effort", "think_budget",
     "stop_after_code",
 )  # fmt: skip
-_NOT_FOR_PROGRAMS = ("agent_format", "agent_config", "system_prompt")
-_CONVERTED = ("protocol", "few_shot", "tries")  # `SamplingSettings` has these in another form than the spec
+_NOT_FOR_AGENT_PROGRAMS = ("agent_format", "agent_config", "system_prompt")
+_CONVERTED_FIELDS = ("protocol", "few_shot", "tries")  # `SamplingSettings` has these in another form than the spec
 
 
 class JudgingSettings(Settings, VerdictSettings, frozen=True):
@@ -74,7 +74,7 @@ class JudgingSettings(Settings, VerdictSettings, frozen=True):
     python: PathName | None = None
     workers: Annotated[int | None, at_least(1)] = None
     cluster: str | None = None
-    sandbox: Annotated[str, _SANDBOX] = AUTO
+    sandbox: Annotated[str, _VALID_SANDBOX] = AUTO
     unsafe: bool = False
 
     # Don't declare a field of `VerdictSettings` again to validate it: pydantic would undo that in every subclass.
@@ -84,7 +84,7 @@ class JudgingSettings(Settings, VerdictSettings, frozen=True):
         return None if value is None else parse_flags(value)
 
     @model_validator(mode="after")
-    def _one_sandbox(self) -> Self:
+    def _check_sandbox_choice(self) -> Self:
         if self.unsafe and self.sandbox != AUTO:
             raise UserError(f"--unsafe and --sandbox {self.sandbox} contradict each other; leave one out")
         return self
@@ -96,7 +96,7 @@ class JudgingSettings(Settings, VerdictSettings, frozen=True):
 
     @property
     def uses_ray(self) -> bool:
-        """Whether ``cluster`` names a Ray cluster, and not servers."""
+        """Whether ``cluster`` names a Ray cluster, rather than judge servers (a URL or ``@FILE``)."""
         return self.cluster is not None and not (is_url(self.cluster) or self.cluster.startswith("@"))
 
     def limits(self, default: Limits) -> Limits:
@@ -139,7 +139,7 @@ class ScoreSettings(JudgingSettings, frozen=True):
     fresh: bool = False
 
     @model_validator(mode="after")
-    def _both_prices(self) -> Self:
+    def _check_prices(self) -> Self:
         if (self.price_in is None) != (self.price_out is None):
             missing = "--price-in" if self.price_in is None else "--price-out"
             raise UserError(f"{missing} is missing; give both prices (0 is one), in US dollars for a million tokens")
@@ -212,6 +212,7 @@ class RunSettings(ScoreSettings, frozen=True):
             raise UserError("--greedy gives every problem the same single sample; leave --samples out")
         if self.greedy and self.temperature not in (None, 0.0):
             raise UserError(f"--greedy is temperature 0; leave out --greedy or --temperature {self.temperature:g}")
+        # A contradiction: thinking on with the effort "none", or thinking off with any other effort.
         if self.reasoning_effort is not None and self.thinking is (self.reasoning_effort == "none"):
             switch, effort = "on" if self.thinking else "off", self.reasoning_effort
             raise UserError(f"--thinking {switch} contradicts --reasoning-effort {effort}; leave one out")
@@ -232,7 +233,7 @@ class RunSettings(ScoreSettings, frozen=True):
         return self
 
     @model_validator(mode="after")
-    def _fits_tries(self) -> Self:
+    def _check_tries(self) -> Self:
         if self.feedback is not None and self.tries is None:
             raise UserError("--feedback is what a model is told before its next try; add --tries 2")
         harness = self.harness
@@ -245,13 +246,13 @@ class RunSettings(ScoreSettings, frozen=True):
         return self
 
     @model_validator(mode="after")
-    def _fits_an_agent(self) -> Self:
+    def _check_agent_settings(self) -> Self:
         if self.agent is False and (name := self._first_given(AGENT_SETTINGS)):
             raise UserError(f"{option_of(name)} is for an agent, so it can't be combined with --no-agent")
         if self.is_agent and (name := self._first_given(_NOT_FOR_AGENTS)):
             advice = "leave it or --agent out" if self.agent else "leave it out, or add --no-agent"
             raise UserError(f"{option_of(name)} is for single answers, not for an agent; {advice}")
-        if self.agent_program is not None and (name := self._first_given(_NOT_FOR_PROGRAMS)):
+        if self.agent_program is not None and (name := self._first_given(_NOT_FOR_AGENT_PROGRAMS)):
             raise UserError(f"an agent program has its own prompts and tools; leave {option_of(name)} out")
         if self.is_agent and self.prompt_style is PromptStyle.COMPLETION:
             raise UserError("an agent needs a chat; leave --prompt-style completion out")
@@ -263,7 +264,7 @@ class RunSettings(ScoreSettings, frozen=True):
 
     @property
     def is_agent(self) -> bool:
-        """Whether the model works as an agent. Each of an agent's settings implies that."""
+        """Whether the model works as an agent. Giving any of `AGENT_SETTINGS` implies it."""
         return bool(self.agent) or any(getattr(self, name) is not None for name in AGENT_SETTINGS)
 
     @property
@@ -286,7 +287,7 @@ class RunSettings(ScoreSettings, frozen=True):
         return DEFAULT_SAMPLES if self.harness is None else self.harness.samples
 
     def _given_sampling(self) -> dict[str, Any]:
-        names = {field.name for field in fields(SamplingSettings)}.difference(_CONVERTED)
+        names = {field.name for field in fields(SamplingSettings)}.difference(_CONVERTED_FIELDS)
         given = {name: value for name, value in self.given().items() if name in names}
         if self.request_field:
             given["request_fields"] = self.request_field
@@ -312,18 +313,14 @@ class RunSettings(ScoreSettings, frozen=True):
 
 
 class RunSpec(RunSettings, frozen=True):
-    """A run: problems, and either a model to sample from or a file of samples.
-
-    Raises:
-        UserError: a setting is unknown or out of range, or contradicts another.
-    """
+    """A run: problems, and either a model or a file of samples. Invalid settings raise `UserError`."""
 
     prompts: Annotated[PathName | Sequence[Mapping[str, Any]], parsed_by(path_or_rows)]
     model: PathName | ModelFunction | None = None
     samples_file: PathName | None = None
 
     @model_validator(mode="after")
-    def _one_source(self) -> Self:
+    def _check_sample_source(self) -> Self:
         if self.samples_file is None:
             self._check_samples_each()
             if callable(self.model):
@@ -339,18 +336,18 @@ class RunSpec(RunSettings, frozen=True):
     def _check_function(self) -> None:
         if inspect.iscoroutinefunction(self.model):
             raise UserError("the model's function is async; give a plain one that returns the answer's text")
-        for_engines = ("protocol", "sampling", "engine", "engine_option", "concurrency", *self._given_sampling())
+        engine_settings = ("protocol", "sampling", "engine", "engine_option", "concurrency", *self._given_sampling())
         for name in self.given():
-            if name in for_engines and name not in ("system_prompt", "prompt_revision"):
+            if name in engine_settings and name not in ("system_prompt", "prompt_revision"):
                 raise UserError(f"{option_of(name)} cannot be applied to a model that is a function; leave it out")
 
     def _check_samples_each(self) -> None:
         if self.model is None:
             raise UserError("--model is missing")
         count = self.samples_each
-        needs = [(f"pass@{k}", k, "--k") for k in self.k or ()]
-        needs += [(metric.name, metric.k, "--metrics") for metric in parse_metrics(self.metrics)]
-        for name, k, by in needs:
+        required_samples = [(f"pass@{k}", k, "--k") for k in self.k or ()]
+        required_samples += [(metric.name, metric.k, "--metrics") for metric in parse_metrics(self.metrics)]
+        for name, k, by in required_samples:
             if k > count:
                 raise UserError(f"{name} needs {k} samples a problem and --samples is {count}; raise it or lower {by}")
         if self.protocol and count > 1 and self.temperature is None and self.sampling_settings().temperature == 0:
@@ -365,13 +362,13 @@ class RunSpec(RunSettings, frozen=True):
             return self._for_fim(problems)
         if self.fim_template is not None:
             raise UserError("--fim-template is for problems with a suffix, and these have none; leave it out")
-        is_scripted = str(self.model).startswith("scripted:")  # a file of answers holds no conversation
+        is_scripted = str(self.model).startswith("scripted:")  # a scripted model replays answers, and can't be an agent
         if self.agent is None and not is_scripted and any(problem.needs_agent for problem in problems):
             return RunSpec(**{**dict(self), "agent": True})
         return self
 
     def _for_fim(self, problems: Sequence[Problem]) -> RunSpec:
-        """The spec for fill-in-the-middle, which has raw prompts."""
+        """The spec with the defaults for fill-in-the-middle, whose prompts have no chat template."""
         if (other := next((problem for problem in problems if problem.suffix is None), None)) is not None:
             advice = "give it one (it may be empty), or run the two kinds apart with --only"
             raise UserError(f"problem '{other.id}' has no suffix, and others have one; {advice}")

@@ -1,7 +1,7 @@
 """Decides whether a stored run can continue at a higher ``--max-steps``. `halo_forge.store.reopening` edits its files.
 
-All episodes that ended at the limit continue, also those that passed. Choosing them by their verdicts would give
-failures a second chance, and so inflate the result.
+Every episode that ended at the limit continues, even if it passed. Continuing only the failed ones would give them a
+second chance, and so inflate the result.
 """
 
 from __future__ import annotations
@@ -28,8 +28,8 @@ def raises_limit(stored: JSONObject | None, spec: RunSpec) -> bool:
 
     The default does not count, so that a forgotten ``--max-steps`` spends no tokens.
     """
-    before = step_limit(stored)
-    return not spec.fresh and before is not None and spec.max_steps is not None and spec.max_steps > before
+    stored_limit = step_limit(stored)
+    return not spec.fresh and stored_limit is not None and spec.max_steps is not None and spec.max_steps > stored_limit
 
 
 def with_limit(stored: JSONObject, limit: int | None) -> JSONObject:
@@ -44,7 +44,7 @@ def ended_at_limit(sample: Sample) -> bool:
 
 
 def check_continuable(files: RunFiles, stored: JSONObject, requested: JSONObject) -> None:
-    """Raise `StoreError` unless continuing gives what a run with the higher limit from the start would give."""
+    """Raise `StoreError` unless continuing is equivalent to having run with the higher limit from the start."""
     advice = f"keep --max-steps {step_limit(stored)}, or start a new run with another --output"
     start = f"{quote_path(str(files.result))} cannot continue at --max-steps {step_limit(requested)}"
     if "program" in stored["sampling"]["agent"]:
@@ -52,8 +52,8 @@ def check_continuable(files: RunFiles, stored: JSONObject, requested: JSONObject
     if stored.get(PROMPT_NAMES_STEP_LIMIT) or requested.get(PROMPT_NAMES_STEP_LIMIT):
         raise StoreError(f"{start}: its prompts name the step limit, so the model has planned for that one; {advice}")
     at_limit = (line.sample for line in stored_samples(files, ended_at_limit))
-    if lacking := {sample.key for sample in at_limit if sample.episode and not sample.episode.can_continue}:
+    if keys := {sample.key for sample in at_limit if sample.episode and not sample.episode.can_continue}:
         raise StoreError(
-            f"{start}: an earlier version stored {pluralise(len(lacking), 'episode')} without the thinking and the "
+            f"{start}: an earlier version stored {pluralise(len(keys), 'episode')} without the thinking and the "
             f"signatures that the server needs back; {advice}"
         )

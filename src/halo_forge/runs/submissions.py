@@ -51,28 +51,28 @@ class SubmissionJudge:
     def __init__(self, verifier: Verifier) -> None:
         self._verifier = verifier
         self._lock = threading.Lock()
-        self._missing: dict[Language, str] = {}  # why a language can't be judged; empty if it can
+        self._skip_reasons: dict[Language, str] = {}  # why a language can't be judged; empty if it can
 
     def judge(self, problem: Problem, submission: Submission) -> JudgedSubmission:
         """Judge a submission. Its verdict is that of the first case that fails."""
         if submission.language is None:
             return JudgedSubmission(problem.id, submission, skipped="in another language, or in several files")
-        if missing := self._prepare(submission.language):
-            return JudgedSubmission(problem.id, submission, skipped=missing)
+        if skip_reason := self._prepare_language(submission.language):
+            return JudgedSubmission(problem.id, submission, skipped=skip_reason)
         preamble = problem.preamble if submission.language is problem.language else None
         adapted = replace(problem, language=submission.language, preamble=preamble, stop_at_first_failure=True)
         verdict = judge(self._verifier, adapted, Sample(problem.id, 0, submission.source, SampleForm.PROGRAM))
         return JudgedSubmission(problem.id, submission, verdict)
 
-    def _prepare(self, language: Language) -> str:
+    def _prepare_language(self, language: Language) -> str:
         with self._lock:
-            if language not in self._missing:
-                missing = f"in {language.info.title}, which --verifier {self._verifier.name} does not judge"
+            if language not in self._skip_reasons:
+                skip_reason = f"in {language.info.title}, which --verifier {self._verifier.name} does not judge"
                 if language in self._verifier.languages:
                     try:
                         self._verifier.prepare(frozenset({language}))
-                        missing = ""
+                        skip_reason = ""
                     except ToolchainError as error:
-                        missing = f"in {language.info.title}: {error}"
-                self._missing[language] = missing
-            return self._missing[language]
+                        skip_reason = f"in {language.info.title}: {error}"
+                self._skip_reasons[language] = skip_reason
+            return self._skip_reasons[language]

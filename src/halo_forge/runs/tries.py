@@ -50,7 +50,7 @@ class LaterTries:
         outage_s: for how long the model's server has been down.
     """
 
-    kind: Feedback
+    kind: Feedback  # how much the feedback reveals
     generate: Generate
     judging: Judging
     store: RunStore
@@ -59,18 +59,18 @@ class LaterTries:
     load: Callable[[], None]
     outage_s: Callable[[], float | None]
 
-    def run(self, first: Iterable[JudgedSample], tries: int) -> str | None:
+    def run(self, first_tries: Iterable[JudgedSample], tries: int) -> str | None:
         """Generate and judge the missing samples of tries 2 to `tries`.
 
         Returns the error message if generation failed.
         """
         self.store.finish()  # sync first, so that a later try is never on disk without the try before it
-        failures = {judged.sample.key: _failure((), judged) for judged in first if judged.verdict.score == 0}
+        failures = {judged.sample.key: _failure((), judged) for judged in first_tries if judged.verdict.score == 0}
         for number in range(2, tries + 1):
             if not failures:
                 break
             with self.store.open_try(self.kind, number) as store:
-                error = self._round(number, failures, store)
+                error = self._run_round(number, failures, store)
                 store.finish()
                 if error is not None:
                     return error
@@ -81,7 +81,7 @@ class LaterTries:
                         failures[key] = _failure(previous[key].answered_with(judged.sample.feedback), judged)
         return None
 
-    def _round(self, number: int, failures: dict[SampleKey, _Failure], store: RunStore) -> str | None:
+    def _run_round(self, number: int, failures: dict[SampleKey, _Failure], store: RunStore) -> str | None:
         counts = Counts(total=len(failures), to_generate=0, try_number=number, outage_s=self.outage_s)
         for stored in store.read_judged():
             if stored.sample.key in failures:
@@ -91,7 +91,7 @@ class LaterTries:
         self.listener(Note(f"try {number}: for the {pluralise(len(failures), 'sample')} that failed"))
         missing = [key for key in sorted(failures) if key not in store.judged_keys and key not in store.waiting_keys]
         problems = {problem.id: problem for problem in self.judging.problems.problems}
-        messages = self._messages([failures[key] for key in missing], problems)
+        messages = self._feedback_messages([failures[key] for key in missing], problems)
         counts.to_generate, counts.already_generated = len(messages), len(failures) - len(missing)
         if messages:
             self.load()
@@ -110,33 +110,33 @@ class LaterTries:
         work = RemainingWork(backlog, generate if messages else None, history)
         return judge_all(self.judging, store, counts, work, self.listener, self.cancel)
 
-    def _messages(self, failures: list[_Failure], problems: dict[str, Problem]) -> dict[SampleKey, str]:
-        """The feedback for each failure. A failure without feedback is left out, so its next try counts as missing."""
+    def _feedback_messages(self, failures: list[_Failure], problems: dict[str, Problem]) -> dict[SampleKey, str]:
+        """The feedback per failure. If none can be made, the sample is left out and its next try counts as missing."""
         verdicts: dict[SampleKey, Verdict | None] = {failure.sample.key: failure.verdict for failure in failures}
-        unexplained = [failure for failure in failures if failure.verdict.errors is None]
-        if unexplained and self.kind is Feedback.ERRORS:
-            title = f"finding the errors of {pluralise(len(unexplained), 'sample')}"
+        without_errors = [failure for failure in failures if failure.verdict.errors is None]
+        if without_errors and self.kind is Feedback.ERRORS:
+            title = f"finding the errors of {pluralise(len(without_errors), 'sample')}"
             with waiting(self.listener, title), ThreadPoolExecutor(self.judging.workers) as pool:
-                rejudged = pool.map(partial(self._with_errors, problems), unexplained)
-                verdicts.update(zip((failure.sample.key for failure in unexplained), rejudged, strict=True))
+                rejudged = pool.map(partial(self._verdict_with_errors, problems), without_errors)
+                verdicts.update(zip((failure.sample.key for failure in without_errors), rejudged, strict=True))
         return {
             failure.sample.key: feedback(problems[failure.sample.problem_id], failure.sample, verdict, self.kind)
             for failure in failures
             if (verdict := verdicts[failure.sample.key]) is not None
         }
 
-    def _with_errors(self, problems: dict[str, Problem], failure: _Failure) -> Verdict | None:
+    def _verdict_with_errors(self, problems: dict[str, Problem], failure: _Failure) -> Verdict | None:
         """The failure's verdict with `Verdict.errors`, found by judging the sample again.
 
         A run with one try does not store the errors.
         """
         problem = problems[failure.sample.problem_id].in_try(failure.history)
-        again = judge(self.judging.answer_verifier, problem, failure.sample)
-        if again.score is None:
-            reason = again.detail.partition("\n")[0]
-            self.listener(Note(f"no feedback for sample {again.index} of '{problem.id}': {reason}"))
+        rejudged = judge(self.judging.answer_verifier, problem, failure.sample)
+        if rejudged.score is None:
+            reason = rejudged.detail.partition("\n")[0]
+            self.listener(Note(f"no feedback for sample {rejudged.index} of '{problem.id}': {reason}"))
             return None
-        return again if again.outcome is failure.verdict.outcome else failure.verdict  # the stored verdict stands
+        return rejudged if rejudged.outcome is failure.verdict.outcome else failure.verdict  # the stored verdict stands
 
 
 def add_tries(result: Result, problems: ProblemSet, store: RunStore, prices: Prices | None) -> Result:

@@ -29,10 +29,10 @@ _OWN_SUFFIXES = (
     ".steps.jsonl",
     ".pending.jsonl",
 )
-_READ_ONLY = (errno.EACCES, errno.EPERM, errno.EROFS)
-_FULL = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
-_BLOCK = 1 << 20
-_WHOLE_FILE = struct.Struct("h30x")  # `struct flock`: the type of the lock, then zeros for its range and its process
+_READ_ONLY_ERRNOS = (errno.EACCES, errno.EPERM, errno.EROFS)
+_DISK_FULL_ERRNOS = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
+_READ_BLOCK_BYTES = 1 << 20
+_FLOCK_STRUCT = struct.Struct("h30x")  # `struct flock`: the lock type, then zeros (the whole file, no pid)
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,8 +42,8 @@ class RunFiles:
     result: Path
     samples: Path
     generated: Path
-    run: Path
-    trackers: Path
+    run: Path  # the run's identity; this file is also the lock
+    trackers: Path  # what has been logged to MLflow and other trackers
     hardware: Path
     problems: Path
     steps: Path
@@ -51,11 +51,7 @@ class RunFiles:
 
     @classmethod
     def of(cls, output: Path) -> RunFiles:
-        """The files that belong to the result `output`. Their common stem is its name without ``.json``.
-
-        Raises:
-            StoreError: `output` cannot be the name of a result.
-        """
+        """The files of the result `output`, which share its stem. Raises `StoreError` for an invalid name."""
         if output.name.endswith(_OWN_SUFFIXES):
             raise StoreError(f"{output} is a name that runs keep for their own files; choose another --output")
         stem = output.name.removesuffix(".json")
@@ -97,7 +93,7 @@ def store_errors(path: Path) -> Iterator[None]:
         yield
     except OSError as error:
         hint = "choose another --output"
-        if error.errno in _FULL:
+        if error.errno in _DISK_FULL_ERRNOS:
             hint = "make room and run the command again, without --fresh: it resumes from what is stored"
         raise StoreError(f"cannot write {path}: {error.strerror}; {hint}") from error
 
@@ -105,19 +101,15 @@ def store_errors(path: Path) -> Iterator[None]:
 def lock(path: Path) -> int:
     """Lock `path` exclusively until `unlock` or the end of the process. An empty file is created if it is missing.
 
-    Returns:
-        a file descriptor for `unlock`.
-
-    Raises:
-        StoreError: another process holds the lock.
+    Returns a file descriptor for `unlock`. Raises `StoreError` if another process holds the lock.
     """
-    import fcntl  # Windows lacks it, and imports this module to read results
+    import fcntl  # imported here, because Windows has no fcntl and needs this module to read results
 
     while True:
         try:
             fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o666)
         except OSError as error:
-            if error.errno not in _READ_ONLY or not path.exists():
+            if error.errno not in _READ_ONLY_ERRNOS or not path.exists():
                 raise
             # A finished run can be opened even where nothing can be written.
             fd = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
@@ -150,53 +142,52 @@ def unlock(fd: int) -> None:
 
 
 def _set_visible_lock(fd: int, kind: int) -> None:
-    """Set or release a second lock, for `is_locked`. Unlike a ``flock``, it can be tested without being taken."""
+    """Set or release an extra OFD lock for `is_locked`. Unlike a ``flock``, it can be tested without taking it."""
     import fcntl
 
     if sys.platform == "linux":
-        with suppress(OSError):  # on NFS, the `flock` is such a lock already, and conflicts with this one
-            fcntl.fcntl(fd, fcntl.F_OFD_SETLK, _WHOLE_FILE.pack(kind))
+        with suppress(OSError):  # on NFS, `flock` is emulated with a byte-range lock, which conflicts with this one
+            fcntl.fcntl(fd, fcntl.F_OFD_SETLK, _FLOCK_STRUCT.pack(kind))
 
 
 def is_locked(path: Path) -> bool:
-    """Whether a process holds the `lock` of `path`. Asking never keeps a run from starting."""
-    if sys.platform != "linux":  # runs need Linux, so these files are a copy
+    """Whether a process holds the `lock` of `path`. This takes no lock, so it never blocks a run from starting."""
+    if sys.platform != "linux":  # runs need Linux, so on other systems the files are only a copy
         return False
     import fcntl
 
     try:
         with path.open("rb") as file:
-            (kind,) = _WHOLE_FILE.unpack(fcntl.fcntl(file, fcntl.F_OFD_GETLK, _WHOLE_FILE.pack(fcntl.F_WRLCK)))
+            (kind,) = _FLOCK_STRUCT.unpack(fcntl.fcntl(file, fcntl.F_OFD_GETLK, _FLOCK_STRUCT.pack(fcntl.F_WRLCK)))
             return kind != fcntl.F_UNLCK or _is_listed_as_locked(os.fstat(file.fileno()))
     except OSError:
         return False
 
 
 def _is_listed_as_locked(file: os.stat_result) -> bool:
-    """Find the plain ``flock`` that earlier releases took. /proc/locks lacks those of other containers and machines."""
+    """Look in /proc/locks for the plain ``flock`` of earlier releases. Other containers' locks are not listed there."""
     name = f" {os.major(file.st_dev):02x}:{os.minor(file.st_dev):02x}:{file.st_ino} "
     return name in Path("/proc/locks").read_text()
 
 
 def atomic_write(path: Path, chunks: Iterable[bytes]) -> None:
     """Replace the content of `path` atomically: a reader finds either the old or the new content, complete."""
-    staged = path.with_name(path.name + ".tmp")  # a fixed name, so that a file left by a killed process is reused
+    temporary = path.with_name(path.name + ".tmp")  # a fixed name, so that a file left by a killed process is reused
     with store_errors(path):
         try:
-            with staged.open("wb") as file:
+            with temporary.open("wb") as file:
                 file.writelines(chunks)
                 file.flush()
                 os.fsync(file.fileno())
-            os.replace(staged, path)
+            os.replace(temporary, path)
         except BaseException:
             with suppress(OSError):
-                staged.unlink()
+                temporary.unlink()
             raise
         _sync_entry(path)
 
 
 def remove(path: Path) -> None:
-    """Delete a file."""
     with store_errors(path):
         path.unlink()
         _sync_entry(path)
@@ -249,17 +240,17 @@ def back_up(files: RunFiles, paths: Iterable[Path], copied: Iterable[Path] = ())
     """
     with store_errors(files.result):
         number = 1
-        while any(os.path.lexists(_backup(path, number)) for path in (*files.all(), files.tries)):
+        while any(os.path.lexists(_backup_path(path, number)) for path in (*files.all(), files.tries)):
             number += 1
         for path in copied:
             if path.exists():
-                shutil.copyfile(path, _backup(path, number))
+                shutil.copyfile(path, _backup_path(path, number))
         for path in paths:
             if path.exists():
-                path.rename(_backup(path, number))
+                path.rename(_backup_path(path, number))
         identity = files.run.read_bytes()
         if identity:
-            atomic_write(_backup(files.run, number), [identity])
+            atomic_write(_backup_path(files.run, number), [identity])
 
 
 class Appender:
@@ -271,7 +262,7 @@ class Appender:
         self._partial_at: int | None = None  # length of the file before a line that may be written only in part
 
     def open(self) -> int:
-        """Make sure that the file can be written."""
+        """Open the file for appending unless it is open, and return its descriptor."""
         if self._fd is None:
             with store_errors(self._path):
                 self._fd = os.open(self._path, os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC, 0o666)
@@ -284,7 +275,7 @@ class Appender:
         """
         fd = self.open()
         with store_errors(self._path):
-            self._cut_partial(fd)
+            self._truncate_partial_line(fd)
             offset = self._partial_at = os.fstat(fd).st_size
             try:
                 remaining = memoryview(line)
@@ -292,7 +283,7 @@ class Appender:
                     remaining = remaining[os.write(fd, remaining) :]
                 self._partial_at = None
             finally:
-                self._cut_partial(fd)
+                self._truncate_partial_line(fd)
         return offset
 
     def close(self) -> None:
@@ -306,7 +297,7 @@ class Appender:
             finally:
                 os.close(fd)
 
-    def _cut_partial(self, fd: int) -> None:
+    def _truncate_partial_line(self, fd: int) -> None:
         if self._partial_at is not None:
             os.ftruncate(fd, self._partial_at)
             self._partial_at = None
@@ -318,7 +309,7 @@ def _incomplete_line(path: Path) -> tuple[int, bytes]:
     with path.open("rb") as file:
         start = file.seek(0, os.SEEK_END)
         while start > 0:
-            size = min(_BLOCK, start)
+            size = min(_READ_BLOCK_BYTES, start)
             start = file.seek(start - size)
             block = file.read(size)
             cut = block.rfind(b"\n") + 1
@@ -328,5 +319,5 @@ def _incomplete_line(path: Path) -> tuple[int, bytes]:
     return 0, tail
 
 
-def _backup(path: Path, number: int) -> Path:
+def _backup_path(path: Path, number: int) -> Path:
     return path.with_name(f"{path.name}.old-{number}")

@@ -23,17 +23,17 @@ from halo_forge.types.episode import EpisodeProgress, Step
 T = TypeVar("T")
 
 _BUFFER_BYTES = 1 << 18
-_CHECKED_BYTES = 256  # compared to tell whether a file is still the one that was read
+_COMPARED_BYTES = 256  # compared to tell whether a file is still the one that was read
 
 
 class Tail:
-    """The complete lines that are appended to one file. A missing file has none."""
+    """Reads the complete lines that are appended to a file, like ``tail -f``. A missing file has no lines."""
 
     def __init__(self, path: Path) -> None:
         self._path = path
         self._offset = 0
         self._inode: int | None = None
-        self._end = b""  # the last bytes that were read
+        self._last_bytes = b""  # used to detect a replaced file
 
     def was_replaced(self) -> bool:
         """Whether the lines that were read are no longer the start of the file."""
@@ -41,7 +41,7 @@ class Tail:
             return False
         try:
             with self._path.open("rb", buffering=0) as file:
-                return not self._continues(file.fileno())
+                return not self._is_same_file(file.fileno())
         except FileNotFoundError:
             return True
 
@@ -52,7 +52,7 @@ class Tail:
         except FileNotFoundError:
             return
         with file:
-            if self._offset and not self._continues(file.fileno()):
+            if self._offset and not self._is_same_file(file.fileno()):
                 return
             self._inode = os.fstat(file.fileno()).st_ino
             file.seek(self._offset)
@@ -61,15 +61,15 @@ class Tail:
                     return
                 start = self._offset
                 self._offset += len(raw)
-                self._end = raw[-_CHECKED_BYTES:]
+                self._last_bytes = raw[-_COMPARED_BYTES:]
                 yield start, raw
 
-    def _continues(self, fd: int) -> bool:
+    def _is_same_file(self, fd: int) -> bool:
         if os.fstat(fd).st_ino != self._inode:
             return False
-        # File systems give the number of a deleted inode to the next file, so the content has to match too.
-        os.lseek(fd, self._offset - len(self._end), os.SEEK_SET)
-        is_same = os.read(fd, len(self._end)) == self._end
+        # File systems reuse inode numbers, so the content has to match too.
+        os.lseek(fd, self._offset - len(self._last_bytes), os.SEEK_SET)
+        is_same = os.read(fd, len(self._last_bytes)) == self._last_bytes
         os.lseek(fd, 0, os.SEEK_SET)  # the buffered reader assumes this position
         return is_same
 
@@ -85,7 +85,7 @@ def line_at(path: Path, offset: int, decode: Callable[[bytes], T]) -> T | None:
 
 
 class _KeyFields(msgspec.Struct):
-    """The keys that say which sample a line belongs to. Skipping the others is much faster than decoding them."""
+    """The fields that identify a line's sample. Decoding only these is much faster than decoding the whole line."""
 
     problem_id: str
     index: int
@@ -103,7 +103,7 @@ def _key_of(raw: bytes) -> SampleKey | None:
 
 @dataclass(slots=True)
 class _OpenEpisode:
-    """The offset of the latest line of each step, and the tokens of each step."""
+    """A running episode: for each step, the offset of its latest line and its token count."""
 
     offsets: list[int] = field(default_factory=list)
     tokens: list[int] = field(default_factory=list)
@@ -111,10 +111,10 @@ class _OpenEpisode:
 
 
 class StoreFollower:
-    """Knows where each sample of a run is stored. Not thread-safe.
+    """Tracks the file offset of each sample of a run. Not thread-safe.
 
-    A sample is in at most one of `judged`, `waiting` and `playing`. Resuming a run may rewrite its samples, which
-    invalidates all offsets: the follower then `is_outdated`, and the caller starts a new one.
+    A sample is in at most one of `judged`, `waiting` and `playing` (running episodes). Resuming a run may rewrite its
+    samples, which invalidates all offsets: `is_outdated` then returns true, and the caller creates a new follower.
 
     Attributes:
         judged: the offset of each sample in ``x.samples.jsonl``, in the order of judging.
@@ -158,10 +158,10 @@ class StoreFollower:
         if self._generated.was_replaced():
             self._generated = Tail(self._files.generated)
             self.waiting.clear()
-            self._forget_steps()  # some were skipped because their sample was waiting
+            self._forget_steps()  # re-read the steps, since those of waiting samples were skipped
         for offset, raw in self._generated.new_lines():
             key = _key_of(raw)
-            if key is not None and self._awaits_text(key):
+            if key is not None and self._is_still_generating(key):
                 self.waiting[key] = offset
                 self._episodes.pop(key, None)
 
@@ -170,14 +170,14 @@ class StoreFollower:
             self._forget_steps()
         for offset, raw in self._steps.new_lines():
             key = _key_of(raw)
-            if key is not None and self._awaits_text(key):
+            if key is not None and self._is_still_generating(key):
                 self._add_step(key, offset, raw)
 
     def _forget_steps(self) -> None:
         self._steps = Tail(self._files.steps)
         self._episodes.clear()
 
-    def _awaits_text(self, key: SampleKey) -> bool:
+    def _is_still_generating(self, key: SampleKey) -> bool:
         return key not in self.judged and key not in self.waiting and self._covers(key)
 
     def _add_step(self, key: SampleKey, offset: int, raw: bytes) -> None:
@@ -186,7 +186,7 @@ class StoreFollower:
         except ValueError:
             return
         episode = self._episodes.get(key, _OpenEpisode())
-        if line.number > len(episode.offsets):  # the steps after a damaged line are of no use
+        if line.number > len(episode.offsets):  # a damaged line left a hole, so later steps are unusable
             return
         episode.offsets[line.number :] = [offset]
         episode.tokens[line.number :] = [line.step.n_tokens or 0]
@@ -202,12 +202,12 @@ class StoreFollower:
         }
 
     def judged_sample(self, key: SampleKey) -> JudgedSample | None:
-        """Read one sample of `judged`; ``None`` if it is not there, or no longer."""
+        """Read one sample of `judged` from disk; ``None`` if it is unknown or the file was rewritten."""
         line = line_at(self._files.samples, self.judged[key], decode_judged) if key in self.judged else None
         return line if line is not None and line.sample.key == key else None
 
     def waiting_sample(self, key: SampleKey) -> Sample | None:
-        """Read one sample of `waiting`; ``None`` if it is not there, or no longer."""
+        """Read one sample of `waiting` from disk; ``None`` if it is unknown or the file was rewritten."""
         line = line_at(self._files.generated, self.waiting[key], decode_generated) if key in self.waiting else None
         return line.sample if line is not None and line.sample.key == key else None
 

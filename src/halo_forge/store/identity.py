@@ -16,12 +16,12 @@ from halo_forge.store.files import RunFiles
 from halo_forge.store.lines import Times
 from halo_forge.types import JSONObject
 
-_SHOWN_DIFFERENCES = 12
-_SHOWN_CHARACTERS = 80
+_MAX_DIFFERENCES_SHOWN = 12
+_MAX_VALUE_CHARS = 80
 _ABSENT = object()
 
 EARLIER_TIMES = "earlier_times"
-"""Not a setting: the time that episodes took before they were continued, which their new samples do not include."""
+"""An identity key that is not a setting: the time that episodes took before a higher step limit continued them."""
 
 Reconcile = Callable[[RunFiles, JSONObject, JSONObject], JSONObject]
 """Called as ``(files, stored, requested)``; returns the run's new identity, or raises `StoreError` if runs differ."""
@@ -53,7 +53,7 @@ def resumed_identity(files: RunFiles, requested: JSONObject, reconcile: Reconcil
 
 
 def earlier_times(identity: JSONObject) -> list[Times]:
-    """The times that continued episodes took before, which belong to the run although no sample has them."""
+    """The times that episodes took before they were continued. They count for the run, but no sample records them."""
     return [Times(**times) for times in identity.get(EARLIER_TIMES, ())]
 
 
@@ -74,7 +74,7 @@ def different_run(files: RunFiles, changes: list[str]) -> StoreError:
 
 def summarized(changes: list[str]) -> str:
     """Differences joined for a message. Only the first ones are shown if there are many."""
-    shown = changes[:_SHOWN_DIFFERENCES]
+    shown = changes[:_MAX_DIFFERENCES_SHOWN]
     if len(changes) > len(shown):
         shown.append(f"and {len(changes) - len(shown)} more")
     return "; ".join(shown)
@@ -85,20 +85,16 @@ def differences(stored: Mapping[str, Any], requested: Mapping[str, Any]) -> list
 
     For example ``temperature: 0.7 there, 0.2 now``. The names of nested settings are joined by dots.
     """
-    old, new = dict(_leaves(stored)), dict(_leaves(requested))
+    old, new = dict(_flatten(stored)), dict(_flatten(requested))
     return [
-        f"{'.'.join(name)}: {_shown(old.get(name, _ABSENT))} there, {_shown(new.get(name, _ABSENT))} now"
+        f"{'.'.join(name)}: {_format_value(old.get(name, _ABSENT))} there, {_format_value(new.get(name, _ABSENT))} now"
         for name in old | new
-        if not _same(old.get(name, _ABSENT), new.get(name, _ABSENT))
+        if not _json_equal(old.get(name, _ABSENT), new.get(name, _ABSENT))
     ]
 
 
 def read_identity(files: RunFiles) -> JSONObject | None:
-    """The stored identity; ``None`` if there is none. An empty file is only a lock.
-
-    Raises:
-        StoreError: the file is damaged.
-    """
+    """The stored identity; ``None`` if the file is missing or empty (only a lock). Raises `StoreError` if damaged."""
     try:
         raw = files.run.read_bytes()
     except FileNotFoundError:
@@ -111,22 +107,22 @@ def read_identity(files: RunFiles) -> JSONObject | None:
     raise StoreError(f"{files.run} is damaged; keep it aside with --fresh, or choose another --output")
 
 
-def _leaves(value: Any, name: tuple[str, ...] = ()) -> Iterator[tuple[tuple[str, ...], Any]]:
+def _flatten(value: Any, name: tuple[str, ...] = ()) -> Iterator[tuple[tuple[str, ...], Any]]:
     if isinstance(value, dict) and (value or not name):
         for key, inner in value.items():
-            yield from _leaves(inner, (*name, key))
+            yield from _flatten(inner, (*name, key))
     else:
         yield name, value
 
 
-def _same(a: Any, b: Any) -> bool:
-    if isinstance(a, bool) or isinstance(b, bool):
+def _json_equal(a: Any, b: Any) -> bool:
+    if isinstance(a, bool) or isinstance(b, bool):  # in Python, True == 1
         return a is b
     return bool(a == b)
 
 
-def _shown(value: Any) -> str:
+def _format_value(value: Any) -> str:
     if value is _ABSENT:
         return "absent"
     text = json.dumps(value)
-    return text if len(text) <= _SHOWN_CHARACTERS else f"{text[:_SHOWN_CHARACTERS]}…"
+    return text if len(text) <= _MAX_VALUE_CHARS else f"{text[:_MAX_VALUE_CHARS]}…"

@@ -1,4 +1,4 @@
-"""Reads and writes the lines of a run's files: one model for generated samples and one for judged samples.
+"""Reads and writes the lines of a run's files: one schema for generated samples and one for judged samples.
 
 Limits: a lone surrogate in a text survives the round trip. Two lone surrogates that form a pair come back as the
 character that they encode, because JSON cannot tell the two apart.
@@ -27,17 +27,17 @@ T = TypeVar("T")
 
 _SURROGATE = re.compile("[\ud800-\udfff]")  # half of a UTF-16 pair, which a server's JSON may contain alone
 _BUFFER_BYTES = 1 << 18  # the default holds only a few lines
-_MAX = 1e15  # more than any time in seconds; excludes infinities and NaN
+_MAX_S = 1e15  # more than any time in seconds; excludes infinities and NaN
 Count = Annotated[int, Field(ge=0), msgspec.Meta(ge=0)]
-Seconds = Annotated[float, Field(gt=-_MAX, lt=_MAX, allow_inf_nan=False), msgspec.Meta(gt=-_MAX, lt=_MAX)]
+Seconds = Annotated[float, Field(gt=-_MAX_S, lt=_MAX_S, allow_inf_nan=False), msgspec.Meta(gt=-_MAX_S, lt=_MAX_S)]
 
 
 @dataclass(frozen=True, slots=True)
 class Times:
     """When a sample was generated and judged, in Unix seconds; ``None`` if it was not, or if the time is unknown.
 
-    A resumed run has gaps, so the store records the session in which each of the two happened. Sessions count how often
-    the run was opened: 0, 1, … The store fills them in, callers leave them out.
+    A resumed run has pauses, so the session of generation and that of judging are recorded too. Sessions are numbered
+    0, 1, … in the order in which the run was opened. The store fills in the session numbers; callers leave them out.
     """
 
     generation_started_at: Seconds | None = None
@@ -196,11 +196,11 @@ def _decoder(model: type[GeneratedLine]) -> msgspec.json.Decoder[Any]:
 
     Speed matters, because a run reads all its lines before it resumes.
     """
-    declared: list[Any] = [
+    struct_fields: list[Any] = [
         (name, field.rebuild_annotation(), msgspec.NODEFAULT if field.is_required() else field.default)
         for name, field in model.model_fields.items()
     ]
-    return msgspec.json.Decoder(msgspec.defstruct(model.__name__, declared, kw_only=True))
+    return msgspec.json.Decoder(msgspec.defstruct(model.__name__, struct_fields, kw_only=True))
 
 
 def phase_spans(times: Iterable[Times]) -> PhaseSpans:
@@ -230,8 +230,8 @@ def read_samples_file(path: Path) -> Iterator[JudgedSample]:
                     continue
                 reason = str(error)
                 if isinstance(error, ValidationError):
-                    fault = error.errors(include_url=False)[0]
-                    reason = f"{'.'.join(map(str, fault['loc'])) or 'the line'}: {fault['msg']}"
+                    first_error = error.errors(include_url=False)[0]
+                    reason = f"{'.'.join(map(str, first_error['loc'])) or 'the line'}: {first_error['msg']}"
                 raise SampleFileError(f"{path}:{number}: not a judged sample: {reason}") from error
             if seen.add_new(judged.sample.key):
                 yield judged
@@ -269,22 +269,22 @@ def intact_lines(path: Path, decode: Callable[[bytes], T]) -> Iterator[T]:
 
 def encode_generated(generated: GeneratedSample) -> bytes:
     """The line for ``x.generated.jsonl``, including the newline."""
-    return _line(GeneratedLine, _values(generated.sample), generated.times)
+    return _encode_sample_line(GeneratedLine, _field_values(generated.sample), generated.times)
 
 
 def encode_judged(judged: JudgedSample) -> bytes:
     """The line for ``x.samples.jsonl``, including the newline."""
-    verdict = _values(judged.verdict) | {"passed": judged.verdict.passed, "judge_revision": judged.judge_revision}
-    return _line(JudgedLine, _values(judged.sample) | verdict, judged.times)
+    verdict = _field_values(judged.verdict) | {"passed": judged.verdict.passed, "judge_revision": judged.judge_revision}
+    return _encode_sample_line(JudgedLine, _field_values(judged.sample) | verdict, judged.times)
 
 
-def _values(part: Sample | Verdict | Times) -> JSONObject:
+def _field_values(part: Sample | Verdict | Times) -> JSONObject:
     """The fields of a dataclass by name, not copied. `dataclasses.asdict` would copy every value, even each token."""
     return {field.name: getattr(part, field.name) for field in fields(part)}
 
 
-def _line(model: type[GeneratedLine], values: JSONObject, times: Times) -> bytes:
-    written = {name: values[name] for name in model.model_fields if name != "times"} | {"times": _values(times)}
+def _encode_sample_line(model: type[GeneratedLine], values: JSONObject, times: Times) -> bytes:
+    written = {name: values[name] for name in model.model_fields if name != "times"} | {"times": _field_values(times)}
     if values["episode"] is not None:
         written["episode"] = asdict(values["episode"], dict_factory=_without_defaults)
     return encode_line(
@@ -309,7 +309,6 @@ def decode_judged(raw: bytes) -> JudgedSample:
 
 
 def _extract(line: GeneratedLine, kind: type[T]) -> T:
-    """Build an object of the class `kind`, a sample or a verdict, from the fields of a stored line."""
     return kind(**{name: getattr(line, name) for name in _FIELD_NAMES[kind]})
 
 

@@ -30,12 +30,12 @@ class ProblemFacts:
     category: str | None = None
     entry_point: str | None = None
     has_tests: bool = True
-    is_tree: bool = False
+    is_tree: bool = False  # whether an answer changes a project's files
     group: str | None = None
 
     @classmethod
     def of(cls, problem: Problem) -> ProblemFacts:
-        """The facts about `problem`."""
+        """Extract the facts from `problem`."""
         return cls(
             id=problem.id,
             hash=problem.hash,

@@ -1,4 +1,4 @@
-"""Takes samples out of a run, so that they are generated again: refused ones, and episodes at a raised step limit.
+"""Removes samples from a run so that they are generated again: refused ones, and episodes at a raised step limit.
 
 An episode keeps its steps, and continues with its next request. Its steps are stored before its sample is removed, and
 a later try is removed before the try that it continues. So nothing is lost if the process is killed in between.
@@ -23,36 +23,36 @@ def is_refused(sample: Sample) -> bool:
     return sample.refusal is not None
 
 
-def stored_samples(files: RunFiles, is_chosen: SampleFilter) -> Iterator[GeneratedSample]:
-    """The chosen samples of one try, judged or not. A sample may come twice."""
+def stored_samples(files: RunFiles, is_selected: SampleFilter) -> Iterator[GeneratedSample]:
+    """The samples of one try that pass `is_selected`, judged or not. A sample may be yielded twice."""
     for path in (files.samples, files.generated):
-        yield from (line for line in intact_lines(path, decode_generated) if is_chosen(line.sample))
+        yield from (line for line in intact_lines(path, decode_generated) if is_selected(line.sample))
 
 
-def reopen(files: RunFiles, problem_hashes: Mapping[str, str], is_chosen: SampleFilter) -> PhaseSpans:
-    """Make the chosen samples of a locked run missing again, with the tries that followed them. Returns their times."""
+def reopen(files: RunFiles, problem_hashes: Mapping[str, str], is_selected: SampleFilter) -> PhaseSpans:
+    """Remove the selected samples of a locked run, and their later tries. Returns the times that they took."""
     keys: set[SampleKey] = set()
     spans = PhaseSpans({}, {})
-    with closing(StepLog(files.steps, lambda key: False)) as log:
-        for stored in stored_samples(files, is_chosen):
+    with closing(StepLog(files.steps, is_finished=lambda key: False)) as log:
+        for stored in stored_samples(files, is_selected):
             sample = stored.sample
             spans.add(stored.times)
             if sample.episode is not None and sample.key not in keys:
                 log.restore(sample.key, problem_hashes[sample.problem_id], sample.episode.steps)
             keys.add(sample.key)
     for feedback in Feedback:
-        _remove_from_tries(files, feedback, 2, keys, is_chosen)
+        _remove_from_tries(files, feedback, number=2, removed_before=keys, is_selected=is_selected)
     _remove(files, keys)
     return spans
 
 
 def _remove_from_tries(
-    files: RunFiles, feedback: Feedback, number: int, removed_before: set[SampleKey], is_chosen: SampleFilter
+    files: RunFiles, feedback: Feedback, number: int, removed_before: set[SampleKey], is_selected: SampleFilter
 ) -> None:
     try_files = files.of_try(feedback, number)
     if try_files.run.exists():
-        keys = removed_before | {stored.sample.key for stored in stored_samples(try_files, is_chosen)}
-        _remove_from_tries(files, feedback, number + 1, keys, is_chosen)
+        keys = removed_before | {stored.sample.key for stored in stored_samples(try_files, is_selected)}
+        _remove_from_tries(files, feedback, number + 1, keys, is_selected)
         _remove(try_files, keys)
 
 

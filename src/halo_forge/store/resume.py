@@ -40,8 +40,8 @@ _BUCKETS = 4096  # with a million samples, a lookup scans about 250 hashes
 class VerdictIndex:
     """For each program, the offset of the line with its first verdict.
 
-    Judge errors are not indexed, because they are not verdicts on a program. Neither are lines without a program
-    digest: such samples are judged on their own. Neither are the verdicts of another revision of the judge, because a
+    Three kinds of line are not indexed: judge errors, which say nothing about the program; lines without a program
+    digest, whose samples are always judged individually; and verdicts from another revision of the judge, because a
     new sample must not inherit a verdict that has been corrected since.
 
     An entry takes 16 bytes, a tenth of what it would in a `dict`. Only a hash of the digest is kept, so the caller has
@@ -56,9 +56,9 @@ class VerdictIndex:
         """Record that the verdict for `program` is at `offset`. Only the first line for a program counts."""
         if program is None or outcome == Outcome.JUDGE_ERROR or judge_revision != JUDGE_REVISION:
             return
-        number = hash(program)
-        hashes, offsets = self._buckets[number % _BUCKETS]
-        hashes.append(number)
+        digest_hash = hash(program)
+        hashes, offsets = self._buckets[digest_hash % _BUCKETS]
+        hashes.append(digest_hash)
         offsets.append(offset)
 
     def find(self, program: str) -> int | None:
@@ -99,7 +99,7 @@ class StoredProgress:
                 self.session = session + 1
 
 
-Progress = StoredProgress  # the released name
+Progress = StoredProgress  # the former name, kept for compatibility
 
 
 def resume(files: RunFiles, on_verdict: OnVerdict) -> StoredProgress:
@@ -111,7 +111,7 @@ def resume(files: RunFiles, on_verdict: OnVerdict) -> StoredProgress:
     progress = StoredProgress()
     disk.repair_tail(files.samples, decode_judged)
     disk.repair_tail(files.generated, decode_generated)
-    errors = SampleKeys()
+    judge_errors = SampleKeys()
     needs_rewrite = False
     offset = end = 0
     for raw, line in decode_lines(files.samples, JudgedLine.read):
@@ -123,11 +123,11 @@ def resume(files: RunFiles, on_verdict: OnVerdict) -> StoredProgress:
         key = line.problem_id, line.index
         progress.add_ending(key, line.episode)
         if line.outcome is Outcome.JUDGE_ERROR and line.error is not None:
-            needs_rewrite = True  # the server gave no text that could be judged again, so it is asked again
+            needs_rewrite = True  # the server returned no text, so drop the line and generate the sample again
         elif line.outcome is Outcome.JUDGE_ERROR:
-            errors.add(key)
+            judge_errors.add(key)
         elif not progress.judged.add_new(key):
-            needs_rewrite = True
+            needs_rewrite = True  # a duplicate line
         else:
             progress.verdicts.add(line.program, line.outcome, offset, line.judge_revision)
             on_verdict(key, line.outcome, line.wall_s)
@@ -136,10 +136,10 @@ def resume(files: RunFiles, on_verdict: OnVerdict) -> StoredProgress:
         progress.add_ending(generated.sample.key, generated.sample.episode)
         if generated.sample.key not in progress.judged and generated.sample.error is None:
             progress.waiting.add(generated.sample.key)
-    if unjudged := errors - progress.judged:
+    if unjudged := judge_errors - progress.judged:
         _requeue(files, unjudged - progress.waiting)
         progress.waiting |= unjudged
-    if needs_rewrite or errors:
+    if needs_rewrite or judge_errors:
         progress.verdicts = VerdictIndex()
         disk.atomic_write(files.samples, _valid_lines(files, SampleKeys(progress.judged), progress.verdicts))
     return progress
@@ -236,7 +236,7 @@ class Scope:
     def of(self, judged: Iterable[JudgedSample], *, timed: bool = True) -> Iterator[JudgedSample]:
         """Yield the samples of `judged` that are in this scope, as if the run had no others.
 
-        If the first sample with a program is not covered, the next one with that program no longer counts as a repeat.
+        If the first sample with some program is out of scope, the next such sample is no longer marked as a duplicate.
 
         Args:
             timed: keep the samples' times. The times of a subset mean nothing if other samples were generated in

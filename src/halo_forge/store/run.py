@@ -74,7 +74,7 @@ class RunStore:
         self._judged = progress.judged
         self._waiting = progress.waiting
         self._verdicts = progress.verdicts
-        self._resumed = SampleKeys(progress.waiting)
+        self._waiting_at_start = SampleKeys(progress.waiting)
         self._unanswered = SampleKeys()  # samples of this session that have a server's error instead of a text
         self._samples = Appender(files.samples)
         self._generated = Appender(files.generated)
@@ -108,8 +108,8 @@ class RunStore:
             rejudge: judge all stored texts again. The old verdicts are kept in a backup.
             renamed: for `rejudge`, the new id of each problem whose id has changed.
             retry_refused: generate the samples again that a server refused. The identity needs the problems' hashes.
-            continues: chooses the episodes that have not ended under the new identity. The old result is kept in a
-                backup, with its samples.
+            continues: selects the episodes to continue under the new identity (a higher step limit). The old result and
+                its samples are kept in a backup.
 
         Raises:
             StoreError: another process has the run open, `output` belongs to a different run, or it cannot be written.
@@ -119,7 +119,7 @@ class RunStore:
         with disk.store_errors(output):
             files.refuse_other_kinds()
             output.parent.mkdir(parents=True, exist_ok=True)
-            lock, requested = _claim(files, requested, fresh, reconcile, rejudge, renamed or {}, continues)
+            lock, requested = _lock_run(files, requested, fresh, reconcile, rejudge, renamed or {}, continues)
             try:
                 if retry_refused:
                     reopen(files, requested["problems"]["hashes"], is_refused)
@@ -151,7 +151,7 @@ class RunStore:
 
         Samples generated in this session are never included, because the caller already has them.
         """
-        remaining = SampleKeys(self._resumed)
+        remaining = SampleKeys(self._waiting_at_start)
         for generated in intact_lines(self.files.generated, decode_generated):
             if generated.sample.key in remaining and generated.sample.error is None:
                 remaining.discard(generated.sample.key)
@@ -174,11 +174,7 @@ class RunStore:
             self._samples.open()
 
     def add_generated(self, sample: Sample, times: Times) -> None:
-        """Store a text that has not been judged yet.
-
-        Raises:
-            ValueError: the run already has this sample.
-        """
+        """Store a text that has not been judged yet. Raises `ValueError` if the run already has this sample."""
         session = None if times.generated_at is None else self.session
         line = encode_generated(GeneratedSample(sample, replace(times, generation_session=session)))
         with self._writing():
@@ -220,22 +216,22 @@ class RunStore:
 
     def add_run(self, judged: Iterable[JudgedSample], hardware: Iterable[JSONObject]) -> None:
         """Add the samples and the hardware measurements of another run, as further sessions of this one."""
-        offset, last = self.session, self.session - 1
+        offset, last_session = self.session, self.session - 1
 
-        def moved(session: int | None) -> int | None:
-            nonlocal last
+        def renumber(session: int | None) -> int | None:
+            nonlocal last_session
             if session is None:
                 return None
-            last = max(last, offset + session)
+            last_session = max(last_session, offset + session)
             return offset + session
 
         for stored in judged:
-            generation, judging = moved(stored.times.generation_session), moved(stored.times.judging_session)
+            generation, judging = renumber(stored.times.generation_session), renumber(stored.times.judging_session)
             times = replace(stored.times, generation_session=generation, judging_session=judging)
             self._append(replace(stored, times=times))
-        if added := [{**measured, "session": moved(measured["session"])} for measured in hardware]:
+        if added := [{**measurement, "session": renumber(measurement["session"])} for measurement in hardware]:
             disk.atomic_write(self.files.hardware, map(encode_line, [*self.read_hardware(), *added]))
-        self.session = last + 1
+        self.session = last_session + 1
 
     def add_try(self, feedback: Feedback, number: int, judged: Iterable[JudgedSample]) -> None:
         """Append the samples of another run's later try unchanged.
@@ -331,7 +327,7 @@ class RunStore:
             raise ValueError("the store is closed")
 
 
-def _claim(
+def _lock_run(
     files: RunFiles,
     identity: JSONObject,
     fresh: bool,
@@ -348,19 +344,19 @@ def _claim(
         resumed = None if fresh else resumed_identity(files, identity, reconcile)
         if resumed is None:
             # The identity stays in place until it is replaced, so that samples are never stored with another identity.
-            # The list of trackers goes first, so that no tracker ever receives another run's samples.
+            # The trackers file is moved first, so that no tracker ever receives another run's samples.
             texts = [files.tries, files.samples, files.generated, files.steps]
             disk.back_up(files, [files.trackers, *texts, files.hardware, files.result, files.problems, files.pending])
             resumed = identity
         elif files.tries.exists() and not (files.samples.exists() or files.generated.exists()):
-            disk.back_up(files, [files.tries])  # the first tries that they continue were deleted
+            disk.back_up(files, [files.tries])  # the first tries were deleted, so the later ones are orphaned
         elif rejudge:  # before the new identity is written, so that old verdicts never appear under it
             for try_files in (*files.of_all_tries(), files):
                 requeue_judged(try_files)
                 rename_waiting(try_files, renamed)
         elif resumed == read_identity(files):
             return lock, resumed
-        if continues is not None:  # also before the new identity: under the old one, these episodes just end again
+        if continues is not None:  # also before the identity is written: after a crash, these episodes just end again
             resumed = _continue_episodes(files, resumed, continues)
         return _replace_identity(files, resumed, lock), resumed
     except BaseException:

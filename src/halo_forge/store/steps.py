@@ -1,7 +1,7 @@
 """Keeps the steps of unfinished episodes in ``x.steps.jsonl``, so that a resumed run does not pay for them again.
 
-A step is appended when the model has replied, and again when its commands have run. The later line counts. A finished
-episode is a part of its sample, and its lines here are dropped.
+A step is appended when the model has replied, and again when its commands have run; the later line wins. A finished
+episode is stored in its sample, and its lines are dropped from this file.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from halo_forge.types.episode import Step
 
 @dataclass(frozen=True, slots=True)
 class StepLine:
-    """A line of the file: the step `number`, from 0, of an episode."""
+    """One line of the file: step `number` (from 0) of the episode for sample `index` of a problem."""
 
     problem_id: str
     index: int
@@ -49,16 +49,16 @@ class StepLog:
         self._lock = threading.Lock()
         self._is_closed = False
         disk.repair_tail(path, decode_step)
-        self._earlier: dict[tuple[SampleKey, str], list[Step]] = {}
+        self._stored_steps: dict[tuple[SampleKey, str], list[Step]] = {}
         for line in intact_lines(path, decode_step):
             if not is_finished(key := (line.problem_id, line.index)):
-                steps = self._earlier.setdefault((key, line.problem_hash), [])
-                if line.number <= len(steps):  # the steps after a damaged line are of no use
+                steps = self._stored_steps.setdefault((key, line.problem_hash), [])
+                if line.number <= len(steps):  # after a damaged line, later steps are unusable
                     steps[line.number :] = [line.step]
 
     def earlier(self, problem: Problem, index: int) -> tuple[Step, ...]:
         """The steps that earlier sessions have stored for an episode."""
-        return tuple(self._earlier.get(((problem.id, index), problem.hash), ()))
+        return tuple(self._stored_steps.get(((problem.id, index), problem.hash), ()))
 
     def add(self, problem: Problem, index: int, number: int, step: Step) -> None:
         """Store the step `number`, from 0, of an episode."""

@@ -14,14 +14,14 @@ from halo_forge.types import Feedback, Sample, SampleKey, SampleKeys, Turn
 
 
 def read_tries(
-    files: RunFiles, feedback: Feedback, tries: int, first: Iterable[JudgedSample]
+    files: RunFiles, feedback: Feedback, tries: int, first_tries: Iterable[JudgedSample]
 ) -> Iterator[tuple[int, JudgedSample]]:
-    """The samples of `first` and then their later tries, each with the number of its try, up to `tries`.
+    """The samples of `first_tries` and then their later tries, each with the number of its try, up to `tries`.
 
     Raises:
         SampleFileError: a file cannot be read.
     """
-    judged = first
+    judged = first_tries
     for number in range(1, tries + 1):
         failed = SampleKeys()
         for stored in judged:
@@ -37,8 +37,8 @@ def with_histories(tries: Iterable[tuple[int, JudgedSample]]) -> Iterator[tuple[
     for number, stored in tries:
         history: tuple[Turn, ...] = ()
         if number > 1:
-            earlier, before = latest[stored.sample.key]
-            history = (*earlier, Turn(before.text, stored.sample.feedback or "", before.finish_reason))
+            older_turns, previous = latest[stored.sample.key]
+            history = (*older_turns, Turn(previous.text, stored.sample.feedback or "", previous.finish_reason))
         latest[stored.sample.key] = history, stored.sample
         yield history, stored
 

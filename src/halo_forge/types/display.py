@@ -1,7 +1,7 @@
 """Lets results, plans and comparisons show themselves, for example in a notebook.
 
-These types lie below `halo_forge.report`, which words them. So they name their renderer like an entry point, and it is
-loaded when somebody looks at them.
+These types may not import `halo_forge.report`, which formats them, because it is in a higher layer. So they name their
+renderer as a ``module:function`` string, which is imported only when an object is displayed.
 """
 
 from pkgutil import resolve_name

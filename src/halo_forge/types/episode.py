@@ -1,6 +1,6 @@
 """The frozen data types of an episode: the transcript of an agent's work on one problem.
 
-Nothing is run here: `halo_forge.solvers` plays episodes, and a `halo_forge.types.Sample` carries one.
+Nothing is run here: `halo_forge.solvers` runs episodes, and a `halo_forge.types.Sample` carries one.
 """
 
 from __future__ import annotations
@@ -44,9 +44,9 @@ class Ending(StrEnum):
 
 
 class SideStepKind(StrEnum):
-    """What a step of an agent program is, if it is not a part of the main conversation."""
+    """The kind of an agent program's step that is outside its main conversation."""
 
-    SIDE = "side"  # such as a subagent's step, or a title
+    SIDE = "side"  # such as a subagent's step, or a request for a session title
     SUMMARY = "summary"  # it replaced the earlier turns of the main conversation
 
 
@@ -57,7 +57,7 @@ class Call:
     Attributes:
         id: the id of the tool call; empty in the format ``text``.
         command: the shell's command; empty for a tool that runs none.
-        output: the whole message with which the model was told the result; ``None`` if the command was not run,
+        output: the whole message that reported the result to the model; ``None`` if the command was not run,
             or if it submitted the patch.
         exit_code: ``None`` if the command was not run, if a limit ended it, or if an agent program ran it.
         echo: see `Step.echo`.
@@ -89,7 +89,7 @@ class Call:
 
     @property
     def shown(self) -> str:
-        """The call for a reader: its command, or else its tool and arguments."""
+        """The call as display text: its command, or else its tool and arguments."""
         if self.is_command:
             return self.command
         return f"{self.tool} {json.dumps(self.tool_arguments, ensure_ascii=False)}"
@@ -97,13 +97,13 @@ class Call:
 
 @dataclass(frozen=True, slots=True)
 class Piece:
-    """One or more messages, or tools, of a `StoredRequest`. Steps and positions count from 0.
+    """One or more messages or tools of a `StoredRequest`, which saves space by referring to earlier requests.
 
     Attributes:
-        copy: a step, and the start and the end of the positions to copy from its request.
-        new: otherwise, one message or tool.
-        text: the content of a `new` message that has none. Each entry is a text, or else a step, the position of a
-            message in its request, and the start and the end of the characters to copy from that message.
+        copy: (step, start, end): reuse this range of items from that step's request. All numbers count from 0.
+        new: one literal message or tool, if `copy` is not set.
+        text: the content of a `new` message that has none of its own. Each entry is a string, or else
+            (step, message index, start, end): a range of characters from a message in that step's request.
     """
 
     copy: tuple[int, int, int] | None = None
@@ -127,21 +127,21 @@ class Step(HasUsage):
 
     Attributes:
         text: the reply without its thinking and its tool calls.
-        format_error: for a reply without a usable call, the message with which the model was told so.
-        rejected_calls: the tool calls of such a reply as the model sent them, for a reader; ``None`` if it had none, if
-            the server did not pass them on, and in the runs of earlier releases.
+        format_error: the error message that the model got for a reply without a usable call.
+        rejected_calls: the raw tool calls of such a reply, for display; ``None`` if it had none, if the server did not
+            return them, and in the runs of earlier releases.
         is_dropped: whether the reply is left out of the conversation, so that the model sees only `format_error`.
         is_cut: whether the reply reached the token limit.
         n_tokens, prompt_tokens, think_tokens: as in `halo_forge.types.Sample`, for this reply alone.
         cached_tokens: the prompt tokens that came from the engine's cache.
         cache_write_tokens, model, anomalies: as in `halo_forge.types.Sample`.
-        echo: fields of the reply that its server wants back in later requests. A sample keeps them only if its
-            episode can be continued.
+        echo: fields of the reply that must be sent back to the server in later requests, such as thinking signatures.
+            A sample keeps them only if its episode can be continued.
         duration_s: the elapsed time of the request and of the commands; ``None`` in the runs of earlier releases.
-            For an agent program, it is that of the request alone.
-        aside: ``None`` in the main conversation. It is only a label, and `request` does not depend on it.
-        told: for a reader, what an agent program has newly told the model, besides the results of calls.
-        request: ``None`` in our own loop, and in the episodes that programs played before requests were stored.
+            For an agent program, it covers only the request.
+        aside: marks a step outside the main conversation. It is only a label, and `request` does not depend on it.
+        told: for display, the new messages that an agent program sent to the model, apart from tool results.
+        request: what an agent program sent to the model; ``None`` in halo-forge's own loop and in earlier releases.
     """
 
     text: str
@@ -178,7 +178,7 @@ class Step(HasUsage):
 
 @dataclass(frozen=True, slots=True)
 class EpisodeProgress:
-    """How far an episode is that has not ended.
+    """The progress of a running episode.
 
     Attributes:
         steps: the replies of the model so far.
@@ -210,8 +210,8 @@ class Episode:
         left_out: lines for the verdict, which name the changed files that do not count, and say why.
         keeps_echo: whether the steps still have their `Step.echo`.
         tools: the tools that an agent program has offered, in the form of OpenAI's chat API; ``None`` in our own loop.
-        last_words: how an agent program ended and what it printed, if it failed or hung.
-        warnings: what the bridge has refused of an agent program's requests, or has not passed on.
+        last_words: the exit status and output of an agent program that failed or hung.
+        warnings: the parts of an agent program's requests that the bridge (our proxy to the model) refused or dropped.
     """
 
     format: AgentFormat
@@ -227,16 +227,16 @@ class Episode:
 
     @property
     def has_requests(self) -> bool:
-        """Whether the steps have what the model was sent."""
+        """Whether the steps store the requests that were sent to the model."""
         return any(step.request is not None for step in self.steps)
 
     @property
     def lacks_requests(self) -> bool:
-        """Whether an agent program played it before requests were stored, so that its conversation is only inferred."""
+        """Whether this is an agent program's episode from an earlier release, whose requests must be inferred."""
         return self.tools is not None and bool(self.steps) and not self.has_requests
 
     def for_readers(self) -> Episode:
-        """The episode with an agent program's first message in its first step, if it is stored as the `task`."""
+        """The episode for display. If it `lacks_requests`, `task` is moved into `Step.told` of the first main step."""
         if not self.lacks_requests:
             return self
         first = next((number for number, step in enumerate(self.steps) if step.aside is None), None)
@@ -245,6 +245,6 @@ class Episode:
 
     @property
     def can_continue(self) -> bool:
-        """Whether the steps have all that the next request needs. In the format ``text``, only errors have an echo."""
+        """Whether the steps hold all that the next request needs. In ``text`` format, only errors need `Step.echo`."""
         needs_echo = self.format is AgentFormat.TOOLS or any(step.format_error is not None for step in self.steps)
         return self.keeps_echo or not needs_echo

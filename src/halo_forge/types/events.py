@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Note:
-    """One line for the user. It is `alarming` if overlooking it could do harm."""
+    """A one-line message for the user. `alarming` marks a warning that must not be overlooked."""
 
     text: str
     alarming: bool = False
@@ -85,7 +85,7 @@ class Progress:
         activities: what is being cloned, built, installed or checked, so that a problem can be judged.
         try_number: the current try. In a later try, all counts cover only the samples that get that try.
         steps: the replies that an agent has got in this session.
-        playing: the episodes that are being played, in the order in which they started.
+        playing: the episodes that are running, in the order in which they started.
         endings: how the episodes so far ended, with their counts, including those of earlier sessions.
         outage_s: for how long the model's server has been down. Meanwhile the speed and the time left are ``None``.
     """
@@ -94,7 +94,7 @@ class Progress:
     generated: int | None
     judged: int
     unscored: int
-    standing: InterimResults
+    standing: InterimResults  # the scores so far
     tokens_per_second: float | None
     seconds_left: float | None
     is_busy: bool
@@ -140,9 +140,9 @@ def with_clock(activity: str, seconds: float) -> str:
 
 
 def without_plans(listener: Listener) -> Listener:
-    """A listener for the single runs of a command that has shown the plan of all of them."""
+    """Wrap `listener` to drop `Planned` events, for a command that has already shown the plan of all its runs."""
     return lambda event: None if isinstance(event, Planned) else listener(event)
 
 
 def ignore(event: Event) -> None:
-    """A listener for a check, whose notes the run itself gives again."""
+    """A listener that drops all events. Checks use it, because the run itself repeats their notes."""

@@ -1,4 +1,4 @@
-"""The parts of a result that other layers calculate with: estimates, caveats and prices."""
+"""The numeric parts of a result that lower layers also need: estimates, caveats and prices."""
 
 from __future__ import annotations
 
@@ -57,8 +57,8 @@ class Prices:
     """US dollars per million tokens.
 
     Attributes:
-        cached: of prompt tokens from a cache; by default they cost as much as the others.
-        cache_write: of prompt tokens that are written to a cache; by default a quarter more, as at Anthropic.
+        cached: the price of prompt tokens that are read from a cache; by default the same as `prompt`.
+        cache_write: the price of prompt tokens written to a cache; by default 1.25 times `prompt`, as at Anthropic.
     """
 
     prompt: float

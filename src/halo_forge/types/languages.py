@@ -30,7 +30,7 @@ class LanguageInfo:
         other_names: aliases in problem files and as tags of fenced code.
         main: the function at which a program starts; ``None`` if it starts at the first line.
         close_to: the language whose fence tag answers often use by mistake.
-        joinable: whether the parts of a program can be concatenated, wherever they come from.
+        joinable: whether code from several blocks of an answer can simply be concatenated into one program.
         comment: marker of a comment that extends to the end of the line.
     """
 
@@ -51,7 +51,7 @@ class Language(StrEnum):
     info: LanguageInfo
 
     def __new__(cls, value: str, info: LanguageInfo = LanguageInfo("", "")) -> Self:
-        """Create a member. The default is only for type checkers, which take ``Language("c")`` for this call."""
+        """Create a member. `info` has a default only because type checkers check ``Language("c")`` against this."""
         member = str.__new__(cls, value)
         member._value_ = value
         member.info = info

@@ -1,6 +1,6 @@
 """What a command is going to do, as data: `DryRun` and its parts (docs/reference/dry-run.md).
 
-`halo_forge.runs.planning` computes the figures, and `halo_forge.report.plan_text` words them. What is not known is
+`halo_forge.runs.planning` computes the numbers, and `halo_forge.report.plan_text` formats them. An unknown value is
 ``None``.
 """
 
@@ -26,7 +26,7 @@ class Download:
 
 @dataclass(frozen=True, slots=True)
 class EnginePlan:
-    """What will run a model. `context` is the most tokens of a prompt and its answer together."""
+    """The engine that will run a model. `context` is its context length in tokens."""
 
     name: str
     device: str | None = None
@@ -44,12 +44,12 @@ class Typical:
 
 @dataclass(frozen=True, slots=True)
 class EpisodePlan:
-    """How many of an agent's episodes are played at once at most, and where.
+    """The maximum number of an agent's episodes that run concurrently (`at_once`), and where they run.
 
     Attributes:
         on_nodes: whether the workspaces are on the nodes of a Ray cluster. Otherwise they are on this machine.
-        others_only_judge: whether the run has a cluster that gets no workspaces.
-        why_fewer: what keeps this machine from playing as many as were asked for, if anything does.
+        others_only_judge: whether the run has a cluster that only judges, and hosts no workspaces.
+        why_fewer: why this machine runs fewer episodes than requested; ``None`` if it does not.
     """
 
     at_once: int
@@ -64,15 +64,15 @@ class RunPlan:
 
     Attributes:
         output: the result file.
-        problems: those that can be judged.
-        samples: of all these problems together. `generated` of them are stored, and `judged` have a verdict too.
-        prompt_tokens, completion_tokens: the most that the missing samples and tries can take. Prompts are estimated
-            from their bytes.
+        problems: the number of problems that can be judged.
+        samples: the total for all these problems. `generated` of them are stored, and `judged` have a verdict too.
+        prompt_tokens, completion_tokens: upper bounds for the missing samples and tries. Prompt tokens are estimated
+            from the prompts' bytes.
         cost: US dollars for these tokens.
-        disk_bytes: roughly the most that the missing samples take on disk.
-        max_steps: of an agent's episode.
-        typical: for an agent, whose episodes seldom come near the most.
-        episodes: for an agent that has episodes left to play.
+        disk_bytes: a rough upper bound on the disk space for the missing samples.
+        max_steps: the step limit of an agent's episode.
+        typical: a realistic estimate for an agent, whose episodes seldom come near the upper bounds.
+        episodes: how an agent's remaining episodes will run; ``None`` if there are none.
         samples_file: where the samples are read from, if no model generates them.
     """
 
@@ -99,12 +99,12 @@ class RunPlan:
 
 @dataclass(frozen=True, slots=True)
 class Precision:
-    """How precise pass@1 will be on one benchmark. Both figures are shares, not points.
+    """How precise pass@1 will be on one benchmark. Both values are fractions, not percentage points.
 
     Attributes:
-        half_width: the most that the 95% interval reaches to either side.
-        smallest_difference: the true difference between two typical models that is found in 80% of the runs; ``None``
-            if there are too few problems for any.
+        half_width: an upper bound on half the width of the 95% confidence interval.
+        smallest_difference: the smallest difference between two typical models that is detected with 80% power;
+            ``None`` if there are too few problems to detect any.
     """
 
     benchmark: str
@@ -123,17 +123,17 @@ class DryRun:
 
     @property
     def prompt_tokens(self) -> int | None:
-        """The most prompt tokens of all runs."""
+        """The upper bound on the prompt tokens of all runs."""
         return total(run.prompt_tokens for run in self.runs)
 
     @property
     def completion_tokens(self) -> int | None:
-        """The most generated tokens of all runs."""
+        """The upper bound on the generated tokens of all runs."""
         return total(run.completion_tokens for run in self.runs)
 
     @property
     def cost(self) -> float | None:
-        """The most US dollars of the runs that have a cost; ``None`` if none has."""
+        """The upper bound in US dollars for the runs with a known cost; ``None`` if none has."""
         known = [run.cost for run in self.runs if run.cost is not None]
         return sum(known) if known else None
 
@@ -150,7 +150,7 @@ class DryRun:
     @property
     def downloads(self) -> tuple[Download, ...]:
         """The downloads of all runs, each once."""
-        return tuple(dict.fromkeys(one for run in self.runs for one in run.downloads))
+        return tuple(dict.fromkeys(download for run in self.runs for download in run.downloads))
 
     def __repr__(self) -> str:
         return render("halo_forge.report.plan_text:full_text", self)

@@ -213,7 +213,7 @@ class Problem:
         prompt: the question for the model, or the code that it has to continue.
         language: the language of the answer.
         category: for the breakdown by category; ``None`` is shown as `UNCATEGORIZED`.
-        concept: the skill that the problem teaches. A split never puts problems of one concept on both sides.
+        concept: the skill that the problem teaches. A train/test split keeps each concept on one side.
         difficulty: free text, shown by ``data show``.
         cases: runs with their expected output (`TestStyle.OUTPUT`), compared according to `comparison`.
         tests: for Python, the source of a test suite for `framework`. For other languages, the end of the program
@@ -239,21 +239,21 @@ class Problem:
         stop_at_first_failure: whether the tests after one that failed are left out, for all-or-nothing rewards. They
             count as not passed.
         project: the files that an answer changes, with their tests (`TestStyle.PROJECT`). `prompt` shows them.
-        blank: the function that `project` lacks.
+        blank: the function whose body was removed from `project`, and which the model has to write.
         instance: the commit that an answer changes, with its tests (`TestStyle.PROJECT`), in place of a `project`.
-        texts: the texts of the data set from which `prompt` was made, for the prompts of other harnesses.
+        texts: the data set's original fields from which `prompt` was made, for the prompts of other harnesses.
         history: the earlier tries of the one sample that answers this copy of the problem, oldest first.
         wants_errors: whether a failure's verdict should have `Verdict.errors`, because another try may follow.
         metadata: where the problem comes from; no part of its hash. A task from a repository's history has
             ``repository``. One that was made from a commit also has ``commit``, ``date``, and ``commit_order``, which
             is smaller for the commit's ancestors.
-        own_work: the `work` of any other kind of task. Only the released kinds have fields of their own.
-        prompt_seems_code: whether the prompt is plainly the start of the program, although its file does not say so.
+        own_work: the `work` of a kind of task that has no dedicated field (unlike `project` and `instance`).
+        prompt_seems_code: whether the prompt looks like the start of the program, although `prompt_is_code` is unset.
         suffix: the code after the answer, which then fills the gap between `prompt` and this (fill-in-the-middle).
         group: problems of one group count as one observation in intervals and comparisons.
-        shared_characters: the length of the start of `prompt` that other problems have too.
-        prompt_tokens: the length of a prompt that is long on purpose. A model whose context is too short for it does
-            not fail; the problem is left out.
+        shared_characters: the length of the prefix of `prompt` that is shared with other problems.
+        prompt_tokens: the prompt's length in a long-context problem. If it exceeds the model's context, the problem is
+            left out instead of failed.
     """
 
     id: str
@@ -311,13 +311,13 @@ class Problem:
         return self.prompt + text + (self.suffix or "")
 
     def around_body(self) -> tuple[str, str]:
-        """The text of its file before and after the body that a repository's function lacks."""
+        """The text of the edited file before and after the missing body of the function `blank`."""
         assert self.project is not None
         assert self.blank is not None
         lines = self.project.files[self.project.editable[0]].split("\n")
-        at = next(at for at in range(self.blank.line, len(lines)) if lines[at].strip() == PLACEHOLDER)
+        index = next(index for index in range(self.blank.line, len(lines)) if lines[index].strip() == PLACEHOLDER)
         # The suffix starts with the body's last line break, so that an answer need not end with one.
-        return "\n".join([*lines[:at], ""]), "\n".join(["", *lines[at + 1 :]])
+        return "\n".join([*lines[:index], ""]), "\n".join(["", *lines[index + 1 :]])
 
     def given_code(self, form: SampleForm) -> str | None:
         """The start of the program that the problem gives to an answer of this form; ``None`` if there is none."""
@@ -325,7 +325,7 @@ class Problem:
 
     @property
     def reference_program(self) -> str | None:
-        """The reference `solution` as a whole, with the code of the prompt if it continues that."""
+        """The whole reference program. If `solution` is a completion, the prompt's code is included."""
         return None if self.solution is None else self.program_of(self.solution, self.solution_form)
 
     @property
@@ -342,7 +342,7 @@ class Problem:
 
     @property
     def needs_agent(self) -> bool:
-        """Whether an answer changes files that `prompt` does not show, so that a model has to look for itself."""
+        """Whether an answer changes files that `prompt` does not show, so that a model has to explore them."""
         return (work := self.work) is not None and work.needs_agent
 
     @property
@@ -368,7 +368,7 @@ class Problem:
 
     @property
     def shares_process(self) -> bool:
-        """Whether the tests run in the answer's process, where it can forge a pass. A project's own commands do."""
+        """Whether the tests run in the answer's process, where it can forge a pass. This is true for most projects."""
         return self.in_process or ((work := self.work) is not None and work.shares_process)
 
     @cached_property  # a run asks several times, and tests may have many megabytes
@@ -376,7 +376,7 @@ class Problem:
         """SHA-256 (first 16 hex digits) of everything that affects a verdict or a generation.
 
         Seeds are derived from it and runs are resumed by it, so the hash of a problem must never change. That is why
-        every field is named here, and why a new one may enter only when it is set.
+        every field is listed explicitly, and why a new field may be included only when it is not at its default.
 
         Category, concept, difficulty, the reference solution and submissions are left out, because they affect no
         verdict. `fault` is left out because it contains the file's name, and `texts` because the prompt repeats them.
@@ -393,8 +393,8 @@ class Problem:
         content = {
             **_pick(self, "id", "prompt", "language"),
             "limits": _pick(self.limits, "cpu_s", "memory_mb") | _unless(None, processes=self.limits.processes),
-            **_unless([], cases=list(map(_of_case, self.cases))),
-            **_unless(None, checker=_of_checker(self.checker), interactor=_of_checker(self.interactor)),
+            **_unless([], cases=list(map(_case_identity, self.cases))),
+            **_unless(None, checker=_checker_identity(self.checker), interactor=_checker_identity(self.interactor)),
             **_unless({"match": Match.LINES, "tolerance": 0}, comparison=comparison),
             **_unless(dict.fromkeys(sampling), sampling=sampling),
             **_unless(None, custom=self.custom and _pick(self.custom, "command", "files")),
@@ -410,14 +410,14 @@ class Problem:
         return hashlib.sha256(json.dumps(content, sort_keys=True, ensure_ascii=True).encode()).hexdigest()[:16]
 
 
-def _of_case(case: Case) -> JSONObject:
-    rare = {**_unless((), args=case.args), **_unless(None, full_score=case.full_score)}
+def _case_identity(case: Case) -> JSONObject:
+    optional = {**_unless((), args=case.args), **_unless(None, full_score=case.full_score)}
     if case.comparison is not None:
-        rare["comparison"] = _pick(case.comparison, "match", "tolerance", "case_sensitive", "relative_tolerance")
-    return {**_pick(case, "stdin", "expected_output"), **rare}
+        optional["comparison"] = _pick(case.comparison, "match", "tolerance", "case_sensitive", "relative_tolerance")
+    return {**_pick(case, "stdin", "expected_output"), **optional}
 
 
-def _of_checker(checker: Checker | None) -> JSONObject | None:
+def _checker_identity(checker: Checker | None) -> JSONObject | None:
     return None if checker is None else _pick(checker, "convention", "files", "main", "args", "function")
 
 

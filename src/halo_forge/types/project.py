@@ -19,15 +19,17 @@ from halo_forge._compat.pickles import loads_older_pickles
 from halo_forge.types.work import StoredWork, Work
 
 PLACEHOLDER = "raise NotImplementedError  # write this body"
-"""Stands in a project's file for the body of the function that a model has to write."""
+"""Replaces the body of the function that a model has to write, in a project's file."""
 NO_CHANGE = "no editable file was changed"
-"""Why an answer that should change files has the outcome ``no_code``, wherever that is said."""
+"""The message for the outcome ``no_code`` when an answer should have changed files."""
 
+# Paths of tests and their data, such as tests/x.rs, test_x.py, x_test.go, x.spec.ts or XTest.java.
 _TEST_FILE = re.compile(
     r"(?:^|/)(?:tests?|e2e|testdata|fixtures|__(?:tests|snapshots|mocks|fixtures)__)/"
     r"|(?:^|/)(?:test_[^/]*|tests?\.\w+|conftest\.py)$"
     r"|(?:_tests?|_spec|\.test|\.test-d|\.spec)\.\w+$|Tests?\.(?:java|cs|php)$|\.snap$"
 )
+# Paths that configure tests or hold dependencies, such as pyproject.toml, go.mod, jest.config.js or vendor/x.
 _TEST_SETUP = re.compile(
     r"(?:^|/)(?:node_modules|\.cargo)/|^vendor/"
     r"|(?:^|/)(?:pyproject\.toml|setup\.cfg|tox\.ini|\.?pytest\.(?:ini|toml)|go\.(?:mod|sum|work)|Cargo\.toml"
@@ -116,7 +118,7 @@ class Instance(Work):
     environment: str | None = field(default=None, repr=False)
 
     def __post_init__(self) -> None:
-        # These reach paths and git's command line, also when a server gets them in a request.
+        # Both values are used in paths and git commands, and may come from an untrusted HTTP request.
         if not re.fullmatch(r"\w[\w.-]{0,99}/\w[\w.-]{0,99}", self.repository, re.ASCII):
             raise ValueError("'repo' must be a repository's owner and name, such as django/django")
         if not re.fullmatch(r"[0-9a-f]{7,40}", self.commit):
@@ -139,7 +141,7 @@ class Instance(Work):
 
 @dataclass(frozen=True)
 class Roles:
-    """The files of a commit's task whose role is not the one that their name suggests.
+    """Overrides for the files of a commit's task that would be misclassified (test or source) by their names.
 
     Attributes:
         sources: files that are named like tests, but belong to the project's own code.
@@ -164,18 +166,18 @@ class Roles:
 @loads_older_pickles
 @dataclass(frozen=True, slots=True)
 class Commit:
-    """What a project has in addition if it was made from a commit (docs/reference/commits.md).
+    """The extra data of a project that was made from a git commit (docs/reference/commits.md).
 
     The project's tree is the source before the commit with the tests after it. Its reference is the commit's change.
 
     Attributes:
-        origin: the key under which this machine remembers the repository and its installed dependencies.
+        origin: the key under which this machine's cache holds the repository and its installed dependencies.
         ecosystems: the names of the package managers whose installed packages the tests use.
         roots: the directories from which Python imports the project.
         earlier_tests: the hidden files as they were before the commit. An agent gets these in their place.
         deleted: the paths of the reference that the commit deletes.
-        variables: the names of the user's variables that the tests get. Their values are kept with `origin`.
-        tests_to_fix: how many of the project's expected tests, from the first, fail without the change.
+        variables: the names of the user's environment variables for the tests. Their values are kept under `origin`.
+        tests_to_fix: the first this many of `Project.expected_tests` fail without the change.
     """
 
     origin: str
@@ -253,12 +255,12 @@ class Project(Work):
 
     def identity(self) -> dict[str, object]:
         expected = self.expected_tests or dict(self.reference)
-        parts = {"editable": self.editable, "build": self.build, "test": self.test, "expected": expected}
-        needs = {name: value for name, value in asdict(self.dependencies).items() if value}
+        commands = {"editable": self.editable, "build": self.build, "test": self.test, "expected": expected}
+        dependencies = {name: value for name, value in asdict(self.dependencies).items() if value}
         hidden = {} if self.hidden is None else {"hidden": self.hidden}
-        # A commit's reference has the tests that stand in Rust's source files.
+        # For a commit, the reference affects verdicts too: it contains Rust's inline tests.
         commit = {} if self.commit is None else {"commit": self.commit.identity(), "reference": dict(self.reference)}
-        return {"tree": self.tree.digest, "files": dict(self.files), **parts, **needs, **hidden, **commit}
+        return {"tree": self.tree.digest, "files": dict(self.files), **commands, **dependencies, **hidden, **commit}
 
     def stored(self) -> StoredWork:
         changed = tuple(path for path, text in self.reference.items() if text != self.text(path))
@@ -317,7 +319,7 @@ class RepositoryFunction(Work):
         return self.blank.name
 
     def identity(self) -> dict[str, object]:
-        return self.project.identity()  # `Problem.hash` has always had the blank under a key of its own
+        return self.project.identity()  # `Problem.hash` adds `blank` under a separate key
 
     def stored(self) -> StoredWork:
         return StoredWork(reference_files=self.project.editable, original=self.blank.original)

@@ -70,7 +70,7 @@ class Sample(HasUsage):
         cached_tokens: the prompt tokens that came from a cache; ``None`` if the engine does not say.
         episode: an agent's transcript. `text` is then its patch or file, and the token counts are sums over its steps.
         cache_write_tokens: the prompt tokens that a service wrote to its cache, and charges more for.
-        refusal: the words with which the server kept refusing this answer, or the next step of this episode.
+        refusal: the error message with which the server kept refusing this answer, or the next step of this episode.
     """
 
     problem_id: str
@@ -102,27 +102,27 @@ class Sample(HasUsage):
 SampleKey = tuple[str, int]
 
 
-_BLOCK = 1024  # indices that share one integer in `SampleKeys`; a file may give a sample any index, however large
+_BLOCK_BITS = 1024  # `SampleKeys` stores bits in blocks, because a file may use arbitrarily large indices
 
 
 class SampleKeys(MutableSet[SampleKey]):
     """A set of sample keys that needs one bit per sample, where a `set` needs about a hundred bytes.
 
-    While one thread changes it, others may ask whether it has a key.
+    Other threads may test membership while one thread changes the set.
     """
 
     def __init__(self, keys: Iterable[SampleKey] = ()) -> None:
-        self._bits: dict[tuple[str, int], int] = {}  # by problem and block
+        self._bits: dict[tuple[str, int], int] = {}  # (problem id, block number) -> bitmask of indices
         for key in keys:
             self.add(key)
 
     def __contains__(self, key: Any) -> bool:
-        block, bit = divmod(key[1], _BLOCK)
+        block, bit = divmod(key[1], _BLOCK_BITS)
         return bool(self._bits.get((key[0], block), 0) >> bit & 1)
 
     def __iter__(self) -> Iterator[SampleKey]:
         for (problem_id, block), bits in self._bits.items():
-            yield from ((problem_id, block * _BLOCK + bit) for bit in range(bits.bit_length()) if bits >> bit & 1)
+            yield from ((problem_id, block * _BLOCK_BITS + bit) for bit in range(bits.bit_length()) if bits >> bit & 1)
 
     def __len__(self) -> int:
         return sum(bits.bit_count() for bits in self._bits.values())
@@ -132,8 +132,8 @@ class SampleKeys(MutableSet[SampleKey]):
         total = 0
         for (problem_id, block), bits in self._bits.items():
             if problem_id in problems:
-                beyond = 0 if below is None else bits >> max(0, below - block * _BLOCK)
-                total += bits.bit_count() - beyond.bit_count()
+                excluded_bits = 0 if below is None else bits >> max(0, below - block * _BLOCK_BITS)
+                total += bits.bit_count() - excluded_bits.bit_count()
         return total
 
     def add(self, value: SampleKey) -> None:
@@ -142,7 +142,7 @@ class SampleKeys(MutableSet[SampleKey]):
 
     def add_new(self, key: SampleKey) -> bool:
         """Add a key. Returns whether it was missing."""
-        block, bit = (key[0], key[1] // _BLOCK), 1 << key[1] % _BLOCK
+        block, bit = (key[0], key[1] // _BLOCK_BITS), 1 << key[1] % _BLOCK_BITS
         bits = self._bits.get(block, 0)
         self._bits[block] = bits | bit
         return not bits & bit
@@ -150,5 +150,5 @@ class SampleKeys(MutableSet[SampleKey]):
     def discard(self, value: SampleKey) -> None:
         """Remove a key if it is there."""
         if value in self:
-            block, bit = divmod(value[1], _BLOCK)
+            block, bit = divmod(value[1], _BLOCK_BITS)
             self._bits[value[0], block] ^= 1 << bit

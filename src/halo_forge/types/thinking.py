@@ -1,7 +1,7 @@
-"""The markers that models put around their thinking, in one table made from their chat templates.
+"""The markers that models put around their thinking, collected from their chat templates.
 
 Engines use the table to keep the markers when they decode, to count thinking tokens and to end the thinking.
-`verifiers.extract` uses it to judge the answer and not a draft. The functions here only recognize thinking at the start
+`answers.extract` uses it to judge the answer and not a draft. The functions here only recognize thinking at the start
 of a text, which is where chat templates put it.
 """
 
@@ -19,7 +19,7 @@ class Marks:
 
     start: str
     end: str
-    # If thinking is a message of its own: the end of that message and the header of the next, up to `end`.
+    # For formats in which thinking is a separate message: the tokens between the thinking and `end`.
     between: str = ""
 
     @property
@@ -55,8 +55,9 @@ MARKS = (
 # they count only at the very start of a text, and only if the next word follows without a space.
 WITHOUT_TOKENS = (Marks("analysis", "assistantfinal"), Marks("to=self", "assistant to=user"))
 
-_BY_START = {marks.start: marks for marks in (*MARKS, *WITHOUT_TOKENS)}
-_START = re.compile(
+_MARKS_BY_START = {marks.start: marks for marks in (*MARKS, *WITHOUT_TOKENS)}
+# A start marker at the beginning of a text, possibly after the header of the assistant's turn.
+_THINKING_START = re.compile(
     r"\s*+(?:<\|start\|>|<\|begin\|>|<\|message_model\|>)?(?:assistant ?)?"
     rf"(?:(?P<marked>{'|'.join(re.escape(marks.start) for marks in MARKS)})|(?P<word>analysis|to=self))"
 )
@@ -78,10 +79,10 @@ def opened_by(prompt: str) -> str:
 
 def marks_of(text: str) -> Marks | None:
     """The thinking markers that `text` uses, if it starts with thinking; otherwise ``None``."""
-    found = _START.match(text)
+    found = _THINKING_START.match(text)
     if found is None:
         return None
-    marks = _BY_START[found["marked"] or found["word"]]
+    marks = _MARKS_BY_START[found["marked"] or found["word"]]
     if found["word"] and _CONTINUES_AS_CODE.match(text, found.end()) and marks.end not in text:
         return None
     return marks

@@ -37,7 +37,7 @@ class Usage:
     cache_write: int | None = None
 
     def __add__(self, other: Usage) -> Usage:
-        """A sum is unknown if a part of it is. The cache's counts are the exception, because servers leave out a 0."""
+        """A sum is unknown if either term is. Cache counts are the exception, because servers omit them when 0."""
         return Usage(
             _if_both_known(self.prompt, other.prompt),
             _if_both_known(self.completion, other.completion),

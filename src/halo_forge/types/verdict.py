@@ -53,8 +53,8 @@ class Execution:
         killed_by: the limit that it exceeded, if any.
         truncated: whether stdout or stderr was cut at the output limit.
         kept_waiting_s: how long it was ready to run but waited for a CPU; 0 for very short runs.
-        result: output on the descriptor that only trusted code can write to, such as a compiled program or a tester's
-            report.
+        result: the output on a separate file descriptor that only trusted code can write to, such as a compiled binary
+            or the test runner's report.
         suspended_s: how long halo-forge was suspended meanwhile. It is not part of `wall_s`.
     """
 
@@ -79,7 +79,7 @@ class CommandResult:
     Attributes:
         output: its standard output and standard error, merged.
         exit_code: as a shell reports it; ``None`` if a limit ended the command.
-        limit: that limit, in words without a subject, such as "used more than 256 MB".
+        limit: that limit, as a phrase for a message, such as "used more than 256 MB".
         timed_out: whether it was a limit on time.
     """
 
@@ -91,7 +91,7 @@ class CommandResult:
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """What counts of an agent's work: the text and the form of its sample.
+    """The part of an agent's work that is judged: the text and the form of its sample.
 
     Attributes:
         left_out: see `halo_forge.types.episode.Episode.left_out`.

@@ -1,7 +1,7 @@
 """`Work`: the data that a kind of task adds to a problem, as the rest of halo-forge sees it.
 
 Hashes, stored runs and reports use only this interface. `halo_forge.types.project` has the built-in kinds of work, and
-`halo_forge.tasks` has what is done with them.
+`halo_forge.tasks` sets them up and judges them.
 """
 
 from __future__ import annotations
@@ -13,11 +13,11 @@ from typing import Protocol, runtime_checkable
 
 @dataclass(frozen=True, slots=True)
 class StoredWork:
-    """What a run stores of a problem's work, for the readers of its samples. None of it is used for judging.
+    """The part of a problem's `Work` that a run stores for reports. None of it is used for judging.
 
     Attributes:
         reference: the reference solution, as a patch.
-        reference_files: the files that it changes; ``None`` for those that the patch names.
+        reference_files: the files that it changes; ``None`` means the files named in the patch.
         tests: the source of the hidden tests, if it is one text.
         tests_to_fix: the tests that fail before the change, if the others are known to pass.
         original: the function that an answer has to write, as its repository has it.
@@ -34,14 +34,14 @@ class StoredWork:
 class Work(Protocol):
     """A tree of files that an answer changes, with its tests. It is frozen, and can be pickled.
 
-    A class that inherits from this one has to write only `identity`.
+    A subclass only has to implement `identity`.
     """
 
     __slots__ = ()
 
     @property
     def needs_agent(self) -> bool:
-        """Whether the prompt does not show the files, so that a model has to look for itself."""
+        """Whether the prompt does not show the files, so that a model has to explore them as an agent."""
         return True
 
     @property
@@ -58,9 +58,9 @@ class Work(Protocol):
         """Everything that affects a verdict or an episode, as JSON for `halo_forge.types.Problem.hash`."""
 
     def stored(self) -> StoredWork:
-        """What a run keeps of it."""
+        """The data that a run stores for reports."""
         return StoredWork()
 
     def described(self) -> Mapping[str, str | None]:
-        """Texts that show a reader of ``data show`` how it is tested, by their headings."""
+        """The sections that ``data show`` prints about the tests, keyed by heading."""
         return {}

@@ -1,7 +1,7 @@
 """Applies an answer to the files of a project, in memory. An answer is applied whole or not at all.
 
 The answer may give whole files, search-and-replace blocks or diffs. `finding` reads them, `replacements` and `patching`
-apply them, and `recaps` recognises those that only repeat a change. The entry point is `edited_files`.
+apply them, and `recaps` recognises "recaps", which only repeat a change. The entry point is `edited_files`.
 
 It is lenient where the meaning is clear: a file may be named without its directory, the only editable file needs no
 name, and a change that is shown twice is made once. Changed files have LF line ends.
@@ -27,7 +27,7 @@ from halo_forge.errors import quote
 from halo_forge.types import Outcome, Problem, Sample, SampleForm
 from halo_forge.types.project import Project, is_inside
 
-_MAX_GUESSES = 20  # blocks that are compared with the edits of an answer
+_MAX_GUESSES = 20  # at most this many blocks without a clear file name are compared with an answer's edits
 _FILE_NAME = re.compile(r"^[^ ]+\.\w++$")  # one word with an extension, such as src/new.py
 
 Files = dict[str, str]
@@ -38,8 +38,8 @@ def edited_files(problem: Problem, sample: Sample) -> Files | Refusal:
     """The files after this answer. A later try continues from the files as the earlier ones left them."""
     files: Files = {}
     for turn in problem.history:
-        after = _apply(problem, files, turn.answer, SampleForm.SOLUTION)
-        files = files if isinstance(after, Refusal) else after
+        edited = _apply(problem, files, turn.answer, SampleForm.SOLUTION)
+        files = files if isinstance(edited, Refusal) else edited
     return _apply(problem, files, sample.text, sample.form)
 
 
@@ -67,38 +67,38 @@ def _apply(problem: Problem, before: Files, text: str, form: SampleForm) -> File
 def _changes_to_apply(problem: Problem, answer: str, editor: _Editor) -> list[Change]:
     """Select the changes to apply. A block without a clear file name counts only if no other changes that file."""
     changes = find_changes(answer, editor.is_editable_name, problem.language)
-    guesses = [change for change in changes if isinstance(change, WholeFile) and change.is_guess]
+    unlabelled_blocks = [change for change in changes if isinstance(change, WholeFile) and change.is_guess]
     named = [change for change in changes if not (isinstance(change, WholeFile) and change.is_guess)]
     if edits := [change for change in named if not isinstance(change, WholeFile)]:
-        return [*_whole_files_among_edits(guesses, edits, editor), *named]
+        return [*_whole_files_among_edits(unlabelled_blocks, edits, editor), *named]
     written = {editor.resolve(change.name) for change in named if change.name is not None}
     if editor.only_file in written:
         return named
     if editor.only_file is not None and not any(editor.is_editable_name(str(change.name)) for change in named):
-        if named and not guesses:
+        if named and not unlabelled_blocks:
             return named
-        defined = recaps.DEFINITION.search(editor.text(editor.only_file) or "")
-        code = extract_code(answer, problem.language, defined[1] if defined else None)
+        first_definition = recaps.DEFINITION.search(editor.text(editor.only_file) or "")
+        code = extract_code(answer, problem.language, first_definition[1] if first_definition else None)
         return named if code is None else [*named, WholeFile(None, code.rstrip("\n") + "\n")]
-    by_length = sorted(guesses, key=lambda change: len(change.text))
-    longest = {editor.resolve(change.name): change for change in by_length if change.name is not None}
-    for_other_files = [change for path, change in longest.items() if path not in written]
-    return [*named, *for_other_files] or [*guesses]
+    by_length = sorted(unlabelled_blocks, key=lambda change: len(change.text))
+    longest_by_path = {editor.resolve(change.name): change for change in by_length if change.name is not None}
+    for_other_files = [change for path, change in longest_by_path.items() if path not in written]
+    return [*named, *for_other_files] or [*unlabelled_blocks]
 
 
-def _whole_files_among_edits(guesses: list[WholeFile], edits: list[Edit], editor: _Editor) -> list[WholeFile]:
+def _whole_files_among_edits(unlabelled_blocks: list[WholeFile], edits: list[Edit], editor: _Editor) -> list[WholeFile]:
     """In an answer that has edits, select the blocks without a clear file name that are meant as whole files.
 
     These are the blocks for files that the edits leave alone, or whose change the edits only repeat.
     """
     whole = {}
-    for guess in sorted(guesses, key=lambda guess: len(guess.text))[-_MAX_GUESSES:]:
-        path = editor.only_file if guess.name is None else editor.resolve(guess.name)
-        if path is None or not recaps.is_complete(guess.text, current := editor.text(path) or ""):
+    for block in sorted(unlabelled_blocks, key=lambda block: len(block.text))[-_MAX_GUESSES:]:
+        path = editor.only_file if block.name is None else editor.resolve(block.name)
+        if path is None or not recaps.is_complete(block.text, current := editor.text(path) or ""):
             continue
         edits_of_file = [edit for edit in edits if edit.name is None or editor.resolve(edit.name) == path]
-        if all(recaps.is_recap(edit, current, guess.text) for edit in edits_of_file):
-            whole[path] = replace(guess, name=path)
+        if all(recaps.is_recap(edit, current, block.text) for edit in edits_of_file):
+            whole[path] = replace(block, name=path)
     return list(whole.values())
 
 
@@ -108,16 +108,16 @@ class _Editor:
     def __init__(self, project: Project, files: Mapping[str, str]) -> None:
         self.files = dict(files)
         self._project = project
-        self._before: dict[str, str] = {}  # the earlier text of each file that this answer has changed
+        self._originals: dict[str, str] = {}  # the earlier text of each file that this answer has changed
         self._written_whole: set[str] = set()
         self._applied: list[tuple[str, Edit]] = []
         self._paths = {*project.paths(), *files}
         named = (pattern for pattern in project.editable if "*" not in pattern)
         self._editable = sorted({*named, *filter(project.is_editable, self._paths)})
-        self._by_name = defaultdict[str, list[str]](list)
+        self._paths_by_basename = defaultdict[str, list[str]](list)
         for path in self._editable:
-            self._by_name[path.rpartition("/")[2]].append(path)
-        self._allowed = f"only {', '.join(project.editable)} may be written"
+            self._paths_by_basename[path.rpartition("/")[2]].append(path)
+        self._editable_hint = f"only {', '.join(project.editable)} may be written"
         self.only_file = self._editable[0] if len(self._editable) == 1 else None
 
     def text(self, path: str) -> str | None:
@@ -135,7 +135,7 @@ class _Editor:
         name = name.replace("\\", "/").removeprefix("./")
         if name in self._paths or not is_inside(name) or self._project.is_editable(name):
             return name
-        same_name = self._by_name.get(name.rpartition("/")[2], ())
+        same_name = self._paths_by_basename.get(name.rpartition("/")[2], ())
         matches = [path for path in same_name if path.endswith(f"/{name}") or name.endswith(f"/{path}")]
         siblings = {posixpath.join(posixpath.dirname(pattern), name) for pattern in self._project.editable}
         matches = matches or [path for path in siblings if "*" not in path and self._project.is_editable(path)]
@@ -143,29 +143,29 @@ class _Editor:
 
     def apply(self, changes: list[Change]) -> None:
         """Apply changes in their order. A new file that is not editable is left out, since it is usually an example."""
-        path, unwritten = None, []
-        failed: dict[str, BadEdit] = {}
-        remaining = Counter(map(_search_key, changes))
+        path, skipped_paths = None, []
+        errors_by_path: dict[str, BadEdit] = {}
+        remaining = Counter(map(_search_key, changes))  # how many edits still to apply search for the same lines
         for change in changes:
             path = self._path_of(change, path)
             if isinstance(change, Patch) and change.unsupported:
                 raise BadEdit(f"the diff {change.unsupported} {quote(path)}, but it may only change or create texts")
             if not self._project.is_editable(path):
                 self._check_harmless(path, change)
-                unwritten.append(path)
+                skipped_paths.append(path)
                 continue
             try:
                 if not isinstance(change, WholeFile):
                     self._edit(path, change, remaining[_search_key(change)])
                 elif self._replace(path, change.text):
-                    failed.pop(path, None)  # the whole file makes up for what came before it
+                    errors_by_path.pop(path, None)  # the whole file supersedes earlier failed edits
             except BadEdit as error:
-                failed.setdefault(path, BadEdit(f"{quote(path)}: {error}"))
+                errors_by_path.setdefault(path, BadEdit(f"{quote(path)}: {error}"))
             remaining[_search_key(change)] -= 1
-        if failed:
-            raise next(iter(failed.values()))
-        if len(unwritten) == len(changes):
-            raise BadEdit(f"the answer writes {quote(unwritten[0])}, but {self._allowed}")
+        if errors_by_path:
+            raise next(iter(errors_by_path.values()))
+        if len(skipped_paths) == len(changes):
+            raise BadEdit(f"the answer writes {quote(skipped_paths[0])}, but {self._editable_hint}")
 
     def _check_harmless(self, path: str, change: Change) -> None:
         """Raise `BadEdit` for a change to a file that is not editable, unless it creates it or changes nothing."""
@@ -175,7 +175,7 @@ class _Editor:
         else:
             is_harmless = current is None and isinstance(change, Patch) and change.creates
         if not (is_harmless and is_inside(path)):
-            raise BadEdit(f"the answer changes {quote(path)}, but {self._allowed}")
+            raise BadEdit(f"the answer changes {quote(path)}, but {self._editable_hint}")
 
     def _replace(self, path: str, text: str) -> bool:
         """Replace a file by `text`, and return whether that was done.
@@ -184,7 +184,7 @@ class _Editor:
         without headers, which is applied instead.
         """
         current = self.text(path) or ""
-        if path in self._before and recaps.is_excerpt(text, self._before[path], current):
+        if path in self._originals and recaps.is_excerpt(text, self._originals[path], current):
             return False
         if (diff := without_headers(text)) is not None and _can_apply(current, diff):
             self._edit(path, diff, repeats=1)
@@ -202,22 +202,22 @@ class _Editor:
         if self._is_recap(path, edit) or self._repeats_insertion(path, edit):
             return
         try:
-            self._write(path, _edited(current or "", edit, repeats))
+            self._write(path, _apply_edit(current or "", edit, repeats))
             self._applied.append((path, edit))
         except BadEdit:
             if current is None:
                 raise BadEdit("there is no such file to edit") from None
-            is_repeated = path in self._before and recaps.is_recap(edit, self._before[path], current)
+            is_repeated = path in self._originals and recaps.is_recap(edit, self._originals[path], current)
             if not (is_repeated or (path in self._written_whole and recaps.adds_nothing(edit, current))):
                 raise
 
     def _is_recap(self, path: str, edit: Edit) -> bool:
-        return path in self._written_whole and recaps.is_recap(edit, self._before[path], self.files[path])
+        return path in self._written_whole and recaps.is_recap(edit, self._originals[path], self.files[path])
 
     def _repeats_insertion(self, path: str, edit: Edit) -> bool:
         if isinstance(edit, Patch) and not any(hunk.old for hunk in edit.hunks):
-            return (path, edit) in self._applied  # only its line numbers tell it from another insertion
-        return path in self._before and recaps.repeats_insertion(edit, self._before[path], self.files[path])
+            return (path, edit) in self._applied  # without context, only line numbers identify an insertion
+        return path in self._originals and recaps.repeats_insertion(edit, self._originals[path], self.files[path])
 
     def _path_of(self, change: Change, previous: str | None) -> str:
         if change.name is not None:
@@ -225,8 +225,8 @@ class _Editor:
         if self.only_file is not None:
             return self.only_file
         if not isinstance(change, WholeFile):
-            if described := [path for path in sorted(self._written_whole) if self._is_recap(path, change)]:
-                return described[0]
+            if recapped_paths := [path for path in sorted(self._written_whole) if self._is_recap(path, change)]:
+                return recapped_paths[0]
             matching = [path for path in self._editable if _can_apply(self.text(path) or "", change)]
             if previous is not None and (previous in matching or not matching):
                 return previous
@@ -241,25 +241,25 @@ class _Editor:
             f"{path}/".startswith(f"{p}/") or p.startswith(f"{path}/") for p in self._paths
         ):
             raise BadEdit("it can't be created, because a file and a directory would have the same name")
-        self._before.setdefault(path, self.text(path) or "")
+        self._originals.setdefault(path, self.text(path) or "")
         self.files[path] = text
         self._paths.add(path)
 
 
-def _edited(text: str, edit: Edit, repeats: int) -> str:
+def _apply_edit(text: str, edit: Edit, repeats: int) -> str:
     if isinstance(edit, Patch):
         return apply_patch(text, edit)
-    if not "".join(_search_key(edit)).strip():  # such a block appends, unless it holds the whole new file
-        alone = apply_replacement("", edit)
-        if recaps.DEFINITION.search(text) and recaps.is_complete(alone, text):
-            return alone
+    if not "".join(_search_key(edit)).strip():  # an empty SEARCH appends, unless it holds the whole new file
+        replacement_only = apply_replacement("", edit)
+        if recaps.DEFINITION.search(text) and recaps.is_complete(replacement_only, text):
+            return replacement_only
     return apply_replacement(text, edit, repeats)
 
 
 def _can_apply(text: str, edit: Edit) -> bool:
     """Whether the lines that an edit searches for occur in a text, once or more often."""
     try:
-        _edited(text, edit, repeats=len(text))
+        _apply_edit(text, edit, repeats=len(text))
     except BadEdit:
         return False
     return True

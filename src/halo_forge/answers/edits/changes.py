@@ -31,8 +31,8 @@ class Replacement:
     """A search-and-replace block.
 
     Attributes:
-        lines: all lines between its first and its last line.
-        dividers: the indexes of those that may be its divider. The others of them underline headings.
+        lines: the lines between the SEARCH and REPLACE markers.
+        dividers: the indexes of the ``=======`` lines. One is the divider; any others underline headings in the text.
     """
 
     name: str | None
@@ -47,8 +47,8 @@ class Hunk:
     Attributes:
         lines: each starts with a space, ``-`` or ``+``.
         start: the index of its first line in the old file, according to its header.
-        headings: the lines that it is said to be under, such as that of a class and that of its method.
-        is_at_end: whether it is said to be at the end of the file.
+        headings: the context after ``@@`` in its headers, such as a class line and a method line.
+        is_at_end: whether the diff marks it as being at the end of the file.
         final_newline: whether the new file ends with a newline; ``None`` if the hunk does not change that.
     """
 
@@ -75,7 +75,7 @@ class Patch:
 
     Attributes:
         creates: whether the diff says that the file is new.
-        unsupported: what else it does to the file, such as ``deletes``.
+        unsupported: an action that can't be applied, as a verb for the error message, such as ``deletes``.
     """
 
     name: str | None

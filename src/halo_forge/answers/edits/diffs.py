@@ -22,9 +22,9 @@ _HUNK_NUMBERS = re.compile(
 _HEADING = re.compile(r"@@+(?:[^@]*+@@+)?(.*)")  # "def f():" in "@@ -1 +1 @@ def f():" or "@@ def f():"
 _HUNK_START = re.compile(r"@@(?:\s|$|-\d)")  # not a class variable of Ruby
 # "diff --git a/old b/new", whose paths may have spaces and quotes, or "diff --git old new"
-_GIT = re.compile(r'diff --git (?:"?a/.*? (?P<prefixed>"?b/.*)|\S+ (?P<plain>\S+))')
-# The lines that git writes between that one and the first hunk
-_GIT_DETAIL = re.compile(
+_GIT_HEADER = re.compile(r'diff --git (?:"?a/.*? (?P<prefixed>"?b/.*)|\S+ (?P<plain>\S+))')
+# The extended header lines between "diff --git" and the first hunk
+_GIT_EXTENDED_HEADER = re.compile(
     r"index \w+\.\."
     r"|(?:old|new|new file|deleted file) mode "
     r"|(?:dis)?similarity index "
@@ -49,9 +49,9 @@ _END = "*** End Patch"
 _END_OF_FILE = "*** End of File"
 _FENCES = ("```", "~~~")
 _LOOKS_LIKE_PATH = re.compile(r"\w[./]\w")
-_CHANGED_LINE = re.compile(r"\+|-(?! \S|--|$)")  # not an item of a list, or a rule
-_LOOKAHEAD = 20  # lines
-_LONGEST_HEADER = 1000  # characters
+_CHANGED_LINE = re.compile(r"\+|-(?! \S|--|$)")  # not a Markdown list item or horizontal rule
+_LOOKAHEAD_LINES = 20
+_MAX_HEADER_CHARS = 1000
 
 
 def starts_diff(lines: Sequence[str], at: int) -> bool:
@@ -65,7 +65,7 @@ def end_of_diff(lines: Sequence[str], start: int) -> int:
     """The index of the line after the diff that starts at `start`, in a text that may continue with prose."""
     at = start
     while at < len(lines) and not lines[at].startswith(_END):
-        end = _counted_end(lines, at)
+        end = _end_by_line_counts(lines, at)
         if end is not None:
             if not _continues_at(lines, end):
                 return end
@@ -73,7 +73,7 @@ def end_of_diff(lines: Sequence[str], start: int) -> int:
         elif _is_diff_line(lines, at):
             at += 1
         elif not lines[at].startswith(_FENCES) and _is_followed_by_change(lines, at):
-            at += 1  # context that has lost its space
+            at += 1  # a context line that lacks its leading space
         else:
             return at
     return min(at + 1, len(lines))
@@ -91,7 +91,7 @@ def _is_diff_line(lines: Sequence[str], at: int) -> bool:
     line = lines[at]
     if _is_hunk_line(line) or line.startswith("*** "):
         return True
-    return starts_diff(lines, at) or _GIT_DETAIL.match(line) is not None
+    return starts_diff(lines, at) or _GIT_EXTENDED_HEADER.match(line) is not None
 
 
 def _is_hunk_line(line: str) -> bool:
@@ -99,7 +99,7 @@ def _is_hunk_line(line: str) -> bool:
     return line[:1] in " +-\\"
 
 
-def _counted_end(lines: Sequence[str], header: int) -> int | None:
+def _end_by_line_counts(lines: Sequence[str], header: int) -> int | None:
     """The index after the hunk with this header, according to its line counts; ``None`` if they are wrong."""
     if (numbers := _HUNK_NUMBERS.match(lines[header])) is None:
         return None
@@ -121,7 +121,7 @@ def _counted_end(lines: Sequence[str], header: int) -> int | None:
 
 
 def _is_followed_by_change(lines: Sequence[str], at: int) -> bool:
-    for index in range(at + 1, min(at + _LOOKAHEAD, len(lines))):
+    for index in range(at + 1, min(at + _LOOKAHEAD_LINES, len(lines))):
         if not lines[index] or lines[index].startswith(_FENCES) or starts_diff(lines, index):
             return False
         if _CHANGED_LINE.match(lines[index]):
@@ -140,17 +140,16 @@ def _is_file_header(lines: Sequence[str], at: int) -> bool:
 
 
 def _header_paths(lines: Sequence[str], at: int) -> tuple[str, str]:
-    """The old and the new path in the ``---`` and ``+++`` headers of a file."""
-    return _path(lines[at].removeprefix("--- ")), _path(lines[at + 1].removeprefix("+++ "))
+    return _header_path(lines[at].removeprefix("--- ")), _header_path(lines[at + 1].removeprefix("+++ "))
 
 
-def _path(text: str) -> str:
-    """A path without the date after it."""
+def _header_path(text: str) -> str:
+    """The path in a file header, without its timestamp."""
     return unquoted(text.partition("\t")[0].strip())
 
 
 def unquoted(path: str) -> str:
-    """A path as the file system has it. git puts an unusual one in quotes, with escapes."""
+    """Undo git's quoting: it puts a path with unusual characters in double quotes, with C-style escapes."""
     if len(path) > 1 and path[0] == path[-1] == '"':
         with suppress(UnicodeError):
             # The escapes stand for bytes of UTF-8, and Latin-1 turns each character back into its byte.
@@ -198,7 +197,7 @@ class _DiffReader:
         self.patches: list[Patch] = []
         self._patch = Patch(name)
         self._hunks: list[Hunk] = []
-        self._headers: list[str] = []  # of the hunk that is being read
+        self._headers: list[str] = []  # the @@ lines of the current hunk
         self._lines: list[str] = []
         self._is_in_git_header = False
 
@@ -222,8 +221,8 @@ class _DiffReader:
         self._is_in_git_header = False
 
     def read_line(self, line: str) -> None:
-        if git := _GIT.fullmatch(line[:_LONGEST_HEADER]):
-            self.start_file(Patch(git["plain"] or _path(git["prefixed"]).removeprefix("b/")))
+        if git := _GIT_HEADER.fullmatch(line[:_MAX_HEADER_CHARS]):
+            self.start_file(Patch(git["plain"] or _header_path(git["prefixed"]).removeprefix("b/")))
             self._is_in_git_header = True
         elif file := _PATCH_FILE.match(line):
             creates = file["action"] == "Add"
@@ -254,18 +253,18 @@ class _DiffReader:
         if not self._lines:
             return
         if any(line.startswith(("+", "-")) for line in self._lines):
-            self._hunks.append(_hunk(self._headers, self._lines, is_at_end=is_at_end))
+            self._hunks.append(_parse_hunk(self._headers, self._lines, is_at_end=is_at_end))
             self._headers = []
-        else:  # a hunk that changes nothing says where the next one is
+        else:  # a hunk without changes only locates the next hunk
             self._headers = [f"@@ {line.strip()}" for line in self._lines if line.strip()][:1]
         self._lines = []
 
 
-def _hunk(headers: Sequence[str], raw: list[str], *, is_at_end: bool) -> Hunk:
+def _parse_hunk(headers: Sequence[str], raw: list[str], *, is_at_end: bool) -> Hunk:
     while not raw[-1]:
         raw.pop()
     lines: list[str] = []
-    without_newline = set[str]()  # the signs of the lines that have none
+    without_newline = set[str]()  # the prefixes (" ", "+", "-") of lines marked "\ No newline at end of file"
     for line in raw:
         if line.startswith("\\ ") and lines:
             without_newline.add(lines[-1][0])

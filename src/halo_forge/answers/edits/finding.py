@@ -1,7 +1,7 @@
 """Finds the changes in an answer: whole files, search-and-replace blocks and diffs, in fences or between them.
 
-A change has the name that the answer gives it, which may be no path of the project; `edits` decides that. The size of
-an answer is limited, because this runs outside the sandbox.
+A change carries the file name as the answer wrote it; the `edits` package resolves that to a path. The size of an
+answer is limited, because this runs outside the sandbox.
 """
 
 from __future__ import annotations
@@ -20,9 +20,9 @@ from halo_forge.types.languages import NAMES, Language
 
 MAX_LINES = 50_000
 MAX_BLOCKS = 1000
-_LONGEST_LABEL = 500  # characters
-_MAX_INFO_WORDS = 4  # after an opening fence, among which a file name is looked for
-_DIFF_STARTS_WITHIN = 5  # lines of a block
+_MAX_LABEL_CHARS = 500  # characters
+_MAX_INFO_WORDS = 4  # how many words after an opening fence are searched for a file name
+_MAX_DIFF_START_LINES = 5  # a diff's header must be within the first lines of its block
 _DIFF_TAGS = ("diff", "patch", "udiff")
 _DIFF_FENCE = re.compile(rf"[ \t]*+(?:`{{3,}}+|~{{3,}}+) ?(?:{'|'.join(_DIFF_TAGS)})\b")  # ```diff
 _BEFORE_DIFF = re.compile(
@@ -42,7 +42,7 @@ _LABEL = re.compile(
 )
 _HAS_EXTENSION = re.compile(r"\w\.[A-Za-z]\w{0,9}$")
 _LETTER = re.compile(r"[^\W\d]")
-_NOT_A_FILE = frozenset({"bash", "sh", "shell", "console", "text", "txt", "plaintext", "output"})  # tags of fences
+_NON_FILE_TAGS = frozenset({"bash", "sh", "shell", "console", "text", "txt", "plaintext", "output"})  # tags of fences
 
 IsEditable = Callable[[str], bool]
 """Whether a name stands for a file that may be edited."""
@@ -52,7 +52,7 @@ def find_changes(answer: str, is_editable: IsEditable, language: Language) -> li
     """The changes in an answer without its thinking, in their order.
 
     Args:
-        language: that of a block which names neither a language nor a file.
+        language: the default for a block that names neither a language nor a file.
 
     Raises:
         BadEdit: a search-and-replace block is not complete, or the answer is past a limit.
@@ -75,22 +75,22 @@ class _Scanner:
         self._is_editable = is_editable
         self._language = language
         self._offsets = [0, *accumulate(len(line) + 1 for line in lines)]  # of each line in the answer
-        self._masked = _without_edits(lines)
+        self._masked = _mask_edits(lines)
         self._fences = find_fences(self._masked)
-        self._at = 0  # the next line to read
+        self._next_line = 0
         self._prose = ""  # the last line of prose
         self._in_heading: str | None = None  # the file that the last heading names, until a block has followed it
 
     def changes(self) -> list[Change]:
-        opening = {fence.start(): index for index, fence in enumerate(self._fences) if _opens_block(fence)}
+        opening_index = {fence.start(): index for index, fence in enumerate(self._fences) if _opens_block(fence)}
         changes: list[Change] = []
-        while self._at < len(self._lines):
-            fence_index = opening.get(self._offsets[self._at])
+        while self._next_line < len(self._lines):
+            fence_index = opening_index.get(self._offsets[self._next_line])
             if fence_index is not None:
                 changes += self._read_fenced_block(fence_index)
-            elif SEARCH.fullmatch(self._lines[self._at]):
+            elif SEARCH.fullmatch(self._lines[self._next_line]):
                 changes.append(self._read_replacement())
-            elif starts_diff(self._lines, self._at):
+            elif starts_diff(self._lines, self._next_line):
                 changes += self._read_diff()
             else:
                 self._read_prose()
@@ -100,7 +100,7 @@ class _Scanner:
         fence = self._fences[index]
         if _LETTER.search(fence["prefix"]):  # prose on the line of the fence
             self._prose = fence["prefix"]
-        info = fence["info"].strip()[:_LONGEST_LABEL]
+        info = fence["info"].strip()[:_MAX_LABEL_CHARS]
         words = re.split(r"[\s:=\"']+", info)[:_MAX_INFO_WORDS]
         tag = words[0]
         names = (_label_path(text, self._is_editable) for text in (*words, self._prose))
@@ -109,7 +109,7 @@ class _Scanner:
         body = self._read_body(index, _language_of(name, tag, self._language))
         mentioned = _mentioned_path(self._prose, self._is_editable)
         changes = list(_changes_in_block(body, tag, name, mentioned, self._in_heading, self._is_editable))
-        self._prose = "" if changes else "".join(body)  # a path may have a fence of its own
+        self._prose = "" if changes else "".join(body)  # the block may hold only the path for the next block
         self._in_heading = None
         return changes
 
@@ -119,44 +119,44 @@ class _Scanner:
         extent = read_block(self._masked, self._fences, index + 1, language)
         text = self._answer[fence.end() + 1 : extent.end]
         body = lines_of(dedent(text, opening_indent(fence) or ""))
-        self._at = bisect_left(self._offsets, extent.after)
+        self._next_line = bisect_left(self._offsets, extent.after)
 
         is_unclosed = extent.end == extent.after < len(self._answer)
         if is_unclosed and len(body) > 1 and self._is_editable(_label_path(body[-1], self._is_editable) or ""):
-            self._at -= 1  # its last line names the next block
+            self._next_line -= 1  # its last line names the next block
             return body[:-1]
         return body
 
     def _read_replacement(self) -> Change:
-        change, self._at = read_replacement(self._lines, self._at, self._take_name())
+        change, self._next_line = read_replacement(self._lines, self._next_line, self._take_name())
         return change
 
     def _read_diff(self) -> list[Change]:
-        start = self._at
-        self._at = end_of_diff(self._lines, start)
-        return [*read_diff(self._lines[start : self._at], self._take_name())]
+        start = self._next_line
+        self._next_line = end_of_diff(self._lines, start)
+        return [*read_diff(self._lines[start : self._next_line], self._take_name())]
 
     def _take_name(self) -> str | None:
-        """The file that the prose names for an edit without a fence. That prose says nothing of later changes."""
+        """The file that the preceding prose names for an unfenced edit. The prose is consumed, and not used again."""
         name = _label_path(self._prose, self._is_editable) or _mentioned_path(self._prose, self._is_editable)
         self._prose = ""
         self._in_heading = None
         return name
 
     def _read_prose(self) -> None:
-        line = self._lines[self._at]
+        line = self._lines[self._next_line]
         if line.startswith(("#", "**")) or _label_path(line, self._is_editable):
             self._in_heading = _mentioned_path(line, self._is_editable)
         if not _BLANK_OR_TAG.fullmatch(line):
             self._prose = line
-        self._at += 1
+        self._next_line += 1
 
 
 def _opens_block(fence: Fence) -> bool:
     return opening_indent(fence) is not None and "`" not in fence["info"]
 
 
-def _without_edits(lines: list[str]) -> str:
+def _mask_edits(lines: list[str]) -> str:
     """The answer with its edits replaced by spaces, so that fences and strings which they quote mislead no parser."""
     masked = lines.copy()
     at = 0
@@ -176,19 +176,19 @@ def _without_edits(lines: list[str]) -> str:
     return "\n".join(masked)
 
 
-def _end_of_fenced_diff(lines: list[str], opening: int) -> int:
+def _end_of_fenced_diff(lines: list[str], opening_index: int) -> int:
     """Find the fence that closes a block with a diff.
 
     A fence that is indented further than the opening one is a line of context, unless no other fence follows.
     """
-    margin = len(indent_of(lines[opening]))
-    indented = len(lines)
-    for at in range(opening + 1, len(lines)):
+    margin = len(indent_of(lines[opening_index]))
+    last_indented_fence = len(lines)
+    for at in range(opening_index + 1, len(lines)):
         if lines[at].lstrip().startswith(("```", "~~~")):
             if len(indent_of(lines[at])) <= margin:
                 return at
-            indented = at
-    return indented
+            last_indented_fence = at
+    return last_indented_fence
 
 
 def _language_of(name: str | None, tag: str, default: Language) -> Language | None:
@@ -211,35 +211,35 @@ def _changes_in_block(
     if any(map(SEARCH.fullmatch, body)):
         yield from _replacements(body, name or mentioned, is_editable)
     elif not is_diff_file and (start := _start_of_diff(body)) is not None:
-        above = _label_path(body[start - 1], is_editable) if start else None
+        path_above = _label_path(body[start - 1], is_editable) if start else None
         is_here_document = start > 0 and "<<" in body[start - 1]  # then more shell commands may follow
         end = end_of_diff(body, start) if is_here_document else len(body)
-        yield from read_diff(body[start:end], above or name or mentioned)
+        yield from read_diff(body[start:end], path_above or name or mentioned)
     elif not is_diff_file and tag in _DIFF_TAGS:
-        above = _label_path(body[0], is_editable) if body and is_editable(body[0]) else None
-        yield from read_diff(body[1:] if above else body, above or name or mentioned)
+        path_above = _label_path(body[0], is_editable) if body and is_editable(body[0]) else None
+        yield from read_diff(body[1:] if path_above else body, path_above or name or mentioned)
     elif len(body) == 1 and name is None and _label_path(body[0], is_editable):
         return  # only the label of the next block
-    elif body and (inside := _label_path(body[0], is_editable)) and is_editable(inside):
-        yield from _commented_files(body, is_editable)
+    elif body and (first_line_path := _label_path(body[0], is_editable)) and is_editable(first_line_path):
+        yield from _split_labelled_files(body, is_editable)
     elif name is not None:
         yield WholeFile(name, joined(body))
-    elif tag.lower() not in _NOT_A_FILE:
+    elif tag.lower() not in _NON_FILE_TAGS:
         yield WholeFile(mentioned or in_heading, joined(body), is_guess=True)
 
 
 def _start_of_diff(body: list[str]) -> int | None:
     """The index of a diff's first header in a block; ``None`` if more than a path or a command is above it."""
-    for at, line in enumerate(body[:_DIFF_STARTS_WITHIN]):
+    for at, line in enumerate(body[:_MAX_DIFF_START_LINES]):
         if starts_diff(body, at):
             return at
         is_content = line.startswith(("+", "-", '"""', "'''", "/*"))
-        if is_content or not _BEFORE_DIFF.match(line[:_LONGEST_LABEL]):
+        if is_content or not _BEFORE_DIFF.match(line[:_MAX_LABEL_CHARS]):
             break
     return None
 
 
-def _commented_files(body: list[str], is_editable: IsEditable) -> Iterator[Change]:
+def _split_labelled_files(body: list[str], is_editable: IsEditable) -> Iterator[Change]:
     """Split a block that holds several files, each of which starts with its path, alone or in a comment."""
     starts: dict[str, int] = {}
     for at, line in enumerate(body):
@@ -267,7 +267,7 @@ def _replacements(body: list[str], name: str | None, is_editable: IsEditable) ->
 
 def _label_path(line: str, is_editable: IsEditable) -> str | None:
     """The file name that a line consists of; ``None`` if the line contains anything else."""
-    if len(line) > _LONGEST_LABEL:
+    if len(line) > _MAX_LABEL_CHARS:
         return None
     bare = line.strip(" \t#*`:")
     if is_editable(bare):  # it may have spaces in it, which _LABEL does not allow
@@ -281,6 +281,6 @@ def _label_path(line: str, is_editable: IsEditable) -> str | None:
 
 def _mentioned_path(sentence: str, is_editable: IsEditable) -> str | None:
     """The one editable file that a sentence names."""
-    words = (word.rstrip(".") for word in re.findall(_PATH, sentence[-_LONGEST_LABEL:]))
+    words = (word.rstrip(".") for word in re.findall(_PATH, sentence[-_MAX_LABEL_CHARS:]))
     names = set(filter(is_editable, words))
     return names.pop() if len(names) == 1 else None

@@ -1,7 +1,7 @@
 """Applies the hunks of a diff to the text of a file.
 
-A hunk goes where its old lines are. If they occur more than once, its header decides: first the function that it names,
-then its line number. If that leaves several places, the diff is refused.
+A hunk is applied where its old lines occur; a "place" is the index of such a match. If there are several, its header
+decides: first the function that it names, then its line number. If that is still ambiguous, the diff is refused.
 """
 
 from __future__ import annotations
@@ -20,15 +20,11 @@ _DEFINITION = re.compile(
 )
 _IMPORT = re.compile(r"(?:import|from|use|using|#include)\b")
 _MAX_HEADINGS = 5
-_NEARER = 3  # how many times nearer than any other a place has to be to a line number that is wrong
+_MIN_DISTANCE_RATIO = 3  # with a wrong line number, the nearest match must be this many times nearer than the next
 
 
 def apply_patch(text: str, patch: Patch) -> str:
-    """The text after all hunks.
-
-    Raises:
-        BadEdit: the lines of a hunk are not there, or it is not clear which place is meant.
-    """
+    """Apply all hunks to `text`. Raises `BadEdit` if a hunk's old lines are missing, or its place is ambiguous."""
     text = "" if patch.creates else text
     has_final_newline = text.endswith("\n") or not text
     patched = _PatchedFile(lines_of(text))
@@ -54,7 +50,7 @@ class _PatchedFile:
         self._sections = lru_cache(partial(_sections, lines))
         self._removed: set[int] = set()
         self._added = defaultdict[int, list[str]](list)  # by the index of the old line that follows them
-        self._previous = -1  # the place of the last hunk
+        self._last_place = -1  # the place of the last hunk
 
     def result(self) -> list[str]:
         lines: list[str] = []
@@ -75,7 +71,7 @@ class _PatchedFile:
 
     def add(self, hunk: Hunk, places: list[int], repeats: int) -> None:
         """Record the change of one hunk. `repeats` counts the hunks, from this one on, with the same old lines."""
-        at = self._previous = self._place(hunk, places, repeats) if hunk.old else self._place_without_context(hunk)
+        at = self._last_place = self._locate(hunk, places, repeats) if hunk.old else self._place_without_context(hunk)
         added = iter(self._file.reindented(at, hunk.old, [line[1:] for line in hunk.lines if line[0] == "+"]))
         for line in hunk.lines:
             if line[0] == "+":
@@ -90,11 +86,11 @@ class _PatchedFile:
         if hunk.start is not None and 0 <= hunk.start <= end:
             return hunk.start
         names_no_place = hunk.start is None and not hunk.headings
-        if end == 0 or hunk.is_at_end or (names_no_place and _can_stand_at_the_end(hunk.new)):
+        if end == 0 or hunk.is_at_end or (names_no_place and _can_be_appended(hunk.new)):
             return end
         raise BadEdit(f"it is not clear where these lines of a diff go; add lines around them:\n{joined(hunk.new)}")
 
-    def _place(self, hunk: Hunk, places: list[int], repeats: int) -> int:
+    def _locate(self, hunk: Hunk, places: list[int], repeats: int) -> int:
         """Choose among the `places` at which a hunk's old lines occur."""
         if not places:
             raise BadEdit(f"the file does not have these lines of a diff:\n{joined(hunk.old)}")
@@ -106,17 +102,17 @@ class _PatchedFile:
             places = [at for at in places if at in section] or places
         if hunk.start is not None and hunk.start in places:
             return hunk.start
-        places = [at for at in places if at > self._previous] or places
+        places = [at for at in places if at > self._last_place] or places
         if len(places) <= repeats:
             return places[0]
         if (start := hunk.start) is not None:
             nearest, second, *_ = sorted(places, key=lambda at: abs(at - start))
-            if _NEARER * abs(nearest - start) <= abs(second - start):
+            if _MIN_DISTANCE_RATIO * abs(nearest - start) <= abs(second - start):
                 return nearest
         raise BadEdit(f"these lines of a diff occur {count} times; add lines around them:\n{joined(hunk.old)}")
 
 
-def _can_stand_at_the_end(added: Sequence[str]) -> bool:
+def _can_be_appended(added: Sequence[str]) -> bool:
     """Whether lines that name no place can be meant for the end of a file. Imports and parts of a block cannot."""
     code = [line for line in added if line.strip()]
     return not code or not (indent_of(code[0]) or all(_IMPORT.match(line) for line in code))
@@ -127,15 +123,15 @@ def _sections(lines: Sequence[str], heading: str) -> set[int]:
 
     That definition's line is included, because git names the last definition before a hunk's first line.
     """
-    inside: set[int] = set()
-    depth = None  # of the heading, while in its section
+    section_indexes: set[int] = set()
+    depth = None  # the heading's indentation; None outside its section
     for index, line in enumerate(lines):
         code = line.lstrip()
         if depth is not None:
-            inside.add(index)
+            section_indexes.add(index)
             if _DEFINITION.match(code) and len(indent_of(line)) <= depth:
                 depth = None
         if code.startswith(heading) and not (heading[-1].isalnum() and code[len(heading) :][:1].isidentifier()):
-            inside.add(index)
+            section_indexes.add(index)
             depth = len(indent_of(line)) if depth is None else min(depth, len(indent_of(line)))
-    return inside
+    return section_indexes

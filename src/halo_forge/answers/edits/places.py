@@ -12,7 +12,7 @@ from functools import cached_property, partial
 from halo_forge.answers.edits.changes import BadEdit, joined
 
 _TAB_WIDTHS: tuple[int, ...] = (4, 2, 8)
-_MAX_COMPARED = 100  # places whose indentation is compared
+_MAX_COMPARED = 100  # with more matches than this, indentation is not compared
 
 _Reindent = Callable[[str], str | None]
 """Maps an indentation in the edit to the one in the file; ``None`` if it has no counterpart."""
@@ -58,7 +58,7 @@ class SearchableLines:
         if all(in_edit == in_file for in_edit, in_file in pairs):
             return list(new)
         corrections = list(_shifts(pairs))
-        if len(dict(pairs)) == len(set(pairs)):  # uneven, but each depth of the edit stands for one of the file
+        if len(dict(pairs)) == len(set(pairs)):  # no uniform shift, but each indent maps to exactly one in the file
             corrections.append(dict(pairs).get)
         for correct in corrections:
             indents = [_new_indent(line, correct) for line in new]
@@ -84,11 +84,11 @@ def _new_indent(line: str, correct: _Reindent) -> str | None:
 
 
 def _find(text: str, quoted: Sequence[str]) -> Iterator[int]:
-    needle, position, index = f"\n{joined(quoted)}", 0, 0
+    needle, position, line_index = f"\n{joined(quoted)}", 0, 0
     at = text.find(needle) if quoted else -1
     while at >= 0:
-        index += text.count("\n", position, at)
-        yield index
+        line_index += text.count("\n", position, at)
+        yield line_index
         position, at = at, text.find(needle, at + 1)
 
 
@@ -99,7 +99,7 @@ def _shifts(pairs: Sequence[tuple[str, str]]) -> Iterator[_Reindent]:
     first, first_in_file = pairs[0]
     has_tabs = any("\t" in in_file for _, in_file in pairs)
     widths = _TAB_WIDTHS
-    if has_tabs:  # a width that needs no shift is the likeliest
+    if has_tabs:  # try first the tab widths that need no shift
         widths = tuple(sorted(widths, key=lambda width: first.expandtabs(width) != first_in_file.expandtabs(width)))
     for width in widths:
         columns = len(first_in_file.expandtabs(width)) - len(first.expandtabs(width))

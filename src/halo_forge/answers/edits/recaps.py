@@ -20,14 +20,14 @@ DEFINITION = re.compile(
 )
 _COMMENT = re.compile(r"#(?!include|define|\[)|//|/\*|<!--")  # not C's directives or Rust's attributes
 _DOTS = re.compile(r"\W{0,6}(?:\.\.\.|…)\W{0,6}")  # "...", "// ...", "/* … */"
-# A note on left-out code has to match both of these: it names a part of the file, and says that this part stays.
-_OMITS = re.compile(
+# A comment marks omitted code only if it matches both patterns, as in "# rest of the file unchanged".
+_NAMES_FILE_PART = re.compile(
     r"(?i)\b(?:rest of (?:the |your )?(?:file|code|class|module|function|method|implementation)"
     r"|(?:existing|previous|other|remaining) (?:code|functions|methods|imports)"
     r"|unchanged|(?:same )?as before)\b"
 )
-_STAYS = re.compile(r"(?i)\.\.\.|…|\b(?:unchanged|the same|as before|omitted|here)\b")
-_LONGEST_NOTE = 120  # characters
+_SAYS_UNCHANGED = re.compile(r"(?i)\.\.\.|…|\b(?:unchanged|the same|as before|omitted|here)\b")
+_MAX_NOTE_CHARS = 120  # characters
 
 
 def omission(text: str, current: str) -> str | None:
@@ -42,22 +42,22 @@ def omission(text: str, current: str) -> str | None:
 def is_complete(text: str, current: str) -> bool:
     """Whether a block that may be an excerpt is a new version of the whole file."""
     lines = _code_lines(text)
-    before = _code_lines(current)
-    if not before:
+    current_lines = _code_lines(current)
+    if not current_lines:
         return True
-    if omission(text, current) or SearchableLines(before).exact_places(lines):
+    if omission(text, current) or SearchableLines(current_lines).exact_places(lines):
         return False
-    has_first_line = before[0] in lines
+    has_first_line = current_lines[0] in lines
     if names := _definitions(current):
-        starts_with_definition = DEFINITION.match(before[0]) is not None  # whose signature may have changed
+        starts_with_definition = DEFINITION.match(current_lines[0]) is not None  # whose signature may have changed
         return names <= _definitions(text) and (has_first_line or starts_with_definition)
-    keeps_half = 2 * len(set(before) & set(lines)) >= len(set(before))
+    keeps_half = 2 * len(set(current_lines) & set(lines)) >= len(set(current_lines))
     return keeps_half and has_first_line
 
 
 def is_excerpt(text: str, before: str, after: str) -> bool:
     """Whether a block only shows a part of a file that the answer has changed from `before` to `after`."""
-    parts = _code_between_gaps(text)
+    parts = _split_at_omissions(text)
     lines = [line for part in parts for line in part]
     if not lines:
         return False
@@ -70,11 +70,11 @@ def is_excerpt(text: str, before: str, after: str) -> bool:
     if is_start_of_new and has_all_kept_lines and _definitions(before):
         return False
 
-    longer = [SearchableLines(version) for version in (new, old) if len(lines) < len(version)]
-    return any(all(version.exact_places(part) for part in parts if part) for version in longer)
+    longer_versions = [SearchableLines(version) for version in (new, old) if len(lines) < len(version)]
+    return any(all(version.exact_places(part) for part in parts if part) for version in longer_versions)
 
 
-def _code_between_gaps(text: str) -> list[list[str]]:
+def _split_at_omissions(text: str) -> list[list[str]]:
     """The lines of code in a text, split wherever dots or a note say that something is left out."""
     parts: list[list[str]] = [[]]
     for line in map(str.strip, lines_of(text)):
@@ -89,7 +89,7 @@ def is_recap(edit: Edit, before: str, after: str) -> bool:
     """Whether an edit describes a change that the answer has already made, from `before` to `after`."""
     old_file = SearchableLines(_code_lines(before))
     new_file = SearchableLines(_code_lines(after))
-    for old, new in _code_sides(edit, before):
+    for old, new in _old_and_new_code(edit, before):
         if new and not new_file.exact_places(new):
             return False
         old_places_before = len(old_file.exact_places(old))
@@ -98,8 +98,8 @@ def is_recap(edit: Edit, before: str, after: str) -> bool:
         is_added = len(new_file.exact_places(new)) > len(old_file.exact_places(new))
         # If the answer itself wrote the old lines, the edit is a further change to them.
         is_follow_up = old_places_before == 0 and old_places_after > 0
-        is_made = is_removed or (is_added and not is_follow_up)
-        if old != new and not is_made:
+        is_already_applied = is_removed or (is_added and not is_follow_up)
+        if old != new and not is_already_applied:
             return False
     return True
 
@@ -111,11 +111,11 @@ def repeats_insertion(edit: Edit, before: str, after: str) -> bool:
     """
     old_file = SearchableLines(lines_of(before))
     new_file = SearchableLines(lines_of(after))
-    for old, new in _raw_sides(edit, before):
+    for old, new in _old_and_new_lines(edit, before):
         is_appended = not old and not isinstance(edit, Patch)
         has_unique_anchor = len(old_file.loose_places(old)) == 1 and bool(SearchableLines(new).loose_places(old))
-        is_there = len(new_file.loose_places(new)) > len(old_file.loose_places(new))
-        if not (is_there and (is_appended or has_unique_anchor)):
+        is_already_inserted = len(new_file.loose_places(new)) > len(old_file.loose_places(new))
+        if not (is_already_inserted and (is_appended or has_unique_anchor)):
             return False
     return True
 
@@ -138,20 +138,20 @@ def dropped_definitions(text: str, current: str) -> list[str]:
 
 def adds_nothing(edit: Edit, current: str) -> bool:
     """Whether a file already has all lines that an edit adds. Such an edit is only a recap of a change."""
-    added = {line for old, new in _code_sides(edit, current) for line in set(new) - set(old)}
+    added = {line for old, new in _old_and_new_code(edit, current) for line in set(new) - set(old)}
     return bool(added) and added <= set(_code_lines(current))
 
 
-def _raw_sides(edit: Edit, current: str) -> list[tuple[list[str], list[str]]]:
+def _old_and_new_lines(edit: Edit, current: str) -> list[tuple[list[str], list[str]]]:
     if isinstance(edit, Patch):
         return [(hunk.old, hunk.new) for hunk in edit.hunks]
     return [sides(edit, SearchableLines(lines_of(current)))]
 
 
-def _code_sides(edit: Edit, current: str) -> list[tuple[list[str], list[str]]]:
+def _old_and_new_code(edit: Edit, current: str) -> list[tuple[list[str], list[str]]]:
     """The old and the new lines of each part of an edit, without comments and indentation."""
     pairs = []
-    for old, new in _raw_sides(edit, current):
+    for old, new in _old_and_new_lines(edit, current):
         old_code = _code_lines("\n".join(old))
         new_code = _code_lines("\n".join(new))
         # An edit of only comments or indentation would look like no change at all.
@@ -160,9 +160,9 @@ def _code_sides(edit: Edit, current: str) -> list[tuple[list[str], list[str]]]:
 
 
 def _is_omission_note(line: str) -> bool:
-    if len(line) > _LONGEST_NOTE or not (_COMMENT.match(line) or line.startswith(("...", "…"))):
+    if len(line) > _MAX_NOTE_CHARS or not (_COMMENT.match(line) or line.startswith(("...", "…"))):
         return False
-    return _OMITS.search(line) is not None and _STAYS.search(line) is not None
+    return _NAMES_FILE_PART.search(line) is not None and _SAYS_UNCHANGED.search(line) is not None
 
 
 @lru_cache(maxsize=8)  # each block of an answer is compared with the same few texts

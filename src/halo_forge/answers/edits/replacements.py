@@ -15,15 +15,11 @@ SEARCH = re.compile(r"\s*+(?:<{5,9} ?(?:(?i:SEARCH)|ORIGINAL)|-{5,9} ?SEARCH)>?\
 _DIVIDER = re.compile(r"={5,9}\s*")
 _REPLACE = re.compile(r"\s*+(?:>{5,9}|\+{5,9}) ?(?:(?i:REPLACE)|UPDATED)\s*")
 _USUAL_DIVIDER = "======="
-_MAX_DIVIDERS = 20  # limits the time, because the file is searched for each
+_MAX_DIVIDERS = 20  # limits the time, because the file is searched once per candidate divider
 
 
 def read_replacement(lines: Sequence[str], start: int, name: str | None) -> tuple[Replacement, int]:
-    """The block that starts at this line, and the index of the line after it.
-
-    Raises:
-        BadEdit: it is not complete.
-    """
+    """Parse the block at line `start`, and return it with the next line's index. Raises `BadEdit` if incomplete."""
     first, indent = start + 1, indent_of(lines[start])
     marks = (at for at in range(first, len(lines)) if _REPLACE.fullmatch(lines[at]) or SEARCH.fullmatch(lines[at]))
     end = next(marks, len(lines))
@@ -34,16 +30,16 @@ def read_replacement(lines: Sequence[str], start: int, name: str | None) -> tupl
     matching_divider = "=" * sum(map(lines[start].count, "<-"))  # as long as the opening mark
     dividers = [at for at in dividers if lines[at].strip() in (matching_divider, _USUAL_DIVIDER)] or dividers
     # Models also end a block with a second divider, in place of the last line or before it.
-    closing = [at for at in dividers[1:] if not _is_underline(lines[at], lines[at - 1])]
+    end_dividers = [at for at in dividers[1:] if not _is_underline(lines[at], lines[at - 1])]
     after = end + 1
     if end == len(lines) or not _REPLACE.fullmatch(lines[end]):
-        if not closing:
+        if not end_dividers:
             raise BadEdit("a SEARCH block has no line >>>>>>> REPLACE")
-        end, after = closing[0], closing[0] + 1
-    elif closing == dividers[1:] == [end - 1] and not _is_underline(lines[dividers[0]], lines[dividers[0] - 1]):
+        end, after = end_dividers[0], end_dividers[0] + 1
+    elif end_dividers == dividers[1:] == [end - 1] and not _is_underline(lines[dividers[0]], lines[dividers[0] - 1]):
         end -= 1
-    inside = [at - first for at in dividers if at < end]
-    return Replacement(name, tuple(lines[first:end]), tuple(inside[:_MAX_DIVIDERS])), after
+    divider_offsets = [at - first for at in dividers if at < end]
+    return Replacement(name, tuple(lines[first:end]), tuple(divider_offsets[:_MAX_DIVIDERS])), after
 
 
 def _is_underline(line: str, above: str) -> bool:
@@ -57,8 +53,8 @@ def sides(block: Replacement, file: SearchableLines) -> tuple[list[str], list[st
 
     If several lines look like its divider, the last one above which all lines occur in the file is taken.
     """
-    fitting = (at for at in reversed(block.dividers[1:]) if file.loose_places(block.lines[:at]))
-    divider = next(fitting, block.dividers[0])
+    matching_dividers = (at for at in reversed(block.dividers[1:]) if file.loose_places(block.lines[:at]))
+    divider = next(matching_dividers, block.dividers[0])
     return list(block.lines[:divider]), list(block.lines[divider + 1 :])
 
 
@@ -66,8 +62,8 @@ def apply_replacement(text: str, block: Replacement, repeats: int = 1) -> str:
     """The text after the replacement. With nothing to search, the new lines are appended.
 
     Args:
-        repeats: how many blocks, from this one on, search these lines. If there is one for each place, this one takes
-            the first place.
+        repeats: how many blocks, from this one on, search for these lines. If there are at least as many blocks as
+            matches, this block takes the first match.
 
     Raises:
         BadEdit: the lines are not there, or it is not clear which place is meant.
@@ -93,7 +89,7 @@ def apply_replacement(text: str, block: Replacement, repeats: int = 1) -> str:
 
 
 def _has_file_indentation(first_line: str, search: list[str], new: list[str]) -> bool:
-    """Whether only the lines to search are indented wrongly, while the new ones start like the file's `first_line`."""
+    """Whether only the SEARCH lines are misindented, while the new lines already match the file's `first_line`."""
     if not (new and first_line.strip() and new[0].strip()) or indent_of(new[0]) != indent_of(first_line):
         return False
     starts_alike = len(search) == 1 or new[0].strip() == search[0].strip()

@@ -8,7 +8,7 @@ blank lines, and the indentation or quote marks of the fence.
 `turn` removes the text around the actual answer: reasoning before it, and special tokens with the text after them.
 `blocks` finds the code, and `choice` decides which block is the program. The patterns of all languages are in `syntax`.
 A program in a different language is the last resort, because it is what the model answered. `completions` finds where
-the continuation of a prompt ends, `infilling` fills a gap, and `early_stop` finds where an answer can stop.
+the continuation of a prompt ends, `infilling` fills in the middle, and `early_stop` finds where an answer can stop.
 
 Limits. This is not a parser: it uses line patterns, and a scanner that knows comments and strings. It can mistake
 unfenced prose for code, or the reverse; in doubt, text is kept. Comments alone do not count as code, nor does unfenced
@@ -48,10 +48,10 @@ def labelled_language(text: str, expected: Language | None = None) -> Language |
     It is `expected` if any fence names it, and otherwise that of the last fence. Shell blocks count only if there are
     no others, because they usually show how to run the program. This is much cheaper than extraction.
     """
-    named = labels(strip_reasoning(normalize(text[:MAX_CHARACTERS])) or "")
-    if expected in named:
+    fence_languages = labels(strip_reasoning(normalize(text[:MAX_CHARACTERS])) or "")
+    if expected in fence_languages:
         return expected
-    candidates = [label for label in named if label is not Language.BASH] or named
+    candidates = [label for label in fence_languages if label is not Language.BASH] or fence_languages
     return candidates[-1] if candidates else None
 
 
@@ -89,7 +89,7 @@ def normalize(text: str) -> str:
 
 
 THINKING_CUT = "thinking cut: the answer ends before its thinking does, so there is no code in it"
-MAX_CHARACTERS = 8 * 1024 * 1024  # in a sample's text; a hundred times as much as models write
+MAX_CHARACTERS = 8 * 1024 * 1024  # per sample; about a hundred times as much as models write
 # Each thread's last extraction is kept, because a sample is judged right after its digest is taken.
 _last_extraction = threading.local()
 
@@ -138,10 +138,10 @@ def program_digest(problem: Problem, sample: Sample) -> str | None:
         answers = (problem.id, sample.form, *(turn.answer for turn in problem.history), sample.text, *left_out)
         return hashlib.sha256(ascii(answers).encode()).hexdigest()[:32]
     sample = as_written(problem, sample)
-    answered = with_answer_language(problem, sample)
-    program = extract_program(answered, sample)
+    adapted_problem = with_answer_language(problem, sample)
+    program = extract_program(adapted_problem, sample)
     if isinstance(program, Refusal):
         return None
-    answer = "" if problem.custom is None and answered is problem else sample.text
+    answer = "" if problem.custom is None and adapted_problem is problem else sample.text
     text = f"{sample.form} {len(problem.id)} {len(program)} {problem.id}{program}{answer}{''.join(left_out)}"
     return hashlib.sha256(text.encode("utf-8", "surrogatepass")).hexdigest()[:32]

@@ -15,9 +15,9 @@ from halo_forge.types.languages import NAMES, Language
 
 _MAX_FENCES = 20_000  # limits memory use on absurd input
 _MAX_FENCES_IN_LITERAL = 20
-_CODE_INDENT = 4  # in Markdown, a fence that is indented by so much more closes nothing
+_CODE_INDENT = 4  # in Markdown, a fence with this much extra indentation does not close a block
 _MARKDOWN = ("markdown", "md")
-_INTRODUCTION = re.compile(r"\s*|.*[:*`]\s*|[#\s]*+\S+\s*")  # the line before a block: blank, a colon, or a name
+_INTRODUCTION = re.compile(r"\s*|.*[:*`]\s*|[#\s]*+\S+\s*")  # a line that introduces a block: blank, "...:" or a name
 _FENCE = re.compile(r"^(?P<prefix>[^\n`~]*+)(?P<mark>`{3,}|~{3,})(?P<info>[^\n]*)$", re.M)
 Fence = re.Match[str]  # a line with a fence: the mark itself, and the text before and after it
 _QUOTED_FENCE = re.compile(r"^ {0,3}> ?(?:`{3}|~{3})", re.M)  # > ```python
@@ -39,7 +39,7 @@ class Block(NamedTuple):
 
 
 class BlockExtent(NamedTuple):
-    """Where a block's content ends, where the text after it starts, and the index of the first fence there."""
+    """Offsets of the end of a block's content and of the text after it, and the index of the next fence."""
 
     end: int
     after: int
@@ -56,7 +56,7 @@ def strip_blank_lines(code: str) -> str:
 
 
 def first_line_start(text: str) -> int:
-    """Where the first line starts that is not blank."""
+    """The offset of the first line that is not blank."""
     return text.rfind("\n", 0, len(text) - len(text.lstrip())) + 1
 
 
@@ -163,13 +163,13 @@ def _tag(info: str) -> str:
 def _read_info(fence: Fence, language: Language) -> tuple[str | None, str]:
     """The tag of a block, and any code on the fence's own line."""
     info = fence["info"].strip()
-    start = CERTAIN_CODE[language.info.syntax]
-    if not info or start.match(info):
+    code_pattern = CERTAIN_CODE[language.info.syntax]
+    if not info or code_pattern.match(info):
         return None, info
     tag = _tag(info)
     rest = info.partition(" ")[2]
     known = NAMES.get(tag) or (tag if tag in TEXT_TAGS else None)
-    return known, rest if start.match(rest) or rest.endswith(fence["mark"]) else ""
+    return known, rest if code_pattern.match(rest) or rest.endswith(fence["mark"]) else ""
 
 
 def opening_indent(fence: Fence) -> str | None:
@@ -212,22 +212,22 @@ def _closing_fence(text: str, fences: list[Fence], i: int, language: Language | 
 def _end_of_document(fences: list[Fence], i: int, mark: str) -> int | None:
     """The index of the fence that closes a block of text or data. Indented or paired fences are part of its text."""
     margin = _indent(fences[i - 1])
-    has_examples = _tag(fences[i - 1]["info"]) in _MARKDOWN
-    examples: list[str] = []  # the marks of the document's own blocks that are open
+    has_nested_blocks = _tag(fences[i - 1]["info"]) in _MARKDOWN
+    nested_fences: list[str] = []  # the marks of the open code blocks inside the document
     for k in range(i, len(fences)):
         fence = fences[k]
-        is_in_a_line = fence["prefix"].strip() or _indent(fence) >= margin + _CODE_INDENT
-        if is_in_a_line or not fence["mark"].startswith(examples[-1] if examples else mark):
+        is_inline = fence["prefix"].strip() or _indent(fence) >= margin + _CODE_INDENT
+        if is_inline or not fence["mark"].startswith(nested_fences[-1] if nested_fences else mark):
             continue
-        if examples and (not fence["info"].strip() or _is_only_text(fence, margin)):
-            examples.pop()
-        elif fence["info"].strip() or _opens_example(fences, k):
-            examples.append(fence["mark"])
-            has_examples = True
-        elif not (has_examples and _document_continues(fences, k, margin)):
+        if nested_fences and (not fence["info"].strip() or _is_only_text(fence, margin)):
+            nested_fences.pop()
+        elif fence["info"].strip() or _opens_nested_block(fences, k):
+            nested_fences.append(fence["mark"])
+            has_nested_blocks = True
+        elif not (has_nested_blocks and _document_continues(fences, k, margin)):
             return k
         elif _indent(fence) <= margin and k + 2 < len(fences) and not fences[k + 2]["info"].strip():
-            examples.append(fence["mark"])
+            nested_fences.append(fence["mark"])
     return None
 
 
@@ -236,9 +236,9 @@ def _indent(fence: Fence) -> int:
 
 
 def _document_continues(fences: list[Fence], k: int, margin: int) -> bool:
-    """Whether the text after a fence without a tag still belongs to the document, because the next fence opens nothing.
+    """Whether the untagged fence `k` is still inside the document, judging by the next fence, which opens no block.
 
-    Otherwise the document would silently lose its end.
+    Closing the document at fence `k` would then silently truncate it.
     """
     if k + 1 == len(fences):
         return False
@@ -252,7 +252,7 @@ def _document_continues(fences: list[Fence], k: int, margin: int) -> bool:
     return has_no_content or not _INTRODUCTION.fullmatch(line_before)
 
 
-def _opens_example(fences: list[Fence], k: int) -> bool:
+def _opens_nested_block(fences: list[Fence], k: int) -> bool:
     """Whether a fence without a tag seems to open a block: a blank line or a colon precedes it, and text follows."""
     if len(fences) < k + 3 or fences[k + 1]["info"].strip():
         return False
@@ -277,12 +277,12 @@ def _end_of_block(text: str, fences: list[Fence], i: int, start: int, language: 
     """The index of the fence that ends the code from ``start`` on. Fences in strings and comments do not count."""
     margin = _indent(fences[i - 1]) if mark else 0
     while i < len(fences):
-        inside = None
+        after_literal = None
         if not fences[i]["prefix"].strip() and fences[i]["mark"].startswith(mark):
-            inside = _skip_literal(text, fences, i, start, language, margin)
-            if inside is None:
+            after_literal = _skip_literal(text, fences, i, start, language, margin)
+            if after_literal is None:
                 return i
-        start, i = inside or (start, i + 1)
+        start, i = after_literal or (start, i + 1)
     return None
 
 
@@ -326,7 +326,7 @@ def _first_code_line(text: str, language: Language) -> int | None:
 
 
 def _code_start(text: str, language: Language) -> int | None:
-    """The end of the prose before the first line of raw code; None if there is no code."""
+    """The offset at which unfenced code starts, after any leading prose; None if there is no code."""
     syntax = language.info.syntax
     code_start = _first_code_line(text, language)
     if code_start is None:
@@ -348,16 +348,16 @@ def unfenced_blocks(text: str, language: Language) -> list[Block]:
     block_start = _code_start(text, language)
     if block_start is None:
         return []
-    scanned = block_start
+    scanned_to = block_start
     blocks = []
     for prose in PROSE[syntax].finditer(text, block_start):
-        if prose.start() < scanned or text.startswith("\\\n", max(0, prose.start() - 2)):
+        if prose.start() < scanned_to or text.startswith("\\\n", max(0, prose.start() - 2)):
             continue
-        if opening := open_literal(text, scanned, prose.start(), language):
-            scanned = end_of_literal(opening, language, prose.start(), len(text)) or len(text)
+        if opening := open_literal(text, scanned_to, prose.start(), language):
+            scanned_to = end_of_literal(opening, language, prose.start(), len(text)) or len(text)
         else:
             blocks.append(text[block_start : prose.start()])
-            block_start = scanned = prose.end()
+            block_start = scanned_to = prose.end()
     blocks.append(text[block_start:])
     return [Block(strip_blank_lines(code), None) for code in blocks if looks_like_code(code, language)]
 

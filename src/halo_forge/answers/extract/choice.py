@@ -27,7 +27,7 @@ _SETUP_LINE = re.compile(
     r"|clang\+\+|cargo|rustc|javac|java|dotnet|node|tsc|go[ \t]+(?:run|build|mod)|python3?|bash|sh|chmod|sudo"
     r"|make|cmake|cd|mkdir)[ \t])"
 )
-_SESSION = re.compile(r"\s*(?:>>> |\$ |In \[\d+\]:)")  # the prompt of Python, a shell or IPython
+_REPL_PROMPT = re.compile(r"\s*(?:>>> |\$ |In \[\d+\]:)")  # the prompt of Python, a shell or IPython
 _DIFF = re.compile(r"^@@ |^-[^\n]*\n\+", re.M)  # a hunk's header, or a - line above a + line
 # ./solve, bash solve.sh
 _RUNS_SCRIPT = re.compile(r"(?:^|[|;&(])[ \t]*(?:(?:bash|sh|source|time|\.)[ \t]+)?(?:\./\S|[\w./-]+\.sh\b)", re.M)
@@ -37,8 +37,8 @@ _OMISSION = re.compile(r"^[ \t]*+(?:#|//|/\*)[ \t]*(?:\.{3}|\u2026)|[^:\s][ \t]*
 _EMPTY_FUNCTION = (
     r"\b{}[ \t]*\([^\n{{]{{0,300}}(?::[ \t]*\n\s*(?:\.{{3}}|pass\b|raise NotImplementedError[^\n]*+)?|\{{)[\s}}]*\Z"
 )
-_BODY = re.compile(r"\A[ \t]+\S|^(?:return|yield)\b", re.M)  # a function's body without its def line
-_MAX_CANDIDATES = 20  # limits the time, because each try compares a block with all earlier ones
+_BARE_FUNCTION_BODY = re.compile(r"\A[ \t]+\S|^(?:return|yield)\b", re.M)  # a function's body without its def line
+_MAX_CANDIDATES = 20  # limits the time, because each candidate is compared with all earlier blocks
 MAX_TEST_CHARS = 100_000  # characters that are searched for the tested names; longer tests only have more data
 _CALLED = re.compile(r"(?<![\w$])([A-Za-z_$][\w$]*+)[ \t]*+\(|(?<=\)\.)(\w+)")  # f(…), and Solution().f
 _METHOD = re.compile(r"^[ \t]*+def[ \t]+\w+\(self\b", re.M)
@@ -52,7 +52,7 @@ class Fit(IntEnum):
     EXACT = 0  # it has the language's tag, or has no tag and is clearly in the language
     SIMILAR_TAG = 1  # such as C for C++
     PLAUSIBLE = 2  # it has no tag, and may be in the language
-    OTHER_TAG = 3  # but its lines look like the language
+    OTHER_TAG = 3  # it has another tag, but its lines look like the language
     LAST_RESORT = 4  # code in another language
     NOT_CODE = 5
 
@@ -89,28 +89,28 @@ def choose(blocks: list[Block], expected: ExpectedProgram, worst: Fit) -> str | 
     if len(codes) <= 1:
         return codes[0].text if codes else None
 
-    tested = frozenset[str]()
+    tested_names = frozenset[str]()
     if expected.tests and not entry_point:
-        tested = _called_by(expected.tests[:MAX_TEST_CHARS], language)
+        tested_names = _called_by(expected.tests[:MAX_TEST_CHARS], language)
     if entry_point:
         conditions = _conditions_for_function(entry_point)
-    elif any(code.defined & tested for code in codes):
-        conditions = _conditions_for_names(tested)
+    elif any(code.defined & tested_names for code in codes):
+        conditions = _conditions_for_names(tested_names)
     else:
         conditions = _conditions_for_program(codes, expected.has_input)
-    answers = _complete_blocks(codes, conditions)
+    candidate_indices = _best_candidates(codes, conditions)
 
-    best_rank = min(codes[i].rank for i in answers)
-    last_first = [i for i in reversed(answers) if codes[i].rank == best_rank]
+    best_rank = min(codes[i].rank for i in candidate_indices)
+    last_first = [i for i in reversed(candidate_indices) if codes[i].rank == best_rank]
     name = entry_point.rpartition(".")[2] if entry_point else None
     for chosen in last_first[:_MAX_CANDIDATES]:
-        if not _is_incomplete(codes[chosen], name or codes[chosen].last_defined(tested), codes[:chosen]):
+        if not _is_incomplete(codes[chosen], name or codes[chosen].last_defined(tested_names), codes[:chosen]):
             break
     else:
         chosen = last_first[0]
     if not language.info.joinable:
         return codes[chosen].text
-    return _add_dependencies(_apply_updates(codes[chosen], codes[chosen + 1 :]), codes[:chosen], tested)
+    return _add_dependencies(_apply_updates(codes[chosen], codes[chosen + 1 :]), codes[:chosen], tested_names)
 
 
 def _fit(block: Block, language: Language) -> Fit:
@@ -139,7 +139,7 @@ def _called_by(tests: str, language: Language) -> frozenset[str]:
     return frozenset(call or method for call, method in _CALLED.findall(code.masked)) - code.defined
 
 
-def _complete_blocks(codes: list[Code], conditions: Iterator[_Condition]) -> list[int]:
+def _best_candidates(codes: list[Code], conditions: Iterator[_Condition]) -> list[int]:
     """The indices of the blocks that meet a condition. `conditions` are tried in order, strictest first."""
     candidates = [i for i, code in enumerate(codes) if not _is_auxiliary(code)] or list(range(len(codes)))
     for condition in conditions:
@@ -152,33 +152,33 @@ def _conditions_for_function(entry_point: str) -> Iterator[_Condition]:
     path = entry_point.split(".")
     yield lambda code: code.defined.issuperset(path)
     yield lambda code: path[-1] in code.defined
-    yield lambda code: code.language is Language.PYTHON and _BODY.search(code.masked) is not None
+    yield lambda code: code.language is Language.PYTHON and _BARE_FUNCTION_BODY.search(code.masked) is not None
     yield lambda code: bool(code.defined) and path[-1] not in code.undefined  # the function has a different name
 
 
-def _conditions_for_names(tested: frozenset[str]) -> Iterator[_Condition]:
+def _conditions_for_names(tested_names: frozenset[str]) -> Iterator[_Condition]:
     def is_method_without_class(code: Code) -> bool:
         return _METHOD.search(code.masked) is not None and "class " not in code.masked
 
-    yield lambda code: bool(code.defined & tested) and not is_method_without_class(code)
-    yield lambda code: bool(code.defined & tested)
+    yield lambda code: bool(code.defined & tested_names) and not is_method_without_class(code)
+    yield lambda code: bool(code.defined & tested_names)
 
 
 def _conditions_for_program(codes: list[Code], has_input: bool) -> Iterator[_Condition]:
-    earlier: set[str] = set()
-    reading: set[str] = set()  # the names of earlier blocks that read
-    writing: set[str] = set()
+    earlier_names: set[str] = set()
+    reader_names: set[str] = set()  # names defined by earlier blocks that read
+    writer_names: set[str] = set()  # names defined by earlier blocks that print
     dependents = set()  # examples and excerpts, which use names of an earlier program
-    solutions = set()  # blocks that read and print, themselves or through such names
+    solutions = set()  # blocks that read and print, directly or by using those names
     for code in codes:
-        if code.undefined & earlier:
+        if code.undefined & earlier_names:
             dependents.add(code)
-        if (code.reads or code.undefined & reading) and (code.writes or code.undefined & writing):
+        if (code.reads or code.undefined & reader_names) and (code.writes or code.undefined & writer_names):
             solutions.add(code)
         names = code.defined | code.variables
-        earlier |= names
-        reading |= names if code.reads else set()
-        writing |= names if code.writes else set()
+        earlier_names |= names
+        reader_names |= names if code.reads else set()
+        writer_names |= names if code.writes else set()
     if has_input:
         yield lambda code: code.is_program and code in solutions and code not in dependents
         yield lambda code: code.is_program and code in solutions
@@ -192,8 +192,8 @@ def is_finished_code(code: Code, name: str | None) -> bool:
 
 
 def _is_auxiliary(code: Code) -> bool:
-    """Whether a block is not a program itself: it is pseudo-code, a session, a diff, or only imports and commands."""
-    if _SESSION.match(code.text) or _DIFF.search(code.text):
+    """Whether a block is not a program itself: it is pseudo-code, a REPL session, a diff, or only imports and commands."""
+    if _REPL_PROMPT.match(code.text) or _DIFF.search(code.text):
         return True
     if PSEUDO_CODE[code.language.info.syntax].search(code.masked):
         return True
@@ -215,10 +215,10 @@ def _is_incomplete(code: Code, name: str | None, earlier: list[Code]) -> bool:
     return any(block.has_excerpt(code) for block in earlier)
 
 
-def _add_dependencies(code: Code, earlier: list[Code], tested: frozenset[str]) -> str:
+def _add_dependencies(code: Code, earlier: list[Code], tested_names: frozenset[str]) -> str:
     """The code, preceded by the parts of earlier blocks that it or the tests use and that it does not define."""
     available = set(code.provided)
-    words, missing = code.words | tested, code.undefined | (tested - available)
+    words, missing = code.words | tested_names, code.undefined | (tested_names - available)
     texts = [code.text]
     for block in reversed(earlier):
         if PSEUDO_CODE[code.language.info.syntax].search(block.masked):
@@ -245,7 +245,7 @@ def _defining_parts(missing: set[str], block: Code, replaced: set[str]) -> str:
     parts = [part for part in block.parts() if not part.defined & replaced]
     kept: set[Code] = set()
     needed_by_kept: set[str] = set()
-    for _ in range(3):  # enough, because most helpers come before the code that uses them
+    for _ in range(3):  # three passes are enough, because most helpers come before the code that uses them
         for part in reversed(parts):
             if part not in kept and (part.provided & missing or part.provided & needed_by_kept):
                 kept.add(part)
@@ -268,10 +268,10 @@ def _apply_updates(code: Code, later: list[Code]) -> Code:
     if not updates:
         return code
     parts = code.parts()
-    count = Counter(part.name for part in parts)
-    old_parts = {part.name: part for part in parts if part.name and count[part.name] == 1}
+    counts = Counter(part.name for part in parts)
+    old_parts = {part.name: part for part in parts if part.name and counts[part.name] == 1}
     for update in updates:
-        if any(part.name in count and not part.can_replace(old_parts.get(part.name)) for part in update if part.name):
+        if any(part.name in counts and not part.can_replace(old_parts.get(part.name)) for part in update if part.name):
             continue
         new_text = ""  # a new version, after the imports and helpers that it needs
         for part in update:

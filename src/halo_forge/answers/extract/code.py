@@ -1,6 +1,6 @@
 """`Code` tells which names a block of code defines and needs, and whether it runs, reads input or prints.
 
-`choice`, `completions` and `early_stop` decide by these facts. They come from patterns, not from a parser.
+`choice`, `completions` and `early_stop` base their decisions on these facts, which come from regular expressions.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from halo_forge.types.languages import Language
 # A script is code in a language whose programs start at the first line, not at a main function. These patterns match
 # its lines outside functions that do more than define and assign.
 _ASSIGNS = r"[^=(;\n]*=(?!=)[^;\n]*;?[ \t]*$"  # n = 1
-_STATEMENT = {
+_TOP_STATEMENT = {
     "code": re.compile(
         r"^(?!(?:async[ \t]+)?(?:def|function|class|from|import|export|interface|type|enum|declare|using|namespace)\b"
         rf"|{_ASSIGNS})[^\s)\]}}@#/][^\n]*[({{:]",
@@ -56,7 +56,7 @@ _DECORATOR_OR_BLANK = re.compile(r"@|#\[|template\b|\s*$")  # such a line belong
 
 
 class Code:
-    """A block of code. `rank` is its `choice.Fit`, and `closed` says whether a fence closed it."""
+    """A block of code. `rank` is how well it fits the language (`choice.Fit`); `closed`, whether its fence closed."""
 
     def __init__(self, text: str, language: Language, rank: int = 0, *, closed: bool = True) -> None:
         self.text, self.language, self.rank, self.closed = text, language, rank, closed
@@ -68,11 +68,11 @@ class Code:
         return without_literals(self.text, self.language)
 
     @cached_property
-    def _names(self) -> tuple[dict[str, None], set[str]]:
+    def _defined_and_imported(self) -> tuple[dict[str, None], set[str]]:
         defined: dict[str, None] = {}  # a dict, to keep the order
         imported: set[str] = set()
         for match in NAMES[self.language.info.syntax].finditer(self.masked):
-            if match.lastgroup is None:
+            if match.lastgroup is None:  # an unnamed group matched a definition; named groups match imports
                 defined[match[match.lastindex or 0]] = None
             elif not self._imports_own_file(match):
                 imported.update(_WORD.findall(match[match.lastgroup]))
@@ -91,16 +91,16 @@ class Code:
     @property
     def name(self) -> str | None:
         """The first name that the code defines."""
-        return next(iter(self._names[0]), None)
+        return next(iter(self._defined_and_imported[0]), None)
 
     def last_defined(self, names: Container[str]) -> str | None:
         """Of `names`, the one that the code defines last."""
-        return next((name for name in reversed(self._names[0]) if name in names), None)
+        return next((name for name in reversed(self._defined_and_imported[0]) if name in names), None)
 
     @cached_property
     def defined(self) -> set[str]:
         """The names of the functions, types and constants that the code defines."""
-        return set(self._names[0])
+        return set(self._defined_and_imported[0])
 
     @cached_property
     def provided(self) -> set[str]:
@@ -110,7 +110,7 @@ class Code:
     @property
     def imported(self) -> set[str]:
         """The names that the code imports. An ``#include`` line adds the name "include"."""
-        return self._names[1]
+        return self._defined_and_imported[1]
 
     @cached_property
     def variables(self) -> set[str]:
@@ -145,7 +145,7 @@ class Code:
         """Whether the code runs something, and does not only contain definitions."""
         if not self.is_script:
             return self.language.info.main in self.defined
-        return _STATEMENT["bash" if self.language is Language.BASH else "code"].search(self.masked) is not None
+        return _TOP_STATEMENT["bash" if self.language is Language.BASH else "code"].search(self.masked) is not None
 
     @cached_property
     def reads(self) -> bool:

@@ -23,9 +23,9 @@ from halo_forge.types.languages import Language
 
 _FENCE = "```"
 _FENCE_LINE = re.compile(r"^[ \t]*```", re.MULTILINE)
-_MAX_FENCES = 20  # in strings and comments, before the one that ends the code
-_MAX_CHARACTERS = 1024 * 1024  # of a completion that is analysed; a longer one is judged as it is
-_MAX_STATEMENTS = 500  # after the function, among which its helpers are looked for
+_MAX_FENCES = 20  # how many fences inside strings and comments are skipped before giving up
+_MAX_CHARACTERS = 1024 * 1024  # a longer completion is not analysed, and is judged unchanged
+_MAX_STATEMENTS = 500  # how many statements after the function are searched for its helpers
 # "Here is the function:", "Sure! ...", "### Solution", but not "String text = ...;"
 _SENTENCE = re.compile(r"\s{0,2}(?:#+ |\*\*)?[A-Z][^\n=;{}]*+\n")
 # A bracket, a line that is continued, or the start of a line with code that is not indented.
@@ -61,7 +61,7 @@ def _closing_fence(problem: Problem, completion: str) -> int | None:
     if _FENCE not in completion:
         return None
     program, start = problem.program_of(completion), len(problem.prompt)
-    if problem.language is Language.PYTHON:  # it has no use for a backtick, so the fence may be anywhere in a line
+    if problem.language is Language.PYTHON:  # backticks are never valid Python, so the fence may be mid-line
         position = without_literals(program, problem.language).find(_FENCE, start)
         return None if position < 0 else position - start
     for fence in islice(_FENCE_LINE.finditer(completion), _MAX_FENCES):
@@ -100,14 +100,14 @@ def _needed_statements(problem: Problem, body: str, rest: str) -> str:
             providers[name].append(position)
 
     kept = {position for position, statement in enumerate(statements) if _SET_UP.match(statement.masked)}
-    users = [Code(problem.program_of(body), problem.language), Code(str(problem.tests), problem.language)]
-    users += [statements[position] for position in kept]
-    while users:
-        user = users.pop()
-        for name in user.undefined | set(_ATTRIBUTE.findall(user.masked)):
+    to_visit = [Code(problem.program_of(body), problem.language), Code(str(problem.tests), problem.language)]
+    to_visit += [statements[position] for position in kept]
+    while to_visit:
+        dependent = to_visit.pop()
+        for name in dependent.undefined | set(_ATTRIBUTE.findall(dependent.masked)):
             new = set(providers.pop(name, ())) - kept
             kept |= new
-            users += [statements[position] for position in new]
+            to_visit += [statements[position] for position in new]
     return "".join(statements[position].text for position in sorted(kept))
 
 
@@ -125,7 +125,7 @@ def _statements(code: str) -> list[Code]:
 def _provided_names(statement: Code, variables: set[str], entry_point: str | None) -> set[str]:
     """The names that a statement defines, or whose values it may change, such as ``memo`` in ``memo[0] = 1``."""
     if _IMPORT.match(statement.masked):
-        return statement.words - {"from", "import", "as", "include"}  # the last is among the words of all code
+        return statement.words - {"from", "import", "as", "include"}  # `Code.words` always contains "include"
     is_compound = _COMPOUND.match(statement.masked) is not None
     if statement.name is not None and not is_compound:
         return statement.defined
@@ -154,26 +154,26 @@ def is_chat_answer(text: str) -> bool:
 
 
 def as_written(problem: Problem, sample: Sample) -> Sample:
-    """The sample as a solution, if it is a whole answer that only has the form of a completion.
+    """Reclassify a completion as `SampleForm.SOLUTION` if its text is really a whole answer.
 
-    human-eval knows only the key ``completion``, so people store the answers of chat models there. MultiPL-E's scripts
+    human-eval's format has only the key ``completion``, so people store chat answers there. MultiPL-E's scripts
     for chat models store whole programs, cut before the brace with which the tests start.
     """
     if sample.form is not SampleForm.COMPLETION or len(sample.text) > _MAX_CHARACTERS:
         return sample
     if is_chat_answer(sample.text):
         return replace(sample, form=SampleForm.SOLUTION)
-    name = _open_function(problem)
+    name = _unclosed_function_name(problem)
     if name is None or name not in sample.text:
         return sample
     masked = without_literals(sample.text, problem.language)
-    if not _starts_function_again(masked, name):
+    if not _redefines_function(masked, name):
         return sample
     unclosed = masked.count("{") - masked.count("}") if str(problem.tests).lstrip().startswith("}") else 0
     return replace(sample, text=sample.text + "\n}" * unclosed, form=SampleForm.SOLUTION)
 
 
-def _open_function(problem: Problem) -> str | None:
+def _unclosed_function_name(problem: Problem) -> str | None:
     """The name of the function whose opening brace ends the prompt; ``None`` if it ends otherwise."""
     last_line = problem.prompt.rstrip().rpartition("\n")[2]
     if problem.language is Language.PYTHON or not last_line.endswith("{"):
@@ -182,7 +182,7 @@ def _open_function(problem: Problem) -> str | None:
     return problem.entry_point or (called and called[1])
 
 
-def _starts_function_again(masked: str, name: str) -> bool:
+def _redefines_function(masked: str, name: str) -> bool:
     """Whether code defines the function `name`, as in ``long name(int n) {``, before it has closed any open block."""
     head = rf"^[ \t]*+(?!{_CONTROL_KEYWORD})[^\n(]{{0,200}}\b{re.escape(name)}\b(?:[ \t]*=[ \t]*(?:function)?)?"
     parameters = r"[ \t]*(?:<[^\n(]*>)?\([^;{}]{0,1000}\)[^;{}\n]{0,200}\s{0,9}\{"  # <T>(a: T) -> T {

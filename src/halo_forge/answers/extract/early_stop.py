@@ -29,9 +29,9 @@ from halo_forge.answers.extract.turn import strip_reasoning
 from halo_forge.types import Problem, Sample, thinking
 from halo_forge.types.languages import Language
 
-# Only the line break shows that a fence has no tag, which would make it open a block.
+# A closing fence. The line break is required: until it arrives, a tag may still follow and open a new block.
 FENCE_AND_LINE_BREAK = re.compile(r"(?:```|~~~)[ \t\r]*+\n")
-_MAX_FENCES = 20  # limits the time, because the answer is read again up to each of them
+_MAX_FENCES = 20  # limits the time, because the answer is parsed again at each fence
 _PLAIN_CALL = re.compile(r"(?<![\w$.:>])([A-Za-z_$][\w$]*+)\(")  # f(x), but not a.f(x), a::f(x) or a->f(x)
 _METHOD_CALL = re.compile(r"(?<![\w$.])([\w$]++)(?:\([^()\n]*+\))?\.([\w$]++)\(")  # stack.push(1), Stack().push(1)
 _OWN_METHOD_CALL = re.compile(r"\bself\.(\w++)\(")  # self.check(
@@ -52,7 +52,7 @@ class ProgramEnd:
 
     @classmethod
     def of(cls, problem: Problem) -> ProgramEnd | None:
-        """``None`` if any part of an answer may count: it changes several files, or a command reads all of it."""
+        """A cutter for `problem`; ``None`` if the whole answer matters (projects, and custom test commands)."""
         return None if problem.is_tree or problem.custom is not None else cls(problem)
 
     def cut(self, text: str) -> str | None:
@@ -145,12 +145,12 @@ class ProgramEnd:
     def _tested_names(self) -> frozenset[str]:
         """The names that an answer has to define for the tests."""
         problem = self.problem
-        named = set() if problem.entry_point is None else set(problem.entry_point.replace("()", "").split("."))
-        if named and problem.prompt_starts_program:  # the prompt has all other functions
-            return frozenset(named)
+        entry_names = set() if problem.entry_point is None else set(problem.entry_point.replace("()", "").split("."))
+        if entry_names and problem.prompt_starts_program:  # the prompt has all other functions
+            return frozenset(entry_names)
         # The tests also call the standard library. The answer has to define only what the prompt names.
         called = self._tests.undefined.intersection(_PLAIN_CALL.findall(self._tests.masked))
-        return frozenset(named | ((called & self._prompt_words) - set(keyword.kwlist) - self._defined_by_problem))
+        return frozenset(entry_names | ((called & self._prompt_words) - set(keyword.kwlist) - self._defined_by_problem))
 
 
 def _has_body(code: Code, function: str) -> bool:

@@ -14,23 +14,23 @@ _UNANSWERED = (FinishReason.CONTEXT, FinishReason.REFUSED, FinishReason.FILTERED
 
 
 def with_gap_filled(problem: Problem, sample: Sample) -> tuple[Problem, Sample]:
-    """A problem without a gap, and the program of prefix, answer and suffix. Any other problem stays as it is.
+    """Join prefix, answer and suffix into one program, and drop the problem's suffix. Other problems are unchanged.
 
-    Nothing is stripped or extracted, and an empty answer is an answer.
+    Nothing is stripped or extracted, and an empty answer is valid.
     """
     if problem.suffix is None:
         return problem, sample
     if sample.finish_reason in _UNANSWERED:
-        program = ""  # an empty gap may pass, but the model has not chosen it
+        program = ""  # leaving the gap empty might pass the tests, but the model gave no answer
     elif sample.form is SampleForm.PROGRAM:
         program = sample.text
     else:
-        program = problem.program_of(sample.text) + "\n}" * _closed_by_tests(problem)
+        program = problem.program_of(sample.text) + "\n}" * _braces_closed_by_tests(problem)
     whole = replace(problem, suffix=None, prompt_is_code=False)
     return whole, replace(sample, text=program, form=SampleForm.PROGRAM)
 
 
-def _closed_by_tests(problem: Problem) -> int:
+def _braces_closed_by_tests(problem: Problem) -> int:
     """How many blocks of the program the tests close, as MultiPL-E's do. A whole program has to close them itself."""
     if problem.tests is None or not problem.tests.lstrip().startswith("}"):
         return 0

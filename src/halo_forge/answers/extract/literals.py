@@ -11,8 +11,8 @@ from halo_forge.types.languages import Language, Syntax
 # "text" or 'text' on one line, with escapes. The closing quote may be missing.
 # The loops are unrolled, because Python before 3.11.5 matches possessive repetitions of alternatives wrongly.
 _ONE_LINE_STRING = r""""[^"\\\n]*+(?:\\.[^"\\\n]*+)*"?|'[^'\\\n]*+(?:\\.[^'\\\n]*+)*'?"""
-# These match all of a literal that ends with its line. Of any other literal they match only the opening, and a named
-# group tells its kind: a backslash escapes the next character in a `quoted` string, but not in a `verbatim` one.
+# A single-line literal is matched whole. For a multi-line literal only the opening delimiter is matched, and a named
+# group gives its kind: a backslash escapes the next character in a `quoted` string, but not in a `verbatim` one.
 LITERAL = {
     Syntax.BRACES: re.compile(
         r"//[^\n]*|(?P<block_comment>/\*)"
@@ -46,7 +46,7 @@ def without_literals(code: str, language: Language) -> str:
     end = copied_to = 0
     while opening := pattern.search(code, end):
         end = end_of_literal(opening, language, opening.end(), len(code)) or len(code)
-        if opening[0] != '"' or language is not Language.BASH:  # in bash such a string may contain code
+        if opening[0] != '"' or language is not Language.BASH:  # keep bash's double-quoted strings: they may hold code
             parts += code[copied_to : opening.start()], _PIECE_OF_LITERAL.sub(_mask, code[opening.start() : end])
             copied_to = end
     return "".join(parts) + code[copied_to:]
@@ -92,7 +92,7 @@ def _literal_pattern(language: Language) -> re.Pattern[str]:
 
 
 def end_of_literal(opening: re.Match[str], language: Language, start: int, stop: int) -> int | None:
-    """Where the literal ends whose `opening` `LITERAL` has matched; None if not between `start` and `stop`.
+    """The end of the literal that `opening` (a `LITERAL` match) starts; None if it is not between `start` and `stop`.
 
     Custom delimiters (here-documents, raw strings) are searched without a pattern. An answer may have a million
     different ones, and a pattern would have to be compiled for each.

@@ -107,7 +107,7 @@ _COMMANDS = (
     r"|md5sum|sha\d+sum|numfmt|comm|mapfile|readarray|declare|ls|mkdir|rm|cp|mv|df|du|ps|tar|cd)(?![\w'-])"
 )
 _FILTERS = r"(?:cat|sort|head|tail|fold|factor|column|tee|date|paste)\b"
-_ALSO_ENGLISH = (
+_COMMANDS_ALSO_ENGLISH = (
     r"(?:cut|expand|join|split|find|read|test|yes|true|let|diff|sleep|exec|eval|source|export|local|trap|exit|return"
     r"|shift|time|while|if)\b"
 )
@@ -137,7 +137,7 @@ LIKELY_CODE = {
     ),
     Syntax.SHELL: _line_starts(
         rf"(?:[({{!][ \t]*)?(?:{_COMMANDS}|{_FILTERS}[ \t]*$"
-        rf"|(?:{_FILTERS}|{_ALSO_ENGLISH})(?:{_SHELL_SYNTAX}|{_NON_WORD_ARGUMENTS}))",
+        rf"|(?:{_FILTERS}|{_COMMANDS_ALSO_ENGLISH})(?:{_SHELL_SYNTAX}|{_NON_WORD_ARGUMENTS}))",
         r"[a-z][\w.-]*+(?:[ \t]+-{1,2}[A-Za-z0-9]|[^\n|]*+\|[ \t]*[a-z])",  # any command with a flag or a pipe
         r"(?:fi|done|esac|then|else|do|;;|\})[ \t]*(?:#[^\n]*)?$",
     ),
@@ -154,11 +154,11 @@ _PROSE_LINES = (
     r"\*\*[A-Z][^*\n]*\*\*:?$|(?:-{3,}|\*{3,})$|\[/?(?:PYTHON|CODE|INST)\]$|</?(?:answer|solution|response|code)>$",
     r"[^\x00-\x7f][^=(){};\n]*$",  # starts with a non-ASCII character, as Chinese prose does
 )
-_LABEL = r"(?i:c\+\+|cpp|c#|csharp|python3?|javascript|typescript|java|rust|golang)$"  # alone on a line
+_LANGUAGE_LABEL = r"(?i:c\+\+|cpp|c#|csharp|python3?|javascript|typescript|java|rust|golang)$"  # alone on a line
 PROSE = {
     # Headings are harmless in languages in which "#" starts a comment. In bash a bare "python3" is a command.
-    Syntax.BRACES: _line_starts(*_PROSE_LINES, _LABEL, r"#{1,6}[ \t]+[A-Z*][^\n]*$", indent=""),
-    Syntax.PYTHON: _line_starts(*_PROSE_LINES, _LABEL, indent=""),
+    Syntax.BRACES: _line_starts(*_PROSE_LINES, _LANGUAGE_LABEL, r"#{1,6}[ \t]+[A-Z*][^\n]*$", indent=""),
+    Syntax.PYTHON: _line_starts(*_PROSE_LINES, _LANGUAGE_LABEL, indent=""),
     Syntax.SHELL: _line_starts(*_PROSE_LINES, indent=""),
 }
 # The names that a block defines and, in the group "imports", those that it imports.

@@ -50,36 +50,36 @@ def strip_reasoning(text: str) -> str | None:
     An end mark without a start mark ends thinking that the chat template opened. A start mark counts only at the start
     or end of a line, outside fences, and not directly after a character that can open a string.
     """
-    opened = thinking.marks_of(text)  # the marks of the thinking that the scan is in
-    kept = [text[: first_line_start(text)]] if opened else []  # the text before each start mark
-    start = 0  # of the text after the last thinking
-    fence = ""  # that of the code block that the scan is in
-    answered = False  # whether a code block has ended
-    mentioned = False  # whether an end mark without a start mark is only a mention
+    open_marks = thinking.marks_of(text)  # the markers of the current thinking section; None outside thinking
+    kept = [text[: first_line_start(text)]] if open_marks else []  # the text before each start mark
+    start = 0  # the offset of the text after the last thinking section
+    fence = ""  # the opening fence of the current code block; empty outside a block
+    has_closed_block = False  # whether a code block has ended
+    is_mention_only = False  # whether an end mark without a start mark is only a mention
     for match in _FENCE_OR_MARK.finditer(text):
-        ends = match["end"] and _MARKS_BY_END.get(match["end"].lower(), thinking.HARMONY)
-        if opened:
-            if ends is opened and not _is_between_quotes(text, match):
-                opened = None
+        ended_marks = match["end"] and _MARKS_BY_END.get(match["end"].lower(), thinking.HARMONY)
+        if open_marks:
+            if ended_marks is open_marks and not _is_between_quotes(text, match):
+                open_marks = None
                 start = match.end()
                 fence = _fence_at(text, start)
         elif match["fence"]:
-            answered = answered or bool(fence)
+            has_closed_block = has_closed_block or bool(fence)
             fence = _open_fence_after(text, match, fence)
-        elif ends:
-            if not (kept or mentioned or _is_quoted(text, match)):  # the chat template opened the thinking
+        elif ended_marks:
+            if not (kept or is_mention_only or _is_quoted(text, match)):  # the chat template opened the thinking
                 start = match.end()
                 fence = _fence_at(text, start)
-                answered = False
-                mentioned = True
-        elif fence or not _opens_thinking(text, match) or (answered and _MENTION.match(text, match.end())):
-            mentioned = True  # code or prose mentions the start mark, so a later end mark is only a mention too
+                has_closed_block = False
+                is_mention_only = True
+        elif fence or not _opens_thinking(text, match) or (has_closed_block and _MENTION.match(text, match.end())):
+            is_mention_only = True  # code or prose mentions the start mark, so a later end mark is only a mention too
         else:
             kept.append(text[start : match.start()])
-            opened = _MARKS_BY_START[match["start"].lower()]
+            open_marks = _MARKS_BY_START[match["start"].lower()]
 
-    if opened:
-        return "".join(kept) if answered else None
+    if open_marks:
+        return "".join(kept) if has_closed_block else None
     if start == 0:
         return text
     return "".join(kept) + text[start:].lstrip("\r\n")
@@ -172,22 +172,22 @@ def without_special_tokens(text: str, language: Language) -> str:
     kept: list[str] = []
     keep_from = 0  # where the text that is not kept yet starts
     start = 0  # where the scan for literals resumes
-    fences = 0
+    fence_count = 0
     saw_begin_mark = False
     for token in _FENCE_OR_TOKEN.finditer(text):
         if token.start() < start:
             continue
         if token["fence"]:
             start = token.end()
-            fences += 1
+            fence_count += 1
             continue
 
         # Skip a token that is ordinary text.
         if _is_quoted(text, token):
             start = token.end()
             continue
-        in_fence = fences % 2 == 1
-        may_be_code = in_fence or fences == 0
+        in_fence = fence_count % 2 == 1
+        may_be_code = in_fence or fence_count == 0
         if may_be_code and (end := _end_of_literal_around(text, start, token, language)) is not None:
             start = end
             continue
@@ -204,12 +204,12 @@ def without_special_tokens(text: str, language: Language) -> str:
             saw_begin_mark = True
         if token["part"] and not in_fence:
             box = _BOX.match(text, token.start())
-            if box and _is_unfenced_code(box["text"], language):  # fence it, or a fenced draft would win
+            if box and _is_unfenced_code(box["text"], language):  # add a fence, or an earlier fenced draft would win
                 kept.append(f"\n```\n{box['text']}\n```")
                 start = box.end()
             kept.append("\n")
-            if _fence_at(text, start):  # the pattern misses it, because it does not start its line
-                fences += 1
+            if _fence_at(text, start):  # `_FENCE_OR_TOKEN` misses this fence, because it is mid-line
+                fence_count += 1
         keep_from = start
     return "".join(kept) + text[keep_from:]
 

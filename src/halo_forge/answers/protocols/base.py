@@ -15,7 +15,7 @@ from dataclasses import dataclass, field, replace
 from halo_forge.errors import UserError
 from halo_forge.types import JSONObject, Language, Limits, Problem, PromptStyle, Sample, SampleForm
 
-# A sampling setting that a protocol does not have counts as a change to the protocol, except for these.
+# Any sampling setting that a protocol does not define counts as a deviation from the protocol, except these.
 _NEVER_A_CHANGE = ("top_p", "seed", "prompt_revision", "from_model", "left_to_server")
 
 
@@ -29,21 +29,21 @@ class HarnessProtocol:
     """One harness's way to measure a model.
 
     Attributes:
-        harness: the harness and the version whose behaviour this is.
-        program: finds the program in an answer. The program is then judged exactly as it is.
-        prompt: the problem's prompt as the harness has it.
+        harness: the name and version of the harness that is reproduced.
+        program: a function that extracts the program from an answer. The program is then judged unchanged.
+        prompt: a function that returns the problem's prompt in the harness's wording.
         system_prompt: the system message for a chat model; by default its chat template decides.
-        task: what a chat model is asked.
+        task: the template of the user message for a chat model.
         answer_start: the prefilled start of a chat model's answer, which the model continues; empty for none.
         chat_stop: stop sequences for a chat model's answer.
         stops_hosted_models: whether `chat_stop` also applies to hosted models.
-        completion: the text that a base model continues.
+        completion: the template of the text that a base model continues.
         completion_stop: stop sequences for a base model.
         natural_language_stop: stop sequences for a base model if the prompt is in natural language, not code.
         prompt_style: how every model is prompted; by default the model decides.
         temperature, top_p, max_tokens, samples: how the harness samples.
         limits: the harness's limits for a program.
-        covers: whether the harness has problems of this kind.
+        covers: a function that tells whether the protocol applies to a problem.
         covered: a description of the problems that it covers, for error messages.
         without_prefill: the protocol for a server that cannot continue an answer, if the harness has a different prompt
             for it.
@@ -113,8 +113,8 @@ class HarnessProtocol:
         if self.temperature == sampling.get("temperature") == 0:
             del defaults["top_p"]  # changes nothing about greedy sampling
         changed = {name: sampling[name] for name in defaults if name in sampling and sampling[name] != defaults[name]}
-        others = (name for name in sampling if name not in (*defaults, *_NEVER_A_CHANGE))
-        changed |= {name: sampling[name] for name in others if sampling[name] is not None}
+        extra_settings = (name for name in sampling if name not in (*defaults, *_NEVER_A_CHANGE))
+        changed |= {name: sampling[name] for name in extra_settings if sampling[name] is not None}
         if "samples" in run and run["samples"] != self.samples:
             changed["samples"] = run["samples"]
         limits = {"cpu_s": self.limits.cpu_s, "memory_mb": self.limits.memory_mb}

@@ -18,7 +18,7 @@ _STOP = ("\nclass", "\ndef", "\n#", "\n@", "\nprint", "\nif", "\n```", "<file_se
 
 
 def _program(problem: Problem, sample: Sample) -> str:
-    """The prompt and the text up to the first stop sequence. The harness's own files have whole programs already."""
+    """The prompt and the text up to the first stop sequence. The harness's own outputs are whole programs."""
     if sample.form is SampleForm.SOLUTION:
         return sample.text
     return problem.prompt.strip() + re.split("|".join(map(re.escape, _STOP)), sample.text, maxsplit=1)[0]

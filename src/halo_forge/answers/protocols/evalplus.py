@@ -61,5 +61,5 @@ _PROTOCOL = HarnessProtocol(
     natural_language_stop=(*_STOP, '\n"""', "\nassert"),
 )
 # EvalPlus's prompt for hosted models
-_WITHOUT_START = replace(_PROTOCOL, task=_TASK.format(fence="python"), answer_start="", chat_stop=())
-PROTOCOL = replace(_PROTOCOL, without_prefill=_WITHOUT_START)
+_WITHOUT_PREFILL = replace(_PROTOCOL, task=_TASK.format(fence="python"), answer_start="", chat_stop=())
+PROTOCOL = replace(_PROTOCOL, without_prefill=_WITHOUT_PREFILL)

@@ -20,19 +20,19 @@ from collections.abc import Iterator
 from itertools import accumulate
 
 _ANSI_ESCAPE = re.compile(r"\x1B(?:[@-Z\\-_]|\[[0-?]*[ -/]*[@-~])")  # some servers colour their answers
-_FILE = "answer"
+_PARSED_FILENAME = "answer"
 MAX_LINES = 1000  # EvalPlus would parse half a million line ranges for this many lines
 MAX_CHARACTERS = 100_000
 
 # The user can't change a model's source, so warnings about it help nobody.
-warnings.filterwarnings("ignore", category=SyntaxWarning, module=f"^{_FILE}$")
+warnings.filterwarnings("ignore", category=SyntaxWarning, module=f"^{_PARSED_FILENAME}$")
 
 
 def sanitize(text: str, entry_point: str | None) -> str:
     """The program in an answer, reduced to what `entry_point` needs."""
     text = _ANSI_ESCAPE.sub("", text[:MAX_CHARACTERS])
     code = _longest_program(text.split("\n")[:MAX_LINES])
-    return _needed(code.strip(), entry_point).strip() or code
+    return _keep_needed_definitions(code.strip(), entry_point).strip() or code
 
 
 def _longest_program(lines: list[str]) -> str:
@@ -45,7 +45,7 @@ def _longest_program(lines: list[str]) -> str:
     for first in range(len(lines)):
         stop = len(lines)
         while stop > first + 1 and nonblank_before[stop] - nonblank_before[first] > longest:
-            error_line = _first_error("\n".join(lines[first:stop]))
+            error_line = _first_error_line("\n".join(lines[first:stop]))
             if error_line is None:
                 while stop > first + 2 and not lines[stop - 1].strip():
                     stop -= 1
@@ -56,10 +56,10 @@ def _longest_program(lines: list[str]) -> str:
     return "\n".join(lines[start:end])
 
 
-def _first_error(code: str) -> int | None:
-    """The number of the line, from 1, at which Python refuses the code; ``None`` if it is valid."""
+def _first_error_line(code: str) -> int | None:
+    """The number of the line, from 1, with the first syntax error; ``None`` if it is valid."""
     try:
-        ast.parse(code, _FILE)
+        ast.parse(code, _PARSED_FILENAME)
     except SyntaxError as error:
         return error.lineno or code.count("\n") + 1
     except (ValueError, MemoryError, RecursionError):
@@ -67,10 +67,10 @@ def _first_error(code: str) -> int | None:
     return None
 
 
-def _needed(code: str, entry_point: str | None) -> str:
+def _keep_needed_definitions(code: str, entry_point: str | None) -> str:
     """The imports of a program, and the definitions that `entry_point` uses directly or indirectly."""
     try:
-        body = ast.parse(code, _FILE).body
+        body = ast.parse(code, _PARSED_FILENAME).body
     except (SyntaxError, ValueError, MemoryError, RecursionError):
         return ""
     imports = [node for node in body if _is_import(node)]

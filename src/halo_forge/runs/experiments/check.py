@@ -1,4 +1,4 @@
-"""Checks and plans all runs of a suite or a decision before the first starts. It loads no model and writes nothing."""
+"""Checks and plans all runs of a suite or of `decide` up front. It loads no model and writes nothing."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ from halo_forge.types.events import Listener, ignore
 from halo_forge.types.plan import DryRun, RunPlan
 from halo_forge.version import JUDGE_REVISION, __version__
 
-_SELECTS_PROBLEMS = ("prompts", "limit", "only", "shard", "since", "until", "shuffle", "protocol")
+_PROBLEM_SELECTION_SETTINGS = ("prompts", "limit", "only", "shard", "since", "until", "shuffle", "protocol")
 _NOT_DIGESTED = ("fresh", "rejudge", "retry_refused", "workers", "cluster", "concurrency", "hardware_metrics", "output")
 
 
@@ -36,9 +36,9 @@ class CheckRequest:
     """The runs to check.
 
     Attributes:
-        specs: by title, each with an output.
-        alpha: the level at which two of the models will be tested against each other.
-        dry_run: whether to open the engines and ask the servers too, and to build no environment.
+        specs: the runs by title. Each spec has its ``output`` set.
+        alpha: the significance level at which two of the models will be compared.
+        dry_run: if true, also open the engines and query the servers, but build no environment.
     """
 
     specs: Mapping[str, RunSpec]
@@ -56,34 +56,31 @@ class CheckedRuns:
 
 def check_in_child(request: CheckRequest, listener: Listener, cancel: threading.Event) -> CheckedRuns:
     """Run `check` in a child process, because it opens a sandbox."""
-    sent = dict(request.specs)
+    picklable_specs = dict(request.specs)
     for title, spec in request.specs.items():
         if callable(spec.model):  # the check calls no model function, and not every function can be pickled
-            sent[title] = spec.model_copy(update={"model": str})
-    checked: CheckedRuns = call_in_child(f"{__name__}:check", replace(request, specs=sent), listener, cancel)
+            picklable_specs[title] = spec.model_copy(update={"model": str})  # `str` is a picklable placeholder
+    checked: CheckedRuns = call_in_child(f"{__name__}:check", replace(request, specs=picklable_specs), listener, cancel)
     return checked
 
 
 def check(request: CheckRequest, listener: Listener, cancel: threading.Event) -> CheckedRuns:
-    """Validate several runs without starting them.
-
-    Raises:
-        UserError: a run could not start. The message starts with its title.
-    """
+    """Validate several runs without starting them. A `UserError` starts with the title of the invalid run."""
     specs = request.specs
-    benchmarks: dict[str, list[str]] = {}  # loading problems and trying the judges is slow, so each is done once
+    # Group the runs by benchmark, because loading the problems and checking the verifiers is slow.
+    titles_by_benchmark: dict[str, list[str]] = {}
     for title, spec in specs.items():
-        key = repr([getattr(spec, name) for name in (*_SELECTS_PROBLEMS, *JudgingSettings.model_fields)])
-        benchmarks.setdefault(key, []).append(title)
+        key = repr([getattr(spec, name) for name in (*_PROBLEM_SELECTION_SETTINGS, *JudgingSettings.model_fields)])
+        titles_by_benchmark.setdefault(key, []).append(title)
     digests, runs, precisions = {}, {}, []
-    for titles in benchmarks.values():
+    for titles in titles_by_benchmark.values():
         first = specs[titles[0]]
         with contextlib.ExitStack() as stack:
             with within(titles[0]):
                 chosen = choose_problems(first)
-                opening = open_judging(chosen.problems, first, ignore, cancel, first.harness, dry_run=request.dry_run)
-                judging = stack.enter_context(opening)
-            per_model = []
+                context = open_judging(chosen.problems, first, ignore, cancel, first.harness, dry_run=request.dry_run)
+                judging = stack.enter_context(context)
+            by_model = []
             for title in titles:
                 if cancel.is_set():
                     raise Cancelled("stopped")
@@ -93,9 +90,9 @@ def check(request: CheckRequest, listener: Listener, cancel: threading.Event) ->
                     run = _plan(source, spec, chosen, judging, dry_run=request.dry_run)
                 runs[title] = replace(run, title=title)
                 digests[title] = _digest(spec, {**judging.identity(), "sampling": sampling})
-                per_model.append(source.workload(judging.problems).precision(chosen.problems.name, request.alpha))
+                by_model.append(source.workload(judging.problems).precision(chosen.problems.name, request.alpha))
             # The plan shows the precision of the least precise model.
-            precisions.append(max(per_model, key=lambda precision: precision.smallest_difference or math.inf))
+            precisions.append(max(by_model, key=lambda precision: precision.smallest_difference or math.inf))
     return CheckedRuns(DryRun(tuple(runs[title] for title in specs), tuple(precisions)), digests)
 
 
@@ -111,7 +108,7 @@ def _checked_source(spec: RunSpec, chosen: ChosenProblems, cancel: threading.Eve
 def _plan(source: FromModel, spec: RunSpec, chosen: ChosenProblems, judging: Judging, *, dry_run: bool) -> RunPlan:
     with source.preview(can_open=False):
         run = source.plan(judging.problems)
-    is_complete = run.judged == run.samples and run.completion_tokens == 0  # its server need not be up
+    is_complete = run.judged == run.samples and run.completion_tokens == 0  # then the model's server may be down
     return checked_plan(source, spec, chosen, judging) if dry_run and not is_complete else run
 
 

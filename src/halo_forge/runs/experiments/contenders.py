@@ -27,9 +27,9 @@ from halo_forge.store.files import RunFiles, atomic_write, store_errors
 from halo_forge.types import Problem
 from halo_forge.types.events import Event, Finished, Listener, Note
 
-_IDS = "problems.txt"
+_PROBLEM_IDS_FILE = "problems.txt"
 # These options apply only to the first stage. Otherwise each stage would redo the one before it.
-_LATER_STAGES = {"fresh": False, "rejudge": False, "retry_refused": False}
+_LATER_STAGE_OVERRIDES = {"fresh": False, "rejudge": False, "retry_refused": False}
 
 
 @dataclass(slots=True)
@@ -37,8 +37,8 @@ class SampledModel:
     """A model that is sampled for each interim analysis, in a child process so that its memory is freed after.
 
     Attributes:
-        spec: its run, whose ``output`` is in the decision's folder.
-        earlier: results of runs that may be of this model with these settings. The largest one's samples are reused.
+        spec: the model's run, whose ``output`` is in the decision's folder.
+        earlier: result files of runs that may have the same model and settings. The largest run's samples are reused.
     """
 
     name: str
@@ -49,23 +49,23 @@ class SampledModel:
     _has_run: bool = field(default=False, init=False)
 
     def result(self, ids: Sequence[str], samples: int) -> Result:
-        """The result of this many samples of these problems. Only missing samples are generated."""
+        """Run the model until each problem in `ids` has `samples` samples. Only missing samples are generated."""
         files = RunFiles.of(Path(str(self.spec.output)))
-        only = files.result.with_name(_IDS)
+        ids_file = files.result.with_name(_PROBLEM_IDS_FILE)
         with store_errors(files.result):
-            only.parent.mkdir(parents=True, exist_ok=True)
-            atomic_write(only, (f"{name}\n".encode() for name in ids))
-        settings = self.spec.given() | {"only": only, "samples": samples}
+            ids_file.parent.mkdir(parents=True, exist_ok=True)
+            atomic_write(ids_file, (f"{name}\n".encode() for name in ids))
+        settings = self.spec.given() | {"only": ids_file, "samples": samples}
         is_first, self._has_run = not self._has_run, True
         if not is_first:
-            return self._execute(settings | _LATER_STAGES)
-        reused = None if self.spec.fresh else _copy_earlier_run(self.earlier, files)
-        return self._execute(settings) if reused is None else self._resume_copy(settings, files, reused)
+            return self._execute(settings | _LATER_STAGE_OVERRIDES)
+        reused_result = None if self.spec.fresh else _copy_earlier_run(self.earlier, files)
+        return self._execute(settings) if reused_result is None else self._resume_copy(settings, files, reused_result)
 
     def _resume_copy(self, settings: dict[str, Any], copy: RunFiles, original: Path) -> Result:
         """Resume the `copy` of an earlier run. If that turns out to be a different run, start a new one instead."""
         try:
-            result = self._with_current_verdicts(settings)
+            result = self._resume_with_current_verdicts(settings)
         except UserError as error:
             for file in copy.all():
                 file.unlink(missing_ok=True)
@@ -76,8 +76,8 @@ class SampledModel:
         self.listener(Note(f"note: the samples of {quote_path(str(original))} are used"))
         return result
 
-    def _with_current_verdicts(self, settings: dict[str, Any]) -> Result:
-        """Resume the run, and judge its texts again if other settings or another judge gave their verdicts."""
+    def _resume_with_current_verdicts(self, settings: dict[str, Any]) -> Result:
+        """Resume the run. Judge its answers again if their verdicts came from other settings or judge revisions."""
         with suppress(JudgedDifferently):
             result = self._execute(settings)
             if not has_other_revision(result):
@@ -112,12 +112,12 @@ def _copy_earlier_run(earlier: Sequence[Path], own: RunFiles) -> Path | None:
 class StoredResult:
     """A stored result. Each interim analysis uses a random subset of its samples, as many as the other model has.
 
-    With all of its samples, the paired test would be wrong: at a low rate, one sample is mostly below the mean of
-    twenty.
+    Using all of its samples would bias the paired test: at a low pass rate, a single sample is usually below the mean
+    of twenty.
     """
 
     name: str
-    whole: Result
+    whole: Result  # the stored result with all its samples
     output: Path
     seed: int
 
@@ -160,11 +160,11 @@ class StoredResult:
             name=self.name,
         )
 
-    def _drawn_counts(self, name: str, samples: int) -> ProblemCount:
+    def _drawn_counts(self, problem_id: str, samples: int) -> ProblemCount:
         assert self.whole.problems is not None
-        count = self.whole.problems[name]
+        count = self.whole.problems[problem_id]
         order = list(range(count.n))
-        random.Random(f"{self.seed}\0{name}".encode("utf-8", "surrogatepass")).shuffle(order)
+        random.Random(f"{self.seed}\0{problem_id}".encode("utf-8", "surrogatepass")).shuffle(order)
         drawn = order[:samples]
         passed = sum(number < count.c for number in drawn)  # a result has only counts, so the first `c` are the passes
         return ProblemCount(n=len(drawn), c=passed, hash=count.hash, category=count.category, group=count.group)

@@ -45,21 +45,21 @@ from halo_forge.types.plan import DryRun
 from halo_forge.version import PROMPT_REVISION
 
 DECISION_FILE = "decision.json"
-_MIN_JUDGED_SHARE = 0.9  # the share of a look's samples that has to have a verdict
+_MIN_JUDGED_SHARE = 0.9  # the fraction of a look's samples that must have a verdict
 Contender = SampledModel | StoredResult
 _Entry = Result | RunSpec  # one of the two models as the user named it: a stored result, or a run to sample
 
 
 @dataclass(frozen=True, slots=True)
 class _Design:
-    """What is fixed before the first sample. The baseline is the first of `sides`, and `ids` are in sampling order."""
+    """The plan of the experiment. `sides` is (baseline, candidate), and `ids` are the problems in sampling order."""
 
     question: Question
     sides: Sequence[Contender]
     ids: Sequence[str]
     looks: tuple[Look, ...]
     folder: Path
-    page: Path | None
+    page: Path | None  # the HTML report, if one was requested
 
 
 def decide(
@@ -68,12 +68,12 @@ def decide(
     """Decide between two models, the baseline first, and write their results and `DECISION_FILE` into a folder.
 
     Args:
-        models: each what a `RunSpec` takes, or a result or its file.
+        models: each is a value for `RunSpec.model`, a `Result`, or the path of a result file.
 
     Raises:
         UserError: a run cannot start, or the two are not comparable.
         TooFewProblems: no answers could settle the question. Nothing was sampled.
-        EngineError: too many samples are missing or have no verdict. The others are kept.
+        EngineError: too many samples are missing or have no verdict. Finished samples are kept.
         Cancelled: `cancel` was set.
     """
     design = _prepare(models, prompts, settings, listener, cancel, dry_run=False)
@@ -86,19 +86,19 @@ def decide(
         for role, side in zip(("baseline", "candidate"), design.sides, strict=True):
             listener(Note(f"look {number} of {len(planned)}, {size}: {side.name}"))
             result = side.result(design.ids[: look.problems], look.samples)
-            results.append(_with_record(result, role, question, planned, number))
+            results.append(_save_with_looks(result, role, question, planned, number))
             _check_complete(result, look)
-        names = _comparable_problems(results)
-        baseline, candidate = (_counts(result, names, settings.max_tries) for result in results)
+        problem_ids = _comparable_problems(results)
+        baseline, candidate = (_counts(result, problem_ids, settings.max_tries) for result in results)
         evidence.append(examine(baseline, candidate, look, planned[-1], question))
         if question.is_over(evidence[-1]):
             break
         listener(Note(f"not settled: {format_points(evidence[-1].low)} to {format_points(evidence[-1].high)} pts"))
     more_problems = None
     if not question.is_settled(evidence[-1].low, evidence[-1].high):
-        gaps = [c / n - base_c / base_n for (base_n, base_c), (n, c) in zip(baseline, candidate, strict=True)]
-        needed = margin.problems_to_settle(gaps, question.is_settled, planned[-1].alpha)
-        more_problems = None if needed is None else needed - len(gaps)
+        deltas = [c / n - base_c / base_n for (base_n, base_c), (n, c) in zip(baseline, candidate, strict=True)]
+        needed = margin.problems_to_settle(deltas, question.is_settled, planned[-1].alpha)
+        more_problems = None if needed is None else needed - len(deltas)
     comparison = side_by_side(results, ks=(1,), force=True, rule=question.rule, tries=settings.max_tries)
     decision = Decision(question, planned, tuple(evidence), comparison, more_problems)
     write_file(design.folder / DECISION_FILE, encode_document(to_json(decision)))
@@ -137,18 +137,17 @@ def _prepare(
     *,
     dry_run: bool,
 ) -> _Design:
-    """Validate the inputs of ``benchmark decide`` before anything is sampled."""
     question = Question.of(settings.require, settings.margin)
     if len(models) != 2:
         raise UserError(f"a decision is between two models, not {len(models)}; give --model twice, the baseline first")
-    shared = settings.run_settings() | {"prompts": path_or_rows(prompts), "samples": 1}  # rows may come only once
+    shared = settings.run_settings() | {"prompts": path_or_rows(prompts), "samples": 1}  # may be a one-shot iterator
     entries = [_stored_result(model) or RunSpec(**shared, model=model) for model in models]
     spec = next((entry for entry in entries if isinstance(entry, RunSpec)), None)
     if spec is None:
         raise UserError("both models are results, so nothing is left to sample; compare them with benchmark compare")
     problem_set = choose_problems(spec).problems
-    names = _names(entries, settings.model_name, listener, cancel, dry_run=dry_run)
-    folder = _folder(settings.output, safe_name("decide", names[0], "vs", names[1], problem_set.name))
+    names = _model_names(entries, settings.model_name, listener, cancel, dry_run=dry_run)
+    folder = _output_folder(settings.output, safe_name("decide", names[0], "vs", names[1], problem_set.name))
     seed = 0 if settings.seed is None else settings.seed
     problems = [problem for problem in problem_set.problems if problem.fault is None]
     revision = _prompt_revision(entries, [folder / f"{name}.json" for name in names], spec, listener)
@@ -156,15 +155,15 @@ def _prepare(
     for entry, name in zip(entries, names, strict=True):
         output = folder / f"{name}.json"
         if isinstance(entry, Result):
-            _check_stored(entry, spec.for_problems(problems), output)
-            if has_other_revision(entry):  # said before any token is paid for; the decision says how to judge it again
+            _check_stored_result(entry, spec.for_problems(problems), output)
+            if has_other_revision(entry):  # warn before any token is paid for
                 judged = f"the verdicts of {name} come from {describe_judges(entry)}"
                 listener(Note(f"WARNING: {judged}, so a difference may come from the judge", alarming=True))
             sides.append(stored := StoredResult(name, entry, output, seed))
             problems = stored.shared_problems(problems)
         else:
-            named = {"model_name": name} if settings.model_name or callable(entry.model) else {}
-            run = RunSpec(**entry.given() | named | {"prompt_revision": revision}, output=output)
+            name_override = {"model_name": name} if settings.model_name or callable(entry.model) else {}
+            run = RunSpec(**entry.given() | name_override | {"prompt_revision": revision}, output=output)
             earlier = _earlier_runs(name, problem_set.name)
             sides.append(SampledModel(name, run, without_plans(listener), cancel, earlier))
     if not problems:
@@ -183,12 +182,12 @@ def _prepare(
 
 
 def _prompt_revision(entries: Sequence[_Entry], outputs: Sequence[Path], spec: RunSpec, listener: Listener) -> int:
-    """The revision of the prompts for both models: the user's, the started decision's, or a stored baseline's."""
+    """The prompt revision for both models: from the user, else from the resumed runs, else from a stored result."""
     if spec.prompt_revision is not None:
         return spec.prompt_revision
-    started = None if spec.fresh else stored_prompt_revision(outputs)
-    in_results = (prompt_revision_of(entry.run) for entry in entries if isinstance(entry, Result))
-    revision = min(started or next(in_results, None) or PROMPT_REVISION, PROMPT_REVISION)
+    resumed_revision = None if spec.fresh else stored_prompt_revision(outputs)
+    result_revisions = (prompt_revision_of(entry.run) for entry in entries if isinstance(entry, Result))
+    revision = min(resumed_revision or next(result_revisions, None) or PROMPT_REVISION, PROMPT_REVISION)
     if revision != PROMPT_REVISION:
         listener(Note(f"note: the prompts are of revision {revision}, like those of the stored samples"))
     return revision
@@ -203,25 +202,25 @@ def _stored_result(model: Any) -> Result | None:
     return load_results([path]).results[0] if is_result else None
 
 
-def _names(
-    entries: Sequence[_Entry], chosen: Sequence[str], listener: Listener, cancel: threading.Event, *, dry_run: bool
+def _model_names(
+    entries: Sequence[_Entry], user_names: Sequence[str], listener: Listener, cancel: threading.Event, *, dry_run: bool
 ) -> list[str]:
-    """Distinct names for the two models that are safe as file names, based on the user's `chosen` names if given."""
+    """Distinct names for the two models that are safe as file names, based on the user's `user_names` names if given."""
 
     def name_of(entry: _Entry) -> str:
         if isinstance(entry, Result):
             return entry.name or "baseline"
-        if callable(entry.model):  # nothing shows that it is the function of an earlier call
+        if callable(entry.model):  # random suffix: an earlier call may have had another function
             return f"{getattr(entry.model, '__name__', 'function').strip('<>')}-{os.urandom(3).hex()}"
         source = find_model(str(entry.model), entry.engine)
         return (source if dry_run else fetched(source, listener, cancel)).name
 
-    names = [name_of(entry) for entry in entries]  # also if they are chosen, because it finds a wrong --model
+    names = [name_of(entry) for entry in entries]  # always, because this also validates --model
     if names[0] == names[1] and _server_suffix(entries[0]) != _server_suffix(entries[1]):
-        # A run knows a server's model only by its name. With only -a and -b, a later decision between other servers
-        # would take these samples for its own.
+        # A run identifies a server's model only by name. Without the address in the file name, a later decision
+        # between other servers would reuse these samples.
         names = [name + _server_suffix(entry) for name, entry in zip(names, entries, strict=True)]
-    first, second = (safe_name(name) for name in chosen or names)
+    first, second = (safe_name(name) for name in user_names or names)
     is_clash = first == second or Path(DECISION_FILE).stem in (first, second)
     return [f"{first}-a", f"{second}-b"] if is_clash else [first, second]
 
@@ -234,7 +233,7 @@ def _server_suffix(entry: _Entry) -> str:
     return "" if address is None else f"-{address.base.partition('://')[2].removesuffix('/v1')}"
 
 
-def _folder(output: str | Path | None, name: str) -> Path:
+def _output_folder(output: str | Path | None, name: str) -> Path:
     folder = Path("results", name) if output is None else Path(output)
     if output == "-" or folder.suffix == ".json" or (folder.exists() and not folder.is_dir()):
         raise UserError(f"--output {quote_path(str(output))}: a decision leaves two results; name a folder for them")
@@ -247,7 +246,7 @@ def _earlier_runs(name: str, problems: str) -> list[Path]:
     return [Path("results", f"{safe_name(name, problems)}.json"), *sorted(others)]
 
 
-def _check_stored(result: Result, other: RunSpec, output: Path) -> None:
+def _check_stored_result(result: Result, other: RunSpec, output: Path) -> None:
     path = quote_path(result.path)
     if result.path and output.resolve() == Path(result.path).resolve():
         raise UserError(f"--output {quote_path(str(output.parent))} would replace {path}; name another folder")
@@ -272,20 +271,20 @@ def _max_samples(sides: Sequence[Contender], settings: DecideSettings, listener:
 
 
 def _check_enough_problems(question: Question, last: Look, listener: Listener) -> None:
-    """Refuse too few problems to settle anything, and say so if they are too few to show that models are equal."""
-    have = pluralise(last.problems, "problem")
+    """Raise if there are too few problems for any decision. Warn if there are too few to show equivalence."""
+    size = pluralise(last.problems, "problem")
     if not can_settle(question, last.problems, last.samples):
         fewest = fewest_problems(question, last.samples)
         needed = "give a smaller --margin" if fewest is None else f"give at least {fewest} problems, better a hundred"
-        raise TooFewProblems(f"no decision is possible with {have}, whatever the models answer; {needed}")
-    no_gaps = [0.0] * last.problems
-    if question.margin_points and not question.is_settled(*margin.margin_interval(no_gaps, last.alpha)):
-        total = margin.problems_to_settle(no_gaps, question.is_settled, last.alpha)
+        raise TooFewProblems(f"no decision is possible with {size}, whatever the models answer; {needed}")
+    zero_differences = [0.0] * last.problems
+    if question.margin_points and not question.is_settled(*margin.margin_interval(zero_differences, last.alpha)):
+        total = margin.problems_to_settle(zero_differences, question.is_settled, last.alpha)
         if total is not None:
-            listener(Note(f"note: {have} can settle only a large difference; two equal models need at least {total}"))
+            listener(Note(f"note: {size} can settle only a large difference; two equal models need at least {total}"))
 
 
-def _with_record(result: Result, role: str, question: Question, planned: Sequence[Look], number: int) -> Result:
+def _save_with_looks(result: Result, role: str, question: Question, planned: Sequence[Look], number: int) -> Result:
     """Add the stopping rule and the interim analyses to a result, save it, and return the updated copy.
 
     A later comparison needs them to correct its significance level for early stopping.
@@ -317,7 +316,7 @@ def _check_complete(result: Result, look: Look) -> None:
 
 
 def _comparable_problems(results: Sequence[Result]) -> list[str]:
-    """The problems that both results have. Raises `UserError` if anything else stands against comparing them."""
+    """The ids of the problems in both results. Raises `UserError` if the results are otherwise not comparable."""
     names = common_problems(results)
     shared = [r.model_copy(update={"problems": {name: (r.problems or {})[name] for name in names}}) for r in results]
     if reasons := obstacles(shared):

@@ -16,7 +16,7 @@ NOT_FOR_DECIDE = ("samples", "k", "metrics", "shard", "track", "results_jsonl")
 
 
 class DecideSettings(RunSettings, frozen=True):
-    """The settings of ``benchmark decide``: those of both models' runs, and what to prove. ``output`` is a folder."""
+    """The settings of ``benchmark decide``: those of both runs, and the hypothesis. ``output`` is a folder."""
 
     require: Literal["no-worse", "better", "equivalent"] | None = None
     margin: float | None = None

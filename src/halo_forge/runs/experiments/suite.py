@@ -1,8 +1,8 @@
 """Runs a suite: every model on every benchmark, each an ordinary run in a process of its own.
 
-A cell is one model on one benchmark. All cells are checked before the first one runs, as far as that needs no model to
-be loaded and no server to be asked. A cell that is complete and unchanged is not opened again, so its model need not be
-loaded, nor its server be up.
+A cell is one model on one benchmark. All cells are validated before the first one runs, without loading a model or
+querying a server. A cell that is complete and unchanged is skipped, so its model is not loaded and its server may be
+down.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ from halo_forge.types.plan import DryRun
 from halo_forge.version import PROMPT_REVISION
 
 _Cell = tuple[str, str]  # a model and a benchmark
-_COMPLETE = ".complete"  # in the suite's folder: a digest of each complete cell
+_COMPLETE_CELLS_FILE = ".complete"  # a file in the suite's folder, with a digest of each complete cell
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,9 +45,9 @@ class SuiteResult:
     """What a suite has measured.
 
     Attributes:
-        table: models by benchmarks. Its remarks name the `failures`.
-        results: by the names of model and benchmark. A server without a model's name goes by its address here.
-        failures: by the same keys, why a cell has no result, or has samples that could not be judged.
+        table: one row per model and one column per benchmark. Its remarks list the `failures`.
+        results: keyed by (model name, benchmark name). A server without a model name is keyed by its address.
+        failures: with the same keys, why a cell has no result, or has samples that could not be judged.
     """
 
     table: Leaderboard
@@ -75,21 +75,21 @@ def run_suite(
     checked = _check(suite, specs, listener, cancel, dry_run=False)
     if checked.plan.completion_tokens != 0:
         listener(Planned(checked.plan))
-    complete = _CompleteCells(suite.folder / _COMPLETE)
+    complete_cells = _CompleteCells(suite.folder / _COMPLETE_CELLS_FILE)
     results, failures = {}, {}
     for number, (cell, spec) in enumerate(specs.items(), 1):
         title, digest = f"[{number}/{len(specs)}] {titles[cell]}", checked.digests[titles[cell]]
         must_run = fresh or rejudge or spec.retry_refused or spec.track
-        if not must_run and (known := complete.result(spec, digest)) is not None:
-            listener(Note(f"{title}: complete{_unchecked_server(known)}"))
-            results[cell] = known
+        if not must_run and (stored_result := complete_cells.result(spec, digest)) is not None:
+            listener(Note(f"{title}: complete{_unchecked_server_remark(stored_result)}"))
+            results[cell] = stored_result
             continue
         listener(Note(title))
         result, failure = _run_cell(spec, without_plans(listener), cancel)
         if result is not None:
             results[cell] = result
         if failure is None:
-            complete.add(spec, digest)
+            complete_cells.add(spec, digest)
         else:
             failures[cell] = failure
             listener(Note(f"{titles[cell]} failed: {failure}", alarming=True))
@@ -119,8 +119,8 @@ def _with_common_prompts(specs: Mapping[_Cell, RunSpec], listener: Listener) -> 
     return {**specs, **new}
 
 
-def _unchecked_server(result: Result) -> str:
-    """A remark on a complete cell. Its server is not asked, because people load one model after the other there."""
+def _unchecked_server_remark(result: Result) -> str:
+    """A hint for a skipped cell. We don't check its server's weights, because users load one model at a time there."""
     return "; if its server has other weights now, add --fresh" if result.setting("model", "engine") == SERVER else ""
 
 
@@ -145,7 +145,7 @@ def _run_cell(spec: RunSpec, listener: Listener, cancel: threading.Event) -> tup
     """Run one model on one benchmark. Returns the result (``None`` if samples are missing) and any failure message."""
 
     def listen(event: Event) -> None:
-        if not isinstance(event, Finished):  # the table shows it
+        if not isinstance(event, Finished):  # the suite's table shows the result later
             listener(event)
 
     if cancel.is_set():
@@ -193,14 +193,14 @@ def _table(results: Mapping[_Cell, Result], specs: list[RunSpec]) -> Leaderboard
     """
     ks = [k for k in specs[0].k or () if all(result.pass_at_k.get(k) is not None for result in results.values())]
     metrics = parse_metrics([name for name in specs[0].metrics if all(name in spec.metrics for spec in specs)])
-    # The cells were made to be comparable. If they are not, because a problem went unjudged, the table says so.
+    # All cells share their settings. If unjudged problems still make them incomparable, the table says so.
     return leaderboard(results, ks=ks or (1,), metrics=metrics, force=True)
 
 
 class _CompleteCells:
     """A file that records which runs of a suite are complete, and with which inputs, so that they can be skipped.
 
-    If the file is lost, each model is just loaded again.
+    Losing the file is harmless: each run is then resumed, which only costs loading its model.
     """
 
     def __init__(self, file: Path) -> None:
@@ -209,18 +209,18 @@ class _CompleteCells:
         with contextlib.suppress(OSError, ValueError):
             self._digests = set(file.read_text().split())
 
-    def result(self, spec: RunSpec, inputs: str) -> Result | None:
-        """The stored result of `spec`, if it was recorded as complete with the digest `inputs`; otherwise ``None``."""
+    def result(self, spec: RunSpec, inputs_hash: str) -> Result | None:
+        """The stored result of `spec`, if it was recorded as complete with this digest; otherwise ``None``."""
         with contextlib.suppress(OSError, ResultFileError):
-            if self._digest(spec, inputs) in self._digests:
+            if self._digest(spec, inputs_hash) in self._digests:
                 return load_results([str(spec.output)]).results[0]
         return None
 
-    def add(self, spec: RunSpec, inputs: str) -> None:
-        """Record that the stored result of `spec` is complete for the digest `inputs`."""
-        self._digests.add(self._digest(spec, inputs))
+    def add(self, spec: RunSpec, inputs_hash: str) -> None:
+        """Record that the stored result of `spec` is complete for the digest `inputs_hash`."""
+        self._digests.add(self._digest(spec, inputs_hash))
         write_file(self._file, "".join(f"{digest}\n" for digest in sorted(self._digests)).encode())
 
     @staticmethod
-    def _digest(spec: RunSpec, inputs: str) -> str:
-        return hashlib.sha256(inputs.encode() + Path(str(spec.output)).read_bytes()).hexdigest()
+    def _digest(spec: RunSpec, inputs_hash: str) -> str:
+        return hashlib.sha256(inputs_hash.encode() + Path(str(spec.output)).read_bytes()).hexdigest()

@@ -28,8 +28,9 @@ _PATH_KEYS = ("model", "prompts", "only", "few_shot", "python", "agent_config", 
 _COMMAND_LINE_ONLY = ("fresh", "rejudge")  # in a file they would discard the progress whenever the run is resumed
 _SUITE_KEYS = frozenset({"output", "html"})
 _PRICES = ("price_in", "price_out", "price_cached", "price_cache_write")
+# Keys that a model's entry may override although they are `ScoreSettings`.
 _MODEL_OR_BENCHMARK_KEYS = {"workers", "cluster", *_PRICES, "hardware_metrics", "results_jsonl", "track"}
-# Which problems count and how they are judged has to be the same for all models.
+# The selection of problems and the judging must be the same for all models, so only benchmarks may set these.
 _BENCHMARK_KEYS = {*ScoreSettings.model_fields, "prompts"} - _MODEL_OR_BENCHMARK_KEYS
 _MODEL_KEYS = {"model", "model_name", "engine", "engine_option", "concurrency"}
 _Entries = dict[str, dict[str, Any]]  # the settings of each model or benchmark, by its name
@@ -40,9 +41,9 @@ class Suite:
     """The settings in a suite's TOML file: shared ones, and those of each model and each benchmark.
 
     Attributes:
-        origin: the file, for messages.
-        shared: the settings at its top.
-        models, benchmarks: their own settings, by their names.
+        origin: the file's name, for error messages.
+        shared: the top-level settings.
+        models, benchmarks: the settings of each entry, keyed by its name.
     """
 
     origin: str
@@ -65,10 +66,10 @@ class Suite:
         shared = {name: value for name, value in self.shared.items() if name not in _SUITE_KEYS}
         output = self.folder / safe_name(benchmark) / f"{safe_name(model)}.json"
         name = {} if self.is_named_by_server(model) else {"model_name": model}
-        return _layered(shared, self.benchmarks[benchmark], name, self.models[model], {"output": output})
+        return _merge(shared, self.benchmarks[benchmark], name, self.models[model], {"output": output})
 
     def is_named_by_server(self, model: str) -> bool:
-        """Whether only its server can name this model. Its files have the address, because the server may be down."""
+        """Whether the model's name comes from its server. File names then use the address, as it may be offline."""
         entry = self.models[model]
         is_address = isinstance(entry["model"], str) and "://" in entry["model"] and "#" not in entry["model"]
         return is_address and "model_name" not in entry and model == _default_name(entry, "model")
@@ -85,33 +86,33 @@ class Suite:
                     specs[model, benchmark] = RunSpec(**self.cell(model, benchmark) | changes)
         return specs
 
-    def one_run(self, typed: Mapping[str, Any]) -> dict[str, Any]:
-        """The settings of a single run. The command line (`typed`) overrides the file, and may select entries."""
-        model = _selected_entry(self.models, "model", typed)
-        benchmark = _selected_entry(self.benchmarks, "prompts", typed)
+    def one_run(self, command_line: Mapping[str, Any]) -> dict[str, Any]:
+        """The settings of a single run. `command_line` overrides the file, and may select a model or benchmark."""
+        model = _selected_entry(self.models, "model", command_line)
+        benchmark = _selected_entry(self.benchmarks, "prompts", command_line)
         selected = {"model": model, "prompts": benchmark}  # an option that selects an entry does not override it
-        overrides = {key: value for key, value in typed.items() if not selected.get(key)}
+        overrides = {key: value for key, value in command_line.items() if not selected.get(key)}
         if model is not None and benchmark is not None:
-            return _layered(self.cell(model, benchmark), overrides)
+            return _merge(self.cell(model, benchmark), overrides)
         left_out = _SUITE_KEYS if self.models or self.benchmarks else ()
         shared = {name: value for name, value in self.shared.items() if name not in left_out}
-        return _layered(shared, self.benchmarks.get(benchmark or "", {}), self.models.get(model or "", {}), overrides)
+        return _merge(shared, self.benchmarks.get(benchmark or "", {}), self.models.get(model or "", {}), overrides)
 
 
-def _selected_entry(entries: Mapping[str, Mapping[str, Any]], key: str, typed: Mapping[str, Any]) -> str | None:
+def _selected_entry(entries: Mapping[str, Mapping[str, Any]], key: str, command_line: Mapping[str, Any]) -> str | None:
     """The name of the suite's model or benchmark that the command-line option `key` selects; ``None`` if none matches.
 
     Without that option, the only entry is selected. Raises `UserError` if there are several.
     """
-    if key in typed:
-        same = (name for name, entry in entries.items() if entry[key] == typed[key])
-        return typed[key] if typed[key] in entries else next(same, None)
+    if key in command_line:
+        matching_names = (name for name, entry in entries.items() if entry[key] == command_line[key])
+        return command_line[key] if command_line[key] in entries else next(matching_names, None)
     if len(entries) > 1:
         raise UserError(f"the file has several: {', '.join(entries)}; choose one with --{key}, or run benchmark suite")
     return next(iter(entries), None)
 
 
-def _layered(*layers: Mapping[str, Any]) -> dict[str, Any]:
+def _merge(*layers: Mapping[str, Any]) -> dict[str, Any]:
     """Merge settings, later layers winning. ``greedy`` and ``samples`` or ``temperature`` override each other."""
     settings: dict[str, Any] = {}
     for layer in layers:
@@ -133,11 +134,7 @@ def within(location: str) -> Iterator[None]:
 
 
 def read_suite(source: str | os.PathLike[str] | Mapping[str, Any]) -> Suite:
-    """The suite in a TOML file, or in a mapping with the same content.
-
-    Raises:
-        UserError: the file cannot be read, or has an unknown key. Values are checked when they become a spec.
-    """
+    """Read a suite from a TOML file or an equal mapping. Keys are validated here, and values in `Suite.specs`."""
     if isinstance(source, Mapping):
         origin, folder, content = "suite", "", dict(source)
     else:
@@ -145,18 +142,18 @@ def read_suite(source: str | os.PathLike[str] | Mapping[str, Any]) -> Suite:
         origin, folder, content = quote_path(path), os.path.dirname(path), read_toml(path, "docs/reference/suites.md")
     with within(origin):
         tables = content.pop("models", ()), content.pop("benchmarks", ())
-        shared = _settings(content, _KEYS, folder, "models", "benchmarks")
+        shared = _parse_table(content, _KEYS, folder, "models", "benchmarks")
         if not isinstance(shared.get("output", ""), str) or not isinstance(shared.get("html", ""), str):
             raise UserError("output and html are paths; put them in quotes")
-        models = _entries(tables[0], "models", "model", _KEYS - _BENCHMARK_KEYS, folder)
-        benchmarks = _entries(tables[1], "benchmarks", "prompts", _KEYS - _MODEL_KEYS - _SUITE_KEYS, folder)
-        if any(tables):  # a single model or benchmark may stand at the top
+        models = _parse_entries(tables[0], "models", "model", _KEYS - _BENCHMARK_KEYS, folder)
+        benchmarks = _parse_entries(tables[1], "benchmarks", "prompts", _KEYS - _MODEL_KEYS - _SUITE_KEYS, folder)
+        if any(tables):  # one of the two lists may be replaced by a top-level `model` or `prompts`
             models |= _top_level_entry(shared, models, "models", "model")
             benchmarks |= _top_level_entry(shared, benchmarks, "benchmarks", "prompts")
     return Suite(origin, shared, models, benchmarks)
 
 
-def _settings(table: Mapping[str, Any], allowed: frozenset[str], folder: str, *others: str) -> dict[str, Any]:
+def _parse_table(table: Mapping[str, Any], allowed: frozenset[str], folder: str, *hints: str) -> dict[str, Any]:
     """Validate a TOML table's keys and convert them to field names. Input paths are looked up in `folder`."""
     settings: dict[str, Any] = {}
     for key, value in table.items():
@@ -166,7 +163,7 @@ def _settings(table: Mapping[str, Any], allowed: frozenset[str], folder: str, *o
         if name in _COMMAND_LINE_ONLY:
             raise UserError(f"{name} would apply whenever the run is resumed; give --{name} when you need it")
         if name not in _KEYS:
-            raise UserError(f"there is no setting {quote(str(key))}{did_you_mean(name, [*_KEYS, *others])}")
+            raise UserError(f"there is no setting {quote(str(key))}{did_you_mean(name, [*_KEYS, *hints])}")
         if name not in allowed:
             owners = dict.fromkeys(_SUITE_KEYS, "the suite") | dict.fromkeys(_MODEL_KEYS, "a model")
             raise UserError(f"{name} is a setting of {owners.get(name, 'a benchmark')}; move it there")
@@ -187,21 +184,21 @@ def _path_in_folder(value: object, folder: str) -> object:
     return prefix + path if os.path.exists(path) else value
 
 
-def _entries(listed: object, title: str, key: str, allowed: frozenset[str], folder: str) -> _Entries:
-    """The models or the benchmarks: a list of names or tables, or a table that has one of these for each name."""
-    if isinstance(listed, Mapping):
-        listed = [{"name": name, **(raw if isinstance(raw, Mapping) else {key: raw})} for name, raw in listed.items()]
-    if isinstance(listed, str) or not isinstance(listed, Sequence):
+def _parse_entries(section: object, title: str, key: str, allowed: frozenset[str], folder: str) -> _Entries:
+    """Parse the ``models`` or ``benchmarks`` section: a list of names or tables, or a table of those by name."""
+    if isinstance(section, Mapping):
+        section = [{"name": name, **(raw if isinstance(raw, Mapping) else {key: raw})} for name, raw in section.items()]
+    if isinstance(section, str) or not isinstance(section, Sequence):
         raise UserError(f'{title} has to be a list; write {title} = ["…"], or [[{title}]] above each of them')
     entries: _Entries = {}
-    for number, raw in enumerate(listed, 1):
+    for number, raw in enumerate(section, 1):
         with within(f"entry {number} of {title}"):
             table = dict(raw) if isinstance(raw, Mapping) else {key: raw}
-            named = table.pop("name", None)
-            entry = _settings(table, allowed, folder, "name")
+            explicit_name = table.pop("name", None)
+            entry = _parse_table(table, allowed, folder, "name")
             if key not in entry:
                 raise UserError(f'{key} is missing; add {key} = "…"')
-            name = _default_name(entry, key) if named is None else str(named)
+            name = _default_name(entry, key) if explicit_name is None else str(explicit_name)
             if safe_name(name).casefold() in (safe_name(other).casefold() for other in entries):
                 raise UserError(f'an earlier one is called {quote(name)} too; add name = "…"')
             entries[name] = entry
