@@ -16,7 +16,7 @@ from halo_forge.runs.from_file import FromFile
 from halo_forge.runs.from_model import FromModel
 from halo_forge.runs.inputs import ChosenProblems, choose_problems
 from halo_forge.runs.judging import Judging, open_judging
-from halo_forge.runs.outputs import Outputs, check_writable, refuse_inputs
+from halo_forge.runs.outputs import Outputs, check_writable, reject_overwriting_inputs
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store import RunFiles
 from halo_forge.store.files import store_errors
@@ -27,21 +27,21 @@ from halo_forge.types.plan import Download, DryRun, RunPlan
 
 def dry_run(spec: RunSpec, listener: Listener, cancel: threading.Event) -> DryRun:
     """Check `spec` and return its plan. Raises `UserError` if the run could not start."""
-    refuse_inputs(spec.output, spec.inputs)
+    reject_overwriting_inputs(spec.output, spec.inputs)
     chosen = choose_problems(spec)
     if spec.samples_file is not None:
         return DryRun((_scoring_plan(spec, chosen, listener, cancel),), ())
     source = FromModel(spec, chosen, listener, cancel)
     with open_judging(chosen.problems, spec, listener, cancel, spec.harness, dry_run=True) as judging:
-        run = checked_plan(source, spec, chosen, judging)
+        run = check_and_plan(source, spec, chosen, judging)
         return DryRun((run,), (source.workload(judging.problems).precision(chosen.problems.name),))
 
 
-def checked_plan(source: FromModel, spec: RunSpec, chosen: ChosenProblems, judging: Judging) -> RunPlan:
+def check_and_plan(source: FromModel, spec: RunSpec, chosen: ChosenProblems, judging: Judging) -> RunPlan:
     """Check a run's model, its files and its stored samples, and return its plan."""
     download = source.missing_download()
     with source.preview(can_open=download is None):
-        judging = source.within_context(judging, dry_run=True)
+        judging = source.drop_oversized_problems(judging, dry_run=True)
         check_outputs(spec, source.output)
         source.check_without_generating({**judging.identity(), **chosen.shard_settings}, judging)
         run = source.plan(judging.problems)
@@ -65,7 +65,7 @@ def check_outputs(spec: RunSpec, output: Path) -> None:
     """Raise `UserError` if the run could not write the result `output`, or one of its other files."""
     check_writable(output.parent, str(output))
     with store_errors(output):
-        RunFiles.of(output).refuse_other_kinds()
+        RunFiles.of(output).require_regular_files()
     Outputs.checked(spec, output)
 
 
@@ -79,7 +79,7 @@ def _add_judging_set_up(run: RunPlan, problems: Sequence[Problem], spec: RunSpec
     return with_downloads(run, downloads)
 
 
-def unopened_plan(specs: Mapping[str, RunSpec], alpha: float, cancel: threading.Event) -> DryRun:
+def plan_without_engines(specs: Mapping[str, RunSpec], alpha: float, cancel: threading.Event) -> DryRun:
     """Plan several runs on the same problems without opening a sandbox or an engine. `specs` is keyed by title."""
     chosen = choose_problems(next(iter(specs.values())))
     runs = []

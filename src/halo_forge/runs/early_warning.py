@@ -13,7 +13,7 @@ _MIN_CUT_SAMPLES = 4  # warn only after this many samples were truncated while t
 _MIN_CUT_SHARE = 0.25  # and only if they are at least this fraction of the samples so far
 
 
-def warn_of_cut_thinking(
+def warn_on_truncated_thinking(
     generate: Callable[[], Iterator[Sample]], settings: SamplingSettings, listener: Listener
 ) -> Iterator[Sample]:
     """Yield from `generate()`, and tell `listener` once if many samples reach the token limit while they think."""

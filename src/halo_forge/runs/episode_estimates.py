@@ -19,7 +19,7 @@ _GROWTH_PER_STEP_TOKENS = 760  # what a reply and the output of its commands add
 _SYSTEM_TOKENS = 200
 
 
-def with_typical(plan: RunPlan, workload: Workload) -> RunPlan:
+def with_typical_usage(plan: RunPlan, workload: Workload) -> RunPlan:
     """The plan with `RunPlan.typical`, if it has episodes that are still to be played."""
     remaining = plan.samples - plan.generated
     if workload.agent is None or not remaining:

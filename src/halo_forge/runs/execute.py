@@ -20,8 +20,8 @@ from halo_forge.runs.from_file import FromFile
 from halo_forge.runs.from_model import FromModel
 from halo_forge.runs.identity import add_sandbox, load_time
 from halo_forge.runs.inputs import choose_problems
-from halo_forge.runs.judging import Judging, judge_all, measure_hardware, measured_sessions, open_judging
-from halo_forge.runs.outputs import Outputs, refuse_inputs
+from halo_forge.runs.judging import Judging, judge_all, measure_hardware, open_judging, read_hardware_sessions
+from halo_forge.runs.outputs import Outputs, reject_overwriting_inputs
 from halo_forge.runs.publish import HOW_TO_RESUME, deliver, mark_unfinished, publish
 from halo_forge.runs.spec import RunSpec
 from halo_forge.runs.tries import add_tries
@@ -30,7 +30,7 @@ from halo_forge.store.identity import earlier_times
 from halo_forge.types import JSONObject
 from halo_forge.types.events import Listener, Note
 
-PART_OF_A_RUN = "note: these numbers are of the samples asked for"
+PARTIAL_RUN_NOTE = "note: these numbers are of the samples asked for"
 
 
 def execute(spec: RunSpec, listener: Listener, cancel: threading.Event) -> Result:
@@ -42,7 +42,7 @@ def execute(spec: RunSpec, listener: Listener, cancel: threading.Event) -> Resul
         UserError: the run cannot start, or its files cannot be written.
         Cancelled: `cancel` was set. Finished work is kept.
     """
-    refuse_inputs(spec.output, spec.inputs)
+    reject_overwriting_inputs(spec.output, spec.inputs)
     chosen = choose_problems(spec)
     source = (FromModel if spec.samples_file is None else FromFile)(spec, chosen, listener, cancel)
     answered_ids = source.answered() if isinstance(source, FromFile) else None
@@ -50,7 +50,7 @@ def execute(spec: RunSpec, listener: Listener, cancel: threading.Event) -> Resul
         open_judging(chosen.problems, spec, listener, cancel, spec.harness, answered=answered_ids) as opened_judging,
         source.open(),
     ):
-        judging = source.within_context(opened_judging) if isinstance(source, FromModel) else opened_judging
+        judging = source.drop_oversized_problems(opened_judging) if isinstance(source, FromModel) else opened_judging
         outputs = Outputs.checked(spec, source.output)
         settings = {**source.settings(), **judging.identity(), **chosen.shard_settings}
         groups = {problem.id: problem.group for problem in judging.problems.problems if problem.group is not None}
@@ -78,7 +78,7 @@ def execute(spec: RunSpec, listener: Listener, cancel: threading.Event) -> Resul
                 source.wanted,
                 metrics=parse_metrics(spec.metrics),
                 prices=spec.prices,
-                measured=measured_sessions(store) if covers_whole_run else (),
+                measured=read_hardware_sessions(store) if covers_whole_run else (),
                 earlier_times=earlier_times(store.identity) if covers_whole_run else (),
                 load_s=load_time(store.identity) if covers_whole_run else None,
             )
@@ -120,5 +120,5 @@ def _is_whole_run(store: RunStore, scope: Scope, listener: Listener) -> bool:
     """Whether the request covers all samples of the stored run. If not, tell the user how many it omits."""
     if unrequested_count := sum(len(keys) - scope.count(keys) for keys in (store.judged_keys, store.waiting_keys)):
         kept = f"{unrequested_count} more of this run are kept, and count when they are asked for again"
-        listener(Note(f"{PART_OF_A_RUN}; {kept}"))
+        listener(Note(f"{PARTIAL_RUN_NOTE}; {kept}"))
     return not unrequested_count

@@ -112,7 +112,7 @@ def parsed_by(parse: Callable[[Any], object]) -> BeforeValidator:
     return BeforeValidator(lambda value: None if value is None else parse(value))
 
 
-def typed_path(value: object) -> object:
+def expand_user_path(value: object) -> object:
     """A path as a string, with ``~`` expanded. A `Path` would drop the trailing slash that marks a folder."""
     if isinstance(value, os.PathLike):
         value = os.fspath(value)
@@ -122,7 +122,7 @@ def typed_path(value: object) -> object:
     return prefix + os.path.expanduser(value.removeprefix(prefix))
 
 
-PathName = Annotated[str | Path, BeforeValidator(typed_path)]
+PathName = Annotated[str | Path, BeforeValidator(expand_user_path)]
 
 
 def path_or_rows(value: Any) -> Any:

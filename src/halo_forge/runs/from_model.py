@@ -52,8 +52,8 @@ from halo_forge.results.schema import PROMPT_NAMES_STEP_LIMIT
 from halo_forge.runs import identity, opening_notes, step_limit
 from halo_forge.runs.counts import Counts
 from halo_forge.runs.earlier_versions import with_earlier_model_hash
-from halo_forge.runs.early_warning import warn_of_cut_thinking
-from halo_forge.runs.episode_estimates import with_typical
+from halo_forge.runs.early_warning import warn_on_truncated_thinking
+from halo_forge.runs.episode_estimates import with_typical_usage
 from halo_forge.runs.episodes import open_workspaces, plan_episodes
 from halo_forge.runs.inputs import ChosenProblems, fetched, fitting_problems, load_few_shot
 from halo_forge.runs.judging import Judging, RemainingWork
@@ -182,7 +182,7 @@ class FromModel:
         finally:
             self._engine.close()
 
-    def within_context(self, judging: Judging, *, dry_run: bool = False) -> Judging:
+    def drop_oversized_problems(self, judging: Judging, *, dry_run: bool = False) -> Judging:
         """Return `judging` without the long-context problems that do not fit the open model's context."""
         if not self._is_open:
             return judging
@@ -279,7 +279,9 @@ class FromModel:
         workload = self.workload(problems)
         plan = workload.plan(f"{self._name} on {problems.name}", self.output, engine, stored)
         episodes = self._episode_plan(plan.samples - plan.generated)
-        return with_typical(replace(plan, warnings=(*plan.warnings, *self._warnings), episodes=episodes), workload)
+        return with_typical_usage(
+            replace(plan, warnings=(*plan.warnings, *self._warnings), episodes=episodes), workload
+        )
 
     def _episode_plan(self, remaining: int) -> EpisodePlan | None:
         if (agent := self._solver.agent) is None or not remaining:
@@ -445,7 +447,7 @@ class FromModel:
                 sampler = stack.enter_context(self._open_solver(store, judging, counts))
                 problems = [problem for problem in judging.problems.problems if problem.id in self._judgeable.problems]
                 generate = partial(generate_missing, sampler, problems, self._spec.samples_each, store, self._cancel)
-                generate = partial(warn_of_cut_thinking, generate, self._sampling, self._listener)
+                generate = partial(warn_on_truncated_thinking, generate, self._sampling, self._listener)
                 generate = partial(self._start_generating, store, judging, generate)
             backlog = (stored for stored in store.waiting() if self._judgeable.has(stored.sample.key))
             history = None if self._spec.max_tries == 1 else lambda sample: ()  # a first try has no earlier tries
@@ -471,7 +473,7 @@ class FromModel:
             self._load(store)
             return
         self._is_loaded = True
-        identity.add_load(store, placement, time.monotonic() - started)
+        identity.record_load(store, placement, time.monotonic() - started)
         if placement != Placement():
             self._listener(opening_notes.placement_note(placement))
 
@@ -540,7 +542,7 @@ class FromModel:
             self._model_facts()
             | {"name": self._name, "size_bytes": self._size_bytes}
             | self._prompt_identity()
-            | {key: stored[key] for key in identity.GROWING if key in stored}
+            | {key: stored[key] for key in identity.ACCUMULATED_KEYS if key in stored}
         )
 
     def result_lines(self, store: RunStore) -> Iterator[JSONObject]:

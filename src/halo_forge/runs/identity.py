@@ -30,7 +30,7 @@ _IGNORED_SERVER_LABELS = ("server: Ollama", "server: unknown")
 _VERSION_SEPARATOR = ", then "  # joins the engine versions of a run's sessions
 OMITTED = "omitted_settings"  # the key for the sampling settings that a server refused
 DEVICES, _LOAD_TIME = "devices", "load_time"
-GROWING = ("engine_version", OMITTED, DEVICES)  # keys of the model's description that sessions add to
+ACCUMULATED_KEYS = ("engine_version", OMITTED, DEVICES)  # keys of the model's description that sessions add to
 _MAY_CHANGE = ("samples", "problems", "shard", "tries", "feedback")  # a resumed run may have other values for these
 _MAX_PACKAGES_SHOWN = 3
 Hashes = dict[str, dict[str, str]]  # see `problem_hashes`
@@ -81,7 +81,7 @@ def add_engine_version(store: RunStore, version: str, listener: Listener) -> Non
         store.update_identity({**store.identity, "model": {**model, "engine_version": versions}})
 
 
-def add_load(store: RunStore, placement: Placement, seconds: float) -> None:
+def record_load(store: RunStore, placement: Placement, seconds: float) -> None:
     """Record that a session has loaded the model, and where it ran."""
     model = store.identity["model"]
     devices = distinct([*model.get(DEVICES, ()), asdict(placement)])

@@ -160,7 +160,7 @@ def open_judging(
         tools = dict(verifier.prepare(languages))
         if all(problem.test_style is not TestStyle.PYTEST for problem in problems.problems):
             tools.pop("pytest", None)  # Python's verifier lists it even if no problem uses it
-        problems = mark_unavailable(as_judged(problems, settings.verifier, listener))
+        problems = mark_unavailable(adapt_to_verifier(problems, settings.verifier, listener))
         tools |= dependency_versions(opened.tasks, problems, listener)
         special_judge.prepare(problems.problems)
         workers = settings.worker_count
@@ -201,7 +201,7 @@ def _check_commands(problems: ProblemSet, verifier_name: str) -> None:
         raise UserError(f"problem '{without}' has no 'command' for --verifier custom; add one, or leave --verifier out")
 
 
-def as_judged(problems: ProblemSet, verifier_name: str, listener: Listener) -> ProblemSet:
+def adapt_to_verifier(problems: ProblemSet, verifier_name: str, listener: Listener) -> ProblemSet:
     """The problems, without their tests if the verifier only compiles.
 
     Their hashes then differ, so a compile-only result is never compared with one that ran the tests.
@@ -226,7 +226,7 @@ def measure_hardware(store: RunStore, *, enabled: bool) -> AbstractContextManage
     return measure(find_devices, store.session, lambda session: store.write_hardware(encode_session(session)))
 
 
-def measured_sessions(store: RunStore) -> list[Session]:
+def read_hardware_sessions(store: RunStore) -> list[Session]:
     """The hardware measurements of all sessions of a run. Unreadable ones are skipped."""
     sessions = []
     for data in store.read_hardware():

@@ -21,8 +21,8 @@ from halo_forge.results.schema import Result
 from halo_forge.results.summary import summarize
 from halo_forge.results.tries import tries_of
 from halo_forge.runs.identity import DEVICES, distinct, load_time, run_differences, tiers_of, with_tiers
-from halo_forge.runs.judging import as_judged, measured_sessions
-from halo_forge.runs.outputs import checked_page, refuse_inputs, result_file, safe_name
+from halo_forge.runs.judging import adapt_to_verifier, read_hardware_sessions
+from halo_forge.runs.outputs import checked_page, reject_overwriting_inputs, result_file, safe_name
 from halo_forge.runs.pipeline import with_unjudgeable
 from halo_forge.runs.publish import deliver, write_page
 from halo_forge.runs.tries import add_tries
@@ -102,7 +102,7 @@ def merge(
     Args:
         prompts: the current location of the problem set; ``None`` uses the location that the shards recorded.
     """
-    refuse_inputs(output, (prompts,))
+    reject_overwriting_inputs(output, (prompts,))
     shards = sorted(map(_ShardResult.of, _load(results, listener)), key=lambda shard: shard.number)
     _check_complete(shards)
     problems = _load_merged_problems(shards, prompts, listener)
@@ -134,7 +134,7 @@ def merge(
             sum(shard.requested_samples for shard in shards),
             metrics=[Metric.parse(name) for name in shards[0].result.metrics],
             prices=prices,
-            measured=measured_sessions(store),
+            measured=read_hardware_sessions(store),
             load_s=load_time(*(shard.identity for shard in shards)),
         )
         result = deliver(add_tries(result, problems, store, prices), problems, store, listener, advice=_RESUME_ADVICE)
@@ -189,7 +189,7 @@ def _load_merged_problems(shards: Sequence[_ShardResult], prompts: str | None, l
         raise ResultFileError(f"the problems of these results cannot be read ({error}); {advice}") from error
     if problems.hash != settings["hash"]:
         raise ResultFileError(f"the problems of {quote_path(source)} have changed since they were judged; {advice}")
-    return as_judged(problems, shards[0].identity["verifier"], listener)
+    return adapt_to_verifier(problems, shards[0].identity["verifier"], listener)
 
 
 def _merged_identity(shards: Sequence[_ShardResult], problems: ProblemSet) -> JSONObject:

@@ -15,12 +15,12 @@ from halo_forge.types.events import Note
 from halo_forge.version import PROMPT_REVISION
 
 
-def engine_note(open_engine: Engine | Sampler, why: str) -> Note:
+def engine_note(opened_engine: Engine | Sampler, why: str) -> Note:
     """The engine and the reason for it, with its device and context as far as they are known."""
-    engine = engine_plan(open_engine)
+    engine = engine_plan(opened_engine)
     device = "" if engine.device is None else f"; device: {engine.device}"
     context = "" if engine.context is None else f"; context: {engine.context:,} tokens"
-    return Note(f"engine {open_engine.info.engine} ({open_engine.info.engine_version}): {why}{device}{context}")
+    return Note(f"engine {opened_engine.info.engine} ({opened_engine.info.engine_version}): {why}{device}{context}")
 
 
 def prompt_notes(

@@ -174,7 +174,7 @@ def result_file(user_path: str | Path | None, name: str) -> Path:
     return with_extension if target == path else target
 
 
-def refuse_inputs(output: str | Path | None, inputs: Iterable[str | None]) -> None:
+def reject_overwriting_inputs(output: str | Path | None, inputs: Iterable[str | None]) -> None:
     """Check that the files of a result would not overwrite a file that the command reads."""
     if output is None or output == "-":
         return

@@ -60,7 +60,7 @@ def open_run(
     """
     files = RunFiles.of(output)
     with store_errors(output):
-        files.refuse_other_kinds()
+        files.require_regular_files()
         stored = None if spec.fresh else read_identity(files)
         resumption = _Resumption(spec, earlier_problems(files, stored, problems, spec), other_differences)
     raises_step_limit = step_limit.raises_limit(stored, spec)

@@ -77,7 +77,7 @@ class RunFiles:
         """The paths of all files of the first try, whether they exist or not."""
         return tuple(getattr(self, field.name) for field in fields(self))
 
-    def refuse_other_kinds(self) -> None:
+    def require_regular_files(self) -> None:
         """Raise `StoreError` if one of the paths is a directory, a device or anything else but a regular file."""
         for path in self.all():
             if path.is_dir():

@@ -92,7 +92,7 @@ class StoredProgress:
         if episode is not None and episode.ending is not None:
             self.endings[key] = episode.ending
 
-    def skip_sessions(self, times: Times) -> None:
+    def advance_session(self, times: Times) -> None:
         """Raise the number of the next session (a start or resume of the run) above the session numbers in `times`."""
         for session in (times.generation_session, times.judging_session):
             if session is not None and session >= self.session:
@@ -119,7 +119,7 @@ def resume(files: RunFiles, on_verdict: OnVerdict) -> StoredProgress:
         if line is None:
             needs_rewrite = True
             continue
-        progress.skip_sessions(line.times)
+        progress.advance_session(line.times)
         key = line.problem_id, line.index
         progress.add_ending(key, line.episode)
         if line.outcome is Outcome.JUDGE_ERROR and line.error is not None:
@@ -132,7 +132,7 @@ def resume(files: RunFiles, on_verdict: OnVerdict) -> StoredProgress:
             progress.verdicts.add(line.program, line.outcome, offset, line.judge_revision)
             on_verdict(key, line.outcome, line.wall_s)
     for generated in intact_lines(files.generated, decode_generated):
-        progress.skip_sessions(generated.times)
+        progress.advance_session(generated.times)
         progress.add_ending(generated.sample.key, generated.sample.episode)
         if generated.sample.key not in progress.judged and generated.sample.error is None:
             progress.waiting.add(generated.sample.key)

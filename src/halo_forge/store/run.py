@@ -66,7 +66,7 @@ class RunStore:
         self.files = files
         self.identity = identity
         for times in earlier_times(identity):
-            progress.skip_sessions(times)
+            progress.advance_session(times)
         self.session = progress.session
         self.endings = progress.endings
         self.has_written_problems = False
@@ -117,7 +117,7 @@ class RunStore:
         files = RunFiles.of(output)
         requested: JSONObject = json.loads(encode_document(identity))  # as it will be read back: tuples become lists
         with disk.store_errors(output):
-            files.refuse_other_kinds()
+            files.require_regular_files()
             output.parent.mkdir(parents=True, exist_ok=True)
             lock, requested = _lock_run(files, requested, fresh, reconcile, rejudge, renamed or {}, continues)
             try:

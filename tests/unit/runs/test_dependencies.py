@@ -11,7 +11,7 @@ import pytest
 from halo_forge.problems import ProblemSet
 from halo_forge.runs import dependencies
 from halo_forge.runs.dependencies import dependency_versions, mark_unavailable, with_faults
-from halo_forge.runs.judging import as_judged
+from halo_forge.runs.judging import adapt_to_verifier
 from halo_forge.tasks.dependencies import store
 from halo_forge.types import Case, Language, Problem
 from support.running import Events, refusal
@@ -57,9 +57,13 @@ def test_a_cross_compiler_judges_problems_without_their_tests() -> None:
     programs: dict[str, Any] = {"checker": "a checker", "interactor": "an interactor"}
     with_tests = replace(A, cases=(Case("", "ok"),), entry_point="f", **programs)
     events, tested = Events(), replace(BOTH, problems=(with_tests, B))
-    assert (as_judged(tested, "gcc", events), as_judged(BOTH, "mingw", events), events) == (tested, BOTH, [])
-    assert as_judged(tested, "mingw", events) == BOTH
-    assert events.notes == ["note: mingw compiles for another system, so no test is run: what compiles passes"]
-    assert refusal(as_judged, replace(BOTH, problems=(A, replace(B, tests="int main() {}"))), "mingw", events) == (
-        "problem 'b' is a function for its tests, which mingw can't run; leave it out"
+    assert (adapt_to_verifier(tested, "gcc", events), adapt_to_verifier(BOTH, "mingw", events), events) == (
+        tested,
+        BOTH,
+        [],
     )
+    assert adapt_to_verifier(tested, "mingw", events) == BOTH
+    assert events.notes == ["note: mingw compiles for another system, so no test is run: what compiles passes"]
+    assert refusal(
+        adapt_to_verifier, replace(BOTH, problems=(A, replace(B, tests="int main() {}"))), "mingw", events
+    ) == ("problem 'b' is a function for its tests, which mingw can't run; leave it out")

@@ -9,7 +9,13 @@ import pytest
 
 from halo_forge.errors import StoreError
 from halo_forge.runs import outputs
-from halo_forge.runs.outputs import checked_folder, checked_page, refuse_inputs, result_file, sample_results_file
+from halo_forge.runs.outputs import (
+    checked_folder,
+    checked_page,
+    reject_overwriting_inputs,
+    result_file,
+    sample_results_file,
+)
 from halo_forge.types import Outcome, Verdict
 from support.running import refusal
 
@@ -43,9 +49,9 @@ def test_a_safe_name_has_no_unusual_characters() -> None:
 
 
 def test_no_file_of_a_result_replaces_an_input() -> None:
-    refuse_inputs("-", ["results/result.json"])
-    refuse_inputs("r", [None, "p.jsonl"])
-    assert refusal(refuse_inputs, "r", ["scripted:r.samples.jsonl"]) == (
+    reject_overwriting_inputs("-", ["results/result.json"])
+    reject_overwriting_inputs("r", [None, "p.jsonl"])
+    assert refusal(reject_overwriting_inputs, "r", ["scripted:r.samples.jsonl"]) == (
         "--output r would replace r.samples.jsonl; choose another --output"
     )
 

@@ -10,7 +10,7 @@ import pytest
 
 from halo_forge.errors import ModelError
 from halo_forge.runs import dry_run, from_model
-from halo_forge.runs.episode_estimates import with_typical
+from halo_forge.runs.episode_estimates import with_typical_usage
 from halo_forge.runs.planning import Workload, estimated_tokens, suitable_max_tokens
 from halo_forge.runs.precision import half_width, smallest_difference
 from halo_forge.solvers.base import AgentSettings
@@ -99,7 +99,7 @@ def test_typical_episodes_grow_by_760_tokens_a_step() -> None:
     first = 200 + estimated_tokens(kind_of(A).describe(A))
 
     def typical(work: Workload, context: int | None = None, **changes: Any) -> Typical | None:
-        return with_typical(replace(plan_of(work, context), **changes), work).typical
+        return with_typical_usage(replace(plan_of(work, context), **changes), work).typical
 
     prompt, completion = 3 * (3 * first + 3 * 760), 3 * 3 * 275
     assert typical(work) == Typical(prompt, completion, (prompt * 1000 + completion * 2000) / 1e6)

@@ -223,7 +223,7 @@ def test_sessions_add_their_engines_and_sandboxes_to_the_identity() -> None:
         assert identity.load_time(store.identity, {}) is None
         for omitted in (["seed"], ["seed", "top_p"]):
             identity.add_engine_version(store, "2", events)
-            identity.add_load(store, Placement(), 1.5)
+            identity.record_load(store, Placement(), 1.5)
             identity.add_omitted_settings(store, omitted)
             assert identity.add_sandbox(store, "confined", events) == {"tier": "confined", "also": ["strict"]}
     added = {"engine_version": "1, then 2", "load_time": 3, "omitted_settings": ["seed", "top_p"]}

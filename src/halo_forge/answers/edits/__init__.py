@@ -17,7 +17,7 @@ from dataclasses import replace
 
 from halo_forge.answers.edits import recaps
 from halo_forge.answers.edits.changes import BadEdit, Change, Edit, Patch, Replacement, WholeFile
-from halo_forge.answers.edits.diffs import without_headers
+from halo_forge.answers.edits.diffs import read_headerless_diff
 from halo_forge.answers.edits.finding import find_changes
 from halo_forge.answers.edits.patching import apply_patch
 from halo_forge.answers.edits.replacements import apply_replacement
@@ -186,12 +186,12 @@ class _Editor:
         current = self.text(path) or ""
         if path in self._originals and recaps.is_excerpt(text, self._originals[path], current):
             return False
-        if (diff := without_headers(text)) is not None and _can_apply(current, diff):
+        if (diff := read_headerless_diff(text)) is not None and _can_apply(current, diff):
             self._edit(path, diff, repeats=1)
             return False
-        if recaps.starts_in_the_middle(text, current):
+        if recaps.is_fragment(text, current):
             raise BadEdit("the block is only a part of the file; write the whole file, or edits")
-        if note := recaps.omission(text, current):
+        if note := recaps.omission_comment(text, current):
             raise BadEdit(f"the block leaves out a part of the file ({note}); write the whole file, or edits")
         self._write(path, text)
         self._written_whole.add(path)

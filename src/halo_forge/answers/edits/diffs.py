@@ -158,7 +158,7 @@ def unquoted(path: str) -> str:
     return path
 
 
-def without_headers(text: str) -> Patch | None:
+def read_headerless_diff(text: str) -> Patch | None:
     """Read a block as a diff without headers, if each line starts with a space, ``+`` or ``-``; else ``None``."""
     lines = [line for line in text.split("\n") if line]
     if not all(line[0] in " +-" for line in lines):

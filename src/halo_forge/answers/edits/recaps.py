@@ -30,7 +30,7 @@ _SAYS_UNCHANGED = re.compile(r"(?i)\.\.\.|…|\b(?:unchanged|the same|as before|
 _MAX_NOTE_CHARS = 120  # characters
 
 
-def omission(text: str, current: str) -> str | None:
+def omission_comment(text: str, current: str) -> str | None:
     """A comment such as ``# rest unchanged`` with which a new text leaves out a part of the file, or ``None``."""
     notes = (line for line in map(str.strip, lines_of(text)) if _is_omission_note(line) and line not in current)
     if (note := next(notes, None)) is None:
@@ -45,7 +45,7 @@ def is_complete(text: str, current: str) -> bool:
     current_lines = _code_lines(current)
     if not current_lines:
         return True
-    if omission(text, current) or SearchableLines(current_lines).exact_places(lines):
+    if omission_comment(text, current) or SearchableLines(current_lines).exact_places(lines):
         return False
     has_first_line = current_lines[0] in lines
     if names := _definitions(current):
@@ -120,7 +120,7 @@ def repeats_insertion(edit: Edit, before: str, after: str) -> bool:
     return True
 
 
-def starts_in_the_middle(text: str, current: str) -> bool:
+def is_fragment(text: str, current: str) -> bool:
     """Whether a block is a fragment from inside the file: it starts with indented code, and the file does not."""
     block_is_indented = _first_code_line(text)[:1].isspace()
     file_starts_at_margin = _first_code_line(current)[:1].strip() != ""

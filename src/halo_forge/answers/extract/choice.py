@@ -192,7 +192,7 @@ def is_finished_code(code: Code, name: str | None) -> bool:
 
 
 def _is_auxiliary(code: Code) -> bool:
-    """Whether a block is not a program itself: it is pseudo-code, a REPL session, a diff, or only imports and commands."""
+    """Whether a block is not a program: pseudo-code, a REPL session, a diff, or only imports and commands."""
     if _REPL_PROMPT.match(code.text) or _DIFF.search(code.text):
         return True
     if PSEUDO_CODE[code.language.info.syntax].search(code.masked):

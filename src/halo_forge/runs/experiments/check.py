@@ -14,13 +14,13 @@ from pathlib import Path
 
 from halo_forge.errors import Cancelled
 from halo_forge.runs.child import call_in_child
-from halo_forge.runs.dry_run import check_outputs, checked_plan
+from halo_forge.runs.dry_run import check_and_plan, check_outputs
 from halo_forge.runs.experiments.suite_file import within
 from halo_forge.runs.fields import SCRIPTED
 from halo_forge.runs.from_model import FromModel
 from halo_forge.runs.inputs import ChosenProblems, choose_problems
 from halo_forge.runs.judging import Judging, open_judging
-from halo_forge.runs.outputs import refuse_inputs
+from halo_forge.runs.outputs import reject_overwriting_inputs
 from halo_forge.runs.spec import JudgingSettings, RunSpec
 from halo_forge.types import JSONObject
 from halo_forge.types.events import Listener, ignore
@@ -99,7 +99,7 @@ def check(request: CheckRequest, listener: Listener, cancel: threading.Event) ->
 def _checked_source(spec: RunSpec, chosen: ChosenProblems, cancel: threading.Event) -> tuple[FromModel, JSONObject]:
     """The source of a run's samples and its sampling settings, after the checks that need no open engine."""
     output = Path(str(spec.output))
-    refuse_inputs(output, spec.inputs)
+    reject_overwriting_inputs(output, spec.inputs)
     check_outputs(spec, output)
     source = FromModel(spec, chosen, ignore, cancel)
     return source, source.check(output)
@@ -109,7 +109,7 @@ def _plan(source: FromModel, spec: RunSpec, chosen: ChosenProblems, judging: Jud
     with source.preview(can_open=False):
         run = source.plan(judging.problems)
     is_complete = run.judged == run.samples and run.completion_tokens == 0  # then the model's server may be down
-    return checked_plan(source, spec, chosen, judging) if dry_run and not is_complete else run
+    return check_and_plan(source, spec, chosen, judging) if dry_run and not is_complete else run
 
 
 def _digest(spec: RunSpec, identity: JSONObject) -> str:

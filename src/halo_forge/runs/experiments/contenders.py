@@ -21,7 +21,7 @@ from halo_forge.results.caveats import caveats_of
 from halo_forge.results.revisions import has_other_revision, revisions_of
 from halo_forge.results.schema import ProblemCount, Result, SampleCount
 from halo_forge.runs.child import execute_in_child
-from halo_forge.runs.execute import PART_OF_A_RUN
+from halo_forge.runs.execute import PARTIAL_RUN_NOTE
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store.files import RunFiles, atomic_write, store_errors
 from halo_forge.types import Problem
@@ -88,7 +88,7 @@ class SampledModel:
         return execute_in_child(RunSpec(**settings), self._forward_event, self.cancel)
 
     def _forward_event(self, event: Event) -> None:
-        if not (isinstance(event, Finished) or (isinstance(event, Note) and event.text.startswith(PART_OF_A_RUN))):
+        if not (isinstance(event, Finished) or (isinstance(event, Note) and event.text.startswith(PARTIAL_RUN_NOTE))):
             self.listener(event)
 
 

@@ -29,7 +29,7 @@ from halo_forge.results import load_results
 from halo_forge.results.revisions import describe_judges, has_other_revision, prompt_revision_of
 from halo_forge.results.schema import Result
 from halo_forge.results.tries import AfterTries
-from halo_forge.runs.dry_run import unopened_plan
+from halo_forge.runs.dry_run import plan_without_engines
 from halo_forge.runs.experiments.check import CheckRequest, check_in_child
 from halo_forge.runs.experiments.contenders import SampledModel, StoredResult
 from halo_forge.runs.experiments.decide_settings import DecideSettings
@@ -120,7 +120,7 @@ def _plan(design: _Design, listener: Listener, cancel: threading.Event, *, dry_r
     with id_file(design.ids) as only:
         specs = {side.name: RunSpec(**side.spec.given() | {"only": only, "samples": last.samples}) for side in sampled}
         if not dry_run:
-            return unopened_plan(specs, last.alpha, cancel)
+            return plan_without_engines(specs, last.alpha, cancel)
         plan = check_in_child(CheckRequest(specs, last.alpha, dry_run), listener, cancel).plan
     if len(looks) == 1:
         return plan
@@ -205,7 +205,7 @@ def _stored_result(model: Any) -> Result | None:
 def _model_names(
     entries: Sequence[_Entry], user_names: Sequence[str], listener: Listener, cancel: threading.Event, *, dry_run: bool
 ) -> list[str]:
-    """Distinct names for the two models that are safe as file names, based on the user's `user_names` names if given."""
+    """Distinct names for the two models that are safe as file names, based on `user_names` if given."""
 
     def name_of(entry: _Entry) -> str:
         if isinstance(entry, Result):

@@ -18,7 +18,7 @@ from halo_forge.errors import UserError, did_you_mean, quote, quote_path
 from halo_forge.models.built_in import MODELS
 from halo_forge.problems import problem_set_names
 from halo_forge.problems.benchmarks import BENCHMARKS
-from halo_forge.runs.fields import SCRIPTED, typed_path
+from halo_forge.runs.fields import SCRIPTED, expand_user_path
 from halo_forge.runs.outputs import safe_name
 from halo_forge.runs.spec import RunSpec, ScoreSettings
 from halo_forge.solvers.program.definition import shipped_programs
@@ -58,7 +58,9 @@ class Suite:
 
     def with_outputs(self, output: str | os.PathLike[str] | None, html: str | os.PathLike[str] | None) -> Suite:
         """A copy of the suite with another output folder and HTML report; ``None`` keeps the current one."""
-        given = {name: typed_path(path) for name, path in (("output", output), ("html", html)) if path is not None}
+        given = {
+            name: expand_user_path(path) for name, path in (("output", output), ("html", html)) if path is not None
+        }
         return replace(self, shared=self.shared | given)
 
     def cell(self, model: str, benchmark: str) -> dict[str, Any]:
@@ -138,7 +140,7 @@ def read_suite(source: str | os.PathLike[str] | Mapping[str, Any]) -> Suite:
     if isinstance(source, Mapping):
         origin, folder, content = "suite", "", dict(source)
     else:
-        path = str(typed_path(source))
+        path = str(expand_user_path(source))
         origin, folder, content = quote_path(path), os.path.dirname(path), read_toml(path, "docs/reference/suites.md")
     with within(origin):
         tables = content.pop("models", ()), content.pop("benchmarks", ())
@@ -167,9 +169,9 @@ def _parse_table(table: Mapping[str, Any], allowed: frozenset[str], folder: str,
         if name not in allowed:
             owners = dict.fromkeys(_SUITE_KEYS, "the suite") | dict.fromkeys(_MODEL_KEYS, "a model")
             raise UserError(f"{name} is a setting of {owners.get(name, 'a benchmark')}; move it there")
-        settings[name] = _path_in_folder(typed_path(value), folder) if name in _PATH_KEYS else value
+        settings[name] = _path_in_folder(expand_user_path(value), folder) if name in _PATH_KEYS else value
         if name in _SUITE_KEYS:
-            settings[name] = typed_path(value)
+            settings[name] = expand_user_path(value)
     return settings
 
 

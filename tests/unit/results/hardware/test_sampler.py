@@ -13,7 +13,7 @@ from halo_forge.results.hardware import sampler
 from halo_forge.results.hardware.figures import summarize_hardware
 from halo_forge.results.hardware.sampler import Collector, find_devices, measure
 from halo_forge.results.hardware.session import Session, encode_session
-from halo_forge.runs.judging import measured_sessions
+from halo_forge.runs.judging import read_hardware_sessions
 from halo_forge.store import PhaseSpans, RunStore
 from support.measuring import listed, looked_at, quiet_host
 
@@ -102,17 +102,17 @@ def test_sessions_are_kept_with_the_run(tmp_path: Path) -> None:
     sessions = [looked_at([listed([])], (), number) for number in (0, 1)]
     sessions = [Session(one.number, True, (), ()) for one in sessions]
     with RunStore.open(output, {"a": 1}) as store:
-        assert measured_sessions(store) == []
+        assert read_hardware_sessions(store) == []
         store.write_hardware(encode_session(Session(0, False, (), ())))
         store.write_hardware(encode_session(sessions[0]))
-        assert measured_sessions(store) == sessions[:1]
+        assert read_hardware_sessions(store) == sessions[:1]
     with RunStore.open(output, {"a": 1}) as store:
         store.write_hardware(encode_session(sessions[1]))
-        assert measured_sessions(store) == sessions
+        assert read_hardware_sessions(store) == sessions
     with pytest.raises(ValueError, match="closed"):
         store.write_hardware({})
     with RunStore.open(output, {"a": 2}, fresh=True) as store:
-        assert measured_sessions(store) == []
+        assert read_hardware_sessions(store) == []
     assert (tmp_path / "x.hardware.jsonl.old-1").exists()
 
 
@@ -121,6 +121,6 @@ def test_damaged_lines_count_as_not_measured(tmp_path: Path) -> None:
     with RunStore.open(tmp_path / "x.json", {"a": 1}) as store:
         lines = ["{", "[1]", '{"session": 1}', json.dumps(encode_session(good)), "[" * 100_000]
         store.files.hardware.write_text("\n".join(lines) + "\n")
-        assert measured_sessions(store) == [good]
+        assert read_hardware_sessions(store) == [good]
         store.files.hardware.write_bytes(b"\xff\xfe")
-        assert measured_sessions(store) == []
+        assert read_hardware_sessions(store) == []
