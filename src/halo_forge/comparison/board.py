@@ -28,9 +28,9 @@ class Leaderboard:
     """A table with a row per model and a column per benchmark. A model may lack a result on some benchmarks.
 
     Attributes:
-        ks: the values of k for which pass@k is shown. Standings are by the first one.
+        ks: the values of k for which pass@k is shown. The first k decides the standings.
         benchmarks: by name. The results in each comparison are named after their models.
-        remarks, forced: as in a `Comparison`, for all benchmarks.
+        remarks, forced: notes for the reader, and the reasons against comparing that ``--force`` overrode.
     """
 
     ks: tuple[int, ...]
@@ -76,10 +76,10 @@ class Leaderboard:
         distinguishable = [{pair.a, pair.b} for pair in comparison.pairs if pair.distinguishable]
         behind = {name for pair in distinguishable if pair & best for name in pair}
         standings = {name: Standing.BEHIND if name in behind else Standing.TIED for name in scores}
-        return standings | dict.fromkeys(best, Standing.BEST)
+        return standings | dict.fromkeys(best, Standing.BEST)  # BEST overrides the other two
 
     def mean(self, model: str) -> float | None:
-        """The mean pass@k, in which every benchmark counts the same; ``None`` unless all are there and finished."""
+        """The mean pass@k, in which every benchmark counts the same; ``None`` if any is missing or unfinished."""
         if any(comparison.unfinished for comparison in self.benchmarks.values()):
             return None
         rows = [self.row(model, benchmark) for benchmark in self.benchmarks]

@@ -1,8 +1,8 @@
-"""Builds a `Comparison` from results: a row of scores for each result, and a paired test for each two of them.
+"""Builds a `Comparison` from results: a row of scores for each result, and a paired test for each pair.
 
-`entry` calls this after it has checked that the results are comparable. Throughout, `names` are the ids of the problems
-that all results have, and a "gap" is one problem's pass@k in result `a` minus that in result `b`. An "observation" is
-the mean gap of a group of related problems; a problem without a group is an observation of its own.
+`entry` calls this once it has checked that the results are comparable. `ids` lists the problems that all results
+have. A "gap" is one problem's pass@k in result `a` minus that in result `b`. An "observation" is the mean gap of a
+group of related problems; a problem without a group is an observation of its own.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from halo_forge._util.text import natural_order
 from halo_forge.comparison.checks import common_problems, remarks
 from halo_forge.comparison.gate import Candidate, Gate, GateOutcome, Rule
 from halo_forge.comparison.power import differing, fewest_differing, power
-from halo_forge.comparison.statistics import by_group, clustered_mean, difference, holm, widened
+from halo_forge.comparison.statistics import by_group, clustered_mean, difference, holm, widen_interval
 from halo_forge.comparison.types import ALPHA, Category, Change, Comparison, Direction, Pair, Row, measure_name
 from halo_forge.errors import quote_path
 from halo_forge.metrics import Groups, Metric, mean_pass_at_k, mean_rate, pass_at_k, rerun_standard_error
@@ -48,21 +48,21 @@ def build_comparison(
     Raises:
         ValueError: a result with counts has fewer samples of a problem than the first k.
     """
-    names = common_problems(results)
+    ids = common_problems(results)
     tries = min(result.max_tries for result in results)
-    rows = tuple(_row(result, names, ks, metrics, _caveats(result, results)) for result in results)
+    rows = tuple(_row(result, ids, ks, metrics, _caveats(result, results)) for result in results)
     if tries != 1:
-        rows = tuple(_with_first_and_last_try(row, names, tries) for row in rows)
-    categories = _categories(results, names, ks[0])
+        rows = tuple(_with_first_and_last_try(row, ids, tries) for row in rows)
+    categories = _categories(results, ids, ks[0])
     if any(result.unfinished is not None for result in results):
         # The problems that are judged first are not a random sample, which an interval assumes.
         rows = tuple(map(_without_intervals, rows))
-        categories = tuple(replace(category, pass_at_k=_only_values(category.pass_at_k)) for category in categories)
+        categories = tuple(replace(category, pass_at_k=_values_only(category.pass_at_k)) for category in categories)
     return Comparison(
         ks=tuple(ks),
         baseline=baseline,
         rows=rows,
-        pairs=_tested_pairs(results, baseline, names, ks[0]),
+        pairs=_tested_pairs(results, baseline, ids, ks[0]),
         categories=categories,
         remarks=tuple(remarks(results)),
         forced=tuple(forced),
@@ -73,10 +73,10 @@ def build_comparison(
 def with_gate(comparison: Comparison, rule: Rule, tests: int = 1) -> Comparison:
     """Apply the gate `rule` to a comparison. The 5% level is split among all models and `tests` comparisons.
 
-    The gate has intervals of its own. Those of the pairs stay, so that they are the same with and without a gate.
+    The gate has intervals of its own. The pairs' intervals are left unchanged, so they do not depend on the gate.
     """
     results = {row.result.name: row.result for row in comparison.rows}
-    names = common_problems(list(results.values()))
+    ids = common_problems(list(results.values()))
     pairs = [pair for pair in comparison.pairs if pair.b == comparison.baseline]
     candidates = []
     for pair in pairs:
@@ -84,8 +84,8 @@ def with_gate(comparison: Comparison, rule: Rule, tests: int = 1) -> Comparison:
             candidates.append(Candidate(pair.a, GateOutcome.UNDECIDED, why_not=pair.why_not))
             continue
         a, b = results[pair.a], results[pair.b]
-        gaps = _observations(a, b, names, comparison.k)
-        samples = min(n for n, _ in _counts(a, names) + _counts(b, names))
+        gaps = _observations(a, b, ids, comparison.k)
+        samples = min(n for n, _ in _counts(a, ids) + _counts(b, ids))
         candidates.append(_gate_result(pair, gaps, samples, rule, ALPHA / len(pairs) / tests))
     return replace(comparison, gate=Gate(rule, tuple(candidates)))
 
@@ -109,7 +109,7 @@ def _gate_result(pair: Pair, gaps: Sequence[float], samples: int, rule: Rule, al
     if candidate.outcome is not GateOutcome.UNDECIDED:
         return candidate
     problems = margin.problems_to_settle(gaps, rule.is_settled, alpha)
-    more_problems = None if problems is None else _problems_for(problems - len(gaps), pair, gaps)
+    more_problems = None if problems is None else _observations_to_problems(problems - len(gaps), pair, gaps)
     candidate = replace(candidate, more_problems=more_problems)
     if pair.rerun_se is None:
         return candidate
@@ -120,8 +120,8 @@ def _gate_result(pair: Pair, gaps: Sequence[float], samples: int, rule: Rule, al
     )
 
 
-def _problems_for(observations: int, pair: Pair, gaps: Sequence[float]) -> int:
-    """The number of problems that give so many observations, if they are grouped like those of `pair`."""
+def _observations_to_problems(observations: int, pair: Pair, gaps: Sequence[float]) -> int:
+    """The number of problems that yield this many `observations`, at the average group size of `pair`."""
     return math.ceil(observations * (pair.problems or 0) / len(gaps))
 
 
@@ -132,7 +132,7 @@ def paired(a: Result, b: Result, k: int) -> Pair:
 
 
 def _row(
-    result: Result, names: Sequence[str], ks: Sequence[int], metrics: Sequence[Metric], caveats: tuple[Caveat, ...]
+    result: Result, ids: Sequence[str], ks: Sequence[int], metrics: Sequence[Metric], caveats: tuple[Caveat, ...]
 ) -> Row:
     if result.problems is None:  # the file has only totals
         unknown = Estimate(None, None, None, result.total or 0, 0)
@@ -148,9 +148,9 @@ def _row(
             compile_rate=result.rates["compile_rate"],
             caveats=caveats,
         )
-    problems = _problems(result, names)
-    counts = _counts(result, names)
-    groups = result.groups_of(names)
+    problems = _problems(result, ids)
+    counts = _counts(result, ids)
+    groups = result.groups_of(ids)
     return Row(
         result=result,
         total=len(problems),
@@ -173,23 +173,23 @@ def _caveats(result: Result, compared: Sequence[Result]) -> tuple[Caveat, ...]:
 def _without_intervals(row: Row) -> Row:
     return replace(
         row,
-        pass_rate=_only_value(row.pass_rate),
-        pass_at_k=_only_values(row.pass_at_k),
+        pass_rate=_value_only(row.pass_rate),
+        pass_at_k=_values_only(row.pass_at_k),
         rerun_se=dict.fromkeys(row.rerun_se),
-        metrics=_only_values(row.metrics),
-        compile_rate=_only_value(row.compile_rate),
+        metrics=_values_only(row.metrics),
+        compile_rate=_value_only(row.compile_rate),
     )
 
 
-def _only_values(rates: Mapping[_Key, Estimate]) -> dict[_Key, Estimate]:
-    return {key: _only_value(rate) for key, rate in rates.items()}
+def _values_only(rates: Mapping[_Key, Estimate]) -> dict[_Key, Estimate]:
+    return {key: _value_only(rate) for key, rate in rates.items()}
 
 
-def _only_value(rate: Estimate) -> Estimate:
+def _value_only(rate: Estimate) -> Estimate:
     return replace(rate, low=None, high=None)
 
 
-def _with_first_and_last_try(row: Row, names: Sequence[str], tries: int) -> Row:
+def _with_first_and_last_try(row: Row, ids: Sequence[str], tries: int) -> Row:
     """A copy of a table row with one more metric, so that it shows the pass rate both before and after feedback.
 
     The added metric is the pass rate after `tries` tries. If that is the row's main score already, it is the pass rate
@@ -197,9 +197,9 @@ def _with_first_and_last_try(row: Row, names: Sequence[str], tries: int) -> Row:
     """
     problems = first_try(row.result).problems or {}
     if isinstance(row.result, AfterTries):
-        tries, row = 1, replace(row, samples=sum(problems[name].n for name in names))
+        tries, row = 1, replace(row, samples=sum(problems[name].n for name in ids))
     counts = counts_after(problems, tries)
-    rate = mean_pass_at_k([counts[name] for name in names] if counts else [], 1, row.result.groups_of(names))
+    rate = mean_pass_at_k([counts[name] for name in ids] if counts else [], 1, row.result.groups_of(ids))
     return replace(row, metrics={measure_name(1, tries): rate, **row.metrics})
 
 
@@ -215,52 +215,52 @@ def _compile_rate(result: Result, problems: Sequence[ProblemCount], groups: Grou
     counts = [(problem.n, problem.compiled) for problem in problems if problem.compiled is not None]
     if len(counts) == len(problems):
         return mean_rate(counts, groups)
-    whole = result.problems is not None and len(problems) == len(result.problems)
-    return result.rates["compile_rate"] if whole else Estimate(None, None, None, len(problems), 0)
+    covers_all_problems = result.problems is not None and len(problems) == len(result.problems)
+    return result.rates["compile_rate"] if covers_all_problems else Estimate(None, None, None, len(problems), 0)
 
 
-def _tested_pairs(results: Sequence[Result], baseline: str, names: Sequence[str], k: int) -> tuple[Pair, ...]:
+def _tested_pairs(results: Sequence[Result], baseline: str, ids: Sequence[str], k: int) -> tuple[Pair, ...]:
     """Test each result against the baseline and then the others against each other, with Holm's correction."""
     base = next(result for result in results if result.name == baseline)
     others = [result for result in results if result is not base]
     matchups = [(other, base) for other in others] + [(later, earlier) for earlier, later in combinations(others, 2)]
     unfinished = [result.name for result in results if result.unfinished is not None]
-    if unfinished:  # its judged problems are the common ones, so this concerns the pairs of finished results too
+    if unfinished:  # an unfinished run limits the common problems, so even two finished results are not tested
         return tuple(Pair(a.name, b.name, why_not=f"the run of {unfinished[0]} is unfinished") for a, b in matchups)
 
-    pairs = [_uncorrected_pair(a, b, names, k) for a, b in matchups]
+    pairs = [_uncorrected_pair(a, b, ids, k) for a, b in matchups]
     p_values = {index: pair.p_value for index, pair in enumerate(pairs) if pair.p_value is not None}
     corrected = holm(list(p_values.values()))
     not_significant = sum(p_holm > ALPHA for p_holm in corrected)
     for index, p_holm in zip(p_values, corrected, strict=True):
         a, b = matchups[index]
-        pairs[index] = _with_significance(pairs[index], _observations(a, b, names, k), p_holm, not_significant)
+        pairs[index] = _with_significance(pairs[index], _observations(a, b, ids, k), p_holm, not_significant)
     return tuple(pairs)
 
 
-def _problems(result: Result, names: Sequence[str]) -> list[ProblemCount]:
+def _problems(result: Result, ids: Sequence[str]) -> list[ProblemCount]:
     assert result.problems is not None
-    return [result.problems[name] for name in names]
+    return [result.problems[name] for name in ids]
 
 
-def _counts(result: Result, names: Sequence[str]) -> list[tuple[int, int]]:
-    """Each problem's judged and passed samples."""
-    return [(problem.n, problem.c) for problem in _problems(result, names)]
+def _counts(result: Result, ids: Sequence[str]) -> list[tuple[int, int]]:
+    """Each problem's ``(judged, passed)`` sample counts."""
+    return [(problem.n, problem.c) for problem in _problems(result, ids)]
 
 
-def _gaps(a: Result, b: Result, names: Sequence[str], k: int) -> list[float]:
-    both = zip(_counts(a, names), _counts(b, names), strict=True)
+def _gaps(a: Result, b: Result, ids: Sequence[str], k: int) -> list[float]:
+    both = zip(_counts(a, ids), _counts(b, ids), strict=True)
     return [pass_at_k(*in_a, k) - pass_at_k(*in_b, k) for in_a, in_b in both]
 
 
-def _groups(a: Result, b: Result, names: Sequence[str]) -> list[tuple[str, ...]]:
+def _groups(a: Result, b: Result, ids: Sequence[str]) -> list[tuple[str, ...]]:
     """Each problem's group, if either result names one. Any other problem is a group of its own."""
-    named = (in_a.group or in_b.group for in_a, in_b in zip(_problems(a, names), _problems(b, names), strict=True))
-    return [("problem", name) if group is None else (group,) for name, group in zip(names, named, strict=True)]
+    group_names = (in_a.group or in_b.group for in_a, in_b in zip(_problems(a, ids), _problems(b, ids), strict=True))
+    return [("problem", name) if group is None else (group,) for name, group in zip(ids, group_names, strict=True)]
 
 
-def _observations(a: Result, b: Result, names: Sequence[str], k: int) -> list[float]:
-    return [fmean(gaps) for gaps in by_group(_gaps(a, b, names, k), _groups(a, b, names))]
+def _observations(a: Result, b: Result, ids: Sequence[str], k: int) -> list[float]:
+    return [fmean(gaps) for gaps in by_group(_gaps(a, b, ids, k), _groups(a, b, ids))]
 
 
 def _with_significance(pair: Pair, gaps: Sequence[float], p_holm: float, not_significant: int) -> Pair:
@@ -269,8 +269,8 @@ def _with_significance(pair: Pair, gaps: Sequence[float], p_holm: float, not_sig
     Two results are distinguishable only if the t interval excludes 0 and the corrected p-value is at most 5%.
 
     Args:
-        not_significant: how many pairs have a larger corrected p-value than 5%. Holm's method stops at the level 5%
-            divided by this number, so that is the level at which they have all failed the test.
+        not_significant: the number of pairs whose corrected p-value is above 5%. Holm's method stops at 5% divided by
+            this number, so all of these pairs count as tested at that level.
     """
     low, high = pair.low, pair.high
     alpha = pair.look_alpha or ALPHA
@@ -279,7 +279,7 @@ def _with_significance(pair: Pair, gaps: Sequence[float], p_holm: float, not_sig
     distinguishable = excludes_0 and p_holm <= ALPHA
     level = alpha if p_holm <= ALPHA else alpha / not_significant
     if low is not None and high is not None and not distinguishable and (excludes_0 or too_few_differ):
-        low, high = widened(low, high, gaps, level if excludes_0 else alpha)
+        low, high = widen_interval(low, high, gaps, level if excludes_0 else alpha)
     detectable = power(gaps, level, is_detected=distinguishable)
     needed = detectable.problems_needed
     return replace(
@@ -291,28 +291,28 @@ def _with_significance(pair: Pair, gaps: Sequence[float], p_holm: float, not_sig
         differing=differing(gaps),
         fewest_differing=fewest_differing(level),
         smallest_gap=detectable.smallest_gap,
-        problems_needed=None if needed is None else _problems_for(needed, pair, gaps),
+        problems_needed=None if needed is None else _observations_to_problems(needed, pair, gaps),
     )
 
 
-def _uncorrected_pair(a: Result, b: Result, names: Sequence[str], k: int) -> Pair:
+def _uncorrected_pair(a: Result, b: Result, ids: Sequence[str], k: int) -> Pair:
     if a.problems is None or b.problems is None:
         totals_only = a if a.problems is None else b
         why_not = f"{quote_path(totals_only.path)} holds totals only, and a paired test needs every problem's counts"
         return Pair(a.name, b.name, why_not=why_not)
-    if not names:
+    if not ids:
         return Pair(a.name, b.name, why_not="they have no problem in common")
-    counts_a, counts_b = _counts(a, names), _counts(b, names)
-    share = _interim_alpha_share(a, b)
-    groups = _groups(a, b, names)
-    if len(set(groups)) < len(names):
-        test = clustered_mean(_gaps(a, b, names, k), groups, ALPHA * share)
+    counts_a, counts_b = _counts(a, ids), _counts(b, ids)
+    alpha_share = _interim_alpha_share(a, b)
+    groups = _groups(a, b, ids)
+    if len(set(groups)) < len(ids):
+        test = clustered_mean(_gaps(a, b, ids, k), groups, ALPHA * alpha_share)
     else:
-        test = difference(counts_a, counts_b, k, ALPHA * share)
+        test = difference(counts_a, counts_b, k, ALPHA * alpha_share)
     rerun_a, rerun_b = rerun_standard_error(counts_a, k), rerun_standard_error(counts_b, k)
     changes = [
         Change(name, a_passed, a_samples, b_passed, b_samples)
-        for name, (a_samples, a_passed), (b_samples, b_passed) in zip(names, counts_a, counts_b, strict=True)
+        for name, (a_samples, a_passed), (b_samples, b_passed) in zip(ids, counts_a, counts_b, strict=True)
     ]
     changes.sort(key=lambda change: -abs(change.a_passed / change.a_samples - change.b_passed / change.b_samples))
     # These have the sign of a's pass rate minus b's, without rounding errors.
@@ -320,14 +320,14 @@ def _uncorrected_pair(a: Result, b: Result, names: Sequence[str], k: int) -> Pai
     return Pair(
         a=a.name,
         b=b.name,
-        problems=len(names),
+        problems=len(ids),
         groups=len(set(groups)),
         difference=test.value,
         low=test.low,
         high=test.high,
         rerun_se=None if rerun_a is None or rerun_b is None else math.hypot(rerun_a, rerun_b),
-        p_value=min(1.0, test.p_value / share),
-        look_alpha=None if share == 1 else ALPHA * share,
+        p_value=min(1.0, test.p_value / alpha_share),
+        look_alpha=None if alpha_share == 1 else ALPHA * alpha_share,
         method=test.method,
         better=sum(lead > 0 for lead in leads),
         worse=sum(lead < 0 for lead in leads),
@@ -346,18 +346,18 @@ def _interim_alpha_share(*results: Result) -> float:
     return min((level / ALPHA for level in levels if isinstance(level, float) and 1e-9 < level < ALPHA), default=1.0)
 
 
-def _categories(results: Sequence[Result], names: Sequence[str], k: int) -> tuple[Category, ...]:
+def _categories(results: Sequence[Result], ids: Sequence[str], k: int) -> tuple[Category, ...]:
     """pass@k by category. The first result that states a problem's category decides."""
     with_counts = [result for result in results if result.problems is not None]
     members: dict[str, list[str]] = {}
-    for name in names:
-        stated = (result.problems[name].category for result in with_counts if result.problems)
-        members.setdefault(next((text for text in stated if text is not None), UNCATEGORIZED), []).append(name)
+    for name in ids:
+        labels = (result.problems[name].category for result in with_counts if result.problems)
+        members.setdefault(next((text for text in labels if text is not None), UNCATEGORIZED), []).append(name)
     if len(members) < 2:
         return ()
     categories = []
     for category in sorted(members, key=natural_order):
-        ids = members[category]
-        scores = {result.name: mean_pass_at_k(_counts(result, ids), k, result.groups_of(ids)) for result in with_counts}
-        categories.append(Category(category, len(ids), scores))
+        member_ids = members[category]
+        scores = {r.name: mean_pass_at_k(_counts(r, member_ids), k, r.groups_of(member_ids)) for r in with_counts}
+        categories.append(Category(category, len(member_ids), scores))
     return tuple(categories)

@@ -23,8 +23,8 @@ _MAX_TOKENS = ("sampling", "max_tokens")
 _AGENT = ("sampling", "agent")
 _PROMPTS = (*_AGENT, "prompts")  # a hash, which is not shown
 _FEEDBACK = ("feedback",)
-_TIER = ("sandbox", "tier")
-# The settings that have to match, by their path in a result file, with their names for the reader.
+_TIER = ("sandbox", "tier")  # the kind of sandbox, such as strict or confined
+# The settings that have to match: their key path in a result file -> their label in messages.
 _MUST_MATCH: dict[tuple[str, ...], str] = {
     **{(name,): name.replace("_", " ") for name in DEFAULTS if name != "limits"},
     ("compile_flags",): "compiler flags",
@@ -33,69 +33,68 @@ _MUST_MATCH: dict[tuple[str, ...], str] = {
 }
 _ENGINE: dict[tuple[str, ...], str] = {("model", "engine"): "engine", ("model", "engine_version"): "engine's version"}
 _LIMIT_NAMES = {"cpu_s": "time limit (CPU seconds)", "memory_mb": "memory limit (MB)"}
-# These keys of ``sampling`` have a check or a warning of their own, or only say where other values came from.
+# Never reported as "not set": these ``sampling`` keys have their own check, or only say where other values came from.
 _NEVER_IMPLIED = ("max_tokens", "stop_after_code", "from_model", "left_to_server")
-_SHOWN_NAMES = 3
-_SHOWN_CHARACTERS = 60
+_MAX_LISTED_NAMES = 3
+_MAX_VALUE_CHARS = 60
 _EXACT_FLOAT = 2**53  # floats represent every whole number up to here exactly
 _UNKNOWN = object()
 
 
 def obstacles(results: Sequence[Result], *, any_token_limit: bool = False) -> list[str]:
     """Reasons against comparing the results, one text each; empty if they may be compared."""
-    results = _printable(results)
-    finished = [result for result in results if result.unfinished is None]  # the others get no verdict anyway
+    results = _quote_paths(results)
+    finished = [result for result in results if result.unfinished is None]  # unfinished results are not tested anyway
     settings = {path: name for path, name in _must_match(results).items() if not any_token_limit or path != _MAX_TOKENS}
     if any(isinstance(result, AfterTries) for result in results):
         settings[_FEEDBACK] = "feedback"
     return [
-        *_visible_tests(finished),
-        *_problems(finished),
+        *_test_visibility_difference(finished),
+        *_problem_differences(finished),
         *_differing_settings(results, settings),
-        *_packages(results),
+        *_package_differences(results),
     ]
 
 
 def token_limits(results: Sequence[Result]) -> list[str]:
     """A note if the results have different token limits, for tables in which that is allowed."""
-    return list(_differing_settings(_printable(results), {_MAX_TOKENS: "the token limits differ (max tokens)"}))
+    return list(_differing_settings(_quote_paths(results), {_MAX_TOKENS: "the token limits differ (max tokens)"}))
 
 
 def remarks(results: Sequence[Result]) -> list[str]:
     """Differences that are allowed, and settings that are unknown, one line each."""
-    results = _printable(results)
+    results = _quote_paths(results)
     return [
-        *_unfinished(results),
-        *_protocols(results),
-        *_prompt_revisions(results),
-        *_prompts_in_effect(results),
-        *_stops_after_code(results),
-        *_tries(results),
-        *_agents(results),
-        *(line for result in results for line in _unchecked(result, _must_match(results))),
+        *_unfinished_note(results),
+        *_protocol_warning(results),
+        *_prompt_revision_warning(results),
+        *_prompt_style_notes(results),
+        *_stop_after_code_warning(results),
+        *_tries_notes(results),
+        *_agent_warning(results),
+        *(line for result in results for line in _unchecked_notes(result, _must_match(results))),
         *_differing_settings(results, _may_differ(results)),
-        *_sandboxes(results),
-        *_energies(results),
+        *_sandbox_note(results),
+        *_energy_note(results),
         *(f"{result.path}: its tokens and its cost are estimates" for result in results if result.tokens.estimated),
     ]
 
 
 def setting_differences(results: Sequence[Result]) -> list[str]:
     """Differences between results that should differ only in the weights: in problems, sampling or judging."""
-    results = _printable(results)
+    results = _quote_paths(results)
     return [
-        *_problems(results),
+        *_problem_differences(results),
         *_differing_settings(results, _must_match(results) | _may_differ(results) | _ENGINE),
-        *_packages(results),
-        *_revisions(results),
-        *_prompt_revisions(results),
-        *_prompts_in_effect(results),
-        *_stops_after_code(results),
+        *_package_differences(results),
+        *_judge_revision_differences(results),
+        *_prompt_revision_warning(results),
+        *_prompt_style_notes(results),
+        *_stop_after_code_warning(results),
     ]
 
 
-def _printable(results: Sequence[Result]) -> list[Result]:
-    """The results with paths that fit on one line, whatever characters they contain."""
+def _quote_paths(results: Sequence[Result]) -> list[Result]:
     return [result.model_copy(update={"path": quote_path(result.path)}) for result in results]
 
 
@@ -105,7 +104,7 @@ def common_problems(results: Sequence[Result]) -> list[str]:
     return [name for name in known[0] if all(name in problems for problems in known[1:])] if known else []
 
 
-def _visible_tests(results: Sequence[Result]) -> Iterator[str]:
+def _test_visibility_difference(results: Sequence[Result]) -> Iterator[str]:
     kinds = {
         result.path: "visible" if any(caveat.kind == VISIBLE_TESTS for caveat in result.caveats) else "hidden"
         for result in results
@@ -113,22 +112,22 @@ def _visible_tests(results: Sequence[Result]) -> Iterator[str]:
     yield from _if_different("the tests that judge an agent", kinds)
 
 
-def _problems(results: Sequence[Result]) -> Iterator[str]:
+def _problem_differences(results: Sequence[Result]) -> Iterator[str]:
     known = {result.path: result.problems for result in results if result.problems is not None}
     all_ids = dict.fromkeys(name for problems in known.values() for name in problems)
     common = common_problems(results)
     if len(common) < len(all_ids):
         absent, path = next((name, path) for name in all_ids for path in known if name not in known[path])
         # An incomplete result may lack problems for that reason.
-        lacking = next(result.missing + result.unscored for result in results if result.path == path)
-        hint = f", where {lacking} samples are missing or not judged; run its command again" if lacking else ""
+        unjudged = next(result.missing + result.unscored for result in results if result.path == path)
+        hint = f", where {unjudged} samples are missing or not judged; run its command again" if unjudged else ""
         yield (
-            f"different problems: only {len(common)} of {len(all_ids)} are in all results ({_shown(absent)} is not in "
+            f"different problems: only {len(common)} of {len(all_ids)} are in all results ({_show(absent)} is not in "
             f"{path}{hint})"
         )
     hashes = {name: {problems[name].hash for problems in known.values()} - {None} for name in common}
-    if changed := [name for name in common if len(hashes[name]) > 1]:
-        yield f"different problems under the same ids: {len(changed)} of {len(common)} ({_shown(changed[0])})"
+    if edited := [name for name in common if len(hashes[name]) > 1]:
+        yield f"different problems under the same ids: {len(edited)} of {len(common)} ({_show(edited[0])})"
     totals = {result.path: result.total for result in results if result.total is not None}
     if len(known) < len(results):
         yield from _if_different("number of problems", totals)
@@ -146,7 +145,7 @@ def _differing_settings(results: Sequence[Result], settings: Mapping[tuple[str, 
         if len(set(map(_comparison_key, readable.values()))) > 1:
             yield _values_by_file(label, readable)
         else:
-            yield f"{label}: not the same in {_listed(list(values))}"
+            yield f"{label}: not the same in {_list_names(list(values))}"
 
 
 def _without_hash(value: Any) -> Any:
@@ -154,7 +153,7 @@ def _without_hash(value: Any) -> Any:
     return {key: part for key, part in value.items() if key != "hash"} if isinstance(value, dict) else value
 
 
-def _packages(results: Sequence[Result]) -> Iterator[str]:
+def _package_differences(results: Sequence[Result]) -> Iterator[str]:
     """Yield an obstacle if the programs could import different Python packages, because a run used ``--python``."""
     installed = {r.path: frozenset(_as_dict(r.run.get("packages"))) for r in results if "halo_forge" in r.run}
     if len(set(installed.values())) > 1:
@@ -165,36 +164,36 @@ def _packages(results: Sequence[Result]) -> Iterator[str]:
         )
 
 
-def _revisions(results: Sequence[Result]) -> Iterator[str]:
+def _judge_revision_differences(results: Sequence[Result]) -> Iterator[str]:
     if len(set(map(revisions_of, results))) > 1:
         yield _values_by_file("verdicts", {result.path: describe_judges(result) for result in results})
 
 
-def _unfinished(results: Sequence[Result]) -> Iterator[str]:
+def _unfinished_note(results: Sequence[Result]) -> Iterator[str]:
     if len(results) > 1 and any(result.unfinished is not None for result in results):
         yield f"all rates cover only the problems that every run has judged so far: {len(common_problems(results))}"
 
 
-def _protocols(results: Sequence[Result]) -> Iterator[str]:
+def _protocol_warning(results: Sequence[Result]) -> Iterator[str]:
     """Yield a warning if the protocols differ, because they use different prompts and code extraction."""
     names = {result.path: result.setting("protocol", "name") or "halo-forge's own" for result in results if result.run}
     yield from _if_different("WARNING: measured with different protocols (prompt, program, limits)", names)
 
 
-def _prompt_revisions(results: Sequence[Result]) -> Iterator[str]:
+def _prompt_revision_warning(results: Sequence[Result]) -> Iterator[str]:
     """Yield a warning if halo-forge prompted the models in different ways, which can move a score by many points."""
-    prompted = [result for result in results if prompt_revision_of(result.run) is not None]
-    revisions = {result.path: prompt_revision_of(result.run) for result in prompted}
+    prompted_results = [result for result in results if prompt_revision_of(result.run) is not None]
+    revisions = {result.path: prompt_revision_of(result.run) for result in prompted_results}
     # Agents and protocols have prompts of their own. For them, revisions differ only in the default for thinking.
-    has_own_prompts = all(result.agent is not None or result.setting("protocol") for result in prompted)
-    has_switch = any(result.setting("model", "thinking") is not None for result in prompted)
-    if has_switch or not has_own_prompts:
+    has_own_prompts = all(result.agent is not None or result.setting("protocol") for result in prompted_results)
+    has_thinking_switch = any(result.setting("model", "thinking") is not None for result in prompted_results)
+    if has_thinking_switch or not has_own_prompts:
         advice = "; a difference may come from the prompts, so measure all with the same --prompt-revision"
         yield from _if_different("WARNING: measured with different revisions of the prompts", revisions, advice)
 
 
-def _prompts_in_effect(results: Sequence[Result]) -> Iterator[str]:
-    """Yield a note if only some models got chat prompts or thought, whether an option or a default decided that."""
+def _prompt_style_notes(results: Sequence[Result]) -> Iterator[str]:
+    """Yield a note if the models differed in prompt style or thinking mode, whether by an option or by default."""
     styles = {result.path: style for result in results if (style := result.setting("model", "prompt_style"))}
     yield from _if_different("prompts", styles)
     switches = {result.path: result.setting("model", "thinking") for result in results}
@@ -203,21 +202,20 @@ def _prompts_in_effect(results: Sequence[Result]) -> Iterator[str]:
     yield from _if_different("WARNING: measured with and without thinking", thinking, advice)
 
 
-def _stops_after_code(results: Sequence[Result]) -> Iterator[str]:
-    """Yield a warning if only some of the models could correct their first program."""
-    sampled = [result for result in results if "sampling" in result.run]
-    stops = {result.path: "on" if result.setting("sampling", "stop_after_code") else "off" for result in sampled}
+def _stop_after_code_warning(results: Sequence[Result]) -> Iterator[str]:
+    """Yield a warning if only some runs stopped after the first code block, so that their model could not revise it."""
+    model_runs = [result for result in results if "sampling" in result.run]
+    stops = {result.path: "on" if result.setting("sampling", "stop_after_code") else "off" for result in model_runs}
     yield from _if_different("WARNING: measured with and without --stop-after-code", stops)
 
 
-def _agents(results: Sequence[Result]) -> Iterator[str]:
-    """Yield a warning if only some of the models worked as agents."""
-    sampled = [result for result in results if "sampling" in result.run]
-    ways = {result.path: "single answers" if result.agent is None else "an agent" for result in sampled}
+def _agent_warning(results: Sequence[Result]) -> Iterator[str]:
+    model_runs = [result for result in results if "sampling" in result.run]
+    ways = {result.path: "single answers" if result.agent is None else "an agent" for result in model_runs}
     yield from _if_different("WARNING: measured in different ways", ways)
 
 
-def _tries(results: Sequence[Result]) -> Iterator[str]:
+def _tries_notes(results: Sequence[Result]) -> Iterator[str]:
     if len(results) < 2 or isinstance(results[0], AfterTries):
         return
     tries = {result.path: result.max_tries for result in results}
@@ -227,22 +225,22 @@ def _tries(results: Sequence[Result]) -> Iterator[str]:
         yield f"the verdict is on the first try; for one on the rate after {fewest}, compare with --tries {fewest}"
 
 
-def _sandboxes(results: Sequence[Result]) -> Iterator[str]:
+def _sandbox_note(results: Sequence[Result]) -> Iterator[str]:
     """Yield a note if strict and confined sandboxes are mixed. docs/reference/sandbox.md lists their differences."""
     tiers = {result.path: tier for result in results if isinstance(tier := _setting(result, _TIER), str)}
     if {Tier.STRICT, Tier.CONFINED} <= set(tiers.values()):
         yield _values_by_file("sandbox", tiers)
 
 
-def _energies(results: Sequence[Result]) -> Iterator[str]:
+def _energy_note(results: Sequence[Result]) -> Iterator[str]:
     """Yield a note if energy was measured on different devices, for example with and without the CPU."""
     names = {"gpu_energy_wh": "GPU", "cpu_energy_wh": "CPU"}
-    parts = {
+    devices_by_path = {
         result.path: " and ".join(name for key, name in names.items() if getattr(result.hardware, key) is not None)
         for result in results
         if result.energy_wh is not None
     }
-    known = {path: devices for path, devices in parts.items() if devices}
+    known = {path: devices for path, devices in devices_by_path.items() if devices}
     yield from _if_different("energy was measured on different devices", known)
 
 
@@ -254,7 +252,7 @@ def _same_judge(results: Sequence[Result]) -> bool:
     return len(named) == 1 and len(tools) == 1 and tools != {frozenset()}
 
 
-def _unchecked(result: Result, must_match: Mapping[tuple[str, ...], str]) -> Iterator[str]:
+def _unchecked_notes(result: Result, must_match: Mapping[tuple[str, ...], str]) -> Iterator[str]:
     if result.problems is None:
         yield f"{result.path} holds totals only, no counts for each problem: it cannot be tested against the others"
     unknown = dict.fromkeys(
@@ -270,8 +268,8 @@ def _must_match(results: Sequence[Result]) -> dict[tuple[str, ...], str]:
     """The settings that have to match and that any result states, including all `limits`."""
     named = dict.fromkeys(name for result in results for name in _as_dict(result.run.get("limits")))
     limits: dict[tuple[str, ...], str] = {("limits", name): _LIMIT_NAMES.get(name, f"limit {name}") for name in named}
-    stated = (path for path in _MUST_MATCH if any(_setting(result, path) is not _UNKNOWN for result in results))
-    return {path: _MUST_MATCH[path] for path in stated} | limits
+    recorded_paths = (path for path in _MUST_MATCH if any(_setting(result, path) is not _UNKNOWN for result in results))
+    return {path: _MUST_MATCH[path] for path in recorded_paths} | limits
 
 
 def _may_differ(results: Sequence[Result]) -> dict[tuple[str, ...], str]:
@@ -292,11 +290,11 @@ def _setting(result: Result, path: tuple[str, ...]) -> Any:
         if not isinstance(value, dict) or step not in value:
             return _omitted_setting(result, path)
         value = value[step]
-    return _UNKNOWN if value is None and path == _MAX_TOKENS else value  # a Python function sets its own limit
+    return _UNKNOWN if value is None and path == _MAX_TOKENS else value  # a callable model sets its own limit
 
 
 def _omitted_setting(result: Result, path: tuple[str, ...]) -> Any:
-    """The value of a setting that a result lacks. halo-forge leaves its newer settings out at their defaults."""
+    """The value of a setting that a result lacks. Newer settings are omitted when they have their defaults."""
     if "halo_forge" not in result.run:
         return _UNKNOWN
     match path:
@@ -313,8 +311,8 @@ def _as_dict(value: Any) -> Mapping[str, Any]:
 
 def _comparison_key(value: Any) -> str:
     """A key that is equal for equal values: 5 equals 5.0, and the order within an object does not matter."""
-    number = type(value) is int and abs(value) <= _EXACT_FLOAT
-    return json.dumps(float(value) if number else value, sort_keys=True)
+    is_exact_int = type(value) is int and abs(value) <= _EXACT_FLOAT
+    return json.dumps(float(value) if is_exact_int else value, sort_keys=True)
 
 
 def _if_different(label: str, values: Mapping[str, Hashable], advice: str = "") -> Iterator[str]:
@@ -331,18 +329,18 @@ def _values_by_file(label: str, values: Mapping[str, Any]) -> str:
         name = f"'{path}'" if " in " in path else path  # as in "MODEL in PROGRAM"
         groups.setdefault(_comparison_key(value), []).append(name)
         first.setdefault(_comparison_key(value), value)
-    return f"{label}: " + ", ".join(f"{_shown(first[key])} in {_listed(paths)}" for key, paths in groups.items())
+    return f"{label}: " + ", ".join(f"{_show(first[key])} in {_list_names(paths)}" for key, paths in groups.items())
 
 
-def _listed(names: Sequence[str]) -> str:
-    if len(names) > _SHOWN_NAMES:
-        return f"{', '.join(names[: _SHOWN_NAMES - 1])} and {len(names) - _SHOWN_NAMES + 1} more"
+def _list_names(names: Sequence[str]) -> str:
+    if len(names) > _MAX_LISTED_NAMES:
+        return f"{', '.join(names[: _MAX_LISTED_NAMES - 1])} and {len(names) - _MAX_LISTED_NAMES + 1} more"
     *others, last = names
     return f"{', '.join(others)} and {last}" if others else last
 
 
-def _shown(value: Any) -> str:
+def _show(value: Any) -> str:
     if isinstance(value, float):
         return f"{value:g}"
     text = value if isinstance(value, str) and value.isprintable() else json.dumps(value)
-    return text if len(text) <= _SHOWN_CHARACTERS else f"{text[:_SHOWN_CHARACTERS]}…"
+    return text if len(text) <= _MAX_VALUE_CHARS else f"{text[:_MAX_VALUE_CHARS]}…"

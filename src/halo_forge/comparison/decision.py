@@ -18,7 +18,7 @@ class Decision:
     Attributes:
         planned: all planned interim analyses.
         looks: the interim analyses that were carried out.
-        comparison: the comparison of the two results at the last of these.
+        comparison: the comparison of the two results at the last interim analysis that was carried out.
         more_problems: if undecided, how many more problems would probably decide; ``None`` if no number would.
     """
 

@@ -20,7 +20,7 @@ from halo_forge.results.find import ResultSource, with_names
 from halo_forge.results.schema import Result
 from halo_forge.results.tries import AfterTries
 
-_SHOWN_OBSTACLES = 6
+_MAX_LISTED_OBSTACLES = 6
 
 
 def compare(
@@ -39,7 +39,7 @@ def compare(
     Args:
         sources: results, their files, or folders of them.
         baseline: one of the results, its path or its name; ``None`` for the first.
-        ks: values of k for pass@k. The verdict is on the first.
+        ks: values of k for pass@k. The significance test uses the first k.
         force: compare results that are not comparable; the comparison then says so.
         require: ``no-worse``, ``better`` or ``equivalent``; the outcome is the comparison's `gate`.
         margin: for `require`, in percentage points.
@@ -75,12 +75,12 @@ def tabulate(
         baseline = _name_of(baseline, results)
     if baseline is not None:
         baseline_text = os.fspath(baseline)
-        named = (
+        matching_models = (
             model
             for (model, _), result in cells.items()
             if baseline_text in (model, result.name) or os.path.realpath(baseline_text) == os.path.realpath(result.path)
         )
-        baseline = next(named, baseline_text)
+        baseline = next(matching_models, baseline_text)
     return leaderboard(cells, baseline=baseline, ks=ks, metrics=metrics, force=force, rule=rule, tries=tries)
 
 
@@ -116,7 +116,7 @@ def leaderboard(
         )
     objections = {name: obstacles(results, any_token_limit=True) for name, results in columns.items()}
     forced = [f"{name}: {reason}" for name, reasons in objections.items() for reason in reasons]
-    _refuse(forced, force=force)
+    _raise_unless_forced(forced, force=force)
     benchmarks = {}
     for name, results in columns.items():
         _check_ks(results, ks)
@@ -131,23 +131,23 @@ def leaderboard(
                     candidates.append(Candidate(model, GateOutcome.UNDECIDED, why_not=f"{missing} has no result"))
             comparison = replace(comparison, gate=Gate(rule, tuple(candidates)))
         benchmarks[name] = comparison
-    return Leaderboard(tuple(ks), base, tuple(models), benchmarks, _remarks_on(columns), tuple(forced))
+    return Leaderboard(tuple(ks), base, tuple(models), benchmarks, _merged_remarks(columns), tuple(forced))
 
 
-def _remarks_on(columns: Mapping[str, Sequence[Result]]) -> tuple[str, ...]:
+def _merged_remarks(columns: Mapping[str, Sequence[Result]]) -> tuple[str, ...]:
     """The notes on all benchmarks. They name models instead of files, so that equal notes can be merged."""
-    noted_on: dict[str, list[str]] = {}
-    weights: dict[str, set[str]] = {}
+    columns_of: dict[str, list[str]] = {}
+    hashes_of: dict[str, set[str]] = {}
     for benchmark, results in columns.items():
         by_model = [result.model_copy(update={"path": result.name}) for result in results]
         for line in (*token_limits(by_model), *remarks(by_model)):
-            noted_on.setdefault(line, []).append(benchmark)
+            columns_of.setdefault(line, []).append(benchmark)
         for result in results:
             if "sampling" in result.run and (digest := result.setting("model", "sha256")) is not None:
-                weights.setdefault(result.name, set()).add(str(digest))
+                hashes_of.setdefault(result.name, set()).add(str(digest))
     return (
-        *(line if len(names) == len(columns) else f"{', '.join(names)}: {line}" for line, names in noted_on.items()),
-        *(f"{model} is not the same file on all benchmarks" for model, digests in weights.items() if len(digests) > 1),
+        *(line if len(names) == len(columns) else f"{', '.join(names)}: {line}" for line, names in columns_of.items()),
+        *(f"{model} is not the same file on all benchmarks" for model, hashes in hashes_of.items() if len(hashes) > 1),
     )
 
 
@@ -172,7 +172,7 @@ def side_by_side(
         baseline = _name_of(baseline, results)
     base = results[0].name if baseline is None else _find_baseline(os.fspath(baseline), results)
     reasons_against = obstacles(results)
-    _refuse(reasons_against, force=force)
+    _raise_unless_forced(reasons_against, force=force)
     _check_ks(results, ks)
     comparison = build_comparison(results, base, ks, metrics, reasons_against)
     return comparison if rule is None else with_gate(comparison, rule)
@@ -188,21 +188,21 @@ def _after_tries(
     return [AfterTries.of(result, tries) for result in results]
 
 
-def _refuse(reasons: Sequence[str], *, force: bool) -> None:
+def _raise_unless_forced(reasons: Sequence[str], *, force: bool) -> None:
     if reasons and not force:
-        more = [f"and {len(reasons) - _SHOWN_OBSTACLES} more"] if len(reasons) > _SHOWN_OBSTACLES else []
-        listed = "; ".join([*reasons[:_SHOWN_OBSTACLES], *more])
+        more = [f"and {len(reasons) - _MAX_LISTED_OBSTACLES} more"] if len(reasons) > _MAX_LISTED_OBSTACLES else []
+        listed = "; ".join([*reasons[:_MAX_LISTED_OBSTACLES], *more])
         raise ResultFileError(f"not comparable: {listed}; --force compares them anyway")
 
 
 def _common_ks(results: Sequence[Result]) -> tuple[int, ...]:
     """Every k for which all results have pass@k; 1 if there is none."""
-    defined = ({k for k, value in result.pass_at_k.items() if value is not None} for result in results)
-    return tuple(sorted(set.intersection(*defined))) or (1,)
+    available_ks = ({k for k, value in result.pass_at_k.items() if value is not None} for result in results)
+    return tuple(sorted(set.intersection(*available_ks))) or (1,)
 
 
 def _check_ks(results: Sequence[Result], ks: Sequence[int]) -> None:
-    """Raise an error unless every problem has enough samples for the first k, which decides the verdict."""
+    """Raise an error unless every problem has enough samples for the first k, which the significance test uses."""
     if not ks or min(ks) < 1:
         raise UserError("--k needs at least one number, and k starts at 1")
     k = ks[0]
@@ -239,6 +239,6 @@ def _find_baseline(baseline: str, results: Sequence[Result]) -> str:
 
 
 def _no_such_baseline(baseline: str, names: Sequence[str]) -> UserError:
-    near = closest(baseline, names)
-    advice = f"did you mean {quote_path(near)}?" if near is not None else f"there are {', '.join(names)}"
+    suggestion = closest(baseline, names)
+    advice = f"did you mean {quote_path(suggestion)}?" if suggestion is not None else f"there are {', '.join(names)}"
     return UserError(f"--baseline {quote_path(baseline)}: not one of these results; {advice}")

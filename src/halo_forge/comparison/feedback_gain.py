@@ -1,8 +1,8 @@
 """Tests whether feedback beats sampling again: compares the pass rate after n tries with the run's pass@n.
 
-Both allow a problem n answers and stop at the first that passes. They share their first answers, so they are paired by
-problem. Most problems differ by 0 and a few by a lot. The t interval is too narrow for such data, so `margin_interval`
-is used.
+Both strategies give a problem up to n answers, and stop at the first that passes. They share the first answer, so they
+are paired by problem. Most problems differ by 0 and a few by a lot. The t interval is too narrow for such data, so
+`margin_interval` is used.
 """
 
 from __future__ import annotations
@@ -26,52 +26,52 @@ class _TokenTally:
     """Token counts of the judged samples by problem, for either prompt tokens or completion tokens."""
 
     count_of: Callable[[Sample], int | None]
-    by_try: Counter[tuple[str, int]] = field(default_factory=Counter)
-    first_failed: Counter[str] = field(default_factory=Counter)
-    is_known: bool = True
+    by_try: Counter[tuple[str, int]] = field(default_factory=Counter)  # by problem id and try number, from 1
+    first_failed: Counter[str] = field(default_factory=Counter)  # tokens of the failed first tries, by problem id
+    is_known: bool = True  # false once a sample lacks its token count
 
-    def add(self, number: int, judged: JudgedSample) -> None:
+    def add(self, try_number: int, judged: JudgedSample) -> None:
         name, count = judged.sample.problem_id, self.count_of(judged.sample)
         self.is_known &= count is not None
-        self.by_try[name, number] += count or 0
-        if number == 1 and not judged.verdict.passed:
+        self.by_try[name, try_number] += count or 0
+        if try_number == 1 and not judged.verdict.passed:
             self.first_failed[name] += count or 0
 
     def with_feedback(self, problems: Mapping[str, ProblemCount], tries: int) -> float | None:
         """The mean number of tokens that a conversation with feedback used in at most `tries` tries."""
-        spent = (sum(self.by_try[name, n + 1] for n in range(tries)) / count.n for name, count in problems.items())
-        return fmean(spent) if self.is_known else None
+        tokens = (sum(self.by_try[name, n + 1] for n in range(tries)) / count.n for name, count in problems.items())
+        return fmean(tokens) if self.is_known else None
 
     def asking_again(self, problems: Mapping[str, ProblemCount], tries: int) -> float | None:
         """The expected number of tokens for sampling without feedback until one passes, at most `tries` times."""
 
-        def expected(name: str, n: int, c: int) -> float:
+        def mean_tokens(name: str, n: int, c: int) -> float:
             total, per_failure = self.by_try[name, 1], self.first_failed[name] / max(1, n - c)
             # A further sample is needed only if all `drawn` ones have failed. It is one of the remaining samples.
             chances = (1 - pass_at_k(n, c, drawn) if drawn else 1.0 for drawn in range(tries))
             return sum(chance * (total - drawn * per_failure) / (n - drawn) for drawn, chance in enumerate(chances))
 
-        return fmean(expected(name, count.n, count.c) for name, count in problems.items()) if self.is_known else None
+        return fmean(mean_tokens(name, count.n, count.c) for name, count in problems.items()) if self.is_known else None
 
 
 def feedback_gains(result: Result, judged: Iterable[tuple[int, JudgedSample]]) -> dict[int, FeedbackGain | None]:
     """Compute `Result.feedback_gain` from the judged samples of all tries (`halo_forge.results.tries.tries_of`)."""
     prompt, completion = _TokenTally(attrgetter("prompt_tokens")), _TokenTally(attrgetter("n_tokens"))
-    for number, sample in judged:
+    for try_number, sample in judged:
         if sample.verdict.score is not None:
-            prompt.add(number, sample)
-            completion.add(number, sample)
+            prompt.add(try_number, sample)
+            completion.add(try_number, sample)
     return {tries: _gain(result.problems or {}, tries, prompt, completion) for tries in result.later_tries}
 
 
 def _gain(
     problems: Mapping[str, ProblemCount], tries: int, prompt: _TokenTally, completion: _TokenTally
 ) -> FeedbackGain | None:
-    after = counts_after(problems, tries)
-    if not after or any(count.n < tries for count in problems.values()):
+    retry_counts = counts_after(problems, tries)
+    if not retry_counts or any(count.n < tries for count in problems.values()):
         return None
     pass_at_n = [pass_at_k(count.n, count.c, tries) for count in problems.values()]
-    gaps = [c / n - other for (n, c), other in zip(after.values(), pass_at_n, strict=True)]
+    gaps = [c / n - resampled for (n, c), resampled in zip(retry_counts.values(), pass_at_n, strict=True)]
     return FeedbackGain(
         pass_at_k=fmean(pass_at_n),
         difference=fmean(gaps),

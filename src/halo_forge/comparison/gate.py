@@ -32,7 +32,7 @@ class GateOutcome(StrEnum):
 
     @property
     def exit_status(self) -> int:
-        """The exit status for this outcome: 0, 1 or 4, because 2 and 3 mean errors."""
+        """The exit status for this outcome: 0, 1 or 4. The statuses 2 and 3 are reserved for errors."""
         return {GateOutcome.PASSED: 0, GateOutcome.FAILED: 1, GateOutcome.UNDECIDED: 4}[self]
 
 
@@ -91,7 +91,7 @@ class Candidate:
     """The gate's result for one model. If `why_not` is set, the model could not be tested and is undecided.
 
     Attributes:
-        difference, low, high: its pass@k minus the baseline's, with the interval that the outcome rests on.
+        difference, low, high: its pass@k minus the baseline's, and the confidence interval that decides `outcome`.
         more_problems: if undecided, how many more problems would probably decide; ``None`` if no number would.
         samples_needed: if undecided, how many samples per problem in total would probably decide; ``None`` if no number
             would, or if there are too few samples to estimate it.

@@ -27,51 +27,52 @@ _SHOWN_FILES = 6
 def gather(sources: Sequence[ResultSource], *, is_gate: bool = False) -> LoadedResults:
     """The two or more results to compare, with notes on what was added or left out.
 
-    ``results/*.json`` matches ``results/sft.json``, but not ``results/raft/cycle_1.json``. So a single result gets the
-    comparable ones in the folders below it, and a pattern gets the other stages of the same training from there.
-
-    The user has not chosen the order of a folder or a pattern, so stages are put in the order of their training. For a
-    gate, stages are neither added nor sorted, because it would then test other models, against another baseline.
+    ``results/*.json`` matches ``results/sft.json``, but not ``results/raft/cycle_1.json``. So we search subfolders too:
+    for a single result we add all comparable results, and for a glob pattern the other stages of the same training.
+    The files of a folder or a pattern have no order that the user chose, so stages are sorted in training order. With
+    `is_gate` (``--require``) stages are neither added nor sorted, as that would change the tested models and baseline.
     """
     results, notes = load_results(sources)
     if not results:
         raise ResultFileError("no result to compare; name two result files or more, or a folder of them")
-    below = results_below(results)
+    subfolder_files = results_below(results)
     if len(results) == 1:
-        results = _with_comparable(results[0], below, notes)
+        results = _with_comparable(results[0], subfolder_files, notes)
     else:
-        added = _other_stages(results, below) if is_pattern(sources) and not is_gate else {}
+        added = _other_stages(results, subfolder_files) if is_pattern(sources) and not is_gate else {}
         if added:
-            notes.append(f"other stages of the same training, from the folders below: {_listed([*added])}")
+            notes.append(f"other stages of the same training, from the folders below: {_show_files([*added])}")
             results = with_names([*results, *added.values()])
-        if left_out := [file for file in below if file not in added]:
+        if left_out := [file for file in subfolder_files if file not in added]:
             advice = "to compare them too, name them or their folder"
-            notes.append(f"left out, in the folders below: {_listed(left_out)}; {advice}")
+            notes.append(f"left out, in the folders below: {_show_files(left_out)}; {advice}")
     return LoadedResults(in_training_order(results) if is_unordered(sources) and not is_gate else results, notes)
 
 
 def _other_stages(results: Sequence[Result], files: Sequence[str]) -> dict[str, Result]:
-    """Those of `files` that are comparable with `results`, and belong to the training of one of them."""
+    """The results in `files` that are comparable with `results` and are stages of the same training, by file."""
     comparable = _comparable_with(results[0], files)
     numbers = stage_numbers([*results, *comparable.values()])
-    named, others = numbers[: len(results)], numbers[len(results) :]
-    if all(number is None for number in named):
+    own_numbers, others = numbers[: len(results)], numbers[len(results) :]
+    if all(number is None for number in own_numbers):
         return {}
     return {file: comparable[file] for file, number in zip(comparable, others, strict=True) if number is not None}
 
 
-def _with_comparable(only: Result, below: Sequence[str], notes: list[str]) -> list[Result]:
-    """The only result that was named, and the comparable ones in the files `below` it. Adds to `notes`."""
-    path = quote_path(only.path)
-    added = _comparable_with(only, below)
-    others = _listed([file for file in below if file not in added])
+def _with_comparable(single_result: Result, subfolder_files: Sequence[str], notes: list[str]) -> list[Result]:
+    """The only result that was named, and the comparable ones in the files `subfolder_files` it. Adds to `notes`."""
+    path = quote_path(single_result.path)
+    added = _comparable_with(single_result, subfolder_files)
+    others = _show_files([file for file in subfolder_files if file not in added])
     if not added:
-        unfit = f" (not comparable with it, in the folders below: {others})" if others else ""
-        raise ResultFileError(f"only {path} to compare{unfit}; name two result files or more, or a folder of them")
-    notes.append(f"only {path} was named, so it is compared with the results in the folders below: {_listed([*added])}")
+        note = f" (not comparable with it, in the folders below: {others})" if others else ""
+        raise ResultFileError(f"only {path} to compare{note}; name two result files or more, or a folder of them")
+    notes.append(
+        f"only {path} was named, so it is compared with the results in the folders below: {_show_files([*added])}"
+    )
     if others:
         notes.append(f"left out, because they are not comparable with {path}: {others}")
-    return with_names([only, *added.values()])
+    return with_names([single_result, *added.values()])
 
 
 def _comparable_with(result: Result, files: Sequence[str]) -> dict[str, Result]:
@@ -85,7 +86,7 @@ def _comparable_with(result: Result, files: Sequence[str]) -> dict[str, Result]:
     return comparable
 
 
-def _listed(files: Sequence[str]) -> str:
+def _show_files(files: Sequence[str]) -> str:
     """List file names for a message. If there are many, list their folders with counts, least nested first."""
     names = list(map(quote_path, files))
     if len(files) > _SHOWN_FILES:

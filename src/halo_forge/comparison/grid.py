@@ -18,7 +18,7 @@ Cells = dict[tuple[str, str], Result]
 
 
 def as_grid(results: Sequence[Result]) -> Cells | None:
-    """The results as cells of a table; ``None`` if they are of one benchmark, or share neither model nor benchmark."""
+    """The results as cells of a table; ``None`` if all are on one benchmark, or no two share a row or column."""
     groups = _by_benchmark(results)
     if len(groups) < 2:
         return None
@@ -31,11 +31,11 @@ def as_grid(results: Sequence[Result]) -> Cells | None:
 
 
 def _by_benchmark(results: Sequence[Result]) -> list[list[Result]]:
-    identical: dict[object, list[Result]] = {}
+    by_identical_problems: dict[object, list[Result]] = {}
     for result in results:
-        identical.setdefault((_set_name([result]), _problems([result])), []).append(result)
+        by_identical_problems.setdefault((_problem_set_name([result]), _ids_and_hashes([result])), []).append(result)
     groups: list[list[Result]] = []
-    for group in identical.values():
+    for group in by_identical_problems.values():
         for earlier in groups:
             if _are_one_benchmark(earlier, group):
                 earlier.extend(group)
@@ -52,26 +52,26 @@ def _are_one_benchmark(first: Sequence[Result], second: Sequence[Result]) -> boo
 
     If the same models ran on both sets, the sets count as separate, even if these overlap or have the same name.
     """
-    names = {_set_name(first), _set_name(second)}
-    first_problems, second_problems = _problems(first), _problems(second)
+    names = {_problem_set_name(first), _problem_set_name(second)}
+    first_problems, second_problems = _ids_and_hashes(first), _ids_and_hashes(second)
     if not first_problems or not second_problems:  # totals only
         return len(names - {None}) < 2
-    ran_on_both = {result.model for result in first} & {result.model for result in second}
-    if len(names - {None}) == 2 and len(ran_on_both) > (1 if first_problems == second_problems else 0):
+    shared_models = {result.model for result in first} & {result.model for result in second}
+    if len(names - {None}) == 2 and len(shared_models) > (1 if first_problems == second_problems else 0):
         return False
-    # HumanEval and HumanEval+ have the same ids, so hashes count too where there are any.
+    # HumanEval and HumanEval+ have the same ids, so the problems' hashes must match too, where both are known.
     hashes = dict(first_problems)
     if any(name in hashes and len({digest, hashes[name]} - {None}) < 2 for name, digest in second_problems):
         return True
     is_shard = any(result.setting("shard") for result in (*first, *second))
-    return len(names) == 1 and None not in names and (not ran_on_both or is_shard)
+    return len(names) == 1 and None not in names and (not shared_models or is_shard)
 
 
-def _problems(group: Sequence[Result]) -> frozenset[tuple[str, str | None]]:
+def _ids_and_hashes(group: Sequence[Result]) -> frozenset[tuple[str, str | None]]:
     return frozenset((name, count.hash) for result in group for name, count in (result.problems or {}).items())
 
 
-def _set_name(group: Sequence[Result]) -> str | None:
+def _problem_set_name(group: Sequence[Result]) -> str | None:
     name = group[0].setting("problems", "name")
     return name if isinstance(name, str) and name else None
 
@@ -85,18 +85,18 @@ def _benchmark_names(groups: Sequence[Sequence[Result]]) -> list[str]:
 
     If those names are missing or not distinct, folder names are used, then file names, and finally numbered names.
     """
-    sets = [_set_name(group) or "" for group in groups]
-    for names in (sets, [_folder(group[0]) for group in groups], [stem(group[0].path) for group in groups]):
+    set_names = [_problem_set_name(group) or "" for group in groups]
+    for names in (set_names, [_folder(group[0]) for group in groups], [stem(group[0].path) for group in groups]):
         if all(names) and len(set(names)) == len(names):
             return list(map(quote_path, names))
-    return [quote_path(f"{name or 'benchmark'} {number}") for number, name in enumerate(sets, 1)]
+    return [quote_path(f"{name or 'benchmark'} {number}") for number, name in enumerate(set_names, 1)]
 
 
 def _model_names(groups: Sequence[Sequence[Result]]) -> dict[str, str]:
     """A row's name for each result, by its path.
 
-    A result of `benchmark score` is named after its file of samples, which differs between benchmarks. Then the names
-    of the result files or of their folders count, if they give fewer rows.
+    A result of `benchmark score` is named after its sample file, which differs between benchmarks. In that case we use
+    the names of the result files or of their folders instead, if that gives fewer rows.
     """
     results = [result for group in groups for result in group]
 
@@ -110,9 +110,9 @@ def _model_names(groups: Sequence[Sequence[Result]]) -> dict[str, str]:
         {r.path: quote_path(stem(r.path)) for r in results},
         {r.path: quote_path(_folder(r)) for r in results},
     )
-    options = [models, *(names for names in by_location if len(set(names.values())) > 1)]
+    namings = [models, *(names for names in by_location if len(set(names.values())) > 1)]
     disambiguated = dict(models)
     for group in groups:
         counts = Counter(models[result.path] for result in group)
         disambiguated |= {result.path: quote_path(result.path) for result in group if counts[models[result.path]] > 1}
-    return min(filter(tells_results_apart, [*options, disambiguated]), key=lambda names: len(set(names.values())))
+    return min(filter(tells_results_apart, [*namings, disambiguated]), key=lambda names: len(set(names.values())))

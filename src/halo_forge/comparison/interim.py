@@ -1,9 +1,9 @@
 """Plans and evaluates the interim analyses (`Look`) with which ``benchmark decide`` stops sampling two models early.
 
-Testing again and again at 5% gives a false alarm in about a fifth of all runs. Here the analyses are fixed beforehand
-and share the 5% (Bonferroni), so all their intervals hold together. First the problems double, with one sample each,
-and then the samples. Each time, the paired test of `statistics` decides which model is better, and the interval of
-`margin` whether the difference exceeds a margin. Giving up early cannot add a wrong decision.
+Repeated testing at 5% gives a false positive in about a fifth of all runs. So the analyses are planned in advance and
+share the 5% (Bonferroni). From one analysis to the next the number of problems doubles, with one sample each, and then
+the number of samples. In each, the paired test of `statistics` decides which model is better, and the interval of
+`margin` whether the difference exceeds a margin. Stopping for futility cannot add a wrong decision.
 
 Limits: pass@1, and the same number of samples from both models. Nothing here samples: see
 `halo_forge.runs.experiments.decide`.
@@ -24,9 +24,9 @@ from halo_forge.comparison.gate import Requirement, Rule
 from halo_forge.comparison.statistics import Counts
 from halo_forge.comparison.types import ALPHA
 
-_FIRST_PROBLEMS = 32
-_LAST_SHARE = 0.5  # of `ALPHA`, kept for the last analysis
-_TOO_NEAR = 0.75  # an analysis of more than this share of the problems or samples saves too little
+_INITIAL_PROBLEM_COUNT = 32
+_LAST_ALPHA_SHARE = 0.5  # the share of `ALPHA` that is reserved for the last analysis
+_MAX_INTERIM_SHARE = 0.75  # of all problems or samples; a larger interim analysis would save too little
 _FUTILITY_CHANCE = 0.1  # sampling stops if the chance of a decision with all samples is below this
 _QUANTILES = [NormalDist().inv_cdf((i + 0.5) / 40) for i in range(40)]  # 40 equally likely normal values
 _MAX_PROBLEMS_SEARCHED = 500  # only a margin of nearly 100 points needs more
@@ -78,9 +78,9 @@ class Question:
     @classmethod
     def of(cls, require: str | None, margin_points: float | None) -> Question:
         """The question for ``--require`` and ``--margin``. Raises `UserError` for a mistake."""
-        checked = Rule.of(Requirement.BETTER if require is None else require, margin_points)
-        assert checked is not None
-        return cls(None if require is None else checked, checked.margin_points)
+        validated_rule = Rule.of(Requirement.BETTER if require is None else require, margin_points)
+        assert validated_rule is not None
+        return cls(None if require is None else validated_rule, validated_rule.margin_points)
 
     def finding(self, low: float, high: float) -> Conclusion:
         """The conclusion from an interval. A difference within the margin is ignored, even if it is real."""
@@ -103,18 +103,18 @@ class Question:
 
 def plan_looks(problems: int, max_samples: int) -> tuple[Look, ...]:
     """Plan the interim analyses for this many problems. The last one uses all problems and samples."""
-    sizes = [(count, 1) for count in _doubling(_FIRST_PROBLEMS, problems)[:-1]]
+    sizes = [(count, 1) for count in _doubling(_INITIAL_PROBLEM_COUNT, problems)[:-1]]
     *early, last = sizes + [(problems, count) for count in _doubling(1, max_samples)]
     if not early:
         return (Look(*last, ALPHA),)
-    early_alpha = ALPHA * (1 - _LAST_SHARE) / len(early)
-    return (*(Look(*size, early_alpha) for size in early), Look(*last, ALPHA * _LAST_SHARE))
+    early_alpha = ALPHA * (1 - _LAST_ALPHA_SHARE) / len(early)
+    return (*(Look(*size, early_alpha) for size in early), Look(*last, ALPHA * _LAST_ALPHA_SHARE))
 
 
 def _doubling(first: int, last: int) -> list[int]:
     """`first`, its doublings and `last`: 32, 64, 164 for 32 and 164, because 128 is too near to 164."""
     doublings = (first * 2**i for i in range(last.bit_length()))
-    return [size for size in doublings if size <= _TOO_NEAR * last] + [last]
+    return [size for size in doublings if size <= _MAX_INTERIM_SHARE * last] + [last]
 
 
 def examine(baseline: Counts, candidate: Counts, look: Look, last: Look, question: Question) -> Evidence:
@@ -132,7 +132,7 @@ def examine(baseline: Counts, candidate: Counts, look: Look, last: Look, questio
     if look.problems == last.problems and 1 < look.samples < last.samples and not question.is_settled(low, high):
         noise = float((rates * (1 - rates)).sum(0).mean()) / (look.samples - 1)  # the part of Var(gap) from sampling
         removed_variance = noise * (1 - look.samples / last.samples)
-        is_hopeless = _chance_at_last(gaps.tolist(), removed_variance, last, question) < _FUTILITY_CHANCE
+        is_hopeless = _final_settle_chance(gaps.tolist(), removed_variance, last, question) < _FUTILITY_CHANCE
     return Evidence(look, test.value, low, high, is_hopeless)
 
 
@@ -149,22 +149,22 @@ def fewest_problems(question: Question, max_samples: int) -> int | None:
     return next((count for count in range(1, _MAX_PROBLEMS_SEARCHED) if can_settle(question, count, max_samples)), None)
 
 
-def _chance_at_last(gaps: Sequence[float], removed_variance: float, last: Look, question: Question) -> float:
+def _final_settle_chance(gaps: Sequence[float], removed_variance: float, last: Look, question: Question) -> float:
     """The chance that the last analysis settles the question, if further samples remove this much variance.
 
-    Those samples shrink the gaps towards their mean, and move that mean by a normal amount of the same variance.
+    Further samples shrink the per-problem differences (`gaps`) towards their mean, and add normal noise to that mean.
     """
     mean, variance = float(np.mean(gaps)), float(np.var(gaps))
-    shrunk = mean + (np.asarray(gaps) - mean) * math.sqrt(
+    shrunk_gaps = mean + (np.asarray(gaps) - mean) * math.sqrt(
         max(0.0, 1 - removed_variance / variance) if variance else 0.0
     )
-    half_width = NormalDist().inv_cdf(1 - last.alpha / 2) * float(shrunk.std()) / math.sqrt(len(gaps))
+    half_width = NormalDist().inv_cdf(1 - last.alpha / 2) * float(shrunk_gaps.std()) / math.sqrt(len(gaps))
     low, high = mean - half_width, mean + half_width
     if question.margin_points:
-        low, high = margin.margin_interval(shrunk.tolist(), last.alpha)
-    settled = 0
+        low, high = margin.margin_interval(shrunk_gaps.tolist(), last.alpha)
+    settled_count = 0
     for quantile in _QUANTILES:
-        move = quantile * math.sqrt(removed_variance / len(gaps))
-        sign = (mean + move > half_width) - (mean + move < -half_width)
-        settled += question.is_settled(*margin.with_sign(sign, low + move, high + move))
-    return settled / len(_QUANTILES)
+        shift = quantile * math.sqrt(removed_variance / len(gaps))
+        sign = (mean + shift > half_width) - (mean + shift < -half_width)
+        settled_count += question.is_settled(*margin.with_sign(sign, low + shift, high + shift))
+    return settled_count / len(_QUANTILES)

@@ -1,10 +1,10 @@
-"""The confidence interval that ``--require`` holds against ``--margin``, and the sample size that would narrow it.
+"""The confidence interval that ``--require`` compares with ``--margin``, and the sample size that would narrow it.
 
-The paired t interval knows only the differences that it has seen. A model that fails completely on 3% of all problems
-often shows no such problem among 50, and t then "shows" that it is within 3 points. The bounds here allow for that: the
-lower one is a quantile of the Bayesian bootstrap of the differences plus one more of -1, and the upper one likewise
-with +1 (Gaffke's bound). For differences of 0 and 1 this is Clopper and Pearson's interval. With one sample a problem
-it excludes 0 when McNemar's exact test does. Its width is never 0.
+The paired t interval reflects only the observed per-problem score differences (`gaps`). If a model fails completely on
+3% of all problems, a sample of 50 often has none of them, and t wrongly puts it within 3 points. So our lower bound is
+a quantile of the Bayesian bootstrap of the differences plus an extra one of -1, and the upper bound likewise with +1
+(Gaffke's bound). For differences of 0 and 1 this is the Clopper-Pearson interval. With one sample per problem it
+excludes 0 when McNemar's exact test does. Its width is never 0.
 """
 
 from __future__ import annotations
@@ -73,8 +73,8 @@ def samples_to_settle(
     noise_share = min(1.0, rerun_se**2 * len(gaps) / variance) if variance else 0.0
 
     def is_enough(total_samples: int) -> bool:
-        shrunk = mean + (values - mean) * math.sqrt(1 - noise_share + noise_share * samples / total_samples)
-        return _probably_settles(shrunk, counts, settles, alpha)
+        shrunk_values = mean + (values - mean) * math.sqrt(1 - noise_share + noise_share * samples / total_samples)
+        return _probably_settles(shrunk_values, counts, settles, alpha)
 
     return _smallest_sufficient(samples + 1, _MAX_SAMPLES, is_enough) if noise_share else None
 
@@ -82,7 +82,7 @@ def samples_to_settle(
 def samples_may_settle(
     gaps: Sequence[float], samples: int, rerun_se: float, settles: Settles, alpha: float = ALPHA
 ) -> bool:
-    """Whether any number of samples could make a comparison conclusive, if chance has moved the mean gap so far.
+    """Whether any number of samples could make a comparison conclusive, allowing for noise in the observed mean gap.
 
     The arguments are those of `samples_to_settle`.
     """
@@ -102,7 +102,7 @@ def samples_may_settle(
             low, high = with_sign(mean + shift, low, high)
         return settles(low, high)
 
-    return any(is_settled(errors * error) for errors in (-_MAX_SHIFT, 0, _MAX_SHIFT))
+    return any(is_settled(standard_errors * error) for standard_errors in (-_MAX_SHIFT, 0, _MAX_SHIFT))
 
 
 def _histogram(gaps: Sequence[float]) -> tuple[_Array, _Array]:
@@ -123,7 +123,7 @@ def _lower_bound(values: _Array, counts: _Array, z: float) -> float:
     """
     from scipy.optimize import brentq
 
-    heights, counts = np.append(values + 1, 0.0), np.append(counts, 1.0)  # above -1, with the unseen worst problem
+    heights, counts = np.append(values + 1, 0.0), np.append(counts, 1.0)  # distances from -1, plus one extra gap of -1
     spread = math.sqrt(counts @ (heights - np.average(heights, weights=counts)) ** 2)
     if spread < 1e-9:
         return -1.0

@@ -2,7 +2,7 @@
 
 The textbook's 2.80 standard errors (E. Miller, Adding Error Bars to Evals, 2024, arXiv:2411.00640) assume a normal
 statistic of known variance. With ten problems, the exact test finds such a gap in only 34% to 67% of runs. So this
-module uses quantiles of t and a continuity correction, and states no gap if too few problems differ for any test.
+module uses quantiles of t and a continuity correction, and gives no smallest gap if too few problems differ.
 
 `gaps` holds each problem's difference in pass@k, and `alpha` is the level of the two-sided test.
 """
@@ -51,22 +51,22 @@ def power(gaps: Sequence[float], alpha: float, *, is_detected: bool) -> Power:
     from scipy.special import betaincinv, stdtrit
 
     problems, mean = len(gaps), fmean(gaps)
-    deviation = math.sqrt(math.fsum((gap - mean) ** 2 for gap in gaps) / (problems - 1))
+    std_dev = math.sqrt(math.fsum((gap - mean) ** 2 for gap in gaps) / (problems - 1))
     # The exact test is coarse: it moves by one problem's typical difference at a time.
     step = math.fsum(gap**2 for gap in gaps) / math.fsum(map(abs, gaps))
-    fewest = fewest_differing(alpha)
+    min_differing = fewest_differing(alpha)
 
-    def detectable(count: int) -> float:
+    def detectable_gap(count: int) -> float:
         """The smallest true difference that `count` problems would detect."""
-        error = deviation / math.sqrt(count)
-        significant = float(stdtrit(count - 1, 1 - alpha / 2)) * error + step / count
+        standard_error = std_dev / math.sqrt(count)
+        significant_gap = float(stdtrit(count - 1, 1 - alpha / 2)) * standard_error + step / count
         if not is_detected and count == problems:  # the test itself has shown that this much is not enough
-            significant = max(significant, abs(mean))
-        # If this share of all problems differs, at least `fewest` of the chosen ones do in 80% of runs.
-        share = float(betaincinv(fewest, count - fewest + 1, _POWER))
-        return max(significant + float(stdtrit(count - 1, _POWER)) * error, step * share)
+            significant_gap = max(significant_gap, abs(mean))
+        # If this share of all problems differs, at least `min_differing` of the chosen ones do in 80% of runs.
+        share = float(betaincinv(min_differing, count - min_differing + 1, _POWER))
+        return max(significant_gap + float(stdtrit(count - 1, _POWER)) * standard_error, step * share)
 
-    counts = range(fewest if is_detected else max(fewest, problems + 1), _MAX_PROBLEMS)
-    index = bisect_left(counts, True, key=lambda count: detectable(count) <= abs(mean))
-    smallest = detectable(problems) if differing(gaps) >= fewest else math.inf
+    counts = range(min_differing if is_detected else max(min_differing, problems + 1), _MAX_PROBLEMS)
+    index = bisect_left(counts, True, key=lambda count: detectable_gap(count) <= abs(mean))
+    smallest = detectable_gap(problems) if differing(gaps) >= min_differing else math.inf
     return Power(smallest if smallest <= 1 else None, counts[index] if index < len(counts) else None)

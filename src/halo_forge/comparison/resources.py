@@ -9,7 +9,7 @@ from urllib.parse import urlsplit
 from halo_forge.results.schema import Result
 from halo_forge.types import Estimate
 
-_THIS_MACHINE = ("localhost", "127.0.0.1", "::1")
+_LOCAL_HOSTS = ("localhost", "127.0.0.1", "::1")
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,7 +55,7 @@ class TradeOff:
 
 def trade_offs(models: Mapping[str, tuple[Estimate, Sequence[Result]]]) -> tuple[TradeOff, ...]:
     """A `TradeOff` for each resource that is known for any model. `models` maps names to score and results."""
-    known = []
+    known_values = []
     for resource in RESOURCES:
         sign = 1 if resource.more_is_better else -1
         merits = {}  # each model's score and amount, with signs such that more is better
@@ -64,14 +64,14 @@ def trade_offs(models: Mapping[str, tuple[Estimate, Sequence[Result]]]) -> tuple
                 merits[name] = (round(score.value, 12), sign * amount)  # equal scores may differ by rounding errors
         points = {}
         for name, merit in merits.items():
-            is_beaten = any(_beats(other, merit) for other in merits.values())
+            is_beaten = any(_dominates(other, merit) for other in merits.values())
             points[name] = Point(name, models[name][0], sign * merit[1], unbeaten=not is_beaten)
         if points:
-            known.append(TradeOff(resource, points))
-    return tuple(known)
+            known_values.append(TradeOff(resource, points))
+    return tuple(known_values)
 
 
-def _beats(first: tuple[float, float], second: tuple[float, float]) -> bool:
+def _dominates(first: tuple[float, float], second: tuple[float, float]) -> bool:
     return first != second and first[0] >= second[0] and first[1] >= second[1]
 
 
@@ -83,13 +83,15 @@ def _size(results: Sequence[Result]) -> float | None:
 def _memory(results: Sequence[Result]) -> float | None:
     """The peak memory of the runs. It is unknown for a model behind a server, whose process is not measured."""
     return _largest(
-        result.hardware.peak_memory_gb if result.hardware and _ran_here(result) and _host(result) is None else None
+        result.hardware.peak_memory_gb
+        if result.hardware and _ran_locally(result) and _server_host(result) is None
+        else None
         for result in results
     )
 
 
 def _gpu_memory(results: Sequence[Result]) -> float | None:
-    return _largest(r.hardware.gpu_peak_memory_gb if r.hardware and _ran_here(r) else None for r in results)
+    return _largest(r.hardware.gpu_peak_memory_gb if r.hardware and _ran_locally(r) else None for r in results)
 
 
 def _speed(results: Sequence[Result]) -> float | None:
@@ -101,7 +103,7 @@ def _speed(results: Sequence[Result]) -> float | None:
 
 
 def _energy(results: Sequence[Result]) -> float | None:
-    return _ratio((r.energy_wh if _ran_here(r) else None for r in results), (r.solved for r in results))
+    return _ratio((r.energy_wh if _ran_locally(r) else None for r in results), (r.solved for r in results))
 
 
 def _cost(results: Sequence[Result]) -> float | None:
@@ -113,7 +115,7 @@ def _total_cost(result: Result) -> float | None:
 
 
 def _per_episode(amount: Callable[[Result], float | None]) -> Callable[[Sequence[Result]], float | None]:
-    """An agent's mean amount. Tokens and cost include the episodes without a verdict."""
+    """Turn a total `amount` into a mean per agent episode. Episodes without a verdict count too, as in the totals."""
 
     def mean_amount(results: Sequence[Result]) -> float | None:
         episodes = (None if r.agent is None else r.agent.episodes + r.unscored for r in results)
@@ -122,14 +124,13 @@ def _per_episode(amount: Callable[[Result], float | None]) -> Callable[[Sequence
     return mean_amount
 
 
-def _ran_here(result: Result) -> bool:
-    """Whether the measured machine ran the model. Otherwise the measurements are of judging alone."""
-    is_scored = "halo_forge" in result.run and "sampling" not in result.run
-    return not is_scored and _host(result) in (None, *_THIS_MACHINE)
+def _ran_locally(result: Result) -> bool:
+    """Whether the measured machine ran the model. Otherwise the measurements cover only the judging."""
+    is_from_sample_file = "halo_forge" in result.run and "sampling" not in result.run
+    return not is_from_sample_file and _server_host(result) in (None, *_LOCAL_HOSTS)
 
 
-def _host(result: Result) -> str | None:
-    """The host of the model's server; ``None`` if it had none."""
+def _server_host(result: Result) -> str | None:
     source = str(result.setting("model", "source"))
     try:
         return urlsplit(source).hostname if source.startswith(("http://", "https://")) else None
@@ -138,19 +139,18 @@ def _host(result: Result) -> str | None:
 
 
 def _largest(values: Iterable[float | None]) -> float | None:
-    known = _all_known(values)
-    return max(known) if known else None
+    known_values = _all_or_nothing(values)
+    return max(known_values) if known_values else None
 
 
 def _ratio(dividends: Iterable[float | None], divisors: Iterable[float | None]) -> float | None:
-    numerators, denominator = _all_known(dividends), sum(_all_known(divisors))
+    numerators, denominator = _all_or_nothing(dividends), sum(_all_or_nothing(divisors))
     return sum(numerators) / denominator if numerators and denominator else None
 
 
-def _all_known(values: Iterable[float | None]) -> list[float]:
-    """The values as a list, or an empty list if any of them is ``None``."""
-    listed = list(values)
-    return [] if None in listed else [value for value in listed if value is not None]
+def _all_or_nothing(values: Iterable[float | None]) -> list[float]:
+    value_list = list(values)
+    return [] if None in value_list else [value for value in value_list if value is not None]
 
 
 RESOURCES = (

@@ -24,9 +24,9 @@ Counts = Sequence[tuple[int, int]]
 
 RESAMPLES = 9999
 SEED = 0  # for resampling, so that the same files give the same p-value
-_EXACT_SAMPLES = 2_000  # above this n, binomials for k > 1 are too large to sum for every problem
-_MAX_CELLS = 20_000_000  # of the exact distribution: 160 MB
-_MAX_STEPS = 500_000_000  # additions, about a second; beyond that, resampling is as fast
+_MAX_EXACT_SAMPLES = 2_000  # above this n, binomials for k > 1 are too large to sum for every problem
+_MAX_CELLS = 20_000_000  # the array size for the exact distribution: 160 MB
+_MAX_STEPS = 500_000_000  # additions for the exact test, about a second; beyond that, resampling is as fast
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,8 +56,8 @@ def difference(a: Counts, b: Counts, k: int, alpha: float = ALPHA) -> Difference
     """
     if len(a) != len(b) or not a:
         raise ValueError(f"need the same problems, at least one, got {len(a)} and {len(b)}")
-    known = {pair: pass_at_k(*pair, k) for pair in {*a, *b}}
-    values_a, values_b = ([known[pair] for pair in counts] for counts in (a, b))
+    score_by_counts = {pair: pass_at_k(*pair, k) for pair in {*a, *b}}
+    values_a, values_b = ([score_by_counts[pair] for pair in counts] for counts in (a, b))
     gaps = [x - y for x, y in zip(values_a, values_b, strict=True)]
     p_value, method = sign_flip(a, b, k)
     low, high = interval(values_a, values_b, alpha)
@@ -89,11 +89,11 @@ def _t_interval(mean: float, standard_error: float, observations: int, alpha: fl
     return max(-1.0, mean - half_width), min(1.0, mean + half_width)
 
 
-def widened(low: float, high: float, gaps: Sequence[float], alpha: float = ALPHA) -> tuple[float, float]:
+def widen_interval(low: float, high: float, gaps: Sequence[float], alpha: float = ALPHA) -> tuple[float, float]:
     """Widen the t interval of a difference that is not significant, so that it contains 0.
 
-    t assumes normal differences. If few problems differ, or the exact test contradicts it, it is too narrow. The bounds
-    of `halo_forge.comparison.margin` assume nothing, so the result includes them.
+    The t interval assumes normally distributed differences. It is too narrow if few problems differ, or if the exact
+    test contradicts it. So it is extended to the distribution-free bounds of `halo_forge.comparison.margin`.
     """
     from halo_forge.comparison.margin import margin_interval  # imports numpy, which most commands do without
 
@@ -114,7 +114,7 @@ def sign_flip(a: Counts, b: Counts, k: int) -> tuple[float, Method]:
     """
     steps = _integer_gaps(a, b, k)
     if steps is None:
-        return _resampled(a, b, k)
+        return _resampled_sign_flip(a, b, k)
     nonzero = [step for step in steps if step]
     if not nonzero:
         return 1.0, Method.EXACT
@@ -125,7 +125,7 @@ def sign_flip(a: Counts, b: Counts, k: int) -> tuple[float, Method]:
     # The sum of +-|d| is at least as far from 0 as the observed one if the terms of one sign add up to at most this.
     limit = (sum(map(abs, nonzero)) - abs(sum(nonzero))) // 2
     if limit > _MAX_CELLS or limit * len(nonzero) > _MAX_STEPS:
-        return _resampled(a, b, k)
+        return _resampled_sign_flip(a, b, k)
     return _lower_tail(sorted(map(abs, nonzero)), limit), Method.EXACT
 
 
@@ -133,10 +133,10 @@ def _lower_tail(steps: list[int], limit: int) -> float:
     """Twice the probability that a random subset of `steps` adds up to `limit` or less."""
     import numpy as np
 
-    chance = np.zeros(limit + 1)  # of each sum
+    chance = np.zeros(limit + 1)  # the probability of each sum
     chance[0] = 1.0
     largest_sum = 0
-    for step in steps:  # short ones first, while few sums are reachable
+    for step in steps:  # in ascending order, so that few sums are reachable at first
         largest_sum = min(limit, largest_sum + step)
         if step <= limit:
             chance[step : largest_sum + 1] += chance[: largest_sum + 1 - step].copy()
@@ -146,23 +146,22 @@ def _lower_tail(steps: list[int], limit: int) -> float:
 
 def _integer_gaps(a: Counts, b: Counts, k: int) -> list[int] | None:
     """The per-problem differences in pass@k, scaled to the smallest integers; ``None`` if that would take too long."""
-    if k > 1 and max(n for n, _ in (*a, *b)) > _EXACT_SAMPLES:
+    if k > 1 and max(n for n, _ in (*a, *b)) > _MAX_EXACT_SAMPLES:
         return None
-    fractions = [_fraction(*x, k) - _fraction(*y, k) for x, y in zip(a, b, strict=True)]
-    unit = math.lcm(*{fraction.denominator for fraction in fractions})
-    steps = [fraction.numerator * (unit // fraction.denominator) for fraction in fractions]
-    common = math.gcd(*steps)
-    return [step // common for step in steps] if common else steps
+    fractions = [_exact_pass_at_k(*x, k) - _exact_pass_at_k(*y, k) for x, y in zip(a, b, strict=True)]
+    common_denominator = math.lcm(*{fraction.denominator for fraction in fractions})
+    steps = [fraction.numerator * (common_denominator // fraction.denominator) for fraction in fractions]
+    divisor = math.gcd(*steps)
+    return [step // divisor for step in steps] if divisor else steps
 
 
 @lru_cache(maxsize=65536)
-def _fraction(n: int, c: int, k: int) -> Fraction:
-    """pass@k as an exact fraction: ``1 - C(n-c, k) / C(n, k)``."""
+def _exact_pass_at_k(n: int, c: int, k: int) -> Fraction:
     subsets = math.comb(n, k)
     return Fraction(subsets - math.comb(n - c, k), subsets)
 
 
-def _resampled(a: Counts, b: Counts, k: int) -> tuple[float, Method]:
+def _resampled_sign_flip(a: Counts, b: Counts, k: int) -> tuple[float, Method]:
     gaps = [pass_at_k(*x, k) - pass_at_k(*y, k) for x, y in zip(a, b, strict=True)]
     return _permutation_test([gap for gap in gaps if gap])  # the sign of 0 does not matter
 
@@ -217,7 +216,7 @@ def clustered_mean(gaps: Sequence[float], groups: Sequence[Hashable], alpha: flo
     totals = map(math.fsum, clusters)
     p_value, method = _permutation_test([total for total in totals if abs(total) > ROUNDING])
     if low is not None and high is not None and (low > 0 or high < 0) and p_value > alpha:
-        low, high = widened(low, high, [fmean(cluster) for cluster in clusters], alpha)
+        low, high = widen_interval(low, high, [fmean(cluster) for cluster in clusters], alpha)
     return Difference(mean, low, high, p_value, method)
 
 

@@ -46,8 +46,8 @@ class Row:
         pass_rate: share of the problems whose first sample passed.
         pass_at_k: by k, with the interval for new problems of the same kind.
         rerun_se: by k, the standard error for new samples of the same problems.
-        metrics: the metrics requested besides pass@k, by name (``pass^4``). For results with several tries, also the
-            rate that is not the score: that after the tries, or that of the first one.
+        metrics: the metrics requested besides pass@k, by name (``pass^4``). With several tries it also has the pass
+            rate after the last try or, if that is the main score, the pass rate of the first try.
     """
 
     result: Result
@@ -81,14 +81,14 @@ class Pair:
     Attributes:
         a, b: names of the results; every difference is a minus b.
         low, high: 95% interval of the difference for new problems of the same kind. It excludes 0 exactly if the
-            results are distinguishable. A gate has its own.
+            results are distinguishable. A ``--require`` gate computes its own interval.
         rerun_se: standard error of the difference for new samples of the same problems.
         p_holm: `p_value` corrected for the number of pairs; equal to it if there is only one pair.
         look_alpha: the level of the interim analysis at which ``benchmark decide`` stopped one of the results. The
             interval is at that level, and `p_value` is scaled so that it can be compared with 5%.
         distinguishable: whether the interval excludes 0 and the corrected p-value is at most 5%.
         smallest_gap, problems_needed: see `halo_forge.comparison.power.Power`.
-        differing, fewest_differing: on how many problems pass@k differs, and on how many it has to for a verdict.
+        differing, fewest_differing: the number of problems whose pass@k differs, and the minimum for significance.
         better, worse, equal: number of problems of which a larger, smaller or equal share of a's samples passed.
         gained, lost: problems that only a solved, and that only b solved; the largest changes first.
         groups: the number of independent observations; fewer than `problems` if some of them form groups.
@@ -173,7 +173,7 @@ class Comparison:
 
     @property
     def unfinished(self) -> list[str]:
-        """The names of the results whose run is running or stopped. With any of them, nothing is tested or ranked."""
+        """The names of the results whose run is running or stopped. If there are any, nothing is tested or ranked."""
         return [row.result.name for row in self.rows if row.result.unfinished is not None]
 
     @property

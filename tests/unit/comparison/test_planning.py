@@ -12,7 +12,7 @@ from halo_forge.comparison import Requirement, Rule, interim, margin
 from halo_forge.comparison.interim import Conclusion, Evidence, Look, Question, examine, plan_looks
 from halo_forge.comparison.margin import margin_interval
 from halo_forge.comparison.power import differing, power
-from halo_forge.comparison.statistics import clustered_mean, widened
+from halo_forge.comparison.statistics import clustered_mean, widen_interval
 from halo_forge.comparison.types import Method
 
 GAPS = [0.5, 0.25, 0.0, -0.25] * 10
@@ -124,9 +124,9 @@ def test_an_interval_agrees_with_a_sign(
 
 
 def test_a_widened_interval_includes_the_old_one_the_safe_one_and_0() -> None:
-    assert widened(-0.9, 0.9, GAPS) == (-0.9, 0.9)
-    assert widened(0.4, 0.6, [0.5] * 40, 0.01) == (0.0, max(0.6, margin_interval([0.5] * 40, 0.01)[1]))
-    assert widened(-0.5, -0.5, [-0.5] * 40, 0.01) == (margin_interval([-0.5] * 40, 0.01)[0], 0.0)
+    assert widen_interval(-0.9, 0.9, GAPS) == (-0.9, 0.9)
+    assert widen_interval(0.4, 0.6, [0.5] * 40, 0.01) == (0.0, max(0.6, margin_interval([0.5] * 40, 0.01)[1]))
+    assert widen_interval(-0.5, -0.5, [-0.5] * 40, 0.01) == (margin_interval([-0.5] * 40, 0.01)[0], 0.0)
 
 
 def test_clusters_of_unequal_size_get_the_cluster_robust_interval() -> None:
@@ -191,7 +191,7 @@ def test_further_samples_remove_their_share_of_the_sampling_variance(monkeypatch
         calls.append(arguments)
         return 0.09
 
-    monkeypatch.setattr(interim, "_chance_at_last", chance)
+    monkeypatch.setattr(interim, "_final_settle_chance", chance)
     baseline, candidate, last = [(4, 1), (4, 2)] * 5, [(4, 2), (4, 1)] * 5, Look(10, 16, 0.025)
     assert examine(baseline, candidate, Look(10, 4, 0.01), last, Question()).is_hopeless
     noise = (1 / 4 * 3 / 4 + 1 / 2 * 1 / 2) / 3
@@ -207,5 +207,5 @@ def test_the_chance_of_a_later_decision_is_that_of_a_normal_mean(shift: float, r
     variance = pstdev(gaps) ** 2
     needed = stats.norm.ppf(0.99) * math.sqrt((1 - removed_share) * variance / 40)
     final_mean = stats.norm(fmean(gaps), math.sqrt(removed_share * variance / 40))
-    chance = interim._chance_at_last(gaps, removed_share * variance, Look(40, 16, 0.02), Question())
+    chance = interim._final_settle_chance(gaps, removed_share * variance, Look(40, 16, 0.02), Question())
     assert chance == pytest.approx(final_mean.sf(needed) + final_mean.cdf(-needed), abs=1 / 40)
