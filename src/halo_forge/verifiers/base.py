@@ -16,7 +16,7 @@ from halo_forge.verifiers.python.shipped import executor
 
 SIGKILL = 9
 SIGXCPU = 24
-_MAX_DETAIL = 4000  # characters
+_MAX_DETAIL_CHARS = 4000  # characters
 _COMPILE_FILE_MB, _COMPILE_TMP_MB = 256, 512
 _COMPILE_PROCESSES = 512  # compilers written in Go start a thread for each file that is slow to read
 _SIGNAL_NAMES = {
@@ -31,7 +31,7 @@ _SIGNAL_NAMES = {
     31: "SIGSYS",
 }
 # What runtimes print when memory runs out
-_OUT_OF_MEMORY = (
+_OUT_OF_MEMORY_MESSAGES = (
     b"bad_alloc",
     b"MemoryError",
     b"Cannot allocate memory",
@@ -44,7 +44,7 @@ _OUT_OF_MEMORY = (
     b"error='Not enough space'",
     b"runtime.(*spanQueue).tryDrain(",  # where the garbage collector of Go 1.26 crashes if it gets no memory
 )
-_STACK_OVERFLOW = (
+_STACK_OVERFLOW_MESSAGES = (
     b"StackOverflowError",
     b"Stack overflow",
     b"stack overflow",
@@ -52,11 +52,11 @@ _STACK_OVERFLOW = (
     b"Maximum call stack size",
     b"RecursionError",
 )
-_NEARLY_FULL = 0.9  # of the memory limit
+_NEARLY_FULL = 0.9  # a crash after using this share of the memory limit counts as out of memory
 _DEFAULT_STACK_MB = 8
-_STACK_SHARE = 0.8  # of the memory limit, so that endless recursion overflows the stack before it hits that limit
+_STACK_SHARE = 0.8  # share of the memory limit, so that endless recursion overflows the stack before it hits that limit
 _THREAD_HINTS = ("thread", "Thread", "thrd_", "async", "pragma omp", "stack_size")
-_BYTES_PER_CHARACTER = 5  # up to four in UTF-8, and some for white space that is ignored
+_BYTES_PER_CHARACTER = 5  # allowed output per expected character: up to 4 in UTF-8, plus ignored white space
 
 
 class Verifier(Protocol):
@@ -93,8 +93,8 @@ class JudgeContext:
     limits: Limits
     compile_flags: tuple[str, ...] | None = None  # None: the language's own default
     python: Interpreter | None = None  # None: the one that runs halo-forge, with only the standard library
-    cancel: threading.Event | None = None  # the sandbox's, for work outside it
-    serves_clients: bool = False  # see `JudgeConfig`
+    cancel: threading.Event | None = None  # the sandbox's cancellation event, for work outside the sandbox
+    serves_clients: bool = False  # whether the problems come from a server's clients; see `JudgeConfig`
     settings: VerdictSettings = field(default_factory=VerdictSettings)
 
     @property
@@ -147,11 +147,11 @@ class JudgeContext:
         has_threads = source is not None and any(hint in source for hint in _THREAD_HINTS)
         if stack_mb is None:
             stack_mb = _DEFAULT_STACK_MB if source is None else int(_STACK_SHARE * limits.memory_mb)
-        expected = max((len(case.expected_output) for case in problem.cases), default=0)
+        max_expected_chars = max((len(case.expected_output) for case in problem.cases), default=0)
         return ResourceLimits(
             cpu_s=limits.cpu_s,
             memory_mb=limits.memory_mb,
-            output_bytes=max(limits.output_bytes, _BYTES_PER_CHARACTER * expected),
+            output_bytes=max(limits.output_bytes, _BYTES_PER_CHARACTER * max_expected_chars),
             file_mb=limits.file_mb,
             tmp_mb=2 * limits.file_mb,
             processes=limits.processes,
@@ -211,8 +211,8 @@ class VerdictBuilder:
 def shorten(text: str) -> str:
     """`text` without its middle if it is long: the first lines say what went wrong, the last lines say where."""
     text = text.strip()
-    half = _MAX_DETAIL // 2
-    return text if len(text) <= _MAX_DETAIL else f"{text[:half]}\n[…]\n{text[-half:]}"
+    half = _MAX_DETAIL_CHARS // 2
+    return text if len(text) <= _MAX_DETAIL_CHARS else f"{text[:half]}\n[…]\n{text[-half:]}"
 
 
 def failure(execution: Execution, limits: ResourceLimits) -> tuple[Outcome, str] | None:
@@ -220,8 +220,8 @@ def failure(execution: Execution, limits: ResourceLimits) -> tuple[Outcome, str]
 
     The output is searched only for a runtime's message that memory ran out.
     """
-    says_out_of_memory = any(hint in execution.stderr for hint in _OUT_OF_MEMORY)
-    # Such a message counts even if the report exceeds the output limit, as Go's does, because it lists all goroutines.
+    says_out_of_memory = any(hint in execution.stderr for hint in _OUT_OF_MEMORY_MESSAGES)
+    # An out-of-memory report may itself exceed the output limit (Go's lists all goroutines). That is a memory failure.
     is_long_report = (
         says_out_of_memory
         and execution.killed_by is KilledBy.OUTPUT
@@ -236,7 +236,7 @@ def failure(execution: Execution, limits: ResourceLimits) -> tuple[Outcome, str]
     # Memory use does not count after a stack overflow, because Java needs several times the size of a deep stack to
     # unwind it.
     nearly_full = (execution.peak_rss_mb or 0.0) >= _NEARLY_FULL * limits.memory_mb
-    if says_out_of_memory or (nearly_full and not any(hint in execution.stderr for hint in _STACK_OVERFLOW)):
+    if says_out_of_memory or (nearly_full and not any(hint in execution.stderr for hint in _STACK_OVERFLOW_MESSAGES)):
         return Outcome.MEMORY_LIMIT, f"out of memory ({limits.memory_mb} MB)\n{stderr}"
     if execution.signal is not None:
         name = _SIGNAL_NAMES.get(execution.signal, f"signal {execution.signal}")

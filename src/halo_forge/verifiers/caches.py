@@ -5,7 +5,7 @@ The thread that first needs a missing header builds it and waits for it, because
 Threads that need the same header during that time compile without it.
 
 The files of a toolchain are built in the sandbox from halo-forge's own command and source before any sample is read,
-and samples can only read them. Their name in the cache depends on the tool, version, command and source, so an updated
+and samples can only read them. Their cache key depends on the tool, version, command and source, so an updated
 toolchain gets new files. If they can't be built or stored, compiles take longer and verdicts stay the same.
 """
 
@@ -56,9 +56,9 @@ class HeaderCache:
     name: str
     fast_args: tuple[str, ...]
     settings: Headers
-    _uses: Counter[bytes] = field(default_factory=Counter)
-    _tried: set[bytes] = field(default_factory=set)
-    _up_to_date: set[Path] = field(default_factory=set)
+    _uses: Counter[bytes] = field(default_factory=Counter)  # how often each block of includes had no header
+    _tried: set[bytes] = field(default_factory=set)  # the blocks of includes for which a build was started
+    _up_to_date: set[Path] = field(default_factory=set)  # the header directories that were already validated
     _mutex: threading.Lock = field(default_factory=threading.Lock)
 
     @classmethod
@@ -70,10 +70,10 @@ class HeaderCache:
             return None
         if any(not re.fullmatch(headers.flags, flag) or may_affect_linker(os.fsencode(flag)) for flag in flags):
             return None
-        has_precompiled = not toolchain.warm.is_relative_to(NO_DIRECTORY)
+        has_warm_files = not toolchain.warm.is_relative_to(NO_DIRECTORY)
         expand, precompile, fast_args = (
             tuple(toolchain.argv(arguments, SourceNames(PREFIX_HEADER), template.limits))
-            for arguments in (headers.expand, headers.precompile, headers.fast_args if has_precompiled else ())
+            for arguments in (headers.expand, headers.precompile, headers.fast_args if has_warm_files else ())
         )
         compiler = os.stat(toolchain.tools[spec.compiler])
         identity = (
@@ -136,8 +136,8 @@ class HeaderCache:
         """Whether to build a header now. True at most once per header, so that no thread repeats or retries a build."""
         with self._mutex:
             self._uses[includes] += 1
-            is_wanted = len(self._tried) < self.settings.eager or self._uses[includes] >= self.settings.min_uses
-            if includes in self._tried or not is_wanted:
+            should_build = len(self._tried) < self.settings.eager or self._uses[includes] >= self.settings.min_uses
+            if includes in self._tried or not should_build:
                 return False
             self._tried.add(includes)
             return True
@@ -173,11 +173,11 @@ def _build(command: Command, run: Callable[[Command], Execution], directory: Pat
         raise JudgeError(last_line(execution.stderr) or f"exit status {execution.exit_code}")
     with tarfile.open(fileobj=io.BytesIO(execution.result)) as archive:
         archive.extraction_filter = getattr(tarfile, "tar_filter", None)  # missing in the first releases of Python 3.11
-        archive.extractall(directory, [_readable(member) for member in archive])
+        archive.extractall(directory, [_make_readable(member) for member in archive])
     directory.chmod(0o755)  # programs run as a different user
 
 
-def _readable(member: tarfile.TarInfo) -> tarfile.TarInfo:
+def _make_readable(member: tarfile.TarInfo) -> tarfile.TarInfo:
     """Make an archive member, which may be a link to a tool, readable for everybody and owned by the current user."""
     member.mode = 0o755 if member.isdir() or member.mode & 0o100 else 0o644
     member.uid, member.gid, member.uname, member.gname = os.geteuid(), os.getegid(), "", ""

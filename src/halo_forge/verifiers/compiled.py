@@ -39,9 +39,9 @@ from halo_forge.verifiers.toolchain import NO_DIRECTORY, CompiledLanguage, Toolc
 
 _ARCHIVE = "made.tar"
 # Shell scripts that run the compiler, and copy what it made to the result descriptor: RESULT_FD PRODUCT COMPILER...
-_CALL = 'result=$1 made=$2; shift 2; test -x "$1" || exit 127; "$@" || exit'
-_RETURN_FILE = f'{_CALL}; test -f "$made" || exit 0; exec cat "$made" >"/proc/self/fd/$result"'
-_RETURN_DIRECTORY = f'{_CALL}; test -d "$made" || exit 0; exec tar -cf "/proc/self/fd/$result" "$made"'
+_RUN_COMPILER = 'result=$1 made=$2; shift 2; test -x "$1" || exit 127; "$@" || exit'
+_RETURN_FILE = f'{_RUN_COMPILER}; test -f "$made" || exit 0; exec cat "$made" >"/proc/self/fd/$result"'
+_RETURN_DIRECTORY = f'{_RUN_COMPILER}; test -d "$made" || exit 0; exec tar -cf "/proc/self/fd/$result" "$made"'
 _UNPACK_AND_RUN = f'tar -xf {_ARCHIVE} && exec "$@"'
 _NOT_FOUND = 127  # a shell's exit status
 _WARNING = re.compile(rb"\bwarning\b", re.I)
@@ -73,7 +73,7 @@ class CompiledVerifier:
     specs: Mapping[Language, CompiledLanguage]
     context: JudgeContext
     _toolchains: dict[Language, Toolchain] = field(default_factory=dict)
-    _test_errors: dict[str, str] = field(default_factory=dict)  # by the hash of a problem
+    _test_errors: dict[str, str] = field(default_factory=dict)  # cache of `_error_in_tests`, by problem hash
     _header_caches: dict[Language, HeaderCache] = field(default_factory=dict)
 
     @property
@@ -96,16 +96,16 @@ class CompiledVerifier:
     def _self_test(self, spec: CompiledLanguage) -> None:
         problem = Problem(id="self-test", prompt="", language=spec.language, cases=(Case("", "ready\n"),))
         try:
-            verdict = self.verify(problem, Sample("self-test", 0, spec.self_test, SampleForm.COMPLETION))
+            builder = self.verify(problem, Sample("self-test", 0, spec.self_test, SampleForm.COMPLETION))
         except JudgeError as error:
             raise ToolchainError(f"{spec.compiler} does not work in the sandbox: {error}") from error
-        if not verdict.passed:
+        if not builder.passed:
             flags = self.context.compile_flags
             cause = (
                 f"install it with: {spec.tools[0].install}" if flags is None else f"--compile-flags {' '.join(flags)}"
             )
-            why = next(iter(verdict.detail.splitlines()), "")
-            raise ToolchainError(f"{spec.compiler} fails on a small correct program: {why} ({cause})")
+            reason = next(iter(builder.detail.splitlines()), "")
+            raise ToolchainError(f"{spec.compiler} fails on a small correct program: {reason} ({cause})")
 
     def verify(self, problem: Problem, sample: Sample) -> Verdict:
         """Compile one sample, run it on the problem's tests, and return the verdict.
@@ -113,10 +113,10 @@ class CompiledVerifier:
         Tests that are compiled into the program count as one test. That test passes if the program prints a secret
         marker, which is printed only at the end of the tests.
         """
-        verdict = VerdictBuilder(sample)
+        builder = VerdictBuilder(sample)
         code = extract_program(problem, sample)
         if isinstance(code, Refusal):
-            return verdict.build(code.outcome, compiled=False, detail=code.detail)
+            return builder.build(code.outcome, compiled=False, detail=code.detail)
         toolchain = self._toolchains[problem.language]
         has_tests = problem.test_style is TestStyle.PROGRAM
         is_interactive = problem.test_style is TestStyle.INTERACTIVE
@@ -132,34 +132,34 @@ class CompiledVerifier:
         spec = toolchain.spec
         limits = run_limits(self.context, spec, problem, program.source)
         try:
-            run, files, verdict.warned = self._build(toolchain, program, stdin, limits)
+            run, files, builder.warned = self._build(toolchain, program, stdin, limits)
         except CompileError as error:
-            if has_tests and (why := self._error_in_tests(toolchain, problem)):
-                raise JudgeError(f"the tests of the problem do not compile with any answer: {why}") from error
+            if has_tests and (reason := self._error_in_tests(toolchain, problem)):
+                raise JudgeError(f"the tests of the problem do not compile with any answer: {reason}") from error
             errors = str(error)
             if has_tests and problem.wants_errors:
-                errors = safe_errors.also_without_tests(
+                errors = safe_errors.shared_error_lines(
                     errors, self._errors_without_tests(toolchain, problem, sample, code)
                 )
-            return verdict.build(Outcome.COMPILE_ERROR, compiled=False, detail=str(error), errors=errors)
+            return builder.build(Outcome.COMPILE_ERROR, compiled=False, detail=str(error), errors=errors)
         if has_tests:
             execution = run("")
             outcome, detail = _outcome_of_tests(execution, limits, spec, marker)
             passed = int(outcome is Outcome.ACCEPTED)
             errors = "A hidden test fails."
             if problem.wants_errors and outcome is Outcome.RUNTIME_ERROR:
-                errors += f"\n{safe_errors.crash(execution, problem.program_of(sample.text))}"
-            return verdict.build(
+                errors += f"\n{safe_errors.crash_text(execution, problem.program_of(sample.text))}"
+            return builder.build(
                 outcome, compiled=True, detail=detail, cpu_s=execution.cpu_s, passed=passed, total=1, errors=errors
             )
         if not problem.cases:
-            return verdict.build(Outcome.ACCEPTED, compiled=True, detail="compiled; there is nothing to compare with")
+            return builder.build(Outcome.ACCEPTED, compiled=True, detail="compiled; there is nothing to compare with")
         if not spec.run:
-            return verdict.build(Outcome.ACCEPTED, compiled=True, detail="compiled; such programs can't be run here")
+            return builder.build(Outcome.ACCEPTED, compiled=True, detail="compiled; such programs can't be run here")
         if is_interactive:
             command = run_command(toolchain, program.names, files, "", limits)
-            return judge_interactive(self.context, problem, command, verdict)
-        return run_cases(problem, limits, lambda case: run(case.stdin), verdict, checker_of(self.context, problem))
+            return judge_interactive(self.context, problem, command, builder)
+        return run_cases(problem, limits, lambda case: run(case.stdin), builder, checker_of(self.context, problem))
 
     def _errors_without_tests(self, toolchain: Toolchain, problem: Problem, sample: Sample, code: str) -> str:
         """The compiler's messages for the answer joined with empty tests, so that they can't quote the real tests."""
@@ -167,7 +167,7 @@ class CompiledVerifier:
         parts = replace(ProgramParts.of(problem, sample, code, "unused"), tests=closing + toolchain.spec.tests.empty)
         try:
             program = toolchain.spec.tests.join(parts)
-            self.compile(toolchain, program.names, _files(program))
+            self.compile(toolchain, program.names, _source_files(program))
         except CompileError as error:
             return str(error)
         return ""
@@ -184,7 +184,7 @@ class CompiledVerifier:
             sample = Sample(problem.id, 0, stub, SampleForm.COMPLETION)
             program = toolchain.spec.tests.join(ProgramParts.of(problem, sample, stub, secrets.token_hex(16)))
             try:
-                self.compile(toolchain, program.names, _files(program))
+                self.compile(toolchain, program.names, _source_files(program))
                 self._test_errors[problem.hash] = ""
             except CompileError as error:
                 if error.killed_by is not None:
@@ -197,6 +197,7 @@ class CompiledVerifier:
         return self._header_caches.get(language)
 
     def _with_warm_files(self, toolchain: Toolchain) -> Toolchain:
+        """Add the toolchain's "warm" files, which are built once and speed up every compile."""
         spec, warm = toolchain.spec, toolchain.spec.warm
         if warm is None:
             return toolchain
@@ -217,15 +218,17 @@ class CompiledVerifier:
         A language with `parses_before_running` is run on `stdin` before it is compiled: a successful run proves the
         syntax correct. The function then returns that first run.
         """
-        names, files, warned = program.names, _files(program), False
-        first: list[Execution] = []  # the run that was made before compiling, until `run` has returned it
+        names, files, warned = program.names, _source_files(program), False
+        first_run: list[Execution] = []  # the run that was made before compiling, until `run` has returned it
 
         def run(stdin: str) -> Execution:
-            return first.pop() if first else self.context.run(run_command(toolchain, names, files, stdin, limits))
+            return (
+                first_run.pop() if first_run else self.context.run(run_command(toolchain, names, files, stdin, limits))
+            )
 
         if toolchain.spec.parses_before_running and stdin is not None and not toolchain.spec.flags:
-            first.append(run(stdin))
-        if not first or first[0].killed_by is not None or first[0].exit_code != 0:
+            first_run.append(run(stdin))
+        if not first_run or first_run[0].killed_by is not None or first_run[0].exit_code != 0:
             files, warned = self.compile(toolchain, names, files)
         return run, files, warned
 
@@ -285,12 +288,12 @@ class CompiledVerifier:
     def _compile_normally(self, toolchain: Toolchain, command: Command) -> Execution:
         spec = toolchain.spec
         execution = self.context.run(command)
-        if _lost_subprocess(execution):
+        if _subprocess_was_killed(execution):
             execution = self.context.run(command)
             # A sample can fake the message, but the self-test program does not, so it shows whether the kill is real.
             names = spec.names_for(spec.self_test)
             self_test = self._compile_command(toolchain, names, {names.source: spec.self_test.encode()})
-            if _lost_subprocess(execution) and _lost_subprocess(self.context.run(self_test)):
+            if _subprocess_was_killed(execution) and _subprocess_was_killed(self.context.run(self_test)):
                 raise JudgeError(f"{spec.compiler}, or a part of it, is killed again and again, and not by halo-forge")
         return execution
 
@@ -299,7 +302,7 @@ class CompiledVerifier:
         limits = self.context.compile_limits(address_space=False)  # linkers have threads
         if spec.warm is not None and toolchain.warm.is_relative_to(NO_DIRECTORY):
             limits = replace(limits, cpu_s=limits.cpu_s + spec.warm.cpu_s_without)
-        script = _CALL
+        script = _RUN_COMPILER
         if spec.product:
             script = _RETURN_DIRECTORY if spec.product.endswith("/") else _RETURN_FILE
         call = toolchain.argv(spec.compile, names, limits)
@@ -338,7 +341,7 @@ def run_command(
     )
 
 
-def _files(program: Program) -> dict[str, bytes]:
+def _source_files(program: Program) -> dict[str, bytes]:
     source = program.source.encode("utf-8", "replace")
     return {program.names.source: source, **{name: text.encode() for name, text in program.extra_files.items()}}
 
@@ -359,6 +362,6 @@ def _outcome_of_tests(
     return outcome, detail
 
 
-def _lost_subprocess(execution: Execution) -> bool:
+def _subprocess_was_killed(execution: Execution) -> bool:
     killed = execution.signal == SIGKILL or _SUBPROCESS_KILLED.search(execution.stderr) is not None
     return execution.killed_by is None and killed

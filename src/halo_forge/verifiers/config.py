@@ -1,6 +1,6 @@
-"""The one declaration of the judge's settings. They are plain data, so they can be sent to another machine.
+"""Declares the judge's settings. They are plain data, so they can be sent to another machine.
 
-A run's record, the checks for resuming and for comparing, the server and the cluster are all derived from it.
+Stored runs, the checks for resuming and comparing, the server and the cluster all take their settings from here.
 """
 
 from __future__ import annotations
@@ -12,13 +12,13 @@ from typing import Any
 
 from halo_forge.types import JSONObject, Limits
 
-# Every release has recorded these. Any other setting is left out at its default, so that stored runs still match.
+# Every release stores these settings. Others are stored only if not at their default, so that older runs still match.
 ALWAYS_RECORDED = ("verifier", "limits", "compile_flags")
 
 
 @dataclass(frozen=True, kw_only=True)
 class VerdictSettings:
-    """The user's settings that decide verdicts, and that reach the verifiers as they are. Add a new one here.
+    """The user's settings that decide verdicts, and are passed to the verifiers unchanged. Add new ones here.
 
     Each field is also a field of a run's spec, and a keyword of `halo_forge.Judge`. Verifiers find it in
     `JudgeContext.settings`.
@@ -32,12 +32,12 @@ class VerdictSettings:
     compile_flags: Sequence[str] | None = None
 
 
-VERDICT_SETTINGS = tuple(setting.name for setting in fields(VerdictSettings))
+VERDICT_SETTINGS = tuple(item.name for item in fields(VerdictSettings))
 
 
 @dataclass(frozen=True, kw_only=True)
 class JudgeConfig(VerdictSettings):
-    """Everything that `halo_forge.tasks.opening.open_judge` needs. Pass it on whole.
+    """Everything that `halo_forge.tasks.opening.open_judge` needs. Pass the object, not single fields.
 
     Attributes:
         limits: the limits for problems that have none of their own.
@@ -48,7 +48,7 @@ class JudgeConfig(VerdictSettings):
     """
 
     limits: Limits = field(default_factory=Limits)
-    # A run records what these lead to on its machine instead: the environment's packages, and the sandbox's tier.
+    # These fields are not stored. A run stores their effects instead: the installed packages, and the kind of sandbox.
     python: str | None = field(default=None, metadata={"recorded": False})
     sandbox: str = field(default="auto", metadata={"recorded": False})
     unsafe: bool = field(default=False, metadata={"recorded": False})
@@ -64,7 +64,7 @@ class JudgeConfig(VerdictSettings):
 
 
 def read_record(run: Mapping[str, Any]) -> JSONObject:
-    """The judge's settings in a stored run or a result, with the defaults of those that it does not have."""
+    """The judge's settings in a stored run or a result, with defaults filled in for missing settings."""
     record = {name: run.get(name, default) for name, default in DEFAULTS.items()}
     stored_limits = record["limits"] if isinstance(record["limits"], dict) else {}
     return record | {"limits": DEFAULTS["limits"] | stored_limits}
@@ -72,7 +72,7 @@ def read_record(run: Mapping[str, Any]) -> JSONObject:
 
 def _as_json(config: JudgeConfig) -> JSONObject:
     values = asdict(config)
-    recorded = {one.name: values[one.name] for one in fields(config) if one.metadata.get("recorded", True)}
+    recorded = {item.name: values[item.name] for item in fields(config) if item.metadata.get("recorded", True)}
     as_stored: JSONObject = json.loads(json.dumps(recorded))  # a tuple becomes a list, as in a file
     return as_stored
 

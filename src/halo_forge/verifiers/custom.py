@@ -21,10 +21,10 @@ from halo_forge.verifiers.base import JudgeContext, VerdictBuilder, failure
 from halo_forge.verifiers.python.interpreter import Interpreter
 
 NAME = "custom"
-_SHELL = 'HALO_FORGE_RESULT="/proc/self/fd/$1" exec /bin/sh -c "$2"'
-_REJECTED = 1  # exit statuses of the command
-_CANNOT_START = (126, 127)
-_FAILURES = frozenset(Outcome) - {Outcome.ACCEPTED, Outcome.JUDGE_ERROR}
+_WRAPPER_SCRIPT = 'HALO_FORGE_RESULT="/proc/self/fd/$1" exec /bin/sh -c "$2"'
+_WRONG_ANSWER_STATUS = 1  # the exit status with which the command reports a wrong answer
+_CANNOT_START_STATUSES = (126, 127)
+_FAILURE_OUTCOMES = frozenset(Outcome) - {Outcome.ACCEPTED, Outcome.JUDGE_ERROR}
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,12 +45,12 @@ class CustomVerifier:
         return {}
 
     def verify(self, problem: Problem, sample: Sample) -> Verdict:
-        verdict = VerdictBuilder(sample)
+        builder = VerdictBuilder(sample)
         if problem.custom is None:
             raise JudgeError("the problem has no 'command' for the custom verifier")
         code = extract_program(problem, sample)
         if isinstance(code, Refusal):
-            return verdict.build(code.outcome, compiled=False, detail=code.detail)
+            return builder.build(code.outcome, compiled=False, detail=code.detail)
         limits = self._limits(problem)
         source = problem.program_of(code, sample.form)
         execution = self.context.run(_command(problem, sample, source, limits, self.context.interpreter, *self.tools()))
@@ -60,7 +60,7 @@ class CustomVerifier:
         if type(passed) is not int or type(total) is not int or not 0 <= passed <= total:
             passed = total = None
         if outcome in (Outcome.WRONG_ANSWER, Outcome.RUNTIME_ERROR):
-            outcome = next((kind for kind in _FAILURES if kind.value == report.get("outcome")), outcome)
+            outcome = next((kind for kind in _FAILURE_OUTCOMES if kind.value == report.get("outcome")), outcome)
             detail = f"{report.get('detail', '')}\n{detail}"
         if outcome is Outcome.ACCEPTED and passed != total:
             raise JudgeError(f"the command accepts an answer that passes {passed} of {total} tests")
@@ -69,23 +69,23 @@ class CustomVerifier:
         errors = (
             safe_errors.safe_exception_text(detail, problem.program_of(sample.text)) if problem.wants_errors else None
         )
-        return verdict.build(
+        return builder.build(
             outcome, compiled=compiled, detail=detail, cpu_s=execution.cpu_s, passed=passed, total=total, errors=errors
         )
 
     def _limits(self, problem: Problem) -> ResourceLimits:
         """Limits that suffice to compile and then run the program, unless the problem sets its own."""
-        own, compiling = problem.limits, self.context.compile_limits(address_space=False)
-        limits = own.apply(self.context.limits)
+        overrides, compiler = problem.limits, self.context.compile_limits(address_space=False)
+        limits = overrides.apply(self.context.limits)
         return ResourceLimits(
-            cpu_s=compiling.cpu_s + limits.cpu_s if own.cpu_s is None else limits.cpu_s,
-            memory_mb=max(compiling.memory_mb, limits.memory_mb) if own.memory_mb is None else limits.memory_mb,
+            cpu_s=compiler.cpu_s + limits.cpu_s if overrides.cpu_s is None else limits.cpu_s,
+            memory_mb=max(compiler.memory_mb, limits.memory_mb) if overrides.memory_mb is None else limits.memory_mb,
             output_bytes=limits.output_bytes,
-            file_mb=compiling.file_mb,
-            tmp_mb=compiling.tmp_mb,
-            processes=compiling.processes if own.processes is None else own.processes,
+            file_mb=compiler.file_mb,
+            tmp_mb=compiler.tmp_mb,
+            processes=compiler.processes if overrides.processes is None else overrides.processes,
             address_space=False,
-            stack_mb=compiling.stack_mb,
+            stack_mb=compiler.stack_mb,
         )
 
 
@@ -112,7 +112,7 @@ def _command(
         "problem.json": json.dumps(description),
     }
     return Command(
-        argv=("/bin/sh", "-c", _SHELL, NAME, RESULT_FD, problem.custom.command),
+        argv=("/bin/sh", "-c", _WRAPPER_SCRIPT, NAME, RESULT_FD, problem.custom.command),
         limits=limits,
         files={name: text.encode("utf-8", "replace") for name, text in files.items()},
         wants_result=True,
@@ -126,9 +126,9 @@ def _outcome(execution: Execution, limits: ResourceLimits) -> tuple[Outcome, str
     if failed is None:
         return Outcome.ACCEPTED, ""
     output = (execution.stderr + b"\n" + execution.stdout).decode(errors="replace").strip()
-    if execution.exit_code in _CANNOT_START:
+    if execution.exit_code in _CANNOT_START_STATUSES:
         raise JudgeError(f"the command of the problem could not be started: {output}")
-    if execution.killed_by is None and execution.exit_code == _REJECTED:
+    if execution.killed_by is None and execution.exit_code == _WRONG_ANSWER_STATUS:
         return Outcome.WRONG_ANSWER, output
     return failed[0], f"{failed[1]}\n{execution.stdout.decode(errors='replace')}"
 

@@ -1,9 +1,9 @@
 """Precompiles the includes at the start of C and C++ sources, and checks that this changes no verdict.
 
 The compiler includes the precompiled header first and then reads the unchanged source, so its messages keep their
-lines, columns and text. The source's own includes then have no effect, because the headers are already included. This
-is checked before: the includes are preprocessed twice in a row, and the second pass must produce no text and leave
-every macro unchanged. The headers that were read are recorded, and the result is discarded when one of them changes.
+lines, columns and text. The source's own includes then have no effect, because the headers are already included. We
+verify that in advance: the includes are preprocessed twice in a row, and the second pass must produce no text and leave
+every macro unchanged. We also record the headers that were read, and discard the result when one of them changes.
 
 The includes end before any line whose meaning is not obvious (a continued line, a trigraph, a name in quotes, a macro).
 An error message that mentions more than the source's own lines is assumed to depend on the header, and the source is
@@ -30,8 +30,8 @@ TWICE = "twice.h"  # a file that has the includes twice
 TO_RESULT = ("-o", RESULT_PATH)
 """Compiler arguments, to be appended to a command, that write the output straight to the command's result."""
 
-_PRECOMPILED = f"{PREFIX_HEADER}.gch"
-_RECORD = "read.json"
+_GCH_FILE = f"{PREFIX_HEADER}.gch"
+_MANIFEST_FILE = "read.json"
 _MAGIC = b"gpch"  # the first bytes of a precompiled header of gcc
 _PREPROCESS_AND_LIST = 'result=$1; shift; "$@" -MD -MF read -o "/proc/self/fd/$result" && exec cat read'
 _SECOND_MARK, _END_MARK = b"halo_forge_second_time", b"halo_forge_end"
@@ -93,15 +93,15 @@ def build_header(
     if not is_idempotent(expanded.result):
         raise JudgeError("including it again makes a difference")
     # A make rule that lists the source itself and all headers.
-    read = expanded.stdout.decode(errors="surrogateescape").replace("\\\n", " ").partition(":")[2].split()
-    if any("\\" in path or "$" in path for path in read):
+    header_paths = expanded.stdout.decode(errors="surrogateescape").replace("\\\n", " ").partition(":")[2].split()
+    if any("\\" in path or "$" in path for path in header_paths):
         raise JudgeError("a header has a strange name")
-    headers = [_file_status(path) for path in read if os.path.isabs(path)]
+    headers = [_file_fingerprint(path) for path in header_paths if os.path.isabs(path)]
     precompiled = compile((*precompile, *TO_RESULT), {PREFIX_HEADER: includes}).result
     if not precompiled.startswith(_MAGIC):
         raise JudgeError("the compiler made no precompiled header of it")
     record = json.dumps({"size": len(precompiled), "read": headers}).encode()
-    for name, content in {PREFIX_HEADER: includes, _PRECOMPILED: precompiled, _RECORD: record}.items():
+    for name, content in {PREFIX_HEADER: includes, _GCH_FILE: precompiled, _MANIFEST_FILE: record}.items():
         (directory / name).write_bytes(content)
         (directory / name).chmod(0o644)
     directory.chmod(0o755)  # compilers run as a different user
@@ -118,8 +118,8 @@ def is_idempotent(expanded: bytes) -> bool:
         return False  # a header uses __COUNTER__
     if not all(_MACRO.match(line) for line in second.splitlines() if line.strip()):
         return False
-    before = _definitions(first)
-    return all(before.get(name) == text for name, text in _definitions(second).items() if name != _IGNORED_MACRO)
+    first_pass = _definitions(first)
+    return all(first_pass.get(name) == text for name, text in _definitions(second).items() if name != _IGNORED_MACRO)
 
 
 def _definitions(expanded: bytes) -> dict[bytes, bytes | None]:
@@ -128,8 +128,7 @@ def _definitions(expanded: bytes) -> dict[bytes, bytes | None]:
     return {macro[1]: line if line.startswith(b"#define") else None for line, macro in macros if macro is not None}
 
 
-def _file_status(path: str) -> list[str | int]:
-    """The path, size and modification time of a file, which show whether it has changed."""
+def _file_fingerprint(path: str) -> list[str | int]:
     status = os.stat(path)
     return [path, status.st_size, status.st_mtime_ns]
 
@@ -137,10 +136,10 @@ def _file_status(path: str) -> list[str | int]:
 def is_up_to_date(directory: Path) -> bool:
     """Whether a precompiled header is complete and none of the headers in it has changed since it was built."""
     try:
-        record = json.loads((directory / _RECORD).read_bytes())
-        if (directory / _PRECOMPILED).stat().st_size != record["size"] or not (directory / PREFIX_HEADER).is_file():
+        record = json.loads((directory / _MANIFEST_FILE).read_bytes())
+        if (directory / _GCH_FILE).stat().st_size != record["size"] or not (directory / PREFIX_HEADER).is_file():
             return False
-        return all(_file_status(path) == [path, size, changed] for path, size, changed in record["read"])
+        return all(_file_fingerprint(path) == [path, size, mtime_ns] for path, size, mtime_ns in record["read"])
     except (OSError, ValueError, KeyError, TypeError):
         return False
 
@@ -159,7 +158,7 @@ def may_affect_linker(text: bytes) -> bool:
 
 
 _WHITE_SPACE = re.compile(rb"(?:[ \t\n]|\r\n)*")
-# A backslash or ??/ may continue a comment on the next line, and compilers treat NUL differently.
+# One safe character of a comment. A backslash or ??/ may continue the line, and compilers disagree about NUL.
 _PLAIN = rb"[^\n\\?\0\r]|\?(?!\?/)"
 _LINE_END = rb"\r?(?:\n|\Z)"
 _LINE_COMMENT = re.compile(rb"//(?:%b)*%b" % (_PLAIN, _LINE_END))

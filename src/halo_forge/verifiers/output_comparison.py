@@ -22,9 +22,9 @@ from halo_forge.types import Case, Execution, Match, Outcome, OutputComparison, 
 from halo_forge.verifiers import safe_errors
 from halo_forge.verifiers.base import VerdictBuilder, failure
 
-_MAX_SHOWN = 120
-_MAX_BYTES = 4 * MAX_OUTPUT_CHARS + 4  # of UTF-8, enough for the part of the output that is kept
-_MAX_NUMBER = 1000  # characters; longer numbers are only compared for equality
+_MAX_SHOWN_CHARS = 120
+_MAX_BYTES = 4 * MAX_OUTPUT_CHARS + 4  # enough bytes of UTF-8 for the part of the output that a verdict stores
+_MAX_NUMBER_CHARS = 1000  # characters; longer numbers are only compared for equality
 # Precise enough that no difference of two numbers is rounded to 0. No operation raises.
 _EXACT_ARITHMETIC = Context(prec=12_000, Emax=MAX_EMAX, Emin=MIN_EMIN, traps=[])
 
@@ -49,7 +49,7 @@ _NUMBER_IN_WORD = re.compile(
     """,
     re.VERBOSE,
 )  # fmt: skip
-_PART = rb"(?>(?:[0-9]+(?:\.[0-9]*)?|\.[0-9]+)" + _EXPONENT + rb"|(?i:nan|inf))"
+_COMPLEX_PART = rb"(?>(?:[0-9]+(?:\.[0-9]*)?|\.[0-9]+)" + _EXPONENT + rb"|(?i:nan|inf))"
 # Python puts brackets around a complex number only if it has a real part.
 _COMPLEX = re.compile(
     rb"(?<![^][(){}<>=:,;|\s])"  # at the start, or after a bracket, a separator or a space
@@ -59,7 +59,7 @@ _COMPLEX = re.compile(
     rb"(?P<imaginary>%b)"
     rb"(?P<unit>\*?(?:im|[ijIJ]))"
     rb"(?(bracket)\))"
-    rb"(?![\w+-]|\.\w)" % (_PART, _PART)  # no part of a name or of a longer sum
+    rb"(?![\w+-]|\.\w)" % (_COMPLEX_PART, _COMPLEX_PART)  # no part of a name or of a longer sum
 )
 
 Equal = Callable[[bytes, bytes], bool]
@@ -73,35 +73,35 @@ class CheckerError(JudgeError):
 
 def difference(expected: str, actual: bytes, comparison: OutputComparison) -> str | None:
     """A description of the first difference that matters under `comparison`, or ``None``."""
-    wanted = expected.encode("utf-8", "surrogatepass")
+    expected_bytes = expected.encode("utf-8", "surrogatepass")
     equal = operator.eq if comparison.case_sensitive else _equal_ignoring_case
     match comparison.match:
         case Match.EXACT:
-            if equal(wanted, actual):
+            if equal(expected_bytes, actual):
                 return None
-            found = _first_difference("line", wanted.split(b"\n"), actual.split(b"\n"), equal)
-            if found is None or not actual:
-                return f"expected {len(wanted)} bytes, got {len(actual)}"
-            return found
+            mismatch = _first_difference("line", expected_bytes.split(b"\n"), actual.split(b"\n"), equal)
+            if mismatch is None or not actual:
+                return f"expected {len(expected_bytes)} bytes, got {len(actual)}"
+            return mismatch
         case Match.LINES:
-            return _first_difference("line", _lines(wanted), _lines(actual), equal)
+            return _first_difference("line", _lines(expected_bytes), _lines(actual), equal)
         case Match.TOKENS:
-            return _first_difference("word", wanted.split(), actual.split(), equal)
+            return _first_difference("word", expected_bytes.split(), actual.split(), equal)
         case Match.NUMERIC:
             equal_numbers = partial(_equal_numbers, equal, Decimal(comparison.tolerance))
             equal_words = partial(_equal_words, equal_numbers)
             equal_lines = partial(_equal_with_complex, equal_words)
-            return _first_difference("line", _lines(wanted), _lines(actual), equal_lines)
+            return _first_difference("line", _lines(expected_bytes), _lines(actual), equal_lines)
         case Match.FLOATS:
             near = partial(_equal_floats, equal, comparison.tolerance, comparison.relative_tolerance)
-            return _first_difference("word", wanted.split(), actual.split(), near)
+            return _first_difference("word", expected_bytes.split(), actual.split(), near)
         case Match.FRACTIONS:
             near = partial(_equal_floats, equal, comparison.tolerance, comparison.relative_tolerance)
             near_fractions = partial(_equal_unless_integers, near)
-            return _first_difference("word", wanted.split(), actual.split(), near_fractions)
+            return _first_difference("word", expected_bytes.split(), actual.split(), near_fractions)
         case Match.DECIMALS:
             near = partial(_equal_decimals, equal)
-            return _first_difference("line", _stripped_lines(wanted), _stripped_lines(actual), near)
+            return _first_difference("line", _stripped_lines(expected_bytes), _stripped_lines(actual), near)
 
 
 def _equal_ignoring_case(expected: bytes, actual: bytes) -> bool:
@@ -113,7 +113,7 @@ def _equal_ignoring_case(expected: bytes, actual: bytes) -> bool:
 def _first_difference(unit: str, expected: list[bytes], actual: list[bytes], equal: Equal) -> str | None:
     for number, (want, got) in enumerate(zip(expected, actual, strict=False), 1):
         if want != got and not equal(want, got):
-            return f"{unit} {number}: expected {_show(want)}, got {_show(got)}"
+            return f"{unit} {number}: expected {_quote_for_message(want)}, got {_quote_for_message(got)}"
     if len(expected) == len(actual):
         return None
     return f"expected {len(expected)} {unit}s, got {len(actual) if actual else 'no output'}"
@@ -138,7 +138,7 @@ def _equal_with_complex(equal: Equal, expected: bytes, actual: bytes) -> bool:
 def _as_pair(number: re.Match[bytes]) -> bytes:
     """A complex number as ``<real;imaginary;unit>``, in which `_NUMBER_IN_WORD` finds both parts."""
     bracket = number["bracket"] or b""
-    if number["unit"] == b"j":  # Python's brackets come and go with the real part
+    if number["unit"] == b"j":  # Python prints brackets only if there is a real part, so ignore them
         bracket = b""
     real = number["real"] or b"0"
     imaginary = (number["gap"] or b"") + number["sign"] + number["imaginary"]
@@ -146,7 +146,6 @@ def _as_pair(number: re.Match[bytes]) -> bytes:
 
 
 def _equal_numbers(equal: Equal, tolerance: Decimal, want: bytes, got: bytes) -> bool:
-    """Whether two words are equal, where numbers may differ by `tolerance`."""
     if equal(want, got):
         return True
     if _NUMBER.fullmatch(want) and _NUMBER.fullmatch(got):
@@ -155,9 +154,9 @@ def _equal_numbers(equal: Equal, tolerance: Decimal, want: bytes, got: bytes) ->
     actual = _NUMBER_IN_WORD.split(got)
     if len(expected) != len(actual) or not all(map(equal, expected[::2], actual[::2])):
         return False
-    for number, other, after in zip(expected[1::2], actual[1::2], expected[2::2], strict=True):
+    for number, other, following_text in zip(expected[1::2], actual[1::2], expected[2::2], strict=True):
         # Integers followed by a letter must be equal, because they may be part of a name (``12ab``).
-        is_name = after[:1].isalpha() and number.isdigit() and other.isdigit()
+        is_name = following_text[:1].isalpha() and number.isdigit() and other.isdigit()
         if not _near(number, other, Decimal() if is_name else tolerance):
             return False
     return True
@@ -165,19 +164,19 @@ def _equal_numbers(equal: Equal, tolerance: Decimal, want: bytes, got: bytes) ->
 
 def _near(expected: bytes, actual: bytes, tolerance: Decimal) -> bool:
     """Whether two numbers differ by at most `tolerance`, absolute or relative to the expected number."""
-    want = _value(expected)
-    got = _value(actual)
+    want = _parse_decimal(expected)
+    got = _parse_decimal(actual)
     if want == got or (want.is_nan() and got.is_nan()):
         return True
     if not tolerance or not (want.is_finite() and got.is_finite()):
         return False
-    if max(len(expected), len(actual)) > _MAX_NUMBER:
+    if max(len(expected), len(actual)) > _MAX_NUMBER_CHARS:
         return False
-    allowed = _EXACT_ARITHMETIC.multiply(tolerance, max(Decimal(1), want.copy_abs()))
-    return _EXACT_ARITHMETIC.subtract(want, got).copy_abs() <= allowed
+    max_difference = _EXACT_ARITHMETIC.multiply(tolerance, max(Decimal(1), want.copy_abs()))
+    return _EXACT_ARITHMETIC.subtract(want, got).copy_abs() <= max_difference
 
 
-def _value(number: bytes) -> Decimal:
+def _parse_decimal(number: bytes) -> Decimal:
     if b"n" not in number.lower():  # every spelling of NaN and infinity has one
         return Decimal(number.decode())
     if _IS_NAN.fullmatch(number):
@@ -196,7 +195,7 @@ def _equal_floats(equal: Equal, absolute: float, relative: float, expected: byte
 
 
 def _equal_unless_integers(near: Equal, expected: bytes, actual: bytes) -> bool:
-    """Whether two different words are numbers within the tolerance. Two integers never are, however large."""
+    """Whether two different words are numbers within the tolerance. Two integers get no tolerance."""
     are_integers = expected.lstrip(b"+-").isdigit() and actual.lstrip(b"+-").isdigit()
     return not are_integers and near(expected, actual)
 
@@ -219,16 +218,16 @@ def _stripped_lines(text: bytes) -> list[bytes]:
     return [line.strip() for line in text.strip().split(b"\n")] if text.strip() else []
 
 
-def _show(line: bytes) -> str:
+def _quote_for_message(line: bytes) -> str:
     text = line.decode(errors="replace")
-    return repr(text if len(text) <= _MAX_SHOWN else text[:_MAX_SHOWN] + "…")
+    return repr(text if len(text) <= _MAX_SHOWN_CHARS else text[:_MAX_SHOWN_CHARS] + "…")
 
 
 def run_cases(
     problem: Problem,
     limits: ResourceLimits,
     run: Callable[[Case], Execution],
-    verdict: VerdictBuilder,
+    builder: VerdictBuilder,
     decide: Decide | None = None,
 ) -> Verdict:
     """Run a compiled program on the problem's cases with `run`, and return the verdict; see `judge_cases`.
@@ -240,19 +239,19 @@ def run_cases(
         raise JudgeError("this verifier runs no checkers and no interactors")
 
     def compare(case: Case, output: bytes) -> Failure | None:
-        found = difference(case.expected_output, output, case.comparison or problem.comparison)
-        return None if found is None else (Outcome.WRONG_ANSWER, found)
+        mismatch = difference(case.expected_output, output, case.comparison or problem.comparison)
+        return None if mismatch is None else (Outcome.WRONG_ANSWER, mismatch)
 
     def judge(case: Case) -> tuple[Execution, Failure | None]:
         execution = run(case)
         check_output = decide or compare
         return execution, failure(execution, limits) or check_output(case, execution.stdout)
 
-    return judge_cases(problem, judge, verdict)
+    return judge_cases(problem, judge, builder)
 
 
 def judge_cases(
-    problem: Problem, judge: Callable[[Case], tuple[Execution, Failure | None]], verdict: VerdictBuilder
+    problem: Problem, judge: Callable[[Case], tuple[Execution, Failure | None]], builder: VerdictBuilder
 ) -> Verdict:
     """The verdict on a program that compiled. It names the first case that failed.
 
@@ -289,10 +288,10 @@ def judge_cases(
             failed_case = number
             stdout = truncate(execution.stdout[:_MAX_BYTES].decode(errors="replace"))
             if problem.wants_errors:
-                errors = safe_errors.of_case(problem, number, execution, failed, verdict.answer)
+                errors = safe_errors.case_error_text(problem, number, execution, failed, builder.answer)
         if failed[0] is Outcome.TIME_LIMIT or problem.stop_at_first_failure:
             break
-    return verdict.build(
+    return builder.build(
         outcome,
         compiled=True,
         detail=detail,

@@ -13,7 +13,7 @@ from halo_forge.verifiers.base import Verifier
 
 @dataclass(frozen=True, slots=True)
 class ProtocolVerifier:
-    """Passes the program that `protocol` finds to a verifier, which then extracts nothing itself."""
+    """Wraps a verifier: `protocol` extracts the program from each answer, and the verifier judges it as it is."""
 
     verifier: Verifier
     protocol: HarnessProtocol

@@ -35,7 +35,7 @@ class AutoVerifier:
     """Passes each program to the verifier of its language.
 
     Attributes:
-        versions: those of the tools of each language that was prepared.
+        versions: the tool versions of each language that was prepared.
     """
 
     name = "auto"
@@ -45,7 +45,7 @@ class AutoVerifier:
         self._custom = custom
         self.by_language = by_language
         self.versions: dict[Language, Mapping[str, str]] = {}
-        self._preparing = threading.Lock()
+        self._prepare_lock = threading.Lock()
 
     @property
     def languages(self) -> frozenset[Language]:
@@ -62,14 +62,14 @@ class AutoVerifier:
 
     def verify(self, problem: Problem, sample: Sample) -> Verdict:
         sample = as_written(problem, sample)
-        if (answered := with_answer_language(problem, sample)) is not problem:
-            self._prepare_for_answer(answered.language)
-            problem = answered
+        if (retargeted_problem := with_answer_language(problem, sample)) is not problem:
+            self._prepare_for_answer(retargeted_problem.language)
+            problem = retargeted_problem
         verifier = self.by_language[problem.language] if problem.custom is None else self._custom
         return verifier.verify(problem, sample)
 
     def _prepare_for_answer(self, language: Language) -> None:
-        with self._preparing:
+        with self._prepare_lock:
             try:
                 if language not in self.versions:
                     self.prepare(frozenset({language}))
@@ -87,14 +87,14 @@ class PluginVerifier:
     def __init__(self, entry_point: EntryPoint, context: JudgeContext) -> None:
         """Load the plug-in."""
         self._entry_point = entry_point
-        with self._errors_reported("cannot be loaded"):
+        with self._wrap_plugin_errors("cannot be loaded"):
             self._inner: Verifier = entry_point.load()(context)
             self.name = str(self._inner.name)
             self.languages = frozenset(Language(language) for language in self._inner.languages)
             self.by_program = bool(getattr(self._inner, "by_program", False))
 
     def prepare(self, languages: frozenset[Language]) -> Mapping[str, str]:
-        with self._errors_reported("failed to get ready"):
+        with self._wrap_plugin_errors("failed to get ready"):
             return {str(tool): str(version) for tool, version in self._inner.prepare(languages).items()}
 
     def verify(self, problem: Problem, sample: Sample) -> Verdict:
@@ -110,14 +110,14 @@ class PluginVerifier:
             raise JudgeError(f"verifier {self.name} gave a verdict that cannot be kept: {error}") from error
 
     @contextmanager
-    def _errors_reported(self, what: str) -> Iterator[None]:
+    def _wrap_plugin_errors(self, failure_text: str) -> Iterator[None]:
         try:
             yield
         except HaloForgeError:
             raise
         except BaseException as error:
             raise ToolchainError(
-                f"verifier '{self._entry_point.name}' of the plug-in {self._entry_point.value} {what}: "
+                f"verifier '{self._entry_point.name}' of the plug-in {self._entry_point.value} {failure_text}: "
                 f"{type(error).__name__}: {error}; fix or remove the package, or choose another --verifier"
             ) from error
 
@@ -132,7 +132,7 @@ for _language in Language:
             TOOLCHAINS[_name] = (*TOOLCHAINS.get(_name, ()), _spec)
 
 
-def _toolchain(name: str, context: JudgeContext) -> Verifier:
+def _compiled_verifier(name: str, context: JudgeContext) -> Verifier:
     return CompiledVerifier(name, {spec.language: spec for spec in TOOLCHAINS[name]}, context)
 
 
@@ -146,8 +146,8 @@ def auto_verifier(context: JudgeContext) -> AutoVerifier:
     """The verifier ``auto``. If several toolchains support a language, the first one judges it."""
     by_language: dict[Language, Verifier] = {Language.PYTHON: PythonVerifier(context)}
     for name, specs in TOOLCHAINS.items():
-        verifier = _toolchain(name, context)
-        by_language = {**{spec.language: verifier for spec in specs}, **by_language}
+        verifier = _compiled_verifier(name, context)
+        by_language = {**{spec.language: verifier for spec in specs}, **by_language}  # earlier entries win
     return AutoVerifier(CustomVerifier(context, all_tools), by_language)
 
 
@@ -155,7 +155,7 @@ VERIFIERS: Mapping[str, Callable[[JudgeContext], Verifier]] = {
     AUTO: auto_verifier,
     CUSTOM: lambda context: CustomVerifier(context, all_tools),
     "python": PythonVerifier,
-    **{name: functools.partial(_toolchain, name) for name in TOOLCHAINS},
+    **{name: functools.partial(_compiled_verifier, name) for name in TOOLCHAINS},
 }
 
 
@@ -180,7 +180,7 @@ def verifier_names() -> list[str]:
 
 
 def open_program_verifier(name: str, context: JudgeContext) -> Verifier:
-    """The verifier called `name`, for ordinary programs. `halo_forge.tasks.registry` adds the other problems.
+    """The verifier called `name`, for single programs. `halo_forge.tasks.registry` handles trees of files.
 
     Raises:
         ToolchainError: there is no such verifier, or it is a plug-in that cannot be loaded.
@@ -189,8 +189,8 @@ def open_program_verifier(name: str, context: JudgeContext) -> Verifier:
         return VERIFIERS[name](context)
     if name in (plugins := _plugins()):
         return PluginVerifier(plugins[name], context)
-    near = difflib.get_close_matches(name, verifier_names(), n=1)
-    hint = f"did you mean '{near[0]}'? " if near else ""
+    suggestions = difflib.get_close_matches(name, verifier_names(), n=1)
+    hint = f"did you mean '{suggestions[0]}'? " if suggestions else ""
     raise ToolchainError(f"unknown verifier '{name}': {hint}there are {', '.join(verifier_names())}")
 
 

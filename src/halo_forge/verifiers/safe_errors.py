@@ -17,7 +17,7 @@ import re
 from halo_forge.types import Case, Execution, Outcome, Problem
 from halo_forge.verifiers.feedback import example
 
-_MAX_READ_CHARS = 4000  # characters at each end of an output
+_MAX_READ_CHARS = 4000  # only this much is searched at each end of an output
 _WORD = re.compile(r"[A-Za-z_]\w*")
 _EXCEPTIONS = {
     *(name for name, kind in vars(builtins).items() if isinstance(kind, type) and issubclass(kind, BaseException)),
@@ -38,7 +38,7 @@ _SIGNALS = {4: "SIGILL", 6: "SIGABRT", 7: "SIGBUS", 8: "SIGFPE", 11: "SIGSEGV"}
 _TYPES = {"NoneType", "function", "generator", "method", "module", "dict_keys", "dict_values", "dict_items", "null"}
 _KNOWN_WORDS = {*vars(builtins), *_TYPES, "undefined"}
 # Patterns for the start of common runtime errors. NAME stands for a word of the prompt or the answer, N for a digit.
-_MESSAGES = """\
+_SAFE_MESSAGES = """\
 name 'NAME' is not defined
 No module named 'NAME'
 cannot import name 'NAME'
@@ -91,11 +91,11 @@ stack overflow
 """
 # A label such as ``Sample Input 1`` or ``**Output:**``: on a line of its own, or before a colon.
 _LABEL = r"[^\w\n]*+(?:(?:sample|example|expected) )?{}(?: ?#?\d+)?+(?:[^\w\n]*+\n(?:```\w*\n)?|[*_]*:[*_]* ?`?)"
-_RETURNS = r"[\s`#]*+(?:(?:should )?returns?|is|==?>?|->|➞)?[\s`]*+"  # between a call and its value
+_CALL_VALUE_SEPARATOR = r"[\s`#]*+(?:(?:should )?returns?|is|==?>?|->|➞)?[\s`]*+"  # between a call and its value
 _INPUT, _OUTPUT = (_LABEL.format(word) for word in ("input", "output"))
 
 
-def safe_exception_text(output: str, known: str) -> str:
+def safe_exception_text(output: str, visible_text: str) -> str:
     """The class and the message of the exception in a program's `output`, without values; empty if there is none.
 
     Args:
@@ -103,52 +103,52 @@ def safe_exception_text(output: str, known: str) -> str:
     """
     if len(output) > 2 * _MAX_READ_CHARS:
         output = f"{output[:_MAX_READ_CHARS]}\n{output[-_MAX_READ_CHARS:]}"
-    words = {*_WORD.findall(known), *_KNOWN_WORDS}
-    names = _EXCEPTIONS | {word for word in words if word.endswith(("Error", "Exception"))}
+    visible_words = {*_WORD.findall(visible_text), *_KNOWN_WORDS}
+    names = _EXCEPTIONS | {word for word in visible_words if word.endswith(("Error", "Exception"))}
     name = next((word for word in reversed(_WORD.findall(output)) if word in names), "")
     message_text = output.rpartition(f"{name}: ")[2].partition("\n")[0] if name else ""
     # A string literal of the answer reveals nothing.
-    if not message_text or not any(f"{quote}{message_text}{quote}" in known for quote in "\"'"):
-        matches = [match for message in _messages() for match in message.finditer(output)]
+    if not message_text or not any(f"{quote}{message_text}{quote}" in visible_text for quote in "\"'"):
+        matches = [match for message in _safe_message_patterns() for match in message.finditer(output)]
         last = max(matches, key=lambda match: (match.end(), -match.start()), default=None)
-        message_text = "" if last is None else _with_known_names(last, words)
+        message_text = "" if last is None else _mask_unknown_names(last, visible_words)
     return ": ".join(filter(None, (name, message_text)))
 
 
 @functools.cache
-def _messages() -> list[re.Pattern[str]]:
-    """Regular expressions for the exception messages that a model may see, compiled from `_MESSAGES`.
+def _safe_message_patterns() -> list[re.Pattern[str]]:
+    """Regular expressions for the exception messages that a model may see, compiled from `_SAFE_MESSAGES`.
 
     Each NAME becomes a capturing group, and there are no other groups.
     """
-    plain = (re.sub(r"(?<!\\)\((?!\?)", "(?:", line) for line in _MESSAGES.splitlines())  # "(a|b)" -> "(?:a|b)"
+    plain = (re.sub(r"(?<!\\)\((?!\?)", "(?:", line) for line in _SAFE_MESSAGES.splitlines())  # "(a|b)" -> "(?:a|b)"
     return [re.compile(re.sub(r"\bN\b", r"\\d", line).replace("NAME", r"(?<!\w)(\w++)")) for line in plain]
 
 
-def _with_known_names(message: re.Match[str], words: set[str]) -> str:
+def _mask_unknown_names(message: re.Match[str], visible_words: set[str]) -> str:
     text = message[0]
     for group in range(message.re.groups, 0, -1):
-        if message[group] not in words:
+        if message[group] not in visible_words:
             start, end = (offset - message.start() for offset in message.span(group))
             text = f"{text[:start]}...{text[end:]}"
     return text
 
 
-def crash(execution: Execution, known: str) -> str:
+def crash_text(execution: Execution, visible_text: str) -> str:
     """Why a program crashed on a hidden test, with the last line of the answer that its stderr quotes.
 
     The exit status is left out, because the program could set it to a number from the hidden input.
     """
     stderr = execution.stderr.decode(errors="replace")
-    own_lines = {line.strip() for line in known.splitlines() if _WORD.search(line)}
-    quoted = [line.strip() for line in stderr[-_MAX_READ_CHARS:].splitlines() if line.strip() in own_lines]
-    reason = safe_exception_text(stderr, known)
+    visible_lines = {line.strip() for line in visible_text.splitlines() if _WORD.search(line)}
+    quoted = [line.strip() for line in stderr[-_MAX_READ_CHARS:].splitlines() if line.strip() in visible_lines]
+    reason = safe_exception_text(stderr, visible_text)
     if not reason and execution.signal in _SIGNALS:
         reason = f"It was ended by {_SIGNALS[execution.signal]}."
     return f"{reason}\nin the line: {quoted[-1]}" if reason and quoted else reason
 
 
-def hides_nothing(problem: Problem, case: Case) -> bool:
+def is_public_case(problem: Problem, case: Case) -> bool:
     """Whether a case reveals nothing hidden to a program: the case has no input, or the prompt shows it."""
     return problem.interactor is None and (not case.stdin.strip() or _is_example(problem, case))
 
@@ -168,19 +168,21 @@ def _normalise_spaces(text: str) -> str:
     return "\n".join(" ".join(line.split()) for line in text.splitlines() if line.strip())
 
 
-def of_case(problem: Problem, number: int, execution: Execution, failure: tuple[Outcome, str], answer: str) -> str:
+def case_error_text(
+    problem: Problem, number: int, execution: Execution, failure: tuple[Outcome, str], answer: str
+) -> str:
     """The error text for the model about a program that failed the case `number`, counted from 1."""
     case, (outcome, detail) = problem.cases[number - 1], failure
-    if hides_nothing(problem, case):
+    if is_public_case(problem, case):
         if outcome is not Outcome.WRONG_ANSWER:  # then `detail` is not that of a comparison or a checker
             return f"{example(case.stdin, None, None)}\n{detail}"
         printed = execution.stdout.decode(errors="replace")
         return example(case.stdin, case.expected_output if _is_example(problem, case) else None, printed)
-    why = crash(execution, f"{problem.prompt}\n{answer}") if outcome is Outcome.RUNTIME_ERROR else ""
+    why = crash_text(execution, f"{problem.prompt}\n{answer}") if outcome is Outcome.RUNTIME_ERROR else ""
     return f"Test {number} of {len(problem.cases)} fails. Its input is hidden.\n{why}"
 
 
-def of_suite(problem: Problem, answer: str, *, test: str, line: str, exception: str) -> str:
+def suite_error_text(problem: Problem, answer: str, *, test: str, line: str, exception: str) -> str:
     """The error text for the model about a Python answer that failed a test suite.
 
     Args:
@@ -188,20 +190,20 @@ def of_suite(problem: Problem, answer: str, *, test: str, line: str, exception: 
         line: the line of the suite at which it failed.
         exception: what was raised there.
     """
-    defined = set(re.findall(r"\b(?:def|class) +(\w+)", problem.tests or ""))
+    test_names = set(re.findall(r"\b(?:def|class) +(\w+)", problem.tests or ""))
     qualified_name = re.split(r"[\[( ]", test)[0]  # "TestAdd::test_zero[1-2]" without its parameters
-    names = [name for name in re.split(r"\.|::", qualified_name) if name in defined][-2:]
+    names = [name for name in re.split(r"\.|::", qualified_name) if name in test_names][-2:]
     summary = f"The test {'.'.join(names)} fails." if names else "A hidden test fails."
     if problem.entry_point is not None:
         line = line.replace("assert candidate(", f"assert {problem.entry_point}(")
-    if _is_shown(line, problem.prompt):
+    if _is_shown_in_prompt(line, problem.prompt):
         summary = f"This test fails: {line}"
     if exception.startswith(("AssertionError", "Failed")):
         return summary
     return f"{summary}\n{safe_exception_text(exception, f'{problem.prompt} {problem.entry_point} {answer}')}"
 
 
-def _is_shown(line: str, prompt: str) -> bool:
+def _is_shown_in_prompt(line: str, prompt: str) -> bool:
     """Whether the prompt has this line of a suite, or the call and the value of ``assert f(1) == 2`` as an example."""
     if line and line in {shown.strip() for shown in prompt.splitlines()}:
         return True
@@ -210,10 +212,10 @@ def _is_shown(line: str, prompt: str) -> bool:
         return False
     space = r"\s*+"
     call, value = (space.join(map(re.escape, text)) for text in (call, value))
-    return re.search(rf"{call}{_RETURNS}{value}(?!\w|\.\d)", prompt) is not None
+    return re.search(rf"{call}{_CALL_VALUE_SEPARATOR}{value}(?!\w|\.\d)", prompt) is not None
 
 
-def also_without_tests(with_tests: str, without_tests: str) -> str:
+def shared_error_lines(with_tests: str, without_tests: str) -> str:
     """The lines of the compiler's output `without_tests` that also occur in its output `with_tests`.
 
     These lines describe real errors and can't quote the tests. If there are none, the result is a general hint.
@@ -222,6 +224,6 @@ def also_without_tests(with_tests: str, without_tests: str) -> str:
     def normalised(line: str) -> str:  # line numbers and secret names may differ
         return re.sub(r"_[0-9a-f]{16}|[\d\s]", "", line)
 
-    real = set(map(normalised, with_tests.splitlines()))
-    kept = "\n".join(line for line in without_tests.splitlines() if normalised(line) in real)
-    return kept if _WORD.search(kept) else "It does not fit the tests. Keep the names and types that the task gives."
+    real_error_lines = set(map(normalised, with_tests.splitlines()))
+    text = "\n".join(line for line in without_tests.splitlines() if normalised(line) in real_error_lines)
+    return text if _WORD.search(text) else "It does not fit the tests. Keep the names and types that the task gives."

@@ -24,7 +24,7 @@ from halo_forge.verifiers.headers import Headers
 from halo_forge.verifiers.joining import JoinedTests, SourceNames
 from halo_forge.verifiers.python.shipped import VISIBLE_INSIDE, install_prefix
 
-NO_DIRECTORY = Path("/nowhere")
+NO_DIRECTORY = Path("/nowhere")  # a placeholder for cached files that are not available
 _MIN_HEAP_MB = 16
 
 
@@ -53,7 +53,7 @@ class PrecompileSpec:
         source: a program that uses what programs typically use.
         compile: a command, as in `CompiledLanguage`.
         product: the directory that the command creates, ending with ``/``. Other commands refer to it as ``{warm}``.
-        cpu_s_without: the CPU time that a compile gets in addition if those files are missing.
+        cpu_s_without: the extra CPU time that a compile gets if the prebuilt files are missing.
     """
 
     source: str
@@ -68,8 +68,8 @@ class CompiledLanguage:
 
     A command is a tuple of arguments, which may contain placeholders. ``{NAME}`` is the path of the tool NAME.
     ``{source}`` and ``{main}`` are the names that `names` returns. ``{heap_mb}`` is the limit for the heap, and
-    ``{warm}`` is the directory that `warm` produced. The arguments ``{flags}`` and ``{libraries}`` are replaced by
-    all of those.
+    ``{warm}`` is the directory that `warm` produced. The arguments ``{flags}`` and ``{libraries}`` expand to
+    the whole lists `flags` and `libraries`.
 
     Attributes:
         names: the name of the source file, or a function that returns the `SourceNames` that a source requires.
@@ -175,10 +175,10 @@ class Toolchain:
 
     def argv(self, template: Iterable[str], names: SourceNames, limits: ResourceLimits) -> list[str]:
         """A command with its placeholders replaced."""
-        lists = {"{flags}": self.spec.flags, "{libraries}": self.spec.libraries}
+        list_placeholders = {"{flags}": self.spec.flags, "{libraries}": self.spec.libraries}
         argv: list[str] = []
         for text in template:
-            argv += lists[text] if text in lists else [self._format(text, names, limits)]
+            argv += list_placeholders[text] if text in list_placeholders else [self._format(text, names, limits)]
         return argv
 
     def env(self, env: Mapping[str, str], names: SourceNames, limits: ResourceLimits) -> dict[str, str]:
@@ -235,7 +235,7 @@ def find_tool(tool: Tool) -> Path:
 
 def version_of(tool: Tool, path: Path) -> str:
     """The first line of the tool's version output, with its name in front if it is missing."""
-    env = {**os.environ, "GO_TELEMETRY_CHILD": "2"}  # or go leaves a process of its telemetry behind, once a day
+    env = {**os.environ, "GO_TELEMETRY_CHILD": "2"}  # otherwise go starts a background telemetry process once a day
     command = [str(path), *tool.version]
     output = subprocess.run(command, env=env, capture_output=True, text=True, timeout=60, check=False).stdout
     line = output.splitlines()[0] if output else "of unknown version"
@@ -249,12 +249,12 @@ def c_library() -> str:
     """
     name = "CS_GNU_LIBC_VERSION"
     version = (os.confstr(name) if name in os.confstr_names else None) or ""
-    loaded = ""
+    libc_file = ""
     with suppress(OSError):
         lines = Path("/proc/self/maps").read_text().splitlines()
         paths = {line.split(maxsplit=5)[-1].removesuffix(" (deleted)") for line in lines}  # updated since it was loaded
         for path in sorted(path for path in paths if Path(path).name.startswith("libc.so.")):
             status = os.stat(path)
-            loaded = f"{path} {status.st_size} {status.st_mtime_ns}"
+            libc_file = f"{path} {status.st_size} {status.st_mtime_ns}"
             break
-    return f"{version} {platform.machine()} {loaded}"
+    return f"{version} {platform.machine()} {libc_file}"

@@ -22,31 +22,31 @@ def judge(verifier: Verifier, problem: Problem, sample: Sample) -> Verdict:
         Cancelled: the run was cancelled during judging.
         ClusterLost: no sample can be judged any more.
     """
-    if problem.fault is not None:
+    if problem.fault is not None:  # the problem itself is broken
         return Verdict(sample.problem_id, sample.index, Outcome.JUDGE_ERROR, compiled=None, detail=problem.fault)
     if sample.finish_reason is FinishReason.ERROR:
         detail = sample.error or "the server gave no answer"
         return Verdict(sample.problem_id, sample.index, Outcome.JUDGE_ERROR, compiled=None, detail=detail)
-    if problem.prompt_tokens is not None and _lacked_context(sample):
+    if problem.prompt_tokens is not None and _prompt_did_not_fit(sample):
         detail = f"a prompt of about {problem.prompt_tokens:,} tokens did not fit the model's context"
         return Verdict(sample.problem_id, sample.index, Outcome.JUDGE_ERROR, compiled=None, detail=detail)
     try:
-        problem, sample = with_gap_filled(problem, sample)
-        return _with_left_out_files(sample, _with_wanted_errors(problem, verifier.verify(problem, sample)))
+        problem, sample = with_gap_filled(problem, sample)  # affects only fill-in-the-middle problems
+        return _with_left_out_files(sample, _with_requested_errors(problem, verifier.verify(problem, sample)))
     except (Cancelled, ClusterLost):
         raise
     except JudgeError as error:
-        why = str(error)
+        reason = str(error)
     except BaseException as error:  # may come from a plug-in, even as sys.exit(), or from a bug of ours
         _log.debug("verifier %s failed on %s #%d", verifier.name, problem.id, sample.index, exc_info=True)
         frame = traceback.extract_tb(error.__traceback__)[-1]
         location = f"{os.path.basename(frame.filename)}:{frame.lineno}"
-        why = f"{type(error).__name__}: {error} ({location})"
-    return Verdict(sample.problem_id, sample.index, Outcome.JUDGE_ERROR, compiled=None, detail=why)
+        reason = f"{type(error).__name__}: {error} ({location})"
+    return Verdict(sample.problem_id, sample.index, Outcome.JUDGE_ERROR, compiled=None, detail=reason)
 
 
-def _lacked_context(sample: Sample) -> bool:
-    """Whether the model got no prompt or only a part, from a server that had not said how long its context is."""
+def _prompt_did_not_fit(sample: Sample) -> bool:
+    """Whether the prompt was rejected or truncated by a server that had not reported its context length."""
     return sample.finish_reason is FinishReason.CONTEXT or Anomaly.PROMPT_CUT in (sample.anomalies or ())
 
 
@@ -57,7 +57,7 @@ def _with_left_out_files(sample: Sample, verdict: Verdict) -> Verdict:
     return replace(verdict, detail="\n".join([verdict.detail, *sample.episode.left_out]).strip())
 
 
-def _with_wanted_errors(problem: Problem, verdict: Verdict) -> Verdict:
+def _with_requested_errors(problem: Problem, verdict: Verdict) -> Verdict:
     """The verdict with `Verdict.errors` set if the problem asks for them and the sample failed, otherwise cleared.
 
     So a verifier need not check `Problem.wants_errors`, or report any errors.

@@ -4,8 +4,8 @@ This runs in the sandbox, called by `entry`; `halo_forge.verifiers.python.batche
 case is handled: a run that ends soon, prints little and leaves no file or process behind. After any other run the batch
 ends, and the remaining inputs get a sandbox each.
 
-This process is not protected from the program, and need not be: it knows no expected output, and all runs together stay
-within the limits of a single run.
+This process needs no protection from the solution: it knows no expected output, and all runs together stay within the
+limits of a single run.
 """
 
 from __future__ import annotations
@@ -24,14 +24,13 @@ TYPE_CHECKING = False  # importing typing takes longer than everything this modu
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-HEADER = struct.Struct("<iddqII")  # of a run: exit code, CPU and elapsed seconds, peak KiB, sizes of stdout and stderr
-MAX_BYTES = 256 * 1024  # of an input, and of the output of a run
-_MAX_RUN_S = 0.25  # elapsed; a sandbox of its own adds little to a run that takes longer
+HEADER = struct.Struct("<iddqII")  # per run: exit code, CPU and elapsed seconds, peak KiB, sizes of stdout and stderr
+MAX_BYTES = 256 * 1024  # the limit for one input, and for each output stream of a run
+_MAX_RUN_S = 0.25  # elapsed time; for a longer run, the overhead of a separate sandbox hardly matters
 _SIGKILL, _PR_SET_CHILD_SUBREAPER = 9, 36
-_CHUNK = 65536
-_INPUT = "stdin"
-# Importing these takes longer than most runs, and has no effect that a run could notice. `random` seeds each fork
-# again.
+_READ_BYTES = 65536
+_INPUT_FILE = "stdin"
+# Imported before forking: that takes longer than most runs, and a run can't notice it (`random` reseeds in each fork).
 _SLOW_IMPORTS = frozenset({"array", "dataclasses", "datetime", "decimal", "fractions", "queue", "random", "statistics"})
 _prctl = ctypes.CDLL(None).prctl
 
@@ -53,8 +52,8 @@ def fork_for_each_input(payload_fd: int, result_fd: int, names: Iterable[str]) -
     if _prctl(_PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) != 0:  # so that `_has_children` sees what a run has left
         os._exit(0)
     quick_exit.enable()
-    gc.freeze()  # else a fork's collector would touch, and so copy, every page
-    files = _files()
+    gc.freeze()  # otherwise a fork's garbage collector would touch, and so copy, every page
+    initial_files = _snapshot_files()
     for stdin in inputs:
         # stdin, stdout and stderr of the fork are at the even positions. The parent reads from the odd ones.
         streams = (_input_file(stdin), *os.pipe(), *os.pipe())
@@ -68,27 +67,27 @@ def fork_for_each_input(payload_fd: int, result_fd: int, names: Iterable[str]) -
             return
         for fd in streams[::2]:
             os.close(fd)
-        result = _watch(pid, streams[1::2], started)
+        result = _collect_result(pid, streams[1::2], started)
         if result is None:
             break
         os.write(result_fd, result)
-        if time.monotonic() > deadline or _has_children() or _files() != files:
+        if time.monotonic() > deadline or _has_children() or _snapshot_files() != initial_files:
             break
     os._exit(0)
 
 
 def _input_file(content: bytes) -> int:
     """A regular file without a name, open for reading."""
-    writer = os.open(_INPUT, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o444)
+    writer = os.open(_INPUT_FILE, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o444)
     if os.write(writer, content) != len(content):
         os._exit(0)
     os.close(writer)
-    reader = os.open(_INPUT, os.O_RDONLY)
-    os.unlink(_INPUT)
+    reader = os.open(_INPUT_FILE, os.O_RDONLY)
+    os.unlink(_INPUT_FILE)
     return reader
 
 
-def _watch(pid: int, pipes: tuple[int, ...], started: float) -> bytes | None:
+def _collect_result(pid: int, pipes: tuple[int, ...], started: float) -> bytes | None:
     """The result of a run; ``None`` if it takes too long, prints too much or is killed."""
     outputs = dict.fromkeys(pipes, b"")
     still_open = list(pipes)
@@ -97,7 +96,7 @@ def _watch(pid: int, pipes: tuple[int, ...], started: float) -> bytes | None:
         if not ready:
             return None
         for fd in ready:
-            if chunk := os.read(fd, _CHUNK):
+            if chunk := os.read(fd, _READ_BYTES):
                 outputs[fd] += chunk
             else:
                 still_open.remove(fd)
@@ -109,8 +108,8 @@ def _watch(pid: int, pipes: tuple[int, ...], started: float) -> bytes | None:
     if code == -_SIGKILL:  # perhaps because the machine ran out of memory
         return None
     stdout, stderr = outputs.values()
-    used = (usage.ru_utime + usage.ru_stime, time.monotonic() - started, usage.ru_maxrss)
-    return HEADER.pack(code, *used, len(stdout), len(stderr)) + stdout + stderr
+    measurements = (usage.ru_utime + usage.ru_stime, time.monotonic() - started, usage.ru_maxrss)
+    return HEADER.pack(code, *measurements, len(stdout), len(stderr)) + stdout + stderr
 
 
 def _has_children() -> bool:
@@ -121,7 +120,7 @@ def _has_children() -> bool:
     return True
 
 
-def _files() -> list[object]:
+def _snapshot_files() -> list[object]:
     """A snapshot of the directories that a run can write to. Comparing two shows whether a run has changed a file."""
     snapshot: list[object] = [os.stat(".").st_mode]
     for name in os.listdir():

@@ -20,7 +20,7 @@ TYPE_CHECKING = False  # importing typing takes longer than everything this modu
 if TYPE_CHECKING:
     from typing import Any, NoReturn
 
-_BUILTIN = builtins.__dict__
+_BUILTIN_NAMESPACE = builtins.__dict__
 
 
 class Candidate(Peer):
@@ -33,7 +33,7 @@ class Candidate(Peer):
     """
 
     def __init__(self, reader: int, writer: int) -> None:
-        super().__init__(reader, writer, Copies("solution", -1))
+        super().__init__(reader, writer, Copies("solution", step=-1))
         self.module = ModuleType("solution")
         self.refer(self.module)
 
@@ -47,30 +47,30 @@ class Candidate(Peer):
     def names(self) -> dict[str, Any]:
         """The names that the solution defines, each with the kind of its value.
 
-        The kind of an exception class is a list of names: its own and those of its bases. The kind of a function is a
-        reference to it, so that the tester need not request one.
+        A kind is ``"value"``, ``"class"``, or for an exception class a list of its name and its bases' names. For a
+        function it is a reference to the function, which saves the tester a request.
         """
         return {
-            name: self.refer(value) if type(value) is FunctionType else _kind(value)
+            name: self.refer(value) if type(value) is FunctionType else _kind_of(value)
             for name, value in list(self.module.__dict__.items())
-            if isinstance(name, str) and not name.startswith("__") and name not in _BUILTIN
+            if isinstance(name, str) and not name.startswith("__") and name not in _BUILTIN_NAMESPACE
         }
 
     def returns_reference(self, operation: str, target: Any) -> bool:
         """Whether the result of an operation is sent to the tests as a reference, instead of as a copy.
 
-        That holds for new objects of the solution's classes, even for subclasses of dict.
+        A reference is used for new objects of the solution's classes, even for subclasses of dict.
         """
         return operation == "call" and isinstance(target, type) and target.__module__ == "solution"
 
 
-_prepared = Candidate(-1, -1)  # for `main`; created before the zygote forks, so that no fork has to do it
+_prebuilt_candidate = Candidate(-1, -1)  # created in the zygote to save time in each fork; `main` sets its descriptors
 
 
 def main(argv: list[str]) -> NoReturn:
     """Run the solution's process, connected by two pipes to a test process that already runs (see `serving`)."""
-    _prepared.reader, _prepared.writer = int(argv[1]), int(argv[2])
-    run(_prepared)
+    _prebuilt_candidate.reader, _prebuilt_candidate.writer = int(argv[1]), int(argv[2])
+    run(_prebuilt_candidate)
 
 
 def run(candidate: Candidate) -> NoReturn:
@@ -115,7 +115,7 @@ def _execute_preamble(candidate: Candidate, preamble: str, names: list[str]) -> 
 
 
 def _share(candidate: Candidate, copied: list[str], exceptions: list[str], lent: dict[str, Any]) -> None:
-    """Link the classes and objects of the problem's own code to their counterparts in the tester (see `tools`)."""
+    """Link the problem's helper classes and objects to the tester's versions. `lent` has references to its objects."""
     namespace = candidate.module.__dict__
     candidate.copies.share(namespace.keys() & copied, namespace)
     candidate.exception_classes |= {name: namespace[name] for name in namespace.keys() & exceptions}
@@ -130,7 +130,7 @@ def exit_process() -> NoReturn:
         os._exit(0)
 
 
-def _kind(value: Any) -> Any:
+def _kind_of(value: Any) -> Any:
     if not issubclass(type(value), type):  # `isinstance` would ask an object of the tests for its class
         return "value"
     return class_names(value) if issubclass(value, BaseException) else "class"

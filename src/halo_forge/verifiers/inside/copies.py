@@ -1,7 +1,7 @@
 """Copies objects of a problem's own classes, such as ``ListNode``, between the tests' process and the solution's.
 
 `peer` uses this, in the sandbox. Each process has its own definition of such a class, so the solution can't change what
-the tests compute with it. An object has the same number in both processes and exists once in each, so cycles and
+the tests compute with it. An object has the same number in both processes and one instance in each, so cycles and
 identity survive. Its attributes are sent with every message that refers to it, directly or indirectly, and sent back
 with the answer.
 
@@ -13,7 +13,7 @@ from __future__ import annotations
 from enum import Enum
 from types import MemberDescriptorType
 
-from .exceptions import is_data
+from .exceptions import is_data_name
 
 TYPE_CHECKING = False  # importing typing takes longer than everything this module does
 if TYPE_CHECKING:
@@ -36,8 +36,8 @@ class Copies:
         self._module, self._step = module, step
         self._names: frozenset[str] = frozenset()
         self._namespace: Mapping[str, Any] = {}
-        self._objects: dict[int, Any] = {}
-        self._numbers: dict[int, int] = {}  # by id()
+        self._objects: dict[int, Any] = {}  # number -> object
+        self._numbers: dict[int, int] = {}  # id(object) -> its number
         self.unsent: dict[int, Any] = {}
 
     def share(self, names: Iterable[str], namespace: Mapping[str, Any]) -> None:
@@ -58,8 +58,8 @@ class Copies:
     @staticmethod
     def attributes(value: Any) -> dict[str, Any]:
         """The attributes of an object that are sent to the other process, including those in slots."""
-        in_slots = {name: getattr(value, name) for name in _slots(type(value)) if hasattr(value, name)}
-        return {**getattr(value, "__dict__", {}), **in_slots}
+        slot_values = {name: getattr(value, name) for name in _slot_names(type(value)) if hasattr(value, name)}
+        return {**getattr(value, "__dict__", {}), **slot_values}
 
     def refer(self, value: Any) -> list[Any] | None:
         """The reference to send for a value of a shared class, or for the class; ``None`` for any other value.
@@ -111,7 +111,7 @@ class Copies:
     def receive(self, states: list[Any], unpack: Callable[[Any], Any]) -> dict[int, Any]:
         """Update the local copies of objects with the attributes that the other process sent; return them by number."""
         for name, number, names, values in states:
-            _assign(self.resolve(name, int(number)), dict(zip(names, unpack(values))))  # noqa: B905 - see `peer`
+            _set_attributes(self.resolve(name, int(number)), dict(zip(names, unpack(values))))  # noqa: B905 - Python 3.9
         return {number: self._objects[number] for _, number, _, _ in states}
 
     def _add(self, number: int, value: Any) -> None:
@@ -120,21 +120,21 @@ class Copies:
 
 def can_be_copied(kind: type) -> bool:
     """Whether objects of a class consist only of their attributes, unlike subclasses of list or Exception."""
-    plain = (kind.__module__, "abc", "typing", "collections.abc")
-    return issubclass(kind, Enum) or all(base.__module__ in plain for base in kind.__mro__[:-1])
+    stateless_modules = (kind.__module__, "abc", "typing", "collections.abc")
+    return issubclass(kind, Enum) or all(base.__module__ in stateless_modules for base in kind.__mro__[:-1])
 
 
-def _slots(kind: type) -> list[str]:
+def _slot_names(kind: type) -> list[str]:
     if not hasattr(kind, "__slots__"):
         return []
     return [name for base in kind.__mro__ for name, value in vars(base).items() if type(value) is MemberDescriptorType]
 
 
-def _assign(value: Any, attributes: dict[str, Any]) -> None:
+def _set_attributes(value: Any, attributes: dict[str, Any]) -> None:
     kind = type(value)
-    for name in _slots(kind):
+    for name in _slot_names(kind):
         if name in attributes:
             object.__setattr__(value, name, attributes.pop(name))
     if hasattr(value, "__dict__"):
         vars(value).clear()
-        vars(value).update({name: part for name, part in attributes.items() if is_data(kind, name)})
+        vars(value).update({name: part for name, part in attributes.items() if is_data_name(kind, name)})

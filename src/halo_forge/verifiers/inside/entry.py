@@ -7,7 +7,7 @@ below it on the stack, and ends like any other program.
 from __future__ import annotations
 
 import _thread
-import collections.abc  # noqa: F401  # for solutions that import only collections; in forks typing has loaded it
+import collections.abc  # noqa: F401  # always loaded, as in a fork, for solutions that import only collections
 import os
 import sys
 import types
@@ -31,7 +31,7 @@ PROGRAMS = {
 """The module of each program that a fork can run. Its function ``main`` runs the program."""
 _NEVER_FORKED = {"in-process": "in_process", "repository": "repository"}
 _THREAD_STACK_BYTES = 8 * 1024 * 1024  # the usual default; otherwise each thread reserves the main thread's limit
-_loaded: dict[str, Callable[[list[str]], None]] = {}
+_main_by_program: dict[str, Callable[[list[str]], None]] = {}
 
 
 def entry(name: str) -> Callable[[list[str]], None]:
@@ -43,18 +43,18 @@ def entry(name: str) -> Callable[[list[str]], None]:
     - ``serve CONTROL_FD``
     - ``repository JOB PAYLOAD_FD RESULT_FD``
     """
-    if name not in _loaded:  # in forks all are found, because the zygote loads them first
+    if name not in _main_by_program:  # the zygote fills this cache before it forks
         _thread.stack_size(_THREAD_STACK_BYTES)
-        _loaded[name] = __import__(f"{__package__}.{(PROGRAMS | _NEVER_FORKED)[name]}", fromlist=["main"]).main
-    return _loaded[name]
+        _main_by_program[name] = __import__(f"{__package__}.{(PROGRAMS | _NEVER_FORKED)[name]}", fromlist=["main"]).main
+    return _main_by_program[name]
 
 
 def main(argv: list[str]) -> None:
     """Parse a Python solution, report whether that worked, and execute it unless the first argument is ``parse``.
 
-    ``started`` and then ``parsed``, ``unparsed`` or, if the preamble fails, ``preamble`` are written to the result's
-    descriptor, which is closed before the solution's first line runs. The solution can use the names of the preamble.
-    The program's output is judged outside the sandbox. With ``batch`` it is executed once for each input (`batch`).
+    Progress is written to the result descriptor: ``started``, then ``parsed``, ``unparsed`` or (if the preamble fails)
+    ``preamble``. It is closed before the solution's first line runs. The solution can use the names of the preamble.
+    Its output is judged outside the sandbox. In ``batch`` mode it is executed once for each input (see `batch`).
     """
     mode, result_fd, path, preamble_path = argv[0], int(argv[1]), argv[2], argv[3]
     sys.argv[:] = [path]
@@ -75,8 +75,7 @@ def main(argv: list[str]) -> None:
         os.write(result_fd, b"parsed")
         preamble_code = compile(preamble_source, preamble_path, "exec", dont_inherit=True)
         fork_for_each_input(int(argv[4]), result_fd, preamble_code.co_names + code.co_names)
-    # The module is created only after the fork, because objects from before it, and all that they hold, are never
-    # garbage-collected.
+    # Create the module after the fork: older objects are frozen, so nothing that they hold is garbage-collected.
     module = sys.modules["__main__"] = types.ModuleType("__main__")
     module.__dict__.update(__file__=path, __builtins__=__builtins__)
     if mode == "batch":
@@ -91,18 +90,18 @@ def main(argv: list[str]) -> None:
     try:
         if mode != "parse":
             exec(code, module.__dict__)
-    except SystemExit as end:
-        quick_exit.has_succeeded = end.code is None or (type(end.code) is int and end.code == 0)
+    except SystemExit as stop:
+        quick_exit.has_succeeded = stop.code is None or (type(stop.code) is int and stop.code == 0)
         raise
     quick_exit.has_succeeded = True
 
 
 def _print_exception(kind: type[BaseException], error: BaseException, trace: TracebackType | None) -> None:
     """Print the exception that ends the program, without the frames of halo-forge in its traceback."""
-    ours = trace
-    while ours is not None and ours.tb_frame.f_code is not main.__code__:
-        ours = ours.tb_next
-    if ours is not None:
-        trace = ours.tb_next
+    main_frame_trace = trace
+    while main_frame_trace is not None and main_frame_trace.tb_frame.f_code is not main.__code__:
+        main_frame_trace = main_frame_trace.tb_next
+    if main_frame_trace is not None:
+        trace = main_frame_trace.tb_next
         BaseException.with_traceback(error, trace)  # the exception's class may override this method
     sys.__excepthook__(kind, error, trace)

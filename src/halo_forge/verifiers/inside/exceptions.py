@@ -16,12 +16,12 @@ if TYPE_CHECKING:
     from typing import Any
 
 MAX_DETAIL_CHARS = 2000
-ORIGINAL = "the exception of the other process"  # a key of `__dict__` that no attribute can have
+ORIGINAL = "the exception of the other process"  # this and `_MESSAGE` are `__dict__` keys that no attribute can have
 _MESSAGE = "its message"
 # Exceptions of these packages skip a test, end a run, or have another meaning for the tester. So a solution must not be
 # able to raise them in the tester.
-_FRAMEWORKS = frozenset({"unittest", "pytest", "_pytest", "pluggy", "bdb", __name__.partition(".")[0]})
-_PROGRAMS = frozenset({"solution", "tests", "__main__"})  # modules that differ between the two processes
+_FRAMEWORK_PACKAGES = frozenset({"unittest", "pytest", "_pytest", "pluggy", "bdb", __name__.partition(".")[0]})
+_PER_PROCESS_MODULES = frozenset({"solution", "tests", "__main__"})  # modules that differ between the two processes
 
 
 def class_names(kind: type) -> list[str]:
@@ -36,15 +36,15 @@ def import_paths(kind: type) -> list[list[str]]:
 
 def library_class(module: str, name: str) -> type | None:
     """The class `name` of an already imported library module; ``None`` if there is none or it is a test framework's."""
-    if module in _PROGRAMS:
+    if module in _PER_PROCESS_MODULES:
         return None
     found: Any = sys.modules.get(module)
     for part in name.split("."):
         found = getattr(found, "__dict__", {}).get(part)
-    # A module also has the classes that it imported.
+    # Reject a class that the module has only imported from elsewhere.
     if not isinstance(found, type) or found.__module__ != module:
         return None
-    return None if any(base.__module__.partition(".")[0] in _FRAMEWORKS for base in found.__mro__) else found
+    return None if any(base.__module__.partition(".")[0] in _FRAMEWORK_PACKAGES for base in found.__mro__) else found
 
 
 def describe(error: BaseException, pack: Callable[[Any], Any]) -> dict[str, Any]:
@@ -60,7 +60,7 @@ def describe(error: BaseException, pack: Callable[[Any], Any]) -> dict[str, Any]
         description["args"] = pack(_arguments(error))
         description["object"] = pack(error.__dict__.get(ORIGINAL, error))
         description["attributes"] = pack({name: value for name, value in vars(error).items() if name.isidentifier()})
-    except BaseException:  # something can't be sent, so the rest has to suffice
+    except BaseException:  # a part can't be serialised, so send the parts collected so far
         return description
     return description
 
@@ -92,29 +92,29 @@ def rebuild(description: Mapping[str, Any], known: Mapping[str, type], unpack: C
 
 def _create(kind: type[BaseException], args: Any, attributes: dict[str, Any], message: str) -> BaseException | None:
     """Create an exception without calling a library's constructor, whose parameters often differ from `args`."""
-    built_in: Any = next(base for base in kind.__mro__ if base.__module__ == "builtins")
+    builtin_base: Any = next(base for base in kind.__mro__ if base.__module__ == "builtins")
     for arguments in (args, (message,)):
         try:
-            error: BaseException = built_in.__new__(kind, *arguments)
-            built_in.__init__(error, *arguments)
+            error: BaseException = builtin_base.__new__(kind, *arguments)
+            builtin_base.__init__(error, *arguments)
         except Exception:
             continue
-        error.__dict__.update({name: value for name, value in attributes.items() if is_data(kind, name)})
+        error.__dict__.update({name: value for name, value in attributes.items() if is_data_name(kind, name)})
         return error
     return None
 
 
-def is_data(kind: type, name: str) -> bool:
+def is_data_name(kind: type, name: str) -> bool:
     """Whether the other process may set an attribute of an object of this class: it must not replace a method."""
-    inherited = getattr(kind, name, None)
-    return name.isidentifier() and not name.startswith("__") and not callable(inherited)
+    class_attribute = getattr(kind, name, None)
+    return name.isidentifier() and not name.startswith("__") and not callable(class_attribute)
 
 
 def exception_class(names: list[str], known: Mapping[str, type]) -> type:
     """A class that stands for an exception class of the other process, given its name and those of its bases."""
     bases = (known.get(name) or getattr(builtins, name, None) for name in names[1:])
-    usable = (base for base in bases if isinstance(base, type) and issubclass(base, BaseException))
-    return type(names[0], (next(usable, Exception),), {"__getattr__": _remote_attribute, "__str__": _message_of})
+    valid_bases = (base for base in bases if isinstance(base, type) and issubclass(base, BaseException))
+    return type(names[0], (next(valid_bases, Exception),), {"__getattr__": _remote_attribute, "__str__": _message_of})
 
 
 def _remote_attribute(error: BaseException, name: str) -> Any:

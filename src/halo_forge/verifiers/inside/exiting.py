@@ -1,7 +1,7 @@
 """Ends a sandboxed Python solution without the interpreter's clean-up at exit, if skipping it has no visible effect.
 
-The clean-up frees every object. A solution runs in a fork of a prestarted Python, so it would first have to copy all
-the memory that they share, which takes longer than most programs run. The clean-up is skipped only if the program has
+The clean-up frees every object. A solution runs in a fork of a prestarted Python, so freeing would copy all the
+shared copy-on-write pages, which takes longer than most programs run. The clean-up is skipped only if the program has
 left no object with a finaliser, such as a file that it never flushed. Threads have been joined by then, and the
 program's own `atexit` functions have run.
 """
@@ -18,8 +18,8 @@ TYPE_CHECKING = False  # importing typing takes longer than everything this modu
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-_WRITE_NOTHING = frozenset({io.BytesIO, io.StringIO, io.BufferedReader})
-_FILES = frozenset({io.TextIOWrapper, io.FileIO})
+_HARMLESS_FINALISERS = frozenset({io.BytesIO, io.StringIO, io.BufferedReader})  # their finalisers write nothing
+_FILE_CLASSES = frozenset({io.TextIOWrapper, io.FileIO})
 
 
 class QuickExit:
@@ -41,9 +41,9 @@ class QuickExit:
 
         if not self._is_enabled:
             self._is_enabled = True
-            atexit.register(self._end, ctypes.CDLL(None).exit)  # unlike os._exit, it flushes what C code has printed
+            atexit.register(self._exit_if_safe, ctypes.CDLL(None).exit)  # unlike os._exit, this flushes C's stdio
 
-    def _end(self, end_process: Callable[[int], None]) -> None:
+    def _exit_if_safe(self, end_process: Callable[[int], None]) -> None:
         try:
             if not self.has_succeeded or _has_finalisers():
                 return
@@ -59,11 +59,11 @@ quick_exit = QuickExit()
 
 def _has_finalisers() -> bool:
     objects = gc.get_objects()
-    kinds = {kind for kind in set(map(type, objects)) if hasattr(kind, "__del__")} - _WRITE_NOTHING
-    return bool(kinds) and any(type(value) in kinds and not _is_finished(value) for value in objects)
+    kinds = {kind for kind in set(map(type, objects)) if hasattr(kind, "__del__")} - _HARMLESS_FINALISERS
+    return bool(kinds) and any(type(value) in kinds and not _needs_no_finaliser(value) for value in objects)
 
 
-def _is_finished(value: object) -> bool:
+def _needs_no_finaliser(value: object) -> bool:
     if isinstance(value, GeneratorType):
         return value.gi_frame is None
-    return type(value) in _FILES and (value.closed or not value.writable())  # type: ignore[attr-defined]
+    return type(value) in _FILE_CLASSES and (value.closed or not value.writable())  # type: ignore[attr-defined]

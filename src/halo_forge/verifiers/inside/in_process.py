@@ -32,12 +32,12 @@ if TYPE_CHECKING:
 
     from .suite import Suite
 
-_DIRECTORY = "work"  # tests may expect an empty working directory, or remove it
-_SKIPS = ("skip", "xfail", "expectedfailure")
+_WORKING_DIRECTORY = "work"  # tests may expect an empty working directory, or remove it
+_SKIP_NAME_HINTS = ("skip", "xfail", "expectedfailure")
 
 
 class LocalSolution:
-    """Has the attributes that the report writer (`Record`) reads from a `Tester`, for a solution in this process."""
+    """Replaces `tester.Tester`, which documents these attributes, for the report writer (`Record`) in this mode."""
 
     def __init__(self) -> None:
         self.gone: str | None = None
@@ -61,11 +61,11 @@ def main(argv: list[str]) -> NoReturn:
     """Run a solution and its tests in this one process, and write the same report as the module `judging`."""
     payload, attachment = read_payload(int(argv[1]))
     os.close(int(argv[1]))
-    record = Record(LocalSolution(), int(argv[2]), payload.pop("word"))
+    record = Record(LocalSolution(), int(argv[2]), nonce=payload.pop("word"))
     suite = load_suite(payload, attachment, record, SOLUTION_MODULE)
     if suite is not None:
-        os.mkdir(_DIRECTORY)
-        os.chdir(_DIRECTORY)
+        os.mkdir(_WORKING_DIRECTORY)
+        os.chdir(_WORKING_DIRECTORY)
         os.environ["PWD"] = os.getcwd()
         sys.modules[SOLUTION_MODULE] = suite.module
         record.write({"importing": "what the problem's own code needs"})
@@ -86,8 +86,8 @@ def _run(suite: Suite, payload: dict[str, Any], record: Record) -> None:
         record.fail_with("compile_error", f"{type(error).__name__}: {error}")
         return
     record.write({"parsed": True})
-    record.allows_skips = any(hint in name.lower() for name in suite.names.used for hint in _SKIPS)
-    methods = {name: value for name, value in vars(unittest.TestCase).items() if callable(value)}
+    record.allows_skips = any(hint in name.lower() for name in suite.names.used for hint in _SKIP_NAME_HINTS)
+    original_methods = {name: value for name, value in vars(unittest.TestCase).items() if callable(value)}
     try:
         for code in codes:
             exec(code, suite.namespace)
@@ -96,14 +96,14 @@ def _run(suite: Suite, payload: dict[str, Any], record: Record) -> None:
         return
     for name in FIXTURES:
         suite.namespace.pop(name, None)
-    # Classes stay the solution's, because its objects have to be instances of them.
+    # Restore the problem's helper functions. Keep the solution's classes, since its objects are instances of them.
     suite.namespace |= {
         name: tool for name, tool in tools.own.items() if name in suite.names.used and not isinstance(tool, type)
     }
-    _check_unchanged(methods, record)
+    _fail_if_unittest_patched(original_methods, record)
     if record.outcome is None:
         _test(suite, record)
-    _check_unchanged(methods, record)
+    _fail_if_unittest_patched(original_methods, record)
 
 
 def _test(suite: Suite, record: Record) -> None:
@@ -126,7 +126,7 @@ def _test(suite: Suite, record: Record) -> None:
     record.tester.was_used |= has_tests and (suite.entry_point in suite.names.used or bool(suite.names.free))
 
 
-def _check_unchanged(methods: dict[str, Any], record: Record) -> None:
-    for name, method in methods.items():
+def _fail_if_unittest_patched(original_methods: dict[str, Any], record: Record) -> None:
+    for name, method in original_methods.items():
         if vars(unittest.TestCase).get(name) is not method:
             record.fail_with("wrong_answer", f"the solution replaced unittest's {name}")

@@ -3,13 +3,13 @@
 This program is started in the sandbox with the numbers of two descriptors, and forks. The child becomes the candidate:
 it closes both descriptors, receives the solution but not the tests, executes the solution, and answers calls. The
 parent is the tester: it executes the tests, or has pytest or unittest run them. In the tests, the solution's functions
-are stand-ins, which send their arguments to the candidate as plain data and get plain data back.
+are proxies (stand-ins), which send their arguments to the candidate as plain data and get plain data back.
 
 So a solution never sees an expected value, and can't reach anything that decides the verdict: neither the suite's
 frames, builtins and assertions nor its exit status. A candidate that ends its process has failed.
 
 `wire` and `copies` define how values are sent, `remote` what can be done with an object of the other process, `lending`
-what a solution may do with the suite's objects, and `tools` which names are the suite's own.
+what a solution may do with the suite's objects, and `tools` which helpers the suite keeps for itself.
 
 Limits. If the solution changes a list, dict or set that it was passed, the suite's object is changed in place. Its
 elements are replaced, so a second reference to an inner list does not see the change. A solution's global variables are
@@ -58,7 +58,7 @@ def main(argv: list[str]) -> None:
     os.close(to_tester[1])
     # The candidate runs as the same user. From here on it can't read this process's memory or descriptors. It has not
     # received the solution yet, so no untrusted code has run before this.
-    be_private()
+    deny_process_inspection()
     tester = Tester(to_tester[0], to_candidate[1], lambda timeout_s: _exit_code(pid, timeout_s))
     judge(tester, payload_fd, result_fd)
     os._exit(0)
@@ -68,23 +68,23 @@ def _exit_code(pid: int, timeout_s: float) -> int | None:
     """The candidate's exit code, or minus its signal; ``None`` if it still runs after `timeout_s` seconds."""
     deadline = time.monotonic() + timeout_s
     while True:
-        is_late = time.monotonic() >= deadline  # read before the check, because this process may be paused in between
+        is_past_deadline = time.monotonic() >= deadline  # read before `waitpid`: this process may be paused in between
         ended, status = os.waitpid(pid, os.WNOHANG)
         if ended:
             return os.waitstatus_to_exitcode(status)
-        if is_late:
+        if is_past_deadline:
             return None
         time.sleep(_POLL_INTERVAL_S)
 
 
-def be_private() -> None:
+def deny_process_inspection() -> None:
     """Deny other processes of the same user access to this one's memory and descriptors, or raise OSError."""
     if _libc.prctl(_PR_SET_DUMPABLE, 0, 0, 0, 0) != 0:
         raise OSError("prctl(PR_SET_DUMPABLE) failed")
 
 
 def judge(tester: Tester, payload_fd: int, result_fd: int) -> None:
-    """Have the solution loaded, run the suite on it, and report each result immediately."""
+    """Make the candidate load the solution, run the suite on it, and report each result immediately."""
     record = Record(tester, result_fd)  # writes a first line, which shows that the tester has started
     payload, attachment = read_payload(payload_fd)
     suite = load_suite(payload, attachment, record, TESTS_MODULE)
@@ -111,7 +111,7 @@ def read_payload(fd: int) -> tuple[dict[str, Any], bytes]:
 def load_suite(payload: dict[str, Any], attachment: bytes, record: Record, module: str) -> Suite | None:
     """The suite, to be executed in a module of that name; ``None`` if it can't be used, which is recorded."""
     try:
-        suite = _suite(payload, attachment, module)
+        suite = _create_suite(payload, attachment, module)
         _import_packages(suite, record)
     except Exception as error:
         record.fail_problem(exception_text(error))
@@ -131,8 +131,7 @@ def _import_packages(suite: Suite, record: Record) -> None:
         record.write({"importing": None})
 
 
-def _suite(payload: dict[str, Any], attachment: bytes, module: str) -> Suite:
-    """The suite, as an object of the class for its framework."""
+def _create_suite(payload: dict[str, Any], attachment: bytes, module: str) -> Suite:
     from .suite import AssertionSuite, FrameworkSuite
 
     if payload["framework"] == "pytest":
@@ -158,29 +157,29 @@ def _execute_given_code(suite: Suite, preamble: str | None, tester: Tester, reco
     record.write({"importing": "what the preamble needs"})
     try:
         tester.send({"preamble": preamble, "names": list(suite.names.used)})
-        answer = tester.receive()
+        reply = tester.receive()
     except OtherSideGone:
-        answer = {"words": f"it {tester.gone}"}
-    if "words" in answer:
-        record.fail_problem(f"the preamble fails: {answer['words']}")
+        reply = {"words": f"it {tester.gone}"}
+    if "words" in reply:  # "words" is the protocol's key for an error message
+        record.fail_problem(f"the preamble fails: {reply['words']}")
         return False
-    works = suite.execute_given_code(record, with_preamble=answer["defines"] or bool(suite.prelude))
+    has_succeeded = suite.execute_given_code(record, with_preamble=reply["defines"] or bool(suite.prelude))
     record.write({"importing": None})
-    return works
+    return has_succeeded
 
 
-def _share(tools: Tools, tester: Tester, namespace: dict[str, Any]) -> dict[str, Any]:
+def _share_helpers(tools: Tools, tester: Tester, namespace: dict[str, Any]) -> dict[str, Any]:
     """Set up the definitions that both processes have, and return the description of them for the candidate."""
-    copied, exceptions, state = tools.copied_classes(), tools.exception_classes(), tools.with_state()
+    copied, exceptions, stateful = tools.copied_classes(), tools.exception_classes(), tools.stateful_objects()
     tester.copies.share(copied, namespace)
     tester.exception_classes |= exceptions
     for name in tools.needed.intersection(tools.own).difference(copied, exceptions):
         if isinstance(tools.own[name], type):
             tester.note(f"use the class {name}, whose objects can't be copied")
-    variables = [name for name, value in state.items() if is_plain(type(value)) and name in tester.names.used]
+    variables = [name for name, value in stateful.items() if is_plain(type(value)) and name in tester.names.used]
     if variables:
         tester.note(f"share the variable {min(variables)} with the solution")
-    lent = {name: tester.lend(value) for name, value in state.items() if not is_plain(type(value))}
+    lent = {name: tester.lend(value) for name, value in stateful.items() if not is_plain(type(value))}
     return {"copied": copied, "exceptions": list(exceptions), "lent": lent}
 
 
@@ -189,23 +188,23 @@ def _run(suite: Suite, payload: dict[str, Any], tester: Tester, record: Record) 
     source = {key: payload[key] for key in ("code", "prompt", "form", "entry_point")}
     tools = Tools(suite.namespace, suite.names, suite.entry_point)
     if tools.own:
-        source["shared"] = _share(tools, tester, suite.namespace)
+        source["shared"] = _share_helpers(tools, tester, suite.namespace)
     try:
         tester.send({**source, "prelude": encode_prelude(suite.prelude, payload["prompt"], payload["form"])})
-        answer = tester.receive()
+        reply = tester.receive()
     except OtherSideGone:
-        answer = {"words": "the source is too much for the parser"}
-    parsed = answer.get("parsed") is True
+        reply = {"words": "the source is too much for the parser"}
+    parsed = reply.get("parsed") is True
     record.write({"parsed": parsed})
     if not parsed:
-        record.fail_with("compile_error", str(answer.get("words", "")))
+        record.fail_with("compile_error", str(reply.get("words", "")))
         return
-    loaded = tester.receive()
-    if "error" in loaded:
-        record.fail_with(*solution_failure(rebuild(loaded, {}, tester.unpack)))
+    load_reply = tester.receive()
+    if "error" in load_reply:
+        record.fail_with(*solution_failure(rebuild(load_reply, {}, tester.unpack)))
         return
     try:
-        suite.connect(SolutionProxies(tester, loaded), tools)
+        suite.connect(SolutionProxies(tester, load_reply), tools)
         suite.test(record)
     except BaseException as error:
         record.fail(error)

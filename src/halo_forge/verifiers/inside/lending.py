@@ -1,9 +1,8 @@
-"""Decides what a solution may do with an object that the tests lend to it: pass by proxy, instead of as a copy.
+"""Decides what a solution may do with an object that the tests *lend* to it, that is, pass as a proxy and not a copy.
 
-`tester` asks this in the sandbox, in the tests' process, where such an object stays. Code that reaches a frame, a
-module or a library's class in that process can read the expected values and forge the verdict. Public attributes can
-lead there too (``gi_frame``, ``f_globals``), so they are accessible only for the classes listed here and the tests'
-own.
+`tester` calls this in the tests' sandboxed process, where the real object stays. Code that reaches a frame, a module or
+a library's class in that process can read the expected values and forge the verdict. Public attributes can lead there
+too (``gi_frame``, ``f_globals``), so they are accessible only on the classes listed here and the tests' own classes.
 """
 
 from __future__ import annotations
@@ -18,7 +17,7 @@ TESTS_MODULE = "tests"  # the suite's module name, also in ``__module__`` of its
 _READABLE_DUNDERS = frozenset({"__name__", "__qualname__", "__doc__"})
 _ATTRIBUTE_OPERATIONS = frozenset({"get", "set", "delete"})
 # Libraries whose objects have only data and methods as public attributes.
-_OPEN_MODULES = frozenset(
+_SAFE_MODULES = frozenset(
     {
         "_csv",
         "_io",
@@ -35,7 +34,7 @@ _OPEN_MODULES = frozenset(
         "uuid",
     }
 )
-_OPEN_CLASSES = frozenset(
+_SAFE_CLASSES = frozenset(
     {
         "argparse.Namespace",
         "collections.ChainMap",
@@ -54,10 +53,9 @@ _MOCK = "unittest.mock"
 
 
 def is_allowed(operation: str, target: Any, args: list[Any], *, is_own: bool) -> bool:
-    """Whether a solution may have one of `remote.OPERATIONS` performed on an object of the tests.
+    """Whether a solution may perform `operation`, one of `remote.OPERATIONS`, on the tests' object `target`.
 
-    Args:
-        is_own: whether the tests define the object's class.
+    `is_own` says whether the tests define the object's class.
     """
     if operation not in _ATTRIBUTE_OPERATIONS:
         return True
@@ -68,15 +66,15 @@ def is_allowed(operation: str, target: Any, args: list[Any], *, is_own: bool) ->
         return not hasattr(kind, name) and not name.startswith(("assert", "method_calls"))
     if operation != "get" and callable(getattr(kind, name, None)):  # the tests may call this method afterwards
         return False
-    return is_own or any(map(_is_open, kind.__mro__))
+    return is_own or any(map(_has_safe_attributes, kind.__mro__))
 
 
-def is_only_called(value: Any) -> bool:
+def is_function_or_iterator(value: Any) -> bool:
     """Whether an object is a function or a plain iterator, for which a proxy is as good as the object."""
     kind = type(value)
     is_iterator = hasattr(kind, "__next__") and kind.__module__ in ("builtins", "itertools")
     return is_iterator or kind in (FunctionType, BuiltinFunctionType, MethodType)
 
 
-def _is_open(kind: type) -> bool:
-    return kind.__module__ in _OPEN_MODULES or f"{kind.__module__}.{kind.__qualname__}" in _OPEN_CLASSES
+def _has_safe_attributes(kind: type) -> bool:
+    return kind.__module__ in _SAFE_MODULES or f"{kind.__module__}.{kind.__qualname__}" in _SAFE_CLASSES

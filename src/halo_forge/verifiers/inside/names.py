@@ -17,7 +17,7 @@ SOLUTION_MODULE = "solution"
 # Libraries that tests use without importing them, because the tests were written to be appended to an answer. The list
 # leaves out modules whose state the tests may want to share with the solution (random, os, sys), and modules that have
 # the same name as one of their members.
-_LIBRARIES = {
+_IMPLICIT_LIBRARIES = {
     **{name: name for name in ("bisect", "cmath", "collections", "copy", "decimal", "fractions", "functools", "heapq")},
     **{name: name for name in ("itertools", "json", "math", "numpy", "operator", "pandas", "re", "statistics")},
     "np": "numpy",
@@ -43,22 +43,22 @@ class Names:
 
 def free_names(nodes: list[ast.AST]) -> set[str]:
     """The names that code uses but never binds, or imports from the solution. `nodes` are all its syntax nodes."""
-    import ast  # see `syntax`
+    import ast  # imported late, to keep this large module out of the zygote
 
-    loaded: set[str] = set()
-    bound = set(vars(builtins))
+    read_names: set[str] = set()
+    bound_names = set(vars(builtins))
     for node in nodes:
         if isinstance(node, ast.Name):
-            (loaded if isinstance(node.ctx, ast.Load) else bound).add(node.id)
+            (read_names if isinstance(node.ctx, ast.Load) else bound_names).add(node.id)
         elif isinstance(node, ast.ImportFrom) and node.module == SOLUTION_MODULE:
-            loaded |= {alias.name for alias in node.names if alias.name != "*"}
+            read_names |= {alias.name for alias in node.names if alias.name != "*"}
         elif isinstance(node, (ast.Import, ast.ImportFrom)):
-            bound |= {(alias.asname or alias.name).partition(".")[0] for alias in node.names} - {SOLUTION_MODULE}
+            bound_names |= {(alias.asname or alias.name).partition(".")[0] for alias in node.names} - {SOLUTION_MODULE}
         elif isinstance(node, ast.arg):
-            bound.add(node.arg)
+            bound_names.add(node.arg)
         elif not isinstance(node, ast.alias) and isinstance(name := getattr(node, "name", None), str):
-            bound.add(name)  # a definition, a handler or a pattern
-    return loaded - bound
+            bound_names.add(name)  # a def or class, an ``except … as``, or a capture in a ``match``
+    return read_names - bound_names
 
 
 def variables(nodes: list[ast.AST], free: set[str]) -> set[str]:
@@ -69,10 +69,10 @@ def variables(nodes: list[ast.AST], free: set[str]) -> set[str]:
     import ast
 
     functions = [node.func for node in nodes if isinstance(node, ast.Call)]
-    called = {getattr(function, "id", None) or getattr(function, "attr", None) for function in functions}
+    called_names = {getattr(function, "id", None) or getattr(function, "attr", None) for function in functions}
     attributes = (node for node in nodes if isinstance(node, ast.Attribute))
-    of_solution = {node.attr for node in attributes if getattr(node.value, "id", None) == SOLUTION_MODULE}
-    return {name for name in free | of_solution if name not in called}
+    solution_attributes = {node.attr for node in attributes if getattr(node.value, "id", None) == SOLUTION_MODULE}
+    return {name for name in free | solution_attributes if name not in called_names}
 
 
 def missing_imports(nodes: list[ast.AST], free: set[str]) -> list[ast.stmt]:
@@ -83,19 +83,19 @@ def missing_imports(nodes: list[ast.AST], free: set[str]) -> list[ast.stmt]:
     import ast
 
     imports = []
-    for name in sorted(free & _LIBRARIES.keys()):
+    for name in sorted(free & _IMPLICIT_LIBRARIES.keys()):
         uses = sum(isinstance(node, ast.Name) and node.id == name for node in nodes)
-        as_module = sum(isinstance(node, ast.Attribute) and getattr(node.value, "id", None) == name for node in nodes)
-        if uses == as_module:
-            imports += ast.parse(f"import {_LIBRARIES[name]} as {name}").body
+        dotted_uses = sum(isinstance(node, ast.Attribute) and getattr(node.value, "id", None) == name for node in nodes)
+        if uses == dotted_uses:
+            imports += ast.parse(f"import {_IMPLICIT_LIBRARIES[name]} as {name}").body
     return imports
 
 
-def continued(prompt: ast.Module, entry_point: str | None) -> list[ast.stmt]:
+def unfinished_statement(prompt: ast.Module, entry_point: str | None) -> list[ast.stmt]:
     """The prompt's last statement, in a list, if the answer has to complete it; otherwise an empty list."""
-    last = prompt.body[-1:]
-    methods = {getattr(part, "name", None) for node in last for part in getattr(node, "body", ())}
-    return last if entry_point is None or entry_point in methods else []
+    last_statement = prompt.body[-1:]
+    methods = {getattr(part, "name", None) for node in last_statement for part in getattr(node, "body", ())}
+    return last_statement if entry_point is None or entry_point in methods else []
 
 
 def stubs(tree: ast.Module) -> Iterator[str]:

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from typing import Any
 
 FUNCTIONS = (ast.FunctionDef, ast.AsyncFunctionDef)
-_LONGEST_SUMMARY = 300  # characters
+_MAX_SUMMARY_CHARS = 300  # characters
 
 
 def outline(source: str) -> dict[str, Any]:
@@ -39,20 +39,20 @@ def _definitions(statements: list[ast.stmt], prefix: str, lines: list[str]) -> I
             if isinstance(target, ast.Name):
                 yield {"name": prefix + target.id, "kind": "variable", "summary": "", **span}
         elif isinstance(node, (*FUNCTIONS, ast.ClassDef)):
-            code = node.body[1:] if ast.get_docstring(node) is not None else node.body
+            body_statements = node.body[1:] if ast.get_docstring(node) is not None else node.body
             if _begins_line(node.body[0], lines):
                 span["header"] = span["docstring"] = _first_line(node.body[0]) - 1
                 if ast.get_docstring(node):
-                    span["docstring"] = (node.body[0].end_lineno or last) if code else last
-                if code and not _begins_line(code[0], lines):
+                    span["docstring"] = (node.body[0].end_lineno or last) if body_statements else last
+                if body_statements and not _begins_line(body_statements[0], lines):
                     span["docstring"] = last
             first_paragraph = (ast.get_docstring(node) or "").strip().partition("\n\n")[0]
-            summary = " ".join(first_paragraph.split())[:_LONGEST_SUMMARY]
+            summary = " ".join(first_paragraph.split())[:_MAX_SUMMARY_CHARS]
             if isinstance(node, ast.ClassDef):
                 kind, details = "class", {"bases": _bases(node)}
             else:
-                kind = "stub" if all(map(_is_empty, code)) else "function"
-                details = {"raises": _raises(node), "warns": _warns(node)}
+                kind = "stub" if all(map(_is_placeholder, body_statements)) else "function"
+                details = {"raises": _raise_statements(node), "warns": _warn_calls(node)}
             yield {"name": prefix + node.name, "kind": kind, "summary": summary, **span, **details}
             if kind == "class":
                 yield from _definitions(node.body, f"{prefix}{node.name}.", lines)
@@ -62,7 +62,7 @@ def _bases(node: ast.ClassDef) -> list[Any]:
     return [ast.unparse(base).partition("[")[0] for base in node.bases]
 
 
-def _raises(node: ast.stmt) -> list[Any]:
+def _raise_statements(node: ast.stmt) -> list[Any]:
     """The first line, the last line and the text of each statement that raises a new exception.
 
     Tests may match the message, so it is spelled out if it is in a variable or belongs to an ``assert``.
@@ -70,26 +70,26 @@ def _raises(node: ast.stmt) -> list[Any]:
     raises = []
     for part in ast.walk(node):
         if isinstance(part, ast.Raise) and part.exc is not None:
-            raises.append([part.lineno, part.end_lineno, f"raise {_with_message(part.exc, node)}"])
+            raises.append([part.lineno, part.end_lineno, f"raise {_source_with_inlined_message(part.exc, node)}"])
         elif isinstance(part, ast.Assert) and part.msg is not None:
             raises.append([part.lineno, part.end_lineno, f"raise AssertionError({ast.unparse(part.msg)})"])
     return raises
 
 
-def _with_message(exception: ast.expr, function: ast.stmt) -> str:
+def _source_with_inlined_message(exception: ast.expr, function: ast.stmt) -> str:
     """The source of an exception. ``ValueError(msg)`` after ``msg = "too long"`` gives ``ValueError('too long')``."""
     if isinstance(exception, ast.Call) and len(exception.args) == 1 and not exception.keywords:
         variable = ast.unparse(exception.args[0])
         assignments = (part for part in ast.walk(function) if isinstance(part, ast.Assign))
         earlier = [assignment for assignment in assignments if assignment.lineno < exception.lineno]
-        to_variable = [assignment for assignment in earlier if ast.unparse(assignment.targets[0]) == variable]
-        value = max(to_variable, key=lambda assignment: assignment.lineno).value if to_variable else None
+        matches = [assignment for assignment in earlier if ast.unparse(assignment.targets[0]) == variable]
+        value = max(matches, key=lambda assignment: assignment.lineno).value if matches else None
         if value is not None and any(isinstance(getattr(part, "value", None), str) for part in ast.walk(value)):
             return f"{ast.unparse(exception.func)}({ast.unparse(value)})"
     return ast.unparse(exception)
 
 
-def _warns(node: ast.stmt) -> list[Any]:
+def _warn_calls(node: ast.stmt) -> list[Any]:
     calls = (part for part in ast.walk(node) if isinstance(part, ast.Call))
     return [ast.unparse(call) for call in calls if getattr(call.func, "attr", getattr(call.func, "id", "")) == "warn"]
 
@@ -114,7 +114,7 @@ def _begins_line(node: ast.stmt, lines: list[str]) -> bool:
     return not lines[node.lineno - 1][: node.col_offset].strip()
 
 
-def _is_empty(node: ast.stmt) -> bool:
+def _is_placeholder(node: ast.stmt) -> bool:
     if isinstance(node, ast.Raise):
         return "NotImplemented" in ast.dump(node)
     return isinstance(node, ast.Pass) or (isinstance(node, ast.Expr) and isinstance(node.value, ast.Constant))

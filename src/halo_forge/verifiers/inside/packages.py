@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
     from types import ModuleType
 
-_DIRECTORY = "/packages"  # the directory in the modules' file names; it does not exist
+_VIRTUAL_DIRECTORY = "/packages"  # the directory in the modules' file names; it does not exist
 
 
 class Packages(MetaPathFinder, Loader):
@@ -36,7 +36,7 @@ class Packages(MetaPathFinder, Loader):
         if name not in self._modules:
             return None
         file = self._modules[name][0]
-        spec = ModuleSpec(name, self, origin=f"{_DIRECTORY}/{file}", is_package=file.endswith("/__init__.py"))
+        spec = ModuleSpec(name, self, origin=f"{_VIRTUAL_DIRECTORY}/{file}", is_package=file.endswith("/__init__.py"))
         spec.has_location = True
         return spec
 

@@ -30,27 +30,27 @@ if TYPE_CHECKING:
     from typing import Any
 
 MAX_MESSAGE_BYTES = 64 * 1024 * 1024
-_CHUNK, _SIZE_BYTES = 65536, 4
-_UPDATED_IN_PLACE = frozenset({list, dict, set, bytearray, collections.deque})  # by `update_in_place`
-_BUILT_IN = {"generator": types.GeneratorType}  # it has no name in builtins
+_READ_BYTES, _SIZE_BYTES = 65536, 4
+_UPDATED_IN_PLACE = frozenset({list, dict, set, bytearray, collections.deque})  # see `update_in_place`
+_UNEXPORTED_BUILTINS = {"generator": types.GeneratorType}  # built-in classes that the module `builtins` does not export
 _RECURSION_LIMIT = 20_000  # so that values may be nested as deeply as a solution can build them
 
 
-def _encoder() -> Any:
+def _make_json_encoder() -> Any:
     """A fast JSON encoder: a function that takes a value and the indent level 0, and returns chunks of JSON text."""
-    plain = json.JSONEncoder(check_circular=False)
+    standard_encoder = json.JSONEncoder(check_circular=False)
     try:
         return c_make_encoder(
-            None, plain.default, json.encoder.encode_basestring_ascii, None, ":", ",", False, False, True
+            None, standard_encoder.default, json.encoder.encode_basestring_ascii, None, ":", ",", False, False, True
         )
     except TypeError:  # it is missing or takes other arguments; the replacement is only slower
-        return lambda value, _: (plain.encode(value),)
+        return lambda value, _: (standard_encoder.encode(value),)
 
 
 # These are faster than json's own functions. They skip checks for white space around a message and for values that
 # contain themselves, neither of which `Peer` sends. They are also created once, not for every message.
-_encode = _encoder()
-_decode = json.JSONDecoder().scan_once  # type: ignore[attr-defined]
+_encode_json = _make_json_encoder()
+_decode_json = json.JSONDecoder().scan_once  # type: ignore[attr-defined]
 
 
 class ChannelError(Exception):
@@ -70,12 +70,12 @@ def with_deep_recursion(action: Callable[..., Any], *args: Any) -> Any:
         return action(*args)
     except RecursionError:  # rare, because hardly any value is nested so deeply
         pass
-    before = sys.getrecursionlimit()
-    sys.setrecursionlimit(max(before, _RECURSION_LIMIT))
+    previous_limit = sys.getrecursionlimit()
+    sys.setrecursionlimit(max(previous_limit, _RECURSION_LIMIT))
     try:
         return action(*args)
     finally:
-        sys.setrecursionlimit(before)
+        sys.setrecursionlimit(previous_limit)
 
 
 class Peer:
@@ -84,7 +84,7 @@ class Peer:
     Attributes:
         reader, writer: the descriptors of a pipe from the other process and one to it.
         copies: the objects that both processes have.
-        exception_classes: by name, the classes that stand for those of the other process.
+        exception_classes: by name, the local classes that represent the other process's exception classes.
     """
 
     def __init__(self, reader: int, writer: int, copies: Copies) -> None:
@@ -92,17 +92,17 @@ class Peer:
         self.copies = copies
         self._buffer = b""  # bytes that were read together with the previous message
         self.exception_classes: dict[str, type] = {}
-        self._objects: list[Any] = []
-        self._numbers: dict[int, int] = {}  # by id(), which stays unique because `_objects` keeps the objects alive
-        self._remotes: dict[int, Remote] = {}
-        self._classes: dict[int, list[list[str]]] = {}  # of the remote objects, by number
+        self._objects: list[Any] = []  # the objects that the other process may use by proxy; the index is their number
+        self._numbers: dict[int, int] = {}  # id(object) -> number; ids stay unique, as `_objects` keeps them alive
+        self._remotes: dict[int, Remote] = {}  # the proxies for the other process's objects, by number
+        self._classes: dict[int, list[list[str]]] = {}  # cache of `classes_of`, by the remote object's number
         self._lock = RLock()  # one thread at a time sends requests
 
     def send(self, message: dict[str, Any]) -> None:
         """Send one message. Raises OSError if the other process is gone."""
         if self.copies.unsent:
             message["copies"] = self.copies.send(self.pack)
-        data = "".join(with_deep_recursion(_encode, message, 0)).encode()
+        data = "".join(with_deep_recursion(_encode_json, message, 0)).encode()
         if len(data) > MAX_MESSAGE_BYTES:
             raise OverflowError(f"more than {MAX_MESSAGE_BYTES >> 20} MiB of data")
         data = len(data).to_bytes(_SIZE_BYTES, "big") + data
@@ -121,7 +121,7 @@ class Peer:
             return None
         try:
             text = data.decode()
-            message, end = with_deep_recursion(_decode, text, 0)
+            message, end = with_deep_recursion(_decode_json, text, 0)
         except StopIteration:
             raise ChannelError("no JSON") from None
         except (ValueError, RecursionError, MemoryError) as error:
@@ -132,7 +132,7 @@ class Peer:
 
     def _read_bytes(self) -> bytes:
         """The next message as bytes; empty at the end of the stream."""
-        data, self._buffer = self._buffer or read(self.reader, _CHUNK), b""
+        data, self._buffer = self._buffer or read(self.reader, _READ_BYTES), b""
         size = int.from_bytes(data[:_SIZE_BYTES], "big")
         if len(data) == _SIZE_BYTES + size and size > 0:  # usually one read returns exactly one message
             return data[_SIZE_BYTES:]
@@ -146,7 +146,7 @@ class Peer:
         """The next `size` bytes; empty if the stream ends before that."""
         chunks, received = [self._buffer], len(self._buffer)
         while received < size:
-            chunk = read(self.reader, _CHUNK)
+            chunk = read(self.reader, _READ_BYTES)
             if not chunk:
                 return b""
             chunks.append(chunk)
@@ -165,7 +165,7 @@ class Peer:
     def class_of(self, remote: Remote) -> type:
         """The most specific class of a remote object that this process also has and trusts; otherwise `Remote`."""
         for module, name in self.classes_of(remote):
-            kind = self.copies.shared_class(name) or library_class(module, name) or _BUILT_IN.get(name)
+            kind = self.copies.shared_class(name) or library_class(module, name) or _UNEXPORTED_BUILTINS.get(name)
             if kind is not None and _is_trusted_class(kind):
                 return kind
         return Remote
@@ -225,11 +225,11 @@ class Peer:
                 received = self.copies.receive(request["copies"], self.unpack)
             target = self._objects[request["on"]]
             arguments, names = self.unpack(request["args"]), request["names"]
-            positional = len(arguments) - len(names)
-            kwargs = dict(zip(names, arguments[positional:]))  # noqa: B905
-            value = self.perform(request["do"], target, arguments[:positional], kwargs)
-            as_object = self.returns_reference(request["do"], target)
-            answer = {"value": self.refer(value) if as_object else self.pack(value)}
+            positional_count = len(arguments) - len(names)
+            kwargs = dict(zip(names, arguments[positional_count:]))  # noqa: B905
+            value = self.perform(request["do"], target, arguments[:positional_count], kwargs)
+            is_reference = self.returns_reference(request["do"], target)
+            answer = {"value": self.refer(value) if is_reference else self.pack(value)}
             if not IMMUTABLE.issuperset(map(type, arguments)):
                 if (changed := self.pack(arguments)) != request["args"]:
                     answer["changed"] = changed
@@ -242,7 +242,7 @@ class Peer:
         except BaseException as error:
             return describe(error, self.pack)
         finally:
-            self.copies.unsent |= received  # they may have changed, even if no argument leads to them any more
+            self.copies.unsent |= received  # send all copied objects back, since the call may have changed them
 
     def pack(self, value: Any) -> Any:
         """Encode `value` as JSON data for a message to the other process."""
@@ -280,8 +280,8 @@ class Peer:
 def _is_trusted_class(kind: type) -> bool:
     """Whether the claim of a remote object to be an instance of `kind` is accepted.
 
-    It is not accepted for three groups of classes. Plain data would not have been sent as a reference. Functions,
-    classes and modules would be inspected. Sets compare by asking the other object whether it has their elements.
+    We reject the claim for plain data, which is never sent as a reference; for functions, classes and modules, which
+    callers would inspect; and for sets, which compare by asking the other object whether it has their elements.
     """
     if kind.__module__ == "builtins":
         return hasattr(kind, "__next__")

@@ -1,13 +1,13 @@
 # ruff: noqa: F401  # imported only to be loaded
 """Imports common modules into the zygote, the prestarted Python in the sandbox that is forked for each sample.
 
-The forks then start faster, and a solution can't notice anything else. A module that it does not import itself is not
+The forks then start faster, which is all that a solution can notice. A module that it does not import itself is not
 in its namespace, and none of these modules loads a submodule of a different package that importing the package alone
 would not load (a test checks this). Rarely needed modules are left out, because every page of the zygote's memory makes
 each fork a little slower.
 
-The list includes the modules that halo-forge itself needs, except those that forks use most. These are imported next,
-so that they lie close together in memory.
+The list includes the modules that halo-forge itself needs, except those that forks use most. The zygote imports those
+after this module, so that they lie close together in memory.
 """
 
 import _socket
@@ -40,7 +40,7 @@ def load_programs(variable: str, *others: str) -> None:
 
     This is the last step before the zygote forks.
     """
-    from . import batch, entry, exiting, suite, warmup  # only now, because of the order in memory
+    from . import batch, entry, exiting, suite, warmup  # imported late for memory locality, see above
 
     for name in entry.PROGRAMS:
         entry.entry(name)

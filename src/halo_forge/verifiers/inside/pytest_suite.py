@@ -1,7 +1,7 @@
 """Runs a problem's pytest file in the sandbox, for `judging` and `in_process`, and writes the results to a `Record`.
 
-pytest reads no file and no configuration, and loads no third-party plugin. It gets the test module after it was
-executed here. Assertions are not rewritten, so that a solution's objects get no requests except those of the tests.
+pytest reads no file and no configuration, and loads no third-party plugin. It is given the test module, already
+executed. Assertions are not rewritten, so that a solution's objects get no requests except those of the tests.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ _DISABLED_PLUGINS = (
     "threadexception",
     "unraisableexception",
 )
-_SKIPS = (unittest.SkipTest, pytest.skip.Exception, pytest.xfail.Exception)
+_SKIP_EXCEPTIONS = (unittest.SkipTest, pytest.skip.Exception, pytest.xfail.Exception)
 _ARGUMENTS = (
     *("-c", os.devnull, f"--rootdir={Path(FILE).parent}", "--noconftest"),
     *("--assert=plain", "--capture=sys", "--tb=native", "-q", "--no-header", "--no-summary"),
@@ -45,7 +45,7 @@ _ARGUMENTS = (
 def run_tests(module: ModuleType, record: Record) -> None:
     """Have pytest run the tests of a module.
 
-    Tests that are skipped or expected to fail do not count, but a strict one that passes is a failure.
+    Tests that are skipped or expected to fail do not count, but a strict xfail test that passes is a failure.
     """
     os.environ["PYTEST_DISABLE_PLUGIN_AUTOLOAD"] = "1"
     plugin = _Plugin(module, record)
@@ -58,7 +58,7 @@ def run_tests(module: ModuleType, record: Record) -> None:
     plugin.close(status)
 
 
-class _File(pytest.Module):
+class _InMemoryModule(pytest.Module):
     """Collects the tests from the executed module, because there is no file on disk."""
 
     tests: ModuleType
@@ -74,25 +74,25 @@ class _Plugin:
         self._module = module
         self._record = record
         self._session: pytest.Session
-        self._tests: set[str] = set()
-        self._error: BaseException | None = None  # of the latest report
-        self._solution_skipped = False  # also of the latest report
-        self._failed: set[str] = set()
-        self._ended: set[str] = set()
-        self._uncounted: set[str] = set()
+        self._test_ids: set[str] = set()
+        self._error: BaseException | None = None  # the exception behind pytest's latest test report
+        self._solution_skipped = False  # whether that exception is a skip that the solution raised
+        self._failed_ids: set[str] = set()
+        self._finished_ids: set[str] = set()
+        self._uncounted_ids: set[str] = set()  # skipped or expected to fail; all these sets hold pytest's node ids
 
     # Collecting
 
     def pytest_collection(self, session: pytest.Session) -> bool:
         self._session = session
         self._record.tester.is_collecting = True
-        file = _File.from_parent(session, path=Path(FILE))
+        file = _InMemoryModule.from_parent(session, path=Path(FILE))
         file.tests = self._module
         session.items = list(session.genitems(file))
         session.testscollected = len(session.items)
         session.config.hook.pytest_collection_modifyitems(session=session, config=session.config, items=session.items)
         self._record.tester.is_collecting = False
-        self._tests = {item.nodeid for item in session.items}
+        self._test_ids = {item.nodeid for item in session.items}
         if any(inspect.iscoroutinefunction(getattr(item, "obj", None)) for item in session.items):
             self._record.fail_problem("pytest alone does not run async functions")
         self._report_count()
@@ -106,27 +106,27 @@ class _Plugin:
 
     @pytest.hookimpl(wrapper=True)
     def pytest_runtest_makereport(self, call: pytest.CallInfo[None]) -> Generator[None, object, object]:
-        raised = None if call.excinfo is None else call.excinfo.value  # pytest replaces unittest's skips by its own
+        original_error = None if call.excinfo is None else call.excinfo.value  # before pytest converts unittest skips
         report = yield
         self._error = None if call.excinfo is None else call.excinfo.value
-        errors = (raised, self._error, self._error and self._error.__context__)
+        errors = (original_error, self._error, self._error and self._error.__context__)
         self._solution_skipped = any(
-            isinstance(error, _SKIPS) and self._record.tester.is_from_solution(error) for error in errors
+            isinstance(error, _SKIP_EXCEPTIONS) and self._record.tester.is_from_solution(error) for error in errors
         )
         return report
 
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
         if report.failed:
-            self._failed.add(report.nodeid)
+            self._failed_ids.add(report.nodeid)
             self._record_failure(report)
         elif self._solution_skipped:  # a failure even if the tests may skip some of their own
-            self._failed.add(report.nodeid)
+            self._failed_ids.add(report.nodeid)
             self._record.fail_with("wrong_answer", f"{report.nodeid.partition('::')[2]}: the solution skipped it")
         elif type(report) is pytest.TestReport and (report.skipped or hasattr(report, "wasxfail")):
             is_failure = self._record.skip(report.nodeid.partition("::")[2])
-            (self._failed if is_failure else self._uncounted).add(report.nodeid)
+            (self._failed_ids if is_failure else self._uncounted_ids).add(report.nodeid)
         if report.when == "teardown":
-            self._ended.add(report.nodeid)
+            self._finished_ids.add(report.nodeid)
             self._report_count()
         if self._record.is_over:
             self._session.shouldstop = "the verdict is known"
@@ -143,11 +143,11 @@ class _Plugin:
             return
         if status == pytest.ExitCode.USAGE_ERROR:
             self._record.fail_with(JUDGE_ERROR, "pytest does not take the arguments that it is given")
-        elif not self._tests:
+        elif not self._test_ids:
             self._record.fail_suite("there is no test in the file")
-        elif status != pytest.ExitCode.OK or self._ended != self._tests:
+        elif status != pytest.ExitCode.OK or self._finished_ids != self._test_ids:
             self._record.fail_with("wrong_answer", f"pytest ended with status {int(status)}")
-        elif not self._passed():
+        elif not self._passed_ids():
             self._record.fail_suite("no test of the file was run to its end; all were skipped or expected to fail")
 
     def _record_failure(self, report: pytest.TestReport) -> None:
@@ -160,9 +160,9 @@ class _Plugin:
             with contextlib.suppress(BaseException):  # the caller checks whether the solution is gone
                 self._record.fail(self._error, test)
 
-    def _passed(self) -> set[str]:
-        return self._ended - self._failed - self._uncounted
+    def _passed_ids(self) -> set[str]:
+        return self._finished_ids - self._failed_ids - self._uncounted_ids
 
     def _report_count(self) -> None:
-        total = len(self._tests) - len(self._uncounted - self._failed)
-        self._record.count(len(self._passed()), max(total, 1))
+        total = len(self._test_ids) - len(self._uncounted_ids - self._failed_ids)
+        self._record.count(len(self._passed_ids()), max(total, 1))

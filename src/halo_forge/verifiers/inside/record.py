@@ -25,8 +25,8 @@ FILE = "/tests.py"  # the file name in the suite's code objects; no such file ex
 JUDGE_ERROR = "judge_error"
 _MAX_CAUSES = 10
 # The first line. It is overwritten with every new count, so its length is fixed.
-_COUNT = b'{"passed": %-20d, "total": %-20d}'
-_NO_COUNT = b"{}".ljust(len(_COUNT % (0, 0))) + b"\n"
+_COUNT_TEMPLATE = b'{"passed": %-20d, "total": %-20d}'
+_BLANK_COUNT_LINE = b"{}".ljust(len(_COUNT_TEMPLATE % (0, 0))) + b"\n"
 
 
 class Record:
@@ -35,28 +35,28 @@ class Record:
     The file has one JSON object per line. Together the objects are the whole result.
 
     Attributes:
-        tester: the connection to the solution's process. Its `gone` says why that has ended, if it has.
+        tester: the connection to the solution's process. `tester.gone` says why that process ended, if it has.
         tests: the source of the suite, from which failures quote lines.
         outcome: the outcome of the first failure; ``None`` while there is none.
-        allows_skips: whether a test may be skipped. Otherwise the solution has caused it, and the test has failed.
+        allows_skips: whether a test may be skipped. If not, a skip is blamed on the solution and fails the test.
         stops_at_failure: whether the first failure ends the tests.
     """
 
     def __init__(self, tester: Tester | LocalSolution, fd: int, nonce: str | None = None) -> None:
         """Start the report of a test run in the file `fd`.
 
-        If the solution can write to that file too, `nonce` is a nonce that identifies the last line.
+        If the solution can write to that file too, `nonce` is a secret that authenticates the last line.
         """
         self.tester = tester
         self._fd, self._nonce = fd, nonce
-        self._write, self._overwrite = os.write, os.pwrite  # tests may patch the module
+        self._write, self._overwrite = os.write, os.pwrite  # saved, because tests may patch `os`
         self.allows_skips = True
         self.stops_at_failure = False
         self.tests = ""
         self.outcome: str | None = None
         self._detail = ""
         self._failed_by_exit = False  # the first failure is that the solution's process ended
-        os.write(fd, _NO_COUNT)
+        os.write(fd, _BLANK_COUNT_LINE)
 
     @property
     def is_over(self) -> bool:
@@ -73,7 +73,7 @@ class Record:
         Ignored once the solution is gone, because no test can pass then.
         """
         if self.tester.gone is None:
-            self._overwrite(self._fd, _COUNT % (passed, total), 0)
+            self._overwrite(self._fd, _COUNT_TEMPLATE % (passed, total), 0)
 
     def fail(self, error: BaseException, test: str = "") -> None:
         """Record that a test, or the whole suite, ended with an exception.
@@ -81,7 +81,7 @@ class Record:
         Raises:
             OtherSideGone: no further tests should run (`is_over`).
         """
-        if self.outcome is None and (module := self._missing_for_tests(error)):
+        if self.outcome is None and (module := self._missing_test_package(error)):
             self.fail_problem(f"ModuleNotFoundError: No module named '{module}'")
         if self.outcome is None:
             outcome, detail, parts = self._classify(error)
@@ -140,7 +140,7 @@ class Record:
             }
         )
 
-    def _missing_for_tests(self, error: BaseException) -> str | None:
+    def _missing_test_package(self, error: BaseException) -> str | None:
         """The name of the package that the tests, or a library that they call, could not import; otherwise ``None``.
 
         This can happen in the middle of a test, because libraries import some packages only on first use.
@@ -150,7 +150,7 @@ class Record:
         cause = _failed_import(error)
         if cause is None or self.tester.is_from_solution(cause):
             return None
-        # Otherwise the name may be a wrong result of the solution, which the tests try to import.
+        # A name that comes from neither the tests nor a package may be a wrong result that the tests try to import.
         return cause.name if str(cause.name) in self.tests or _passed_through_package(error) else None
 
     def _classify(self, error: BaseException) -> tuple[str, str, dict[str, str]]:
@@ -164,12 +164,12 @@ class Record:
         else:
             outcome, exception = "wrong_answer", exception_text(error)
             statement = statement_at(lines, number)
-            detail = (statement and f"{statement}\n") + exception + self._returned(error, statement)
+            detail = (statement and f"{statement}\n") + exception + self._last_call_note(error, statement)
         line = lines[number - 1].strip() if 0 < number <= len(lines) else ""
         return outcome, detail, {"line": line[:MAX_DETAIL_CHARS], "exception": exception[:MAX_DETAIL_CHARS]}
 
-    def _returned(self, error: BaseException, statement: str) -> str:
-        """A line with the solution's latest value, after a failed ``assert``. Other failures show their values anyway.
+    def _last_call_note(self, error: BaseException, statement: str) -> str:
+        """A line with the solution's last return value, for a failed ``assert``. Other failures show their values.
 
         It goes only into the detail, because the arguments belong to the tests, which feedback may have to hide.
         """

@@ -5,8 +5,8 @@ object's plain value and compares it in this process. Ordering and arithmetic wo
 process. So an object can neither learn the value that is expected of it nor claim to be equal to it. Its other answers
 (its length, its truth value, whether it contains something) are believed, as they would be for a plain value.
 
-A proxy reports a *miss* to its `Peer` whenever it can't do what the real object could, because a failure may then not
-be the solution's fault.
+When a proxy can't do what the real object could, it tells its `Peer` (`note_miss`), because a test may then fail
+through no fault of the solution.
 """
 
 from __future__ import annotations
@@ -23,8 +23,8 @@ if TYPE_CHECKING:
 
     from .peer import Peer
 
-COMPARE = "compare a value of their own with"  # a miss: "the tests compare a value of their own with an object of …"
-_BUILTINS = ("len", "iter", "next", "reversed", "bool", "str", "repr", "hash", "int", "float")
+COMPARE = "compare a value of their own with"  # for `note_miss`; part of the sentence "the tests … an object of …"
+_BUILTIN_OPERATIONS = ("len", "iter", "next", "reversed", "bool", "str", "repr", "hash", "int", "float")
 _OPERATORS = ("getitem", "setitem", "delitem", "contains", "neg", "pos", "abs", "invert")
 _BINARY_OPERATORS = (
     "lt",
@@ -55,7 +55,7 @@ OPERATIONS: dict[str, Callable[..., Any]] = {
     "classes": lambda target: import_paths(type(target)),
     "enter": lambda target: type(target).__enter__(target),
     "exit": lambda target: type(target).__exit__(target, None, None, None),
-    **{name: getattr(builtins, name) for name in _BUILTINS},
+    **{name: getattr(builtins, name) for name in _BUILTIN_OPERATIONS},
     **{name: getattr(operator, name) for name in ("eq", *_OPERATORS, *_BINARY_OPERATORS)},
 }
 _FORWARDED_DUNDERS = frozenset(
@@ -116,11 +116,11 @@ class Remote:
             return other is self or ask(self, "eq", other) is True
         if other is Remote:  # as in ``type(shape) == Circle``
             _peer_of(self).note_miss(self, "look at the type of")
-        plain = ask(self, "plain")
-        if type(plain) is Remote:
+        plain_value = ask(self, "plain")
+        if type(plain_value) is Remote:
             _peer_of(self).note_miss(self, COMPARE)
             return False
-        return bool(plain == other)
+        return bool(plain_value == other)
 
 
 def _forwarding_method(operation: str) -> Callable[..., Any]:
@@ -140,7 +140,7 @@ def _binary_method(operation: str, *, is_reflected: bool = False) -> Callable[[R
     return method
 
 
-for _name in ("enter", *_BUILTINS, *_OPERATORS):
+for _name in ("enter", *_BUILTIN_OPERATIONS, *_OPERATORS):
     setattr(Remote, f"__{_name}__", _forwarding_method(_name))
 for _name in _BINARY_OPERATORS:
     setattr(Remote, f"__{_name.strip('_')}__", _binary_method(_name))

@@ -5,7 +5,7 @@ per line, and is not buffered.
 
 - ``outline`` lists the definitions in the project's files (`outline`).
 - ``survey`` runs all tests, and finds which functions each one runs. It reports on standard output, to show progress.
-- ``tests`` and ``answer`` are the two sides of a judgement, in two sandboxes, connected by stdin and stdout
+- ``tests`` and ``answer`` together judge one answer, in two sandboxes, connected by stdin and stdout
   (`repository_peers`). The first has the tests and not the answer, the second the answer and not the tests.
 - ``both`` runs the tests on the answer in one process. The answer can then read the tests and forge the report.
 """
@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     Write = Callable[..., None]
 
 DIRECTORY = "project"
-_DECORATOR = "__halo_forge__"
+_DECORATOR = "__halo_forge__"  # a builtin that we add and put on the function, to connect it to the other sandbox
 _UNPARSABLE = (SyntaxError, ValueError, RecursionError, MemoryError, OverflowError)
 
 
@@ -44,11 +44,11 @@ def main(argv: list[str]) -> None:
     job, result_fd = argv[1], int(argv[3])
     with open(int(argv[2]), "rb") as file:
         payload, archive = json.loads(file.readline()), file.read()
-    streams = os.dup(0), os.dup(1)
+    streams = os.dup(0), os.dup(1)  # keep stdin and stdout for us; the project gets /dev/null and stderr instead
     os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
     os.dup2(2, 1)
     os.set_inheritable(result_fd, False)
-    write = _writer(streams[1] if job == "survey" else result_fd)
+    write = _make_report_writer(streams[1] if job == "survey" else result_fd)
     if job == "outline":
         _outline(payload["sources"], write)
         return
@@ -61,19 +61,19 @@ def main(argv: list[str]) -> None:
     os.environ["PYTHONPATH"] = os.pathsep.join(roots)  # for programs that the tests start
     write(started=True)
     if job == "survey":
-        plugins = _plugins()
+        plugins = _import_plugins()
         write(status=plugins.run_pytest(payload["paths"], plugins.Survey(write, payload["functions"])))
     elif job == "tests":
-        _test(payload, write, ProjectTester(*streams, ProjectCopies(payload["shared"], is_tester=True), write))
+        _run_tests(payload, write, ProjectTester(*streams, ProjectCopies(payload["shared"], is_tester=True), write))
     elif job == "answer":
-        _answer(payload, write, result_fd, Answerer(*streams, ProjectCopies(payload["shared"], is_tester=False)))
-    elif _write_function(payload, write, payload["code"], None) is not None:
-        _test(payload, write, None)
+        _serve_answer(payload, write, result_fd, Answerer(*streams, ProjectCopies(payload["shared"], is_tester=False)))
+    elif _write_function(payload, write, payload["code"], decorator=None) is not None:  # the job "both"
+        _run_tests(payload, write, tester=None)
     sys.stderr.flush()
     os._exit(0)  # the tests may have left threads behind
 
 
-def _writer(fd: int) -> Write:
+def _make_report_writer(fd: int) -> Write:
     file, dumps = open(fd, "w", encoding="ascii", buffering=1, closefd=False), json.dumps  # noqa: SIM115
 
     def write(**line: Any) -> None:  # uses the saved `dumps`, because tests may patch the json module
@@ -82,9 +82,8 @@ def _writer(fd: int) -> Write:
     return write
 
 
-def _plugins() -> ModuleType:
-    """Import the module with the pytest plug-ins. This is done late, because pytest may depend on the project."""
-    from . import repository_tests
+def _import_plugins() -> ModuleType:
+    from . import repository_tests  # imported late, because pytest may depend on the project
 
     return repository_tests
 
@@ -123,26 +122,26 @@ def _top_level_names(module: ast.Module) -> set[str]:
     return {str(getattr(node, "name", getattr(node, "id", ""))) for node in nodes}
 
 
-def _answer(payload: dict[str, Any], write: Write, result_fd: int, answerer: Answerer) -> None:
-    added = _write_function(payload, write, payload["code"], _DECORATOR)
+def _serve_answer(payload: dict[str, Any], write: Write, result_fd: int, answerer: Answerer) -> None:
+    added_names = _write_function(payload, write, payload["code"], _DECORATOR)
     os.close(result_fd)  # before the answer's first line runs
-    if added is not None:
-        answerer.copies.own_names = frozenset(added)
+    if added_names is not None:
+        answerer.copies.own_names = frozenset(added_names)
         setattr(builtins, _DECORATOR, answerer.capture)
         answerer.send({})
         while True:
             answerer.serve(answerer.receive())
 
 
-def _test(payload: dict[str, Any], write: Write, tester: ProjectTester | None) -> None:
+def _run_tests(payload: dict[str, Any], write: Write, tester: ProjectTester | None) -> None:
     if tester is not None:
-        _write_function(payload, write, None, _DECORATOR)
+        _write_function(payload, write, code=None, decorator=_DECORATOR)
         setattr(builtins, _DECORATOR, tester.stand_in)
         try:
             tester.receive()  # wait for the message that the answer parses
         except OtherSideGone:
             return
-    plugins = _plugins()
+    plugins = _import_plugins()
     files = list(dict.fromkeys(test.partition("::")[0] for test in payload["tests"]))
     try:
         status = plugins.run_pytest(files, plugins.JudgingReporter(write, payload, tester))

@@ -21,7 +21,7 @@ from types import BuiltinFunctionType, FunctionType
 
 from .candidate import exit_process
 from .copies import Copies
-from .exceptions import is_data, library_class
+from .exceptions import is_data_name, library_class
 from .peer import Peer
 from .remote import COMPARE, Remote, ask
 from .tester import Tester
@@ -32,10 +32,10 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
     from typing import Any
 
-_LOAD = 0  # the number under which the answer's process holds `Answerer.load`
-_NEUTRAL_BASES = frozenset({"abc", "typing", "collections.abc"})
-_SENT_WHOLE = frozenset({"builtins", "collections", "datetime", "decimal", "fractions", "uuid"})  # modules of classes
-_MANY_REQUESTS = 20_000  # with this many requests, they may be the reason for a timeout
+_LOAD_OBJECT_NUMBER = 0  # the number under which the answer's process holds `Answerer.load`
+_STATELESS_BASE_MODULES = frozenset({"abc", "typing", "collections.abc"})
+_LOSSLESS_MODULES = frozenset({"builtins", "collections", "datetime", "decimal", "fractions", "uuid"})
+_MANY_REQUESTS = 20_000  # from here on, the overhead of remote calls may be what causes a timeout
 
 
 class ProjectCopies(Copies):
@@ -48,36 +48,36 @@ class ProjectCopies(Copies):
 
     def __init__(self, shared: Iterable[str], *, is_tester: bool) -> None:
         """Set up the copying of a project's objects. `shared` are the paths of the Python files in both processes."""
-        super().__init__("", 1 if is_tester else -1)
+        super().__init__(module="", step=1 if is_tester else -1)
         self._root, self._is_tester = os.path.join(os.getcwd(), ""), is_tester
-        self._shared = frozenset(self._root + path for path in shared)
-        self._named: dict[str, Any] = {"builtins:NotImplemented": NotImplemented, "builtins:Ellipsis": ...}
-        self._names_by_id = {id(value): name for name, value in self._named.items()}
+        self._shared_paths = frozenset(self._root + path for path in shared)
+        self._values_by_name: dict[str, Any] = {"builtins:NotImplemented": NotImplemented, "builtins:Ellipsis": ...}
+        self._names_by_id = {id(value): name for name, value in self._values_by_name.items()}
         self.module = ""
         self.own_names: frozenset[str] = frozenset()
 
     def is_of_project(self, module: str) -> bool:
         """Whether an imported module belongs to the project and exists in both processes."""
-        return _file(module) in self._shared
+        return _module_file(module) in self._shared_paths
 
     def is_of_tests(self, module: str) -> bool:
         """Whether an imported module is one that only the tester has."""
-        return _file(module).startswith(self._root) and not self.is_of_project(module)
+        return _module_file(module).startswith(self._root) and not self.is_of_project(module)
 
     def name_of(self, kind: type) -> str | None:
-        modules = {base.__module__ for base in kind.__mro__[:-1]} - _NEUTRAL_BASES
+        modules = {base.__module__ for base in kind.__mro__[:-1]} - _STATELESS_BASE_MODULES
         is_copied = self.is_of_project(kind.__module__) and (
             issubclass(kind, Enum) or all(map(self.is_of_project, modules))
         )
         return self._import_name(kind) if is_copied else None
 
     def shared_class(self, name: str) -> type | None:
-        module, colon, qualified = name.partition(":")
+        module, colon, qualified_name = name.partition(":")
         if not colon:
             return None
         if module.partition(".")[0] == self.module.partition(".")[0] or not self._is_tester:
             importlib.import_module(module)
-        return library_class(module, qualified) if self.is_of_project(module) else None
+        return library_class(module, qualified_name) if self.is_of_project(module) else None
 
     def refer(self, value: Any) -> list[Any] | None:
         name = self._names_by_id.get(id(value))
@@ -93,23 +93,23 @@ class ProjectCopies(Copies):
     def resolve(self, name: str, which: Any) -> Any:
         """The class, function or object that a reference from the other process means.
 
-        The tester accepts a function's name only if it has sent that name itself, so never ``eval``.
+        The tester accepts a function's name only if it has sent that name itself, so an answer can't name ``eval``.
         """
         if which is not None:
             return super().resolve(name, which)
-        if name not in self._named:
-            module, _, qualified = name.partition(":")
+        if name not in self._values_by_name:
+            module, _, qualified_name = name.partition(":")
             if not self._is_tester:
-                value: Any = functools.reduce(getattr, qualified.split("."), importlib.import_module(module))
+                value: Any = functools.reduce(getattr, qualified_name.split("."), importlib.import_module(module))
             elif (value := self.shared_class(name)) is None:
-                value = vars(sys.modules[self.module])[qualified]
+                value = vars(sys.modules[self.module])[qualified_name]
                 if not self._is_sentinel(value):
                     raise KeyError(name)
             self._remember(name, value)
-        return self._named[name]
+        return self._values_by_name[name]
 
     def _remember(self, name: str, value: Any) -> str:
-        self._named[name], self._names_by_id[id(value)] = value, name
+        self._values_by_name[name], self._names_by_id[id(value)] = value, name
         return name
 
     def _import_name(self, value: Any) -> str | None:
@@ -127,7 +127,7 @@ class ProjectCopies(Copies):
         return kind is object or (self.name_of(kind) is not None and not self.attributes(value))
 
 
-def _file(module: str) -> str:
+def _module_file(module: str) -> str:
     file = getattr(sys.modules.get(module), "__dict__", {}).get("__file__")
     return os.path.abspath(file) if isinstance(file, str) else ""
 
@@ -183,7 +183,7 @@ class ProjectTester(Tester):
         self.copies, self._write = copies, write
         self._root = os.getcwd()
         self._function: Callable[..., Any] | None = None
-        self._requests = 0
+        self._request_count = 0
 
     def stand_in(self, stub: Callable[..., Any]) -> Callable[..., Any]:
         """A decorator that replaces the function with calls to the answer's process. It is the innermost one."""
@@ -193,7 +193,7 @@ class ProjectTester(Tester):
         def call(*args: Any, **kwargs: Any) -> Any:
             if self._function is None:
                 path = [os.path.relpath(entry, self._root) for entry in sys.path if entry.startswith(self._root)]
-                self._function = self.ask("call", _LOAD, (stub.__module__, path, is_async), {})
+                self._function = self.ask("call", _LOAD_OBJECT_NUMBER, (stub.__module__, path, is_async), {})
             return self._function(*args, **kwargs)
 
         async def call_async(*args: Any, **kwargs: Any) -> Any:
@@ -205,31 +205,33 @@ class ProjectTester(Tester):
         return self.copies.is_of_tests(kind.__module__)
 
     def serve(self, request: dict[str, Any]) -> None:
-        self._requests += 1
-        if self._requests == _MANY_REQUESTS:
+        self._request_count += 1
+        if self._request_count == _MANY_REQUESTS:
             self.note("pass an object that the answer uses very often")
         super().serve(request)
 
     def pack(self, value: Any) -> Any:
         data = super().pack(value)
-        if self.missed is None and (kind := self._incomplete(value)) is not None:
+        if self.missed is None and (kind := self._find_lossy_class(value)) is not None:
             self.note(f"pass an object of the class {kind.__name__}, of which only a part can be sent")
         return data
 
-    def _incomplete(self, value: Any) -> type | None:
+    def _find_lossy_class(self, value: Any) -> type | None:
         """The class of a part of `value` that would lose information when it is sent, such as a subclass of `str`."""
-        parts = [value]
-        while parts:
-            part = parts.pop()
+        pending = [value]
+        while pending:
+            part = pending.pop()
             kind = type(part)
             if kind in IMMUTABLE or issubclass(kind, type):
                 continue
             if is_plain(kind):
-                if kind.__module__ not in _SENT_WHOLE or getattr(part, "tzinfo", None) is not None:
+                if kind.__module__ not in _LOSSLESS_MODULES or getattr(part, "tzinfo", None) is not None:
                     return kind
                 if issubclass(kind, (list, tuple, set, frozenset, dict)):
-                    parts += part.items() if issubclass(kind, dict) else part
-            elif self.copies.name_of(kind) and not all(is_data(kind, name) for name in self.copies.attributes(part)):
+                    pending += part.items() if issubclass(kind, dict) else part
+            elif self.copies.name_of(kind) and not all(
+                is_data_name(kind, name) for name in self.copies.attributes(part)
+            ):
                 return kind
         return None
 

@@ -1,4 +1,4 @@
-"""pytest plug-ins with which `repository` runs a project's own tests in the sandbox, and reports each when it ends.
+"""pytest plug-ins with which `repository` runs a project's own tests in the sandbox, and reports each test's result.
 
 A test has passed if its setup, its call and its teardown raised nothing, and pytest says so too. A skip is no pass.
 """
@@ -30,14 +30,14 @@ if TYPE_CHECKING:
 
 _ARGUMENTS = ("--rootdir=.", "--continue-on-collection-errors", "-pno:randomly", "-q", "--no-summary", "--color=no")
 # These override the project's own pytest options, where such an option exists.
-_OPTIONS = {"numprocesses": 0, "dist": "no", "hypothesis_seed": "0", "maxfail": 0, "showlocals": False}
-_SLOWEST_TEST_S = 60
+_OPTION_OVERRIDES = {"numprocesses": 0, "dist": "no", "hypothesis_seed": "0", "maxfail": 0, "showlocals": False}
+_MAX_TEST_S = 60
 _COVERAGE_VALUES = ("--cov", "--cov-report", "--cov-config", "--cov-fail-under", "--cov-context", "--cov-precision")
 _COVERAGE_FLAGS = ("--cov-append", "--cov-branch", "--cov-reset", "--no-cov", "--no-cov-on-fail")
-_ABOUT_WARNINGS = frozenset(
+_WARNING_ASSERTION_NAMES = frozenset(
     {"warns", "deprecated_call", "recwarn", "catch_warnings", "assertWarns", "assertWarnsRegex"}
 )
-_EXPECTING = ("raises", "handle")  # the functions of pytest and unittest that call something and expect it to raise
+_RAISES_HELPERS = ("raises", "handle")  # the functions behind pytest.raises and assertRaises
 
 
 def run_pytest(paths: list[str], plugin: Reporter) -> int:
@@ -56,7 +56,7 @@ class Reporter:
         """Create the pytest plug-in. It reports by calling `write`, which adds its keyword arguments to the report."""
         self.write = write
         self.session: pytest.Session
-        self._failure: str | None = None  # of the current test
+        self._failure: str | None = None  # the current test's failure message
         self._was_called = False
 
     def pytest_addoption(self, parser: pytest.Parser) -> None:
@@ -75,7 +75,7 @@ class Reporter:
 
     @pytest.hookimpl(hookwrapper=True)
     def pytest_cmdline_main(self, config: pytest.Config) -> Generator[None, Any, None]:
-        vars(config.option).update({name: value for name, value in _OPTIONS.items() if name in config.option})
+        vars(config.option).update({name: value for name, value in _OPTION_OVERRIDES.items() if name in config.option})
         yield
 
     def pytest_sessionstart(self, session: pytest.Session) -> None:
@@ -127,20 +127,20 @@ class Survey(Reporter):
         Each function is given as its path, its first line and its name. The report refers to it by its index.
         """
         super().__init__(write)
-        self._numbers = {(os.path.abspath(path), line, name): i for i, (path, line, name) in enumerate(functions)}
+        self._indexes = {(os.path.abspath(path), line, name): i for i, (path, line, name) in enumerate(functions)}
 
     def pytest_collection_finish(self, session: pytest.Session) -> None:
         self.write(collected=len(session.items))
 
     @contextlib.contextmanager
     def watch(self, item: pytest.Item) -> Generator[dict[str, Any], None, None]:
-        codes = {}
-        passed_through: set[tuple[CodeType, int, str]] = set()
+        code_objects = {}
+        exception_frames: set[tuple[CodeType, int, str]] = set()
         own_file = str(item.fspath)
 
         def trace(frame: FrameType, event: str, argument: object) -> Any:
-            code = codes[id(frame.f_code)] = frame.f_code
-            if code.co_filename != own_file and code.co_name not in _EXPECTING:
+            code = code_objects[id(frame.f_code)] = frame.f_code
+            if code.co_filename != own_file and code.co_name not in _RAISES_HELPERS:
                 return None
             frame.f_trace_lines = False
             return trace_test
@@ -148,29 +148,29 @@ class Survey(Reporter):
         def trace_test(frame: FrameType, event: str, argument: Any) -> Any:
             if event == "exception":
                 kind, _, stack = argument
-                passed_through.update((step.f_code, line, kind.__name__) for step, line in traceback.walk_tb(stack))
+                exception_frames.update((step.f_code, line, kind.__name__) for step, line in traceback.walk_tb(stack))
             return trace_test
 
         details: dict[str, Any] = {"is_function": isinstance(item, pytest.Function)}
-        signal.signal(signal.SIGALRM, lambda *_: pytest.fail(f"it takes more than {_SLOWEST_TEST_S} s"))
-        signal.alarm(_SLOWEST_TEST_S)
+        signal.signal(signal.SIGALRM, lambda *_: pytest.fail(f"it takes more than {_MAX_TEST_S} s"))
+        signal.alarm(_MAX_TEST_S)
         started = time.monotonic()
         threading.settrace(trace)
         sys.settrace(trace)
         yield details
         sys.settrace(None)
         signal.alarm(0)
-        locations = set(map(_location, [*codes.values()]))
+        locations = set(map(_location, [*code_objects.values()]))
         details["seconds"] = time.monotonic() - started
-        details["functions"] = sorted(self._numbers[location] for location in locations & self._numbers.keys())
-        raised = ((self._numbers.get(_location(code)), line, name) for code, line, name in [*passed_through])
+        details["functions"] = sorted(self._indexes[location] for location in locations & self._indexes.keys())
+        raised = ((self._indexes.get(_location(code)), line, name) for code, line, name in [*exception_frames])
         details["expects_warning"] = _expects_warning(item)
         details["exceptions"] = [exception for exception in raised if None not in exception]
 
 
 def _expects_warning(item: pytest.Item) -> bool:
     code = getattr(getattr(item, "function", None), "__code__", None)
-    return code is not None and not _ABOUT_WARNINGS.isdisjoint((*code.co_names, *code.co_varnames))
+    return code is not None and not _WARNING_ASSERTION_NAMES.isdisjoint((*code.co_names, *code.co_varnames))
 
 
 def _location(code: CodeType) -> tuple[str, int, str]:
@@ -187,35 +187,35 @@ class JudgingReporter(Reporter):
         """
         super().__init__(write)
         self._tester = tester
-        self._wanted = frozenset(payload["tests"])
-        self._stops = payload["stop_at_first_failure"]
+        self._selected_tests = frozenset(payload["tests"])
+        self._fail_fast = payload["stop_at_first_failure"]
         self._function = (os.path.abspath(payload["path"]), payload["name"].rpartition(".")[2])
-        self._raised: str | None = None
+        self._answer_exception: str | None = None
 
     @pytest.hookimpl(trylast=True)
     def pytest_collection_modifyitems(self, items: list[pytest.Item]) -> None:
-        items[:] = [item for item in items if item.nodeid in self._wanted]
+        items[:] = [item for item in items if item.nodeid in self._selected_tests]
 
     @contextlib.contextmanager
     def watch(self, item: pytest.Item) -> Generator[dict[str, Any], None, None]:
-        self._raised = None
+        self._answer_exception = None
         details: dict[str, Any] = {}
         yield details
         if self._failure is not None:
-            details.update(raised=self._raised, source=_source(item))
-        if (self._stops and self._failure is not None) or (self._tester is not None and self._tester.gone):
+            details.update(raised=self._answer_exception, source=_source_and_fixtures(item))
+        if (self._fail_fast and self._failure is not None) or (self._tester is not None and self._tester.gone):
             self.session.shouldstop = "the verdict is known"
 
     def note_exception(self, error: BaseException) -> None:
         if self._tester is None:
-            codes = (frame.f_code for frame, _ in traceback.walk_tb(error.__traceback__))
-            is_own = self._function in {(code.co_filename, code.co_name) for code in codes}
+            code_objects = (frame.f_code for frame, _ in traceback.walk_tb(error.__traceback__))
+            is_from_answer = self._function in {(code.co_filename, code.co_name) for code in code_objects}
         else:
-            is_own = self._tester.is_from_solution(error)
-        self._raised = exception_text(error)[:MAX_DETAIL_CHARS] if is_own else None
+            is_from_answer = self._tester.is_from_solution(error)
+        self._answer_exception = exception_text(error)[:MAX_DETAIL_CHARS] if is_from_answer else None
 
 
-def _source(item: pytest.Item) -> str:
+def _source_and_fixtures(item: pytest.Item) -> str:
     """The code of a test and the names of its fixtures, which show whether it changes the state of its process."""
     try:
         code = inspect.getsource(getattr(item, "function"))  # noqa: B009 - only some items have one

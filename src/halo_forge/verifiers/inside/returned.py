@@ -36,15 +36,15 @@ def describe_call(args: tuple[Any, ...] | None, value: Any) -> str:
 
 def _short_repr(value: Any) -> str:
     text = ""
-    for piece in _pieces(value, 0):
+    for piece in _repr_pieces(value, 0):
         text += piece
         if len(text) > _MAX_CHARS:
             return text[:_MAX_CHARS] + "…"
     return text
 
 
-def _pieces(value: Any, depth: int) -> Iterator[str]:
-    """The parts of a value's `repr`. Only exact built-in types are opened, because other classes may run any code."""
+def _repr_pieces(value: Any, depth: int) -> Iterator[str]:
+    """The parts of a value's `repr`. Only exact built-in containers are expanded; other classes may run any code."""
     kind = type(value)
     if kind is str or kind is bytes:
         yield repr(value[: _MAX_CHARS + 1])
@@ -61,16 +61,16 @@ def _pieces(value: Any, depth: int) -> Iterator[str]:
     else:
         opening, closing = _BRACKETS[kind]
         yield opening
-        yield from _items(value, depth + 1)
+        yield from _item_pieces(value, depth + 1)
         yield "," + closing if kind is tuple and len(value) == 1 else closing
 
 
-def _items(container: Any, depth: int) -> Iterator[str]:
+def _item_pieces(container: Any, depth: int) -> Iterator[str]:
     is_mapping = isinstance(container, dict)
     for position, item in enumerate(islice(container.items() if is_mapping else container, _MAX_CHARS)):
         if position:
             yield ", "
         if is_mapping:
-            yield from _pieces(item[0], depth)
+            yield from _repr_pieces(item[0], depth)
             yield ": "
-        yield from _pieces(item[1] if is_mapping else item, depth)
+        yield from _repr_pieces(item[1] if is_mapping else item, depth)

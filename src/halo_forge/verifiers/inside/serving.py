@@ -4,7 +4,7 @@ The prestarted Python (the zygote) forks it once, and then forks a process for e
 `halo_forge.sandbox.zygote.server` describes their messages. Forking a tester for every sample would take as long as
 many suites do.
 
-This one executes only suites without lasting side effects (`halo_forge.verifiers.python.suites.is_repeatable`), each in
+This tester runs only suites without lasting side effects (`halo_forge.verifiers.python.suites.is_repeatable`), each in
 its own namespace, so no verdict depends on earlier samples. If anything unusual happens the process ends, and the
 zygote starts a new one.
 """
@@ -17,7 +17,7 @@ import sys
 from _socket import CMSG_SPACE
 from _socket import socket as Socket  # importing socket takes longer than many suites
 
-from .judging import be_private, judge
+from .judging import deny_process_inspection, judge
 from .tester import Tester
 
 TYPE_CHECKING = False  # importing typing takes longer than everything this module does
@@ -25,24 +25,24 @@ if TYPE_CHECKING:
     from typing import NoReturn
 
 _MAX_JOBS = 1000
-_MAX_GROWTH_BYTES = 8 * 1024 * 1024  # growth of the limited address space: freed memory is not always returned
-_MAX_MESSAGE_BYTES, _DESCRIPTORS, _FD_BYTES = 4096, 5, 4
+_MAX_GROWTH_BYTES = 8 * 1024 * 1024  # restart after growing this much, which counts against the memory limit
+_MAX_MESSAGE_BYTES, _FDS_PER_JOB, _FD_BYTES = 4096, 5, 4
 _SEED_BYTES = 16
-_DEV_NULL, _STDERR = 0, 2  # descriptors; standard error is replaced by that of each job
+_DEV_NULL, _STDERR = 0, 2  # descriptors: stdin is /dev/null, and stderr is replaced for each job
 
 
 def main(argv: list[str]) -> NoReturn:
     """Test samples until the zygote closes the connection."""
-    be_private()
+    deny_process_inspection()
     control = Socket(fileno=int(argv[1]))
     statm = os.open("/proc/self/statm", os.O_RDONLY)
-    jobs, max_bytes = 0, _address_space(statm) + _MAX_GROWTH_BYTES
+    job_count, max_bytes = 0, _address_space_bytes(statm) + _MAX_GROWTH_BYTES
     while True:
-        message, ancillary, _, _ = control.recvmsg(_MAX_MESSAGE_BYTES, CMSG_SPACE(_DESCRIPTORS * _FD_BYTES))
+        message, ancillary, _, _ = control.recvmsg(_MAX_MESSAGE_BYTES, CMSG_SPACE(_FDS_PER_JOB * _FD_BYTES))
         if not message:
             os._exit(0)
         fds = memoryview(ancillary[0][2]).cast("i").tolist()
-        before_s = _limit_cpu_time(int(message))
+        cpu_before_s = _limit_cpu_time(int(message))
         os.dup2(fds[0], _STDERR)
         if "random" in sys.modules:
             sys.modules["random"].seed(int.from_bytes(os.urandom(_SEED_BYTES), "big"))  # as in every new process
@@ -51,13 +51,13 @@ def main(argv: list[str]) -> NoReturn:
         judge(tester, payload_fd, result_fd)
         # Objects that the suite left behind must not send requests to the next candidate, which uses the same numbers.
         tester.gone = "was judged"
-        jobs += 1
-        used = resource.getrusage(resource.RUSAGE_SELF)
-        is_last = jobs == _MAX_JOBS or _address_space(statm) > max_bytes
-        used_us = round((used.ru_utime + used.ru_stime - before_s) * 1e6)
+        job_count += 1
+        usage = resource.getrusage(resource.RUSAGE_SELF)
+        is_last = job_count == _MAX_JOBS or _address_space_bytes(statm) > max_bytes
+        used_us = round((usage.ru_utime + usage.ru_stime - cpu_before_s) * 1e6)
         control.send(b"%d %s" % (used_us, b"last" if is_last else b"more"))
         os.dup2(_DEV_NULL, _STDERR)
-        for fd in fds:  # only now, so that the candidate has less time to react to it
+        for fd in fds:  # close last, so that the candidate has less time to react to the closed pipes
             os.close(fd)
 
 
@@ -68,16 +68,15 @@ def _exit_code(control: Socket, timeout_s: float) -> int | None:
     return int(status) if status else None
 
 
-def _address_space(statm: int) -> int:
-    """The size of this process's address space in bytes."""
+def _address_space_bytes(statm: int) -> int:
     return int(os.pread(statm, _MAX_MESSAGE_BYTES, 0).split()[0]) * resource.getpagesize()
 
 
-def _limit_cpu_time(limit: int) -> float:
-    """Limit the CPU time to `limit` more seconds; returns the seconds used so far."""
-    used = resource.getrusage(resource.RUSAGE_SELF)
-    before_s = used.ru_utime + used.ru_stime
+def _limit_cpu_time(limit_s: int) -> float:
+    """Limit the CPU time to `limit_s` more seconds; returns the seconds used so far."""
+    usage = resource.getrusage(resource.RUSAGE_SELF)
+    cpu_before_s = usage.ru_utime + usage.ru_stime
     _, hard = resource.getrlimit(resource.RLIMIT_CPU)
-    soft = int(before_s) + 1 + limit
+    soft = int(cpu_before_s) + 1 + limit_s
     resource.setrlimit(resource.RLIMIT_CPU, (soft if hard == resource.RLIM_INFINITY else min(soft, hard), hard))
-    return before_s
+    return cpu_before_s

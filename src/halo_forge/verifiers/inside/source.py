@@ -1,4 +1,4 @@
-"""Compiles a model's Python answer in the sandbox, be it a whole program or the rest of the prompt's function.
+"""Compiles a model's Python answer in the sandbox, either a whole program or the rest of the prompt's function.
 
 The *prelude* is the prompt's code without that function: its imports and helpers, which a whole answer may rely on.
 """
@@ -39,14 +39,14 @@ def compile_solution(code: str, prompt: str | None, prelude: str, form: str, ent
     code = code.removeprefix("\ufeff")
     if prompt is None or form == "program":
         return [_compile(code)]
-    alone = None
+    standalone_code = None
     with contextlib.suppress(SyntaxError):
-        alone = _compile(code)
-    if not _code_defines(alone, entry_point) and not _source_defines(code, entry_point):
+        standalone_code = _compile(code)
+    if not _code_defines(standalone_code, entry_point) and not _source_defines(code, entry_point):
         with contextlib.suppress(SyntaxError):  # the answer may be only the body
             return [_compile_completion(prompt, code)]
-    before: list[CodeType] = marshal.loads(prelude.encode(_BYTES_ENCODING))
-    return [*before, _compile(code) if alone is None else alone]
+    preceding: list[CodeType] = marshal.loads(prelude.encode(_BYTES_ENCODING))
+    return [*preceding, _compile(code) if standalone_code is None else standalone_code]
 
 
 def prompt_prelude(prompt: str, entry_point: str | None) -> ast.Module:
@@ -58,7 +58,7 @@ def prompt_prelude(prompt: str, entry_point: str | None) -> ast.Module:
 
 def _parse_prompt(prompt: str) -> ast.Module:
     """The tree of a prompt that is code, whose last function or method may lack its body; empty if there is none."""
-    import ast  # see `syntax`
+    import ast  # imported late, to keep this large module out of the zygote
 
     for end in ("\n    pass\n", "\n        pass\n", ""):
         with contextlib.suppress(SyntaxError):
@@ -89,47 +89,46 @@ def _compile_completion(prompt: str, code: str) -> CodeType:
         SyntaxError: it is not valid Python with any indentation.
     """
     try:
-        whole = _compile(prompt + code)
+        joined_code = _compile(prompt + code)
     except SyntaxError:
-        body = _with_body(prompt, code)
+        body = _compile_as_function_body(prompt, code)
         if body is None:
             raise
         return body
     if not code or code[0].isspace() or code.startswith(_TOP_LEVEL_STARTS):
-        return whole
-    return _with_body(prompt, code, only_docstring=True) or whole
+        return joined_code
+    return _compile_as_function_body(prompt, code, only_docstring=True) or joined_code
 
 
-def _with_body(prompt: str, code: str, *, only_docstring: bool = False) -> CodeType | None:
+def _compile_as_function_body(prompt: str, code: str, *, only_docstring: bool = False) -> CodeType | None:
     """The prompt's code, with `code` as the rest of its last function; ``None`` if that is not possible.
 
-    Args:
-        only_docstring: return ``None`` if the function already has more than a docstring.
+    With `only_docstring`, the result is also ``None`` if the function already has more than a docstring.
     """
     import ast
 
     last_line = prompt.rstrip().rpartition("\n")[2]
-    margin = _indentation(last_line) + "    " * last_line.endswith(":")
+    body_indent = _indentation(last_line) + "    " * last_line.endswith(":")
     try:
-        tree = ast.parse(f"{prompt}\n{margin}pass\n")
+        tree = ast.parse(f"{prompt}\n{body_indent}pass\n")
     except SyntaxError:
         return None
     function = _last_function(tree)
     if function is None or (only_docstring and len(function.body) > 1 + (ast.get_docstring(function) is not None)):
         return None
-    before, outside = function.body[:-1], tree.body
+    preceding, top_level_statements = function.body[:-1], tree.body
     other_indents = filter(None, map(_indentation, filter(str.strip, code.lstrip().split("\n")[1:])))
     # The first line may have lost its indentation, so guess it. ``if 1:`` lets indented code parse.
-    guesses = (min(other_indents, key=len, default=margin), margin)
-    reindented = [f"if 1:\n{indent}{code.lstrip()}" for indent in guesses]
+    indent_guesses = (min(other_indents, key=len, default=body_indent), body_indent)
+    reindented = [f"if 1:\n{indent}{code.lstrip()}" for indent in indent_guesses]
     # Join the trees, not the texts: indenting the text would also change strings that span lines.
     for text in (code, *reindented, f"if 1:\n{code}"):
         with contextlib.suppress(SyntaxError):
             body = ast.parse(text).body
             if text is not code and isinstance(body[0], ast.If):
-                tree.body, body = outside + body[1:], body[0].body
+                tree.body, body = top_level_statements + body[1:], body[0].body
             if body:
-                function.body = before + body
+                function.body = preceding + body
                 return compile(tree, SOLUTION_FILE, "exec", dont_inherit=True)
     return None
 

@@ -59,14 +59,14 @@ def _parse(answer: str) -> list[ast.stmt]:
         except SyntaxError as error:
             error.lineno = (error.lineno or 1) - (at is not None)
             errors.append(error)
-    raise max(errors, key=lambda error: (error.lineno, error.msg != "unexpected indent"))  # the one that got furthest
+    raise max(errors, key=lambda error: (error.lineno, error.msg != "unexpected indent"))  # from the furthest parse
 
 
 def _merge(module: ast.Module, classes: list[ast.ClassDef], stub: Function, parsed: list[ast.stmt]) -> Function:
-    statements = [part for node in parsed for part in (_indented(node) or [node])]
+    statements = [part for node in parsed for part in (_unwrap_indented(node) or [node])]
     if found := _find_definition(statements, classes, stub):
         answer_classes, function = found
-    elif body := _body(parsed, stub):
+    elif body := _as_bare_body(parsed, stub):
         answer_classes, function = [], type(stub)(**{**dict(ast.iter_fields(stub)), "body": body})
         statements = [node for node in statements if node not in body]
     else:
@@ -80,11 +80,11 @@ def _merge(module: ast.Module, classes: list[ast.ClassDef], stub: Function, pars
     members = []
     if classes:
         members = answer_classes[-1].body if answer_classes else [node for node in statements if _is_method(node)]
-    existing = _bound(siblings)
-    added = [node for node in members if _bound([node]) - existing]
-    siblings[position:position] = added
+    existing = _bound_names(siblings)
+    added_members = [node for node in members if _bound_names([node]) - existing]
+    siblings[position:position] = added_members
     rest = [node for node in statements if node is not function and node not in members]
-    _add_needed(module, classes[0] if classes else function, [function, *added], rest)
+    _add_dependencies(module, classes[0] if classes else function, [function, *added_members], rest)
     return function
 
 
@@ -93,77 +93,80 @@ def _find_definition(
 ) -> tuple[list[ast.ClassDef], Function] | None:
     """The answer's definition of the function, with its enclosing classes. If several fit equally well, the last."""
 
-    def fit(found: tuple[list[ast.ClassDef], Function]) -> tuple[bool, ...]:
+    def match_quality(found: tuple[list[ast.ClassDef], Function]) -> tuple[bool, ...]:
         path, node = found
         return (
-            "overload" not in _used(node.decorator_list),
+            "overload" not in _names_in(node.decorator_list),
             [outer.name for outer in path] == [outer.name for outer in classes],
             not path,
-            _used(node.decorator_list) == _used(stub.decorator_list),  # a property has several functions
+            _names_in(node.decorator_list) == _names_in(stub.decorator_list),  # a property has several functions
         )
 
-    named = [(path, node) for path, node in _functions(statements) if node.name == stub.name]
-    return max(reversed(named), key=fit, default=None)
+    same_named = [(path, node) for path, node in _functions(statements) if node.name == stub.name]
+    return max(reversed(same_named), key=match_quality, default=None)
 
 
-def _body(parsed: list[ast.stmt], stub: Function) -> list[ast.stmt]:
+def _as_bare_body(parsed: list[ast.stmt], stub: Function) -> list[ast.stmt]:
     """The statements of the answer if it is only the function's body; otherwise an empty list."""
-    body = (parsed and _indented(parsed[0])) or parsed
-    loose = [node for node in body if not isinstance(node, (*_DEFINITIONS, *_IMPORTS))]
-    returns = any(isinstance(part, (ast.Return, ast.Yield, ast.YieldFrom)) for node in loose for part in ast.walk(node))
+    body = (parsed and _unwrap_indented(parsed[0])) or parsed
+    plain = [node for node in body if not isinstance(node, (*_DEFINITIONS, *_IMPORTS))]
+    returns = any(isinstance(part, (ast.Return, ast.Yield, ast.YieldFrom)) for node in plain for part in ast.walk(node))
     # A function that changes its arguments returns nothing.
-    uses_arguments = not any(isinstance(node, _DEFINITIONS) for node in body) and _used(loose) & _used([stub.args])
-    return body if returns or uses_arguments or (loose and body is not parsed) else []
+    has_definitions = any(isinstance(node, _DEFINITIONS) for node in body)
+    uses_arguments = not has_definitions and _names_in(plain) & _names_in([stub.args])
+    return body if returns or uses_arguments or (plain and body is not parsed) else []
 
 
-def _add_needed(module: ast.Module, anchor: ast.stmt, answered: list[ast.stmt], offered: list[ast.stmt]) -> None:
-    """Add to `module` the imports and helpers of an answer (`offered`) that its function (`answered`) needs.
+def _add_dependencies(
+    module: ast.Module, anchor: ast.stmt, dependents: list[ast.stmt], candidates: list[ast.stmt]
+) -> None:
+    """Add to `module` the imports and helpers of an answer (`candidates`) that its function (`dependents`) uses.
 
     `anchor` is the top-level statement that is or contains the function.
     """
-    existing = _bound(module.body)
-    present = {ast.dump(node) for node in _single_imports(module.body)}
-    offered = [node for node in _single_imports(offered) if ast.dump(node) not in present]
-    imports = [node for node in offered if isinstance(node, _IMPORTS)]
-    others = [node for node in offered if node not in imports and not _bound([node]) & existing]
-    kept = _needed(others, answered, existing)
+    existing = _bound_names(module.body)
+    existing_imports = {ast.dump(node) for node in _one_import_per_name(module.body)}
+    candidates = [node for node in _one_import_per_name(candidates) if ast.dump(node) not in existing_imports]
+    imports = [node for node in candidates if isinstance(node, _IMPORTS)]
+    others = [node for node in candidates if node not in imports and not _bound_names([node]) & existing]
+    kept = _dependencies(others, dependents, existing)
     for node in imports:
-        name = _bound([node])
+        name = _bound_names([node])
         if isinstance(node, ast.ImportFrom) and node.module == "__future__":
             module.body.insert(ast.get_docstring(module) is not None, node)
         elif name & existing:  # the rest of the file must keep its own meaning of the name
-            for _, function in _functions([*answered, *kept]):
-                if name & _used(function.body) - _used([function.args]):
+            for _, function in _functions([*dependents, *kept]):
+                if name & _names_in(function.body) - _names_in([function.args]):
                     function.body.insert(ast.get_docstring(function) is not None, node)
-        elif name & {"*", *_used([*answered, *kept])}:
+        elif name & {"*", *_names_in([*dependents, *kept])}:
             module.body.insert(module.body.index(anchor), node)
-    later = _bound(module.body[module.body.index(anchor) :])
+    names_bound_later = _bound_names(module.body[module.body.index(anchor) :])
     for statement in kept:
-        if isinstance(statement, FUNCTIONS) or not _used([statement]) & later:
+        if isinstance(statement, FUNCTIONS) or not _names_in([statement]) & names_bound_later:
             module.body.insert(module.body.index(anchor), statement)
         else:
             module.body.append(statement)
-            later |= _bound([statement])
+            names_bound_later |= _bound_names([statement])
 
 
-def _needed(offered: list[ast.stmt], answered: list[ast.stmt], existing: set[str]) -> list[ast.stmt]:
-    """The statements among `offered` that the answer's function (`answered`) needs, in their order.
+def _dependencies(candidates: list[ast.stmt], dependents: list[ast.stmt], existing: set[str]) -> list[ast.stmt]:
+    """The statements among `candidates` that the answer's function (`dependents`) needs, in their order.
 
     They define a name that it uses, or later fill such a name, as in ``table[0] = 1``.
     """
-    function = _bound(answered[:1])
-    names = [(node, _bound([node]), _used([node])) for node in offered]
+    function = _bound_names(dependents[:1])
+    names = [(node, _bound_names([node]), _names_in([node])) for node in candidates]
     kept: list[ast.stmt] = []
     while True:
-        used, defined = _used([*answered, *kept]) - existing, _bound(kept)
-        more = [
+        used, defined = _names_in([*dependents, *kept]) - existing, _bound_names(kept)
+        selected = [
             node
             for node, binds, uses in names
-            if (binds & used or (uses & defined and not uses & function)) and not _is_main(node)
+            if (binds & used or (uses & defined and not uses & function)) and not _is_main_guard(node)
         ]
-        if more == kept:
+        if selected == kept:
             return kept
-        kept = more
+        kept = selected
 
 
 def _functions(statements: Iterable[ast.stmt]) -> Iterator[tuple[list[ast.ClassDef], Function]]:
@@ -174,8 +177,7 @@ def _functions(statements: Iterable[ast.stmt]) -> Iterator[tuple[list[ast.ClassD
             yield from (([node, *path], function) for path, function in _functions(node.body))
 
 
-def _single_imports(statements: Iterable[ast.stmt]) -> Iterator[ast.stmt]:
-    """The statements, with one import for each imported name."""
+def _one_import_per_name(statements: Iterable[ast.stmt]) -> Iterator[ast.stmt]:
     for node in statements:
         if isinstance(node, ast.Import):
             yield from (ast.Import([alias]) for alias in node.names)
@@ -185,7 +187,7 @@ def _single_imports(statements: Iterable[ast.stmt]) -> Iterator[ast.stmt]:
             yield node
 
 
-def _bound(nodes: Iterable[ast.AST]) -> set[str]:
+def _bound_names(nodes: Iterable[ast.AST]) -> set[str]:
     """The names that statements bind in their own scope when they run."""
     names = set()
     for node in nodes:
@@ -195,28 +197,28 @@ def _bound(nodes: Iterable[ast.AST]) -> set[str]:
             names.add(node.asname or node.name.partition(".")[0])
         elif isinstance(node, ast.Name) and isinstance(node.ctx, ast.Store):
             names.add(node.id)
-        elif isinstance(node, ast.If) and "TYPE_CHECKING" in _used([node.test]):
-            names |= _bound(node.orelse)
+        elif isinstance(node, ast.If) and "TYPE_CHECKING" in _names_in([node.test]):
+            names |= _bound_names(node.orelse)
         elif isinstance(node, ast.For):  # two loops may have the same variable
-            names |= _bound(node.body)
+            names |= _bound_names(node.body)
         elif not isinstance(node, (ast.comprehension, ast.Lambda)):
-            names |= _bound(ast.iter_child_nodes(node))
+            names |= _bound_names(ast.iter_child_nodes(node))
     return names
 
 
-def _used(nodes: Iterable[ast.AST]) -> set[str]:
+def _names_in(nodes: Iterable[ast.AST]) -> set[str]:
     """The names of all variables, parameters and attributes in these nodes."""
     fields = {ast.Name: "id", ast.arg: "arg", ast.Attribute: "attr"}
     return {getattr(part, fields[type(part)]) for node in nodes for part in ast.walk(node) if type(part) in fields}
 
 
-def _indented(node: ast.stmt) -> list[ast.stmt]:
-    return node.body if isinstance(node, ast.If) and _used([node.test]) == {_INDENTED} else []
+def _unwrap_indented(node: ast.stmt) -> list[ast.stmt]:
+    return node.body if isinstance(node, ast.If) and _names_in([node.test]) == {_INDENTED} else []
 
 
-def _is_main(node: ast.stmt) -> bool:
-    return isinstance(node, ast.If) and "__name__" in _used([node.test])
+def _is_main_guard(node: ast.stmt) -> bool:
+    return isinstance(node, ast.If) and "__name__" in _names_in([node.test])
 
 
 def _is_method(node: ast.stmt) -> bool:
-    return isinstance(node, FUNCTIONS) and bool(_used([*node.args.args[:1], *node.decorator_list]) & _METHOD_HINTS)
+    return isinstance(node, FUNCTIONS) and bool(_names_in([*node.args.args[:1], *node.decorator_list]) & _METHOD_HINTS)

@@ -15,7 +15,7 @@ import sys
 from types import ModuleType
 
 from .lending import TESTS_MODULE
-from .names import SOLUTION_MODULE, Names, continued, free_names, missing_imports, stubs, variables
+from .names import SOLUTION_MODULE, Names, free_names, missing_imports, stubs, unfinished_statement, variables
 from .peer import OtherSideGone
 from .record import FILE, exception_text
 from .source import PREAMBLE_FILE, prompt_prelude, referenced_names
@@ -32,8 +32,8 @@ if TYPE_CHECKING:
     from .tester import SolutionProxies
     from .tools import Tools
 
-_STANDARD = getattr(sys, "stdlib_module_names", sys.builtin_module_names)  # Python 3.9 lists only those without a file
-ENDED, FAILED = "<ended>", "<failed>"  # called with a test's number; no program can define such names
+_STDLIB_MODULES = getattr(sys, "stdlib_module_names", sys.builtin_module_names)  # 3.9 has only the built-in ones
+ENDED, FAILED = "<ended>", "<failed>"  # callbacks that get a test's number; programs can't define such names
 FIXTURES = frozenset({"setUpModule", "tearDownModule"})  # unittest looks for them in the module of a test case
 CHECK = "check"  # the function of a suite that tests the function passed to it
 
@@ -61,8 +61,8 @@ class Suite:
         self.module = ModuleType(module)
         self.namespace = self.module.__dict__
         self._parts = _load_compiled(compiled) if compiled else self._compile(payload)
-        self.code, self.imports, self.preamble, self.prelude, self.packages, sets, self.prepared = self._parts
-        self.names = Names(*sets)
+        self.code, self.imports, self.preamble, self.prelude, self.packages, name_sets, self.prepared = self._parts
+        self.names = Names(*name_sets)
 
     @property
     def compiled(self) -> bytes:
@@ -70,7 +70,7 @@ class Suite:
         return marshal.dumps(self._parts)
 
     def _compile(self, payload: dict[str, Any]) -> tuple[Any, ...]:
-        import ast  # see `syntax`
+        import ast  # imported late, to keep this large module out of the zygote
 
         from .syntax import bound_names, imported_modules, nodes_of, top_level_imports
 
@@ -79,20 +79,20 @@ class Suite:
         prelude = prompt_prelude(payload["prompt"] or "", self.entry_point)
         nodes, other_nodes = nodes_of(tree), nodes_of(preamble) + nodes_of(prelude)
         free = free_names(nodes)
-        added = missing_imports(nodes, free - {self.entry_point} - bound_names(preamble.body + prelude.body))
+        added_imports = missing_imports(nodes, free - {self.entry_point} - bound_names(preamble.body + prelude.body))
         insert_at = sum(getattr(node, "module", None) == "__future__" for node in tree.body)
         insert_at += ast.get_docstring(tree) is not None
-        tree.body[insert_at:insert_at] = added
-        free -= bound_names(added)
-        packages = tuple(sorted(set(imported_modules(tree)) - {*_STANDARD, *self.extra_modules}))
+        tree.body[insert_at:insert_at] = added_imports
+        free -= bound_names(added_imports)
+        packages = tuple(sorted(set(imported_modules(tree)) - {*_STDLIB_MODULES, *self.extra_modules}))
         if missing := [name for name in packages if not self._is_available(name)]:
             raise ImportError(f"there is no {', '.join(missing)} here; --python ENV gives packages")
         imports = _compile(top_level_imports(tree), FILE)
         assigned = bound_names(node for node in tree.body if isinstance(node, (ast.Assign, ast.For)))
         assigned.update(name for node in nodes + other_nodes if isinstance(node, ast.Global) for name in node.names)
         unfinished = {self.entry_point or "", *stubs(preamble), *stubs(prelude)}
-        unfinished |= bound_names(continued(prelude, self.entry_point))
-        self.inspect_nodes([*nodes, *other_nodes, *added])
+        unfinished |= bound_names(unfinished_statement(prelude, self.entry_point))
+        self.inspect_nodes([*nodes, *other_nodes, *added_imports])
         prepared = self.prepare(tree, nodes, payload["candidate"])
         code = _compile(tree, FILE)
         used = {name.partition(".")[0] for name in referenced_names(code)}
@@ -131,20 +131,20 @@ class Suite:
         return True
 
     def connect(self, proxies: SolutionProxies, tools: Tools) -> None:
-        """Put proxies (stand-ins) for the solution's names into the tests' namespace, but keep their own `tools`."""
+        """Put proxies (stand-ins) for the solution's names into the tests' namespace, except for helpers (`tools`)."""
         for name in self.namespace.keys() - tools.values.keys():
             if not name.startswith("__"):
                 del self.namespace[name]
         # Names of the solution do not replace built-in ones, because the suite may rely on those.
-        wanted = {name for name in tools.needed if not hasattr(builtins, name) and name not in tools.values}
-        created = self.stand_ins(proxies, wanted)
-        self.namespace |= created
+        requested_names = {name for name in tools.needed if not hasattr(builtins, name) and name not in tools.values}
+        new_stand_ins = self.stand_ins(proxies, requested_names)
+        self.namespace |= new_stand_ins
         if SOLUTION_MODULE in self.names.used:
-            sys.modules[SOLUTION_MODULE] = SolutionModule(proxies, tools.own | created)
+            sys.modules[SOLUTION_MODULE] = SolutionModule(proxies, tools.own | new_stand_ins)
 
-    def stand_ins(self, proxies: SolutionProxies, wanted: set[str]) -> dict[str, Any]:
-        """Stand-ins for the entry point, and for those of the `wanted` names that the solution defines."""
-        return proxies.create(wanted, self.entry_point)
+    def stand_ins(self, proxies: SolutionProxies, requested_names: set[str]) -> dict[str, Any]:
+        """Stand-ins for the entry point, and for the `requested_names` that the solution defines."""
+        return proxies.create(requested_names, self.entry_point)
 
     def test(self, record: Record) -> None:
         """Test the solution, whose names are in the namespace.
@@ -164,7 +164,7 @@ def _compile(tree: ast.Module, file: str) -> CodeType:
     return compile(tree, file, "exec", dont_inherit=True, optimize=0)  # with assertions, regardless of -O
 
 
-_load_compiled = functools.lru_cache(1)(marshal.loads)  # one is enough, because samples often come problem by problem
+_load_compiled = functools.lru_cache(1)(marshal.loads)  # one entry suffices: samples often come problem by problem
 
 
 class AssertionSuite(Suite):
@@ -239,11 +239,11 @@ class FrameworkSuite(Suite):
         tree.body = [node for node in tree.body if not starts_framework(node)]
         return bound_names(tree.body)
 
-    def stand_ins(self, proxies: SolutionProxies, wanted: set[str]) -> dict[str, Any]:
+    def stand_ins(self, proxies: SolutionProxies, requested_names: set[str]) -> dict[str, Any]:
         entry_point = {}
         if self.entry_point and self.entry_point in self.names.used - self.prepared:  # even if the name is built in
             entry_point[self.entry_point] = proxies.get(self.entry_point)
-        return proxies.create(wanted - self.prepared - FIXTURES) | entry_point
+        return proxies.create(requested_names - self.prepared - FIXTURES) | entry_point
 
     def test(self, record: Record) -> None:
         self.namespace["__file__"] = FILE
@@ -255,11 +255,11 @@ class FrameworkSuite(Suite):
         except BaseException as error:
             record.fail_loading(error)
             return
-        own = ModuleType(self.module.__name__)  # tests and hooks of the solution do not count
-        vars(own).update(
+        test_module = ModuleType(self.module.__name__)  # only the file's own names, not the solution's tests and hooks
+        vars(test_module).update(
             {name: self.namespace[name] for name in self.namespace if name in self.prepared}, __file__=FILE
         )
-        self._run_tests(own, record)
+        self._run_tests(test_module, record)
 
 
 def main(argv: list[str]) -> None:

@@ -3,10 +3,10 @@
 For suites that were compiled ahead of time, neither this module nor `ast` is imported in the sandbox. `ast` is large,
 and forks inherit everything that their zygote has imported.
 
-Each test of an assertion suite is wrapped so that it can fail on its own. A test is a top-level statement of the suite,
-or of its function ``check``, that asserts. Such a statement is an ``assert`` or ``raise AssertionError``, a compound
-statement that contains one, or a call of one of the suite's functions or classes that contains one, directly or through
-further calls. Each test is put into a ``try``, which leaves names, ``return``, line numbers and messages unchanged.
+Each test of an assertion suite is wrapped so that it can fail on its own. A test is an asserting top-level statement
+of the suite or of its function ``check``. That means an ``assert`` or ``raise AssertionError``, a compound statement
+that contains one, or a call of one of the suite's functions or classes that contains one, directly or through further
+calls. Each test is put into a ``try``, which leaves names, ``return``, line numbers and messages unchanged.
 
 Limits. ``check`` is not split into tests if the suite does anything with it except call it at the top level. A loop
 over cases is one test.
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
 _DEFINITIONS = (ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef)
 # Common names of the parameter through which a test gets the function under test, which is called `candidate` below.
-_CANDIDATES = ("candidate", "f", "fn", "func", "function", "solution")
+_CANDIDATE_NAMES = ("candidate", "f", "fn", "func", "function", "solution")
 
 
 def nodes_of(tree: ast.AST) -> list[ast.AST]:
@@ -69,9 +69,9 @@ def _statements(node: ast.AST) -> Iterator[ast.AST]:
     Expressions are skipped: they contain no statements, and are most of a suite.
     """
     for name in ("body", "orelse", "finalbody", "handlers", "cases"):
-        within = getattr(node, name, ())
-        if isinstance(within, list):  # the body of a lambda is an expression
-            yield from within
+        children = getattr(node, name, ())
+        if isinstance(children, list):  # the body of a lambda is an expression
+            yield from children
 
 
 def top_level_imports(tree: ast.Module) -> ast.Module:
@@ -84,8 +84,8 @@ def uncalled_tests(
     tree: ast.Module, nodes: list[ast.AST]
 ) -> list[ast.FunctionDef | ast.AsyncFunctionDef | ast.ClassDef]:
     """The definitions that a framework would collect as tests, and that nothing in the suite uses."""
-    guarded = {id(node) for statement in tree.body if _is_main_guard(statement) for node in nodes_of(statement)}
-    used = {node.id for node in nodes if isinstance(node, ast.Name) and id(node) not in guarded}
+    guarded_ids = {id(node) for statement in tree.body if _is_main_guard(statement) for node in nodes_of(statement)}
+    used = {node.id for node in nodes if isinstance(node, ast.Name) and id(node) not in guarded_ids}
     return [node for node in tree.body if isinstance(node, _DEFINITIONS) and node.name not in used and _is_test(node)]
 
 
@@ -100,50 +100,49 @@ def is_test_case(node: ast.AST) -> bool:
     return isinstance(node, ast.ClassDef) and any(ast.unparse(base).endswith("TestCase") for base in node.bases)
 
 
-def call_of(test: ast.stmt, candidate: str | None) -> str | None:
+def call_source(test: ast.stmt, candidate: str | None) -> str | None:
     """The source code that calls a test function; ``None`` if only a test framework can run it."""
     if not isinstance(test, ast.FunctionDef) or test.decorator_list:
         return None
     required = [arg.arg for arg in test.args.args[: len(test.args.args) - len(test.args.defaults)]]
     if not required:
         return f"{test.name}()"
-    takes_candidate = candidate is not None and len(required) == 1 and required[0] in (*_CANDIDATES, candidate)
+    takes_candidate = candidate is not None and len(required) == 1 and required[0] in (*_CANDIDATE_NAMES, candidate)
     return f"{test.name}({candidate})" if takes_candidate else None
 
 
 def add_missing_calls(tree: ast.Module, nodes: list[ast.AST], candidate: str | None) -> list[ast.AST]:
     """Append calls of ``check`` and of test functions that nothing calls; returns the nodes that were added.
 
-    If the suite would still test nothing, the statements under ``if __name__ == "__main__"`` are moved to its top
-    level.
+    If the suite would still test nothing, the statements under ``if __name__ == "__main__"`` move to the top level.
     """
-    calls = [call_of(test, candidate) for test in uncalled_tests(tree, nodes) if test.name != candidate]
+    calls = [call_source(test, candidate) for test in uncalled_tests(tree, nodes) if test.name != candidate]
     if candidate is not None and candidate != CHECK and CHECK in bound_names(tree.body) and not _calls_check(tree):
         calls.append(f"{CHECK}({candidate})")
     added = ast.parse("\n".join(filter(None, calls)))
-    ast.increment_lineno(added, (tree.body[-1].end_lineno or 0) if tree.body else 0)  # so that no line is quoted for it
+    ast.increment_lineno(added, (tree.body[-1].end_lineno or 0) if tree.body else 0)  # past the end: no line to quote
     tree.body += added.body
     if not added.body and not has_tests(tree):
-        tree.body = [part for node in tree.body for part in (_guarded(node) if _is_main_guard(node) else [node])]
+        tree.body = [part for node in tree.body for part in (_guard_body(node) if _is_main_guard(node) else [node])]
     return nodes_of(added)
 
 
-def _guarded(guard: Any) -> list[ast.stmt]:
+def _guard_body(guard: Any) -> list[ast.stmt]:
     return [node for node in guard.body if not starts_framework(node)]
 
 
 def _calls_check(tree: ast.Module) -> bool:
-    return any(isinstance(node, ast.Expr) and _calls(node.value, {CHECK}) for node in tree.body)
+    return any(isinstance(node, ast.Expr) and _is_call_of(node.value, {CHECK}) for node in tree.body)
 
 
 def has_tests(tree: ast.Module) -> bool:
     """Whether executing a suite executes a test."""
-    asserting = _asserting_names(tree)
-    return any(_is_test_statement(node, asserting) for node in tree.body)
+    asserters = _asserting_names(tree)
+    return any(_is_test_statement(node, asserters) for node in tree.body)
 
 
-def _is_test_statement(node: ast.stmt, asserting: Container[str]) -> bool:
-    return not isinstance(node, _DEFINITIONS) and not _is_main_guard(node) and _holds_assertion(node, asserting)
+def _is_test_statement(node: ast.stmt, asserters: Container[str]) -> bool:
+    return not isinstance(node, _DEFINITIONS) and not _is_main_guard(node) and _contains_assertion(node, asserters)
 
 
 def wrap_tests(tree: ast.Module, nodes: list[ast.AST]) -> int:
@@ -151,17 +150,17 @@ def wrap_tests(tree: ast.Module, nodes: list[ast.AST]) -> int:
 
     `nodes` are the nodes of the tree, from `nodes_of`.
     """
-    asserting = _asserting_names(tree)
+    asserters = _asserting_names(tree)
     owners: list[ast.Module | ast.FunctionDef] = [tree]
     check = _splittable_check(tree, nodes)
     if check is not None:
-        asserting.discard(CHECK)  # its statements are counted instead
+        asserters.discard(CHECK)  # its statements are counted instead
         owners.append(check)
     count = 0
     for owner in owners:
         for position, statement in enumerate(owner.body):
-            if _is_test_statement(statement, asserting):
-                owner.body[position] = _wrapped(statement, count)
+            if _is_test_statement(statement, asserters):
+                owner.body[position] = _wrap_in_try(statement, count)
                 count += 1
     return count
 
@@ -169,25 +168,25 @@ def wrap_tests(tree: ast.Module, nodes: list[ast.AST]) -> int:
 def _asserting_names(tree: ast.Module) -> set[str]:
     """The names of the suite's functions and classes that assert."""
     defined = {node.name: node for node in tree.body if isinstance(node, _DEFINITIONS)}
-    names = {name for name, node in defined.items() if _holds_assertion(node, ())}
+    names = {name for name, node in defined.items() if _contains_assertion(node, ())}
     uses = {name: {n.id for n in nodes_of(defined[name]) if isinstance(n, ast.Name)} for name in defined.keys() - names}
-    while more := {name for name in uses.keys() - names if uses[name] & names}:
-        names |= more
+    while new_names := {name for name in uses.keys() - names if uses[name] & names}:
+        names |= new_names
     return names
 
 
 def _splittable_check(tree: ast.Module, nodes: list[ast.AST]) -> ast.FunctionDef | None:
     definitions = [node for node in tree.body if isinstance(node, ast.FunctionDef) and node.name == CHECK]
-    calls = sum(isinstance(node, ast.Expr) and _calls(node.value, {CHECK}) for node in tree.body)
+    calls = sum(isinstance(node, ast.Expr) and _is_call_of(node.value, {CHECK}) for node in tree.body)
     if not definitions or not calls:
         return None
     uses = sum(isinstance(node, ast.Name) and node.id == CHECK for node in nodes)
     return definitions[-1] if uses == calls else None
 
 
-def _holds_assertion(node: ast.AST, asserting: Container[str]) -> bool:
+def _contains_assertion(node: ast.AST, asserters: Container[str]) -> bool:
     return isinstance(node, ast.Assert) or any(
-        isinstance(part, ast.Assert) or _raises_assertion_error(part) or _calls(part, asserting)
+        isinstance(part, ast.Assert) or _raises_assertion_error(part) or _is_call_of(part, asserters)
         for part in ast.walk(node)
     )
 
@@ -198,7 +197,7 @@ def _raises_assertion_error(node: ast.AST) -> bool:
     return isinstance(kind, ast.Name) and kind.id == "AssertionError"
 
 
-def _calls(node: ast.AST, names: Container[str]) -> bool:
+def _is_call_of(node: ast.AST, names: Container[str]) -> bool:
     return isinstance(node, ast.Call) and isinstance(node.func, ast.Name) and node.func.id in names
 
 
@@ -209,13 +208,13 @@ def _is_main_guard(statement: ast.stmt) -> bool:
     )
 
 
-def _wrapped(statement: ast.stmt, number: int) -> ast.stmt:
+def _wrap_in_try(statement: ast.stmt, number: int) -> ast.stmt:
     position = {"lineno": statement.lineno, "col_offset": statement.col_offset}
-    failed = ast.ExceptHandler(None, None, _call(FAILED, number, position), **position)
-    return ast.Try([statement], [failed], [], _call(ENDED, number, position), **position)
+    failed = ast.ExceptHandler(None, None, _callback_statement(FAILED, number, position), **position)
+    return ast.Try([statement], [failed], [], _callback_statement(ENDED, number, position), **position)
 
 
-def _call(name: str, number: int, position: dict[str, int]) -> list[ast.stmt]:
+def _callback_statement(name: str, number: int, position: dict[str, int]) -> list[ast.stmt]:
     call = ast.Call(ast.Name(name, ast.Load(), **position), [ast.Constant(number, None, **position)], [], **position)
     return [ast.Expr(call, **position)]
 

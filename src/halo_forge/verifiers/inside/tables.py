@@ -12,56 +12,56 @@ if TYPE_CHECKING:
 
 def frame_parts(frame: Any) -> list[Any]:
     """A `DataFrame` as lists, strings and numpy arrays."""
-    columns = [_column(frame.iloc[:, number]) for number in range(frame.shape[1])]
-    return [columns, _labels(frame.index), _labels(frame.columns)]
+    columns = [_encode_column(frame.iloc[:, number]) for number in range(frame.shape[1])]
+    return [columns, _encode_index(frame.index), _encode_index(frame.columns)]
 
 
 def series_parts(series: Any) -> list[Any]:
     """A `Series` as lists, strings and numpy arrays."""
-    return [_column(series), _labels(series.index), series.name]
+    return [_encode_column(series), _encode_index(series.index), series.name]
 
 
 def build_frame(parts: list[Any]) -> Any:
     """Rebuild a `DataFrame` from the result of `frame_parts`."""
     pandas = __import__("pandas")
     columns, index, names = parts
-    rows = _index(index)
-    frame = pandas.DataFrame({number: _series(column, rows) for number, column in enumerate(columns)}, index=rows)
-    frame.columns = _index(names)
+    rows = _to_index(index)
+    frame = pandas.DataFrame({number: _to_series(column, rows) for number, column in enumerate(columns)}, index=rows)
+    frame.columns = _to_index(names)
     return frame
 
 
 def build_series(parts: list[Any]) -> Any:
     """Rebuild a `Series` from the result of `series_parts`."""
     column, index, name = parts
-    return _series(column, _index(index)).rename(name)
+    return _to_series(column, _to_index(index)).rename(name)
 
 
-def _column(values: Any) -> list[Any]:
+def _encode_column(values: Any) -> list[Any]:
     """A column as the name of its dtype and its values. Types that numpy does not have are sent as objects."""
     if hasattr(values.dtype, "str"):
         return [str(values.dtype), values.to_numpy()]
-    return [str(values.dtype), [None if absent else value for value, absent in zip(values, values.isna())]]  # noqa: B905
+    return [str(values.dtype), [None if is_missing else value for value, is_missing in zip(values, values.isna())]]  # noqa: B905
 
 
-def _labels(index: Any) -> list[Any]:
+def _encode_index(index: Any) -> list[Any]:
     """An index as its name, its frequency and its values. The frequency ``""`` marks a `MultiIndex`."""
     if index.nlevels > 1:
         return [list(index.names), "", list(index)]
-    return [index.name, getattr(index, "freqstr", None), _column(index)]
+    return [index.name, getattr(index, "freqstr", None), _encode_column(index)]
 
 
-def _series(column: list[Any], index: Any) -> Any:
+def _to_series(column: list[Any], index: Any) -> Any:
     dtype, values = column
     return __import__("pandas").Series(values, index=index, dtype=dtype)
 
 
-def _index(labels: list[Any]) -> Any:
+def _to_index(labels: list[Any]) -> Any:
     pandas = __import__("pandas")
     name, frequency, values = labels
     if frequency == "":
         return pandas.MultiIndex.from_tuples(values, names=name)
-    index = pandas.Index(_series(values, None), name=name)
+    index = pandas.Index(_to_series(values, None), name=name)
     if frequency is not None:
         index.freq = frequency
     return index

@@ -10,7 +10,7 @@ import types
 
 from .copies import Copies
 from .exceptions import exception_class
-from .lending import TESTS_MODULE, is_allowed, is_only_called
+from .lending import TESTS_MODULE, is_allowed, is_function_or_iterator
 from .peer import ChannelError, OtherSideGone, Peer
 from .remote import COMPARE, Remote
 
@@ -23,10 +23,10 @@ if TYPE_CHECKING:
 
     WaitForExit = Callable[[float], int | None]
 
-_FROM_SOLUTION = "raised by the solution"
-_MODULE = 0  # the number under which the candidate holds the solution's module
+_FROM_SOLUTION = "raised by the solution"  # a key in an exception's `__dict__` that marks where it came from
+_SOLUTION_MODULE_NUMBER = 0  # the number under which the candidate holds the solution's module
 _EXIT_TIMEOUT_S = 0.5  # enough on a busy machine
-_INSPECTION = frozenset({"__signature__", "__defaults__"})  # attributes that `inspect` reads from a function
+_INSPECTED_ATTRIBUTES = frozenset({"__signature__", "__defaults__"})  # attributes that `inspect` reads from a function
 
 
 class Tester(Peer):
@@ -52,7 +52,7 @@ class Tester(Peer):
             wait_for_exit: waits at most the given number of seconds for the candidate to end. It returns the exit code,
                 or minus the signal; ``None`` if the candidate still runs.
         """
-        super().__init__(reader, writer, Copies(TESTS_MODULE, 1))
+        super().__init__(reader, writer, Copies(TESTS_MODULE, step=1))
         self._wait_for_exit = wait_for_exit
         self.gone: str | None = None
         self.signal: int | None = None
@@ -78,7 +78,7 @@ class Tester(Peer):
             else:
                 if message is not None:
                     return message
-                self._note_exit()
+                self._record_candidate_exit()
         raise OtherSideGone(self.gone)
 
     def send(self, message: dict[str, Any]) -> None:
@@ -92,14 +92,14 @@ class Tester(Peer):
         try:
             super().send(message)
         except OSError:
-            self._note_exit()
+            self._record_candidate_exit()
             raise OtherSideGone(self.gone) from None
 
     def ask(self, operation: str, number: int, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
         self.was_used = self.was_used or not self.is_collecting
         if operation != "call":
             return super().ask(operation, number, args, kwargs)
-        self.last_call = None  # if this call raises, and so that a large value is freed before the next one arrives
+        self.last_call = None  # reset first: the call may raise, and a large old value should be freed now
         value = super().ask(operation, number, args, kwargs)
         self.last_call = (None if kwargs or self._changed_arguments else args, value)
         return value
@@ -123,12 +123,12 @@ class Tester(Peer):
 
     @staticmethod
     def is_from_solution(error: BaseException) -> bool:
-        """Whether the solution raised an exception."""
+        """Whether `error` was raised in the solution's process."""
         return _FROM_SOLUTION in error.__dict__
 
     def lend(self, value: Any) -> dict[str, Any]:
         # Exceptions do not count for `missed`, because a solution can cause one on purpose.
-        if not is_only_called(value) and not isinstance(value, BaseException):
+        if not is_function_or_iterator(value) and not isinstance(value, BaseException):
             self.note(f"pass an object of the class {type(value).__name__} to the solution")
         return super().lend(value)
 
@@ -138,7 +138,7 @@ class Tester(Peer):
         Operations that could lead to a stack frame of the tests are refused.
         """
         if not is_allowed(operation, target, args, is_own=self.is_own_class(type(target))):
-            if args[0] in _INSPECTION:
+            if args[0] in _INSPECTED_ATTRIBUTES:
                 self.note("pass a function that the solution inspects")
             # functools.wraps ignores AttributeError
             raise AttributeError(f"a solution can't {operation} {args[0]!r} of a {type(target).__name__} of the tests")
@@ -162,10 +162,10 @@ class Tester(Peer):
             return
         module, name = next(iter(self.classes_of(remote)), ("", ""))
         library = module.partition(".")[0]
-        is_of_library = library not in ("solution", "unittest") and library in self.names.used
-        # ``Solution`` only holds the function, whose result is plain data.
-        is_asked_for = name in self.stand_ins and name[0].isupper() and name != "Solution"
-        if is_of_library or is_asked_for:
+        is_library_class = library not in ("solution", "unittest") and library in self.names.used
+        # Ignore the LeetCode-style class ``Solution``: it only wraps a function, whose result is plain data.
+        is_class_named_by_tests = name in self.stand_ins and name[0].isupper() and name != "Solution"
+        if is_library_class or is_class_named_by_tests:
             self.note(f"{action} an object of the class {name}")
 
     def note(self, miss: str) -> None:
@@ -179,8 +179,7 @@ class Tester(Peer):
     def _is_stand_in(self, remote: Remote) -> bool:
         return any(remote is stand_in for stand_in in self.stand_ins.values())
 
-    def _note_exit(self) -> None:
-        """Find out how the candidate's process ended."""
+    def _record_candidate_exit(self) -> None:
         if self.gone is not None:
             return
         self.gone = "ended its process"
@@ -192,11 +191,11 @@ class Tester(Peer):
 
 
 class SolutionProxies:
-    """Creates stand-ins for the names of a solution. The names and their kinds may be forged."""
+    """Creates stand-ins for the names of a solution. The names and kinds (`Candidate.names`) may be forged."""
 
-    def __init__(self, tester: Tester, loaded: dict[str, Any]) -> None:
+    def __init__(self, tester: Tester, load_reply: dict[str, Any]) -> None:
         """Take the names from the message that the candidate sends after it has loaded the solution."""
-        names = loaded.get("names")
+        names = load_reply.get("names")
         if type(names) is not dict or not all(type(kind) in (str, list, dict) for kind in names.values()):
             raise OtherSideGone("sent nonsense")
         self._tester = tester
@@ -208,8 +207,8 @@ class SolutionProxies:
         Reading plain data, or a built-in function or class, counts as use of the solution, which chose that value.
         """
         required = {} if entry_point is None or entry_point in self.kinds else {entry_point: self.get(entry_point)}
-        wanted = self.kinds.keys() & {*names, entry_point}
-        bases_first = sorted(wanted, key=lambda name: len(self.kinds[name]))  # exception classes need their bases first
+        selected_names = self.kinds.keys() & {*names, entry_point}
+        bases_first = sorted(selected_names, key=lambda name: len(self.kinds[name]))  # see `exception_class`
         created = {name: self._create(name) for name in bases_first} | required
         self._tester.stand_ins |= created
         self._tester.was_used = any(
@@ -221,14 +220,14 @@ class SolutionProxies:
         """The stand-in for a name. If there is no such name, raises the exception of the solution's process."""
         if type(self.kinds.get(name)) is list:
             return self._create(name)
-        value = self._tester.stand_ins[name] = self._tester.ask("get", _MODULE, (name,), {})
+        value = self._tester.stand_ins[name] = self._tester.ask("get", _SOLUTION_MODULE_NUMBER, (name,), {})
         if type(value) is not Remote and name in self._tester.names.variables:
             self._tester.note(f"read the solution's variable {name}, which is copied once")
         return value
 
     def set(self, name: str, value: Any) -> None:
         """Assign a new value to a name in the solution's process."""
-        self._tester.ask("set", _MODULE, (name, value), {})
+        self._tester.ask("set", _SOLUTION_MODULE_NUMBER, (name, value), {})
 
     def _create(self, name: str) -> Any:
         kind = self.kinds[name]

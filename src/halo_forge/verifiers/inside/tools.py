@@ -34,11 +34,11 @@ class Tools:
         """Take the definitions from the namespace in which the problem's code was executed."""
         self._module = namespace["__name__"]
         self._names = names
-        defined = {name for name in namespace if not name.startswith("__")} - names.unfinished
-        # If the tests would take nothing from the solution, they must be testing names that it redefines.
-        if entry_point is None and names.free <= defined:
-            defined -= names.free
-        self.values = {name: namespace[name] for name in defined}
+        helper_names = {name for name in namespace if not name.startswith("__")} - names.unfinished
+        # If the problem defines every name that the tests use, the solution is meant to redefine those names.
+        if entry_point is None and names.free <= helper_names:
+            helper_names -= names.free
+        self.values = {name: namespace[name] for name in helper_names}
         self.own = {
             name: value
             for name, value in self.values.items()
@@ -62,18 +62,18 @@ class Tools:
         classes = {name: value for name, value in self.own.items() if isinstance(value, type)}
         return {name: kind for name, kind in classes.items() if issubclass(kind, BaseException)}
 
-    def with_state(self) -> dict[str, Any]:
+    def stateful_objects(self) -> dict[str, Any]:
         """The mutable objects that the tests change or observe, and the functions that use them, by name.
 
         An example is ``guess(n)`` with a number that the tests pick. The solution has to use the tests' copies of
         these, not its own.
         """
-        state = {name for name, value in self.values.items() if self._is_mutable(value)} | self._names.assigned
-        while more := {name for name, uses in self._uses.items() if name not in state and uses & state}:
-            state |= more
-        if not state & self.values.keys() & self._names.used:
+        stateful = {name for name, value in self.values.items() if self._is_mutable(value)} | self._names.assigned
+        while users := {name for name, uses in self._uses.items() if name not in stateful and uses & stateful}:
+            stateful |= users
+        if not stateful & self.values.keys() & self._names.used:
             return {}
-        return {name: self.values[name] for name in state & self.values.keys()}
+        return {name: self.values[name] for name in stateful & self.values.keys()}
 
     def _is_mutable(self, value: Any) -> bool:
         return isinstance(value, _MUTABLE) or type(value).__module__ == self._module

@@ -43,7 +43,7 @@ class _CountingResult(unittest.TestResult):
         self._record = record
         self._total = total
         self._passed = 0
-        self._is_counted = self._has_failed = False  # of the current test
+        self._is_counted = self._has_failed = False  # the state of the current test
         record.count(0, total)
 
     def startTest(self, test: unittest.TestCase) -> None:
@@ -60,7 +60,7 @@ class _CountingResult(unittest.TestResult):
     def addError(self, test: unittest.TestCase, err: ErrorInfo) -> None:
         self._has_failed = True
         if err[1] is not None:
-            self._record.fail(err[1], _name(test))
+            self._record.fail(err[1], _name_in_module(test))
 
     addFailure = addError
 
@@ -72,10 +72,10 @@ class _CountingResult(unittest.TestResult):
         error = sys.exc_info()[1]
         if error is not None and self._record.tester.is_from_solution(error):  # a failure even if the tests may skip
             self._has_failed = True
-            self._record.fail_with("wrong_answer", f"{_name(test)}: the solution skipped it")
+            self._record.fail_with("wrong_answer", f"{_name_in_module(test)}: the solution skipped it")
         else:
-            self._has_failed |= self._record.skip(_name(test))
-        self._is_counted = self._is_counted and isinstance(test, _SUBTEST)
+            self._has_failed |= self._record.skip(_name_in_module(test))
+        self._is_counted = self._is_counted and isinstance(test, _SUBTEST_CLASS)
 
     def addExpectedFailure(self, test: unittest.TestCase, err: ErrorInfo) -> None:
         self._is_counted = False
@@ -84,7 +84,7 @@ class _CountingResult(unittest.TestResult):
 
     def addUnexpectedSuccess(self, test: unittest.TestCase) -> None:
         self._has_failed = True
-        self._record.fail_with("wrong_answer", f"{_name(test)}: passed, though it was expected to fail")
+        self._record.fail_with("wrong_answer", f"{_name_in_module(test)}: passed, though it was expected to fail")
 
     def close(self) -> None:
         """Record a failure if no test has passed, and report the final count."""
@@ -98,9 +98,8 @@ class _CountingResult(unittest.TestResult):
         self._record.count(self._passed, max(self._passed, 1))
 
 
-def _name(test: Any) -> str:
-    """A test's name without the module's name."""
+def _name_in_module(test: Any) -> str:
     return str(test.id()).partition(".")[2] or str(test.id())
 
 
-_SUBTEST: Any = getattr(unittest.case, "_SubTest", ())
+_SUBTEST_CLASS: Any = getattr(unittest.case, "_SubTest", ())

@@ -1,8 +1,8 @@
 """Warms up `candidate`, the code that runs a solution, in the prestarted Python (the zygote) before it forks.
 
-Python replaces the instructions of code that has run a few times by faster ones, in place (PEP 659). In a fork, this
-copies every affected page of the memory that it shares with the zygote, and the fork ends before that pays off. If the
-zygote has done it already, judging Python takes about a fifth less time.
+Python specialises the bytecode of hot code in place (PEP 659). In a fork, that copies every affected copy-on-write
+page, and the fork ends before the faster code pays off. If the zygote has already specialised the code, judging Python
+takes about a fifth less time.
 """
 
 from __future__ import annotations
@@ -16,17 +16,17 @@ from .copies import Copies
 from .peer import ChannelError, Peer
 from .source import encode_prelude
 
-_RUNS = 10  # more runs than Python needs before it optimises code
+_WARM_UP_RUNS = 10  # more runs than Python needs before it optimises code
 _PROMPT = "def f(x):\n"
 _SOLUTION = "from typing import List\n\ndef f(*x: List):\n    return x[0]\n"
 # What suites often pass, as `wire` encodes it.
 _ARGUMENTS = ([1, 2], ["a", "b"], "a", 1, 0.5, {"tuple": [1, 2]}, {"dict": [["a"], [1]]}, [[1, 2], [3]])
-_NO_JSON = b"\0\0\0\1?"  # a message of one byte, after its length
+_INVALID_MESSAGE = b"\0\0\0\1?"  # a length of 1, then one byte that is not valid JSON
 
 
 def warm_up() -> None:
     """Load and call a small dummy solution several times, so that this code runs faster in later forks."""
-    for _ in range(_RUNS):
+    for _ in range(_WARM_UP_RUNS):
         _run_once()
     sys.modules.pop("solution", None)
 
@@ -42,7 +42,7 @@ def _run_once() -> None:
     _send_call(tester, [])  # raises an exception in the solution, so that this path is warm too
 
     # At the end of the stream, a candidate would end the process. A broken message makes it raise instead.
-    os.write(to_candidate, _NO_JSON)
+    os.write(to_candidate, _INVALID_MESSAGE)
     with contextlib.suppress(ChannelError):
         run(Candidate(from_tester, to_tester))
     for fd in (from_tester, to_candidate, from_candidate, to_tester):

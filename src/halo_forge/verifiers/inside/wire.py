@@ -3,9 +3,9 @@
 None, booleans, floats, strings, short integers and lists are sent as they are. Everything else is ``{tag: content}``,
 such as ``{"tuple": [1, 2]}``. A value is encoded as the nearest built-in or well-known type among its bases, and its
 own methods are ignored: an object that overrides ``__eq__`` arrives without the override. An object without such a base
-is sent as a numbered reference. ``refer`` returns it or raises an exception: ``{"mine": n}`` if the sender holds the
-object, ``{"yours": n}`` if the receiver does, ``{"copy": …}`` if both do (`copies`). ``resolve`` returns the object for
-these.
+is sent as a numbered reference: ``{"mine": n}`` if the sender holds the object, ``{"yours": n}`` if the receiver does,
+``{"copy": …}`` if both do (`copies`). The callback ``refer`` returns an object's reference or raises an exception, and
+the callback ``resolve`` returns the object for a reference.
 
 Only `decode` has to handle untrusted data. It creates only values of the types below, and raises some `Exception` on
 malformed data.
@@ -31,8 +31,8 @@ if TYPE_CHECKING:
 REFERENCES = ("mine", "yours", "copy")
 _JSON_TYPES = frozenset({type(None), bool, float, str})
 IMMUTABLE = _JSON_TYPES | {int}
-_HEX_FROM = 1 << 2048  # sent in hex from here on: decimal digits are slow, and Python refuses many thousands
-_ARRAY_KINDS = "biufcmMSU"  # of numpy's arrays that hold numbers, times or text, and no objects
+_HEX_THRESHOLD = 1 << 2048  # larger integers are sent in hex: decimal is slow, and Python limits its digits
+_ARRAY_KINDS = "biufcmMSU"  # the numpy `dtype.kind` codes for numbers, times and text
 _FRAME_MODULES, _SERIES_MODULES = ("pandas", "pandas.core.frame"), ("pandas", "pandas.core.series")  # by version
 _DICT_VIEWS: tuple[Any, ...] = (type({}.keys()), type({}.values()), type({}.items()))
 
@@ -73,7 +73,7 @@ def _encode_all(values: Iterable[Any], refer: Refer) -> list[Any]:
         return items
     if kinds <= IMMUTABLE:
         numbers = items if len(kinds) == 1 else [item for item in items if type(item) is int]
-        if min(numbers) > -_HEX_FROM and max(numbers) < _HEX_FROM:
+        if min(numbers) > -_HEX_THRESHOLD and max(numbers) < _HEX_THRESHOLD:
             return items
     return [encode(item, refer) for item in items]
 
@@ -89,7 +89,7 @@ def _decode_all(items: list[Any], resolve: Resolve) -> list[Any]:
 
 def _encode_int(value: int, refer: Refer) -> Any:
     number = int.__index__(value)
-    return number if -_HEX_FROM < number < _HEX_FROM else {"int": hex(number)}
+    return number if -_HEX_THRESHOLD < number < _HEX_THRESHOLD else {"int": hex(number)}
 
 
 def _encode_tuple(value: tuple[Any, ...], refer: Refer) -> Any:
@@ -179,7 +179,7 @@ _LAZY_ENCODERS: dict[str, Callable[[Any, Refer], Any]] = {
 
 def _decode_pairs(content: Any, resolve: Resolve) -> zip[tuple[Any, Any]]:
     keys, values = content
-    return zip(_decode_all(keys, resolve), _decode_all(values, resolve))  # noqa: B905 - see `peer`
+    return zip(_decode_all(keys, resolve), _decode_all(values, resolve))  # noqa: B905 - Python 3.9
 
 
 def _decode_namedtuple(content: Any, resolve: Resolve) -> Any:
@@ -213,7 +213,7 @@ def _decode_class(content: Any, resolve: Resolve) -> type:
     return found
 
 
-def _decode_default(content: Any, resolve: Resolve) -> collections.defaultdict[Any, Any]:
+def _decode_defaultdict(content: Any, resolve: Resolve) -> collections.defaultdict[Any, Any]:
     factory, pairs = content
     return collections.defaultdict(decode(factory, resolve), _decode_pairs(pairs, resolve))
 
@@ -233,7 +233,7 @@ _DECODERS: dict[str, Callable[[Any, Resolve], Any]] = {  # by tag; c is the cont
     "class": _decode_class,
     "Counter": lambda c, r: collections.Counter(dict(_decode_pairs(c, r))),
     "OrderedDict": lambda c, r: collections.OrderedDict(_decode_pairs(c, r)),
-    "defaultdict": _decode_default,
+    "defaultdict": _decode_defaultdict,
     "deque": lambda c, r: collections.deque(_decode_all(c[0], r), c[1]),
     "dict_keys": lambda c, r: dict.fromkeys(_decode_all(c, r)).keys(),
     "dict_values": lambda c, r: dict(enumerate(_decode_all(c, r))).values(),

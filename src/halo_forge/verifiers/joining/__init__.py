@@ -8,7 +8,7 @@ completion is cut at a stop sequence, which marks the end of the function. If th
 start with it. Here the end of the function is found by matching braces, so it does not matter whether a completion was
 cut, and an answer may also be a complete function.
 
-A model without a stop sequence keeps writing after the function. Of that text only the declarations that the function
+A model without a stop sequence keeps writing after the function. From that text only the declarations that the function
 or the tests need are kept: helpers, types and constants. The rest, complete or not, is neither compiled nor run.
 
 The solution and its tests run in one process here. A pass is therefore less reliable than one from output that is
@@ -125,16 +125,16 @@ class ProgramParts:
             if brace.offset > end and not brace.opens and brace.depth == outer_blocks - len(ends):
                 ends.append(brace.offset)
         ends += [len(text)] * (outer_blocks + 2 - len(ends))  # blocks that are never closed end with the text
-        # For each block, from the innermost on, the declarations that follow the function.
-        following = [
+        # The declarations that follow the function, for each enclosing block from the innermost outwards.
+        trailing_declarations = [
             list(filterfalse(is_main, declarations(text[start + 1 : stop], lexer)))
             for start, stop in pairwise(ends[: outer_blocks + 2])
         ]
         defined_by_tests = {name for declaration in declarations(tests, lexer) for name in declaration.names}
         used = identifiers(text[: end + 1], lexer) | (identifiers(tests, lexer) - defined_by_tests)
         defined = {declaration.key for block in blocks for declaration in declarations(block, lexer)}
-        kept = dependencies(chain(*following), lexer, used, defined)
-        inner, *outer = ("".join(f"\n{item.text}" for item in block if item in kept) for block in following)
+        kept = dependencies(chain(*trailing_declarations), lexer, used, defined)
+        inner, *outer = ("".join(f"\n{item.text}" for item in block if item in kept) for block in trailing_declarations)
         return text[: end + 1] + inner, "".join(f"\n{lexer.class_end}{more}" for more in outer)
 
     def distinct_tests(self, answer: str, lexer: Lexer) -> str:
@@ -149,11 +149,11 @@ class ProgramParts:
         blocks = _enclosing_blocks(self.prompt, lexer)
         if not blocks:
             return ""
-        own = declarations(self.answer, lexer)
-        defined = {name for declaration in own for name in declaration.names}
+        own_items = declarations(self.answer, lexer)
+        defined = {name for declaration in own_items for name in declaration.names}
         *siblings, _ = declarations(blocks[-1], lexer)
         candidates = [item for item in siblings if defined.isdisjoint(item.names) and not _IMPORT.match(item.head)]
-        kept = dependencies(candidates, lexer, identifiers(self.answer, lexer), {item.key for item in own})
+        kept = dependencies(candidates, lexer, identifiers(self.answer, lexer), {item.key for item in own_items})
         return "".join(f"{declaration.text}\n" for declaration in candidates if declaration in kept)
 
 
@@ -179,8 +179,8 @@ class JoinedTests:
 
 def _enclosing_blocks(prompt: str, lexer: Lexer) -> list[str]:
     """The text of a prompt, split at the braces that it leaves open."""
-    opened = lexer.open_braces(prompt)
-    return [prompt[start:end] for start, end in zip([0, *(at + 1 for at in opened)], opened, strict=False)]
+    braces = lexer.open_braces(prompt)
+    return [prompt[start:end] for start, end in zip([0, *(offset + 1 for offset in braces)], braces, strict=False)]
 
 
 def split_tests(tests: str) -> tuple[bool, str]:
@@ -204,12 +204,12 @@ def rename_duplicates(tests: str, answer: str, lexer: Lexer, rename: Callable[[s
 
 def _names_with_body(text: str, lexer: Lexer) -> set[str]:
     """The names of the functions and types that have a body, except ``main``. Only these can't be defined twice."""
-    with_body = (item for item in declarations(text, lexer) if "{" in item.text and not is_main(item))
-    return {name for item in with_body for name in item.names if item.key == name or item.key.startswith(f"{name}(")}
+    definitions = (item for item in declarations(text, lexer) if "{" in item.text and not is_main(item))
+    return {name for item in definitions for name in item.names if item.key == name or item.key.startswith(f"{name}(")}
 
 
 def prompt_imports(prompt: str, answer: str, keywords: tuple[str, ...]) -> str:
     """The import lines of a prompt (those that start with one of `keywords`) that the answer does not repeat."""
-    own = {line.strip() for line in answer.splitlines()}
+    own_items = {line.strip() for line in answer.splitlines()}
     lines = (line.rstrip() for line in prompt.splitlines() if line.startswith(keywords))
-    return "".join(f"{line}\n" for line in lines if line not in own)
+    return "".join(f"{line}\n" for line in lines if line not in own_items)

@@ -17,11 +17,11 @@ _NUMBER = r"(?<!\w)\d[\w.]*(?:'[\w.]+)*"  # includes digit separators, which mus
 # The ``${}`` in a template literal may contain further template literals.
 _TEMPLATE = r"`(?>[^`\\]|\\.)*+`"
 _SUBSTITUTION = r"""\$\{(?>[^`{}"']|"(?:[^"\\\n]|\\.)*"|'(?:[^'\\\n]|\\.)*'|\{[^{}`"']*\}|%s)*+\}"""
-_TEMPLATES = rf"`(?>[^`\\$]|\\.|{_SUBSTITUTION % _TEMPLATE}|\$)*+(?:`|\Z)"
+_NESTED_TEMPLATE = rf"`(?>[^`\\$]|\\.|{_SUBSTITUTION % _TEMPLATE}|\$)*+(?:`|\Z)"
 # A slash where a value is expected starts a regular expression. Elsewhere it is a division.
 _REGEX = r"(?:(?<=[(,=:\[!&|?{;>])|(?<=\breturn))[ \t]*/(?![*/])(?:[^/\\\[\n]|\\.|\[(?:[^\]\\\n]|\\.)*\])+/"
 _BRACE = r"(?P<brace>[{}])"
-_VISIBLE = re.compile(r"[^\n]")
+_NON_NEWLINE = re.compile(r"[^\n]")
 
 
 class Brace(NamedTuple):
@@ -53,15 +53,14 @@ class Lexer:
     def mask_literals(self, text: str, *, keep_templates: bool = False) -> str:
         """`text` with comments and strings replaced by spaces, so that all positions stay the same.
 
-        Args:
-            keep_templates: keep strings that may contain code, such as ``"{name}"`` in some languages.
+        `keep_templates` keeps strings that may contain code, such as ``"{name}"`` in some languages.
         """
 
         def mask(token: re.Match[str]) -> str:
             literal = token[0]
             if token["brace"] or (keep_templates and "{" in literal and not literal.startswith(("//", "/*"))):
                 return literal
-            return _VISIBLE.sub(" ", literal)
+            return _NON_NEWLINE.sub(" ", literal)
 
         return self._token.sub(mask, text)
 
@@ -74,11 +73,11 @@ class Lexer:
         depth = 0
         for token in self._token.finditer(text):
             if token["brace"] == "{":
-                yield Brace(token.start(), True, depth)
+                yield Brace(token.start(), opens=True, depth=depth)
                 depth += 1
             elif token["brace"]:
                 depth -= 1
-                yield Brace(token.start(), False, depth)
+                yield Brace(token.start(), opens=False, depth=depth)
 
     def depth(self, text: str) -> int:
         """The number of braces that are still open at the end of `text`."""
@@ -86,13 +85,13 @@ class Lexer:
 
     def open_braces(self, text: str) -> list[int]:
         """The positions of the opening braces that `text` does not close."""
-        opened: list[int] = []
+        open_offsets: list[int] = []
         for brace in self.braces(text):
             if brace.opens:
-                opened.append(brace.offset)
-            elif opened:
-                opened.pop()
-        return opened
+                open_offsets.append(brace.offset)
+            elif open_offsets:
+                open_offsets.pop()
+        return open_offsets
 
     def end_of_block(self, text: str, start: int, depth: int) -> int | None:
         """The position of the first closing brace from `start` on that leaves `depth` braces open, or ``None``."""
@@ -104,10 +103,10 @@ class Lexer:
 
         The pattern has to match up to and including the opening brace.
         """
-        opening = {brace.offset: brace.depth for brace in self.braces(text) if brace.opens}
+        open_depths = {brace.offset: brace.depth for brace in self.braces(text) if brace.opens}
         for match in header.finditer(text):
             start = match.end() - 1
-            if start in opening and (end := self.end_of_block(text, start, opening[start])) is not None:
+            if start in open_depths and (end := self.end_of_block(text, start, open_depths[start])) is not None:
                 return match.start(), start, end
         return None
 
@@ -121,9 +120,9 @@ _RAW_STRING = r'\bR"([^()\\\s]{0,16})\(.*?(?:\)\1"|\Z)'  # R"tag(text)tag"
 C_FAMILY = Lexer(_COMMENT, _RAW_STRING, _STRING, _NUMBER, _CHARACTER, type_before_name=True, class_end="};")
 # The patterns for Rust match raw strings such as r#"text"#, and characters, but not lifetimes such as 'a.
 RUST = Lexer(_COMMENT, r'\bb?r(#*)".*?(?:"\1|\Z)', _STRING, r"'(?:[^'\\\n]|\\[^\n]{1,9}?)'")
-# For code that is known to compile. In an answer, a quote that is never closed would hide all the rest.
+# Allows multi-line strings, so use it only for code that compiles: an unclosed quote would hide all that follows.
 VALID_RUST = Lexer(_COMMENT, r'\bb?r(#*)".*?"\1', r'"(?:[^"\\]|\\.)*+"', r"'(?:[^'\\\n]|\\[^\n]{1,9}?)'")
 GO = Lexer(_COMMENT, r"`[^`]*(?:`|\Z)", _STRING, _CHARACTER, newline_ends=True)
 JAVA = Lexer(_COMMENT, r'"""(?:[^\\]|\\.)*?(?:"""|\Z)', _STRING, _CHARACTER, type_before_name=True)
 CSHARP = Lexer(_COMMENT, r'\$?@\$?"(?:[^"]|"")*(?:"|\Z)', _STRING, _CHARACTER, type_before_name=True)
-JAVASCRIPT = Lexer(_COMMENT, _TEMPLATES, _REGEX, _STRING, _CHARACTER, newline_ends=True)
+JAVASCRIPT = Lexer(_COMMENT, _NESTED_TEMPLATE, _REGEX, _STRING, _CHARACTER, newline_ends=True)

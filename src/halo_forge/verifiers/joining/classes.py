@@ -15,12 +15,12 @@ from halo_forge.verifiers.joining.braces import Lexer
 from halo_forge.verifiers.joining.declarations import Declaration, remove_declarations
 
 # Both match a text that ends with the header of a block, such as "class A extends B ". The group is its name.
-_TYPE = re.compile(r".*\b(?:class|interface|enum|record|struct)\s+(\w+)[^{};]*\Z", re.S)
-_BLOCK = re.compile(r".*\b(?:class|interface|enum|record|struct|namespace)\s+([\w.]+)[^{};]*\Z", re.S)
+_TYPE_HEADER = re.compile(r".*\b(?:class|interface|enum|record|struct)\s+(\w+)[^{};]*\Z", re.S)
+_BLOCK_HEADER = re.compile(r".*\b(?:class|interface|enum|record|struct|namespace)\s+([\w.]+)[^{};]*\Z", re.S)
 # A template for `str.format`. It matches a definition and not a call, because a body has to follow the parameters.
-_FUNCTION = r"(?<![\w.]){name}\s*\([^;{{}}]*\)[^;{{}}()]*(?:\{{|=>)"
-_VISIBLE = re.compile(r"\b(?:public|internal)\b")
-_LONGEST_HEADER = 1000  # characters
+_FUNCTION_TEMPLATE = r"(?<![\w.]){name}\s*\([^;{{}}]*\)[^;{{}}()]*(?:\{{|=>)"
+_ACCESS_MODIFIER = re.compile(r"\b(?:public|internal)\b")
+_MAX_HEADER_CHARS = 1000  # characters
 _COMMENT = re.compile(r"//[^\n]*|/\*.*?\*/", re.S)
 
 
@@ -48,7 +48,7 @@ def join_classes(parts: ProgramParts, syntax: ClassSyntax) -> tuple[str, str, st
     parts = parts.normalized(lexer)
     definition = None  # matches the definition of the function under test
     if parts.entry_point:
-        definition = re.compile(_FUNCTION.format(name=re.escape(parts.entry_point)))
+        definition = re.compile(_FUNCTION_TEMPLATE.format(name=re.escape(parts.entry_point)))
     if not parts.is_completion:
         parts = replace(parts, answer=_without_own_tests(parts.answer, syntax, definition))
 
@@ -87,15 +87,15 @@ def _without_own_tests(answer: str, syntax: ClassSyntax, definition: re.Pattern[
 def _public_header(header: str, syntax: ClassSyntax, new_name: str) -> str:
     """The header of the tests' ``main`` with a new name, and visible to other classes."""
     old_name = syntax.main.search(header + "{")[1]  # type: ignore[index]
-    if not _VISIBLE.search(header):
+    if not _ACCESS_MODIFIER.search(header):
         header = f"public {header.replace('private', '')}"
     return re.sub(rf"\b{old_name}\b", new_name, header, count=1)
 
 
 def _qualified_name(source: str, function: str, lexer: Lexer) -> str:
-    """The name of a function, after those of the namespaces and classes around it."""
+    """The dotted name of a function, such as ``Namespace.Class.function``."""
     braces = lexer.open_braces(source[: source.index(function)])
-    blocks = (_header(_BLOCK, source, at) for at in braces)
+    blocks = (_match_block_header(_BLOCK_HEADER, source, offset) for offset in braces)
     qualified_class = ".".join(block[1] for block in blocks if block is not None)
     return f"{qualified_class}.{function}"
 
@@ -103,21 +103,21 @@ def _qualified_name(source: str, function: str, lexer: Lexer) -> str:
 def _with_tests(parts: ProgramParts, syntax: ClassSyntax, definition: re.Pattern[str] | None, tests: str) -> str:
     lexer = syntax.lexer
     answer = parts.answer
-    inside, outside = _inside_and_outside(tests, lexer)
+    inside, outside = _split_at_class_end(tests, lexer)
     if parts.is_completion:
         function, end = parts.complete_function(lexer)
         return f"{function}\n{inside}{end}\n{outside}"
     end_of_class = _end_of_class(answer, definition, lexer)
-    if end_of_class is None:  # the answer is a function without a class, so it gets the prompt's
-        opened = lexer.open_braces(parts.prompt)[:-1]
-        head = parts.prompt[: opened[-1] + 1] if opened else ""
-        closing = "}" * len(opened)
+    if end_of_class is None:  # the answer is a function without a class, so wrap it in the prompt's class
+        open_blocks = lexer.open_braces(parts.prompt)[:-1]
+        head = parts.prompt[: open_blocks[-1] + 1] if open_blocks else ""
+        closing = "}" * len(open_blocks)
         return f"{head}\n{parts.prompt_helpers(lexer)}{answer}\n{inside}{closing}\n{outside}"
     head = prompt_imports(parts.prompt, answer, syntax.import_keywords)
     return f"{head}{answer[:end_of_class]}\n{inside}{answer[end_of_class:]}\n{outside}"
 
 
-def _inside_and_outside(tests: str, lexer: Lexer) -> tuple[str, str]:
+def _split_at_class_end(tests: str, lexer: Lexer) -> tuple[str, str]:
     """The part of the tests that belongs in the answer's class, and the rest.
 
     They are split at the closing braces of classes that they did not open, and these braces are dropped.
@@ -137,20 +137,20 @@ def _inside_and_outside(tests: str, lexer: Lexer) -> tuple[str, str]:
 
 def _end_of_class(text: str, definition: re.Pattern[str] | None, lexer: Lexer) -> int | None:
     """The end of the outermost class that contains the `definition`, or else of the last class."""
-    opened: list[tuple[int, bool]] = []  # for each open block: where it starts, and whether it is a class
+    open_blocks: list[tuple[int, bool]] = []  # for each open block: where it starts, and whether it is a class
     end = None
     for brace in lexer.braces(text):
         if brace.opens:
-            opened.append((brace.offset, _header(_TYPE, text, brace.offset) is not None))
+            open_blocks.append((brace.offset, _match_block_header(_TYPE_HEADER, text, brace.offset) is not None))
             continue
-        start, is_class = opened.pop() if opened else (0, False)
-        if is_class and not any(outer for _, outer in opened):
+        start, is_class = open_blocks.pop() if open_blocks else (0, False)
+        if is_class and not any(outer for _, outer in open_blocks):
             end = brace.offset
             if definition is not None and definition.search(text, start, end):
                 return end
     return end
 
 
-def _header(pattern: re.Pattern[str], text: str, offset: int) -> re.Match[str] | None:
+def _match_block_header(pattern: re.Pattern[str], text: str, offset: int) -> re.Match[str] | None:
     """The match of `pattern` in the text before the block that starts at `offset`, without comments."""
-    return pattern.match(_COMMENT.sub(" ", text[max(0, offset - _LONGEST_HEADER) : offset]))
+    return pattern.match(_COMMENT.sub(" ", text[max(0, offset - _MAX_HEADER_CHARS) : offset]))

@@ -14,8 +14,8 @@ from dataclasses import dataclass
 from halo_forge.verifiers.joining.braces import Lexer
 
 INCLUDE = "#include"  # the name given to directives and `using namespace`, which define no name themselves
-_LONGEST_HEAD = 1000  # characters; anything longer is data
-_MAX_SPLIT_CHARS = 200_000  # characters; the text after them is not split
+_MAX_HEAD_CHARS = 1000  # anything longer is data, not the head of a declaration
+_MAX_SPLIT_CHARS = 200_000  # the rest of a longer text is not split
 _BRACKET_OR_NEWLINE = re.compile(r"[{}()\[\]\n]")
 _IDENTIFIER = re.compile(r"[^\W\d][\w$]*|\$[\w$]*")
 # The start of a line that continues the previous one: ".map(f)", "else {".
@@ -29,19 +29,19 @@ _KEYWORDS = (
 )
 _KEYWORD = re.compile(rf"{_KEYWORDS}(?:(?:mut|ref)\s+)?([\w$]+)")  # fn add, static mut COUNT
 _GROUP = re.compile(r"\s*(?:export\s+)?(?:const|let|var|type|static)\s*[({\[]")  # const ( in Go, const { in JavaScript
-_IN_GROUP = re.compile(r"[\n({\[,;:]\s*([\w$]+)")  # each name in such a group
-_METHOD = re.compile(r"\bfunc\s*\(\s*(?:\w+\s+)?\**\s*(\w+)[^)]*\)\s*(\w+)")  # func (s *Stack) Push
-_IMPORTED = re.compile(r"(\w+)\s*(?=[,;}])")  # HashMap and HashSet in "use std::collections::{HashMap, HashSet};"
+_NAME_IN_GROUP = re.compile(r"[\n({\[,;:]\s*([\w$]+)")  # each name in such a group
+_GO_METHOD = re.compile(r"\bfunc\s*\(\s*(?:\w+\s+)?\**\s*(\w+)[^)]*\)\s*(\w+)")  # func (s *Stack) Push
+_IMPORTED_NAME = re.compile(r"(\w+)\s*(?=[,;}])")  # HashMap and HashSet in "use std::collections::{HashMap, HashSet};"
 _ASSIGNMENT = re.compile(r"\s*([\w$]+)[\w$.\[\]]*\s*=(?!=)")  # table[0] = 1
 # The head of a method in a JavaScript class, up to its body: "static async load(path)".
-_MEMBER = re.compile(
+_JS_METHOD = re.compile(
     r"\s*(?:(?:static|async|public|private|protected|get|set)\s+)*[*#]?"
     r"(?!(?:if|for|while|switch|function|func|fn)\b)([\w$]+)\s*\([^{]*\)\s*(?::[^{=]*)?\Z"
 )
-_CALL_FIRST = re.compile(r"\s*(?:(?:if|for|while|switch|try|do)\b|[\w$.]+\s*\()")  # a statement: if …, console.log(
+_STATEMENT_START = re.compile(r"\s*(?:(?:if|for|while|switch|try|do)\b|[\w$.]+\s*\()")  # if …, console.log(
 # The head of a type: "struct Node"
 _TYPE = re.compile(r"\b(?:class|struct|interface|enum|record|union|namespace|delegate)\s+(?:class\s+)?(\w+)")
-_QUALIFIED = re.compile(r"(\w+)\s*::\s*~?\w+\s*\Z")  # Stack::push
+_QUALIFIED_NAME = re.compile(r"(\w+)\s*::\s*~?\w+\s*\Z")  # Stack::push
 _VARIABLE = re.compile(r"(\w+)(?:\s*\[[^\]]*\])*\s*(?=[,;:]|\Z)")  # a and b in "int a[3], b;"
 
 
@@ -75,16 +75,16 @@ def declarations(text: str, lexer: Lexer) -> list[Declaration]:
     """The top-level declarations in `text`, without those nested in them."""
     masked = lexer.mask_literals(text)
     found = []
-    for start, end, is_complete in _split(masked, lexer):
+    for start, end, is_complete in _declaration_spans(masked, lexer):
         code = masked[start:end]
-        body = code.find("{")
-        head = _ATTRIBUTES.sub(" ", code[: _LONGEST_HEAD if body < 0 else min(body, _LONGEST_HEAD)])
+        body_start = code.find("{")
+        head = _ATTRIBUTES.sub(" ", code[: _MAX_HEAD_CHARS if body_start < 0 else min(body_start, _MAX_HEAD_CHARS)])
         names, key = (_names_after_type if lexer.type_before_name else _names_after_keyword)(head, code)
         found.append(Declaration(start, text[start:end], head, frozenset(names), key, is_complete))
     return found
 
 
-def _split(code: str, lexer: Lexer) -> Iterator[tuple[int, int, bool]]:
+def _declaration_spans(code: str, lexer: Lexer) -> Iterator[tuple[int, int, bool]]:
     """The start and the end of each declaration, and whether it is complete."""
     start = line_start = depth = 0
     for mark in _BRACKET_OR_NEWLINE.finditer(code):
@@ -98,16 +98,16 @@ def _split(code: str, lexer: Lexer) -> Iterator[tuple[int, int, bool]]:
         if depth > 0 or not line:
             continue
         if line.startswith("#") and not line.startswith(("#[", "#!")):
-            ends = not line.endswith("\\")
+            ends_declaration = not line.endswith("\\")
         elif lexer.newline_ends:
-            ends = (
+            ends_declaration = (
                 line[-1] not in ",=+-*/&|?:.(<"
                 and not line.endswith("=>")
                 and not _CONTINUATION.match(code, line_start)
             )
         else:
-            ends = line[-1] in "};"
-        if ends:
+            ends_declaration = line[-1] in "};"
+        if ends_declaration:
             yield start, line_start, True
             start, depth = line_start, 0
     if code[start:].strip():
@@ -115,15 +115,14 @@ def _split(code: str, lexer: Lexer) -> Iterator[tuple[int, int, bool]]:
         yield start, len(code), is_complete
 
 
-def dependencies(offered: Iterable[Declaration], lexer: Lexer, used: set[str], defined: set[str]) -> set[Declaration]:
+def dependencies(available: Iterable[Declaration], lexer: Lexer, used: set[str], defined: set[str]) -> set[Declaration]:
     """The declarations that the names in `used` refer to, directly or through other declarations.
 
-    Args:
-        defined: keys that are already defined elsewhere; declarations with these keys are left out.
+    Declarations whose key is in `defined` already exist elsewhere, and are left out.
     """
     by_name: dict[str, list[Declaration]] = {}
     defined = set(defined)
-    for declaration in offered:
+    for declaration in available:
         if declaration.is_complete and declaration.key not in defined:
             defined.add(declaration.key)
             for name in declaration.names:
@@ -154,21 +153,21 @@ def remove_declarations(text: str, lexer: Lexer, is_removed: Callable[[Declarati
 
 def _names_after_keyword(head: str, text: str) -> tuple[set[str], str]:
     """The names that a declaration defines, and a key that identifies it, for syntax such as ``fn name``."""
-    if method := _METHOD.search(head):
+    if method := _GO_METHOD.search(head):
         return {method[1]}, f"{method[1]}.{method[2]}"
     if re.match(r"\s*(?:unsafe\s+)?impl\b", head):
         plain = _without_generics(head).partition(" where ")[0]
         return set(_IDENTIFIER.findall(plain)[-1:]), " ".join(head.split())
     if re.match(r"\s*(?:pub\s+)?use\b", head):
-        names = _IMPORTED.findall(text)
+        names = _IMPORTED_NAME.findall(text)
     elif _GROUP.match(text) and not _KEYWORD.search(head.partition("=")[0]):
-        is_pattern = "(" not in head  # const { a, b } = …
-        names = _IN_GROUP.findall(text.partition("}")[0] if is_pattern else text)
+        is_destructuring = "(" not in head  # const { a, b } = …
+        names = _NAME_IN_GROUP.findall(text.partition("}")[0] if is_destructuring else text)
     elif re.match(r"\s*(?:thread_local|lazy_static)\b", head):
         names = re.findall(r"\bstatic\s+(?:ref\s+)?(\w+)", text)
-    elif (member := _MEMBER.match(head)) and "{" in text and head.count("(") == head.count(")"):
+    elif (member := _JS_METHOD.match(head)) and "{" in text and head.count("(") == head.count(")"):
         return {member[1]}, f".{member[1]}"
-    elif (keyword := _KEYWORD.search(head)) and not _CALL_FIRST.match(head):
+    elif (keyword := _KEYWORD.search(head)) and not _STATEMENT_START.match(head):
         names = [keyword[1]]
     elif assignment := _ASSIGNMENT.match(head):
         return {assignment[1]}, head
@@ -184,24 +183,24 @@ def _names_after_type(head: str, text: str) -> tuple[set[str], str]:
     if re.match(r"\s*using\s+namespace\b", head):
         return {INCLUDE}, head.strip()
     head = _without_generics(head)
-    before, bracket, parameters = head.partition("(")
-    if "operator" in before:
+    before_parameters, bracket, parameters = head.partition("(")
+    if "operator" in before_parameters:
         return set(re.findall(r"(\w+)\s*&", parameters)), "".join(head.split())
-    if bracket and "=" not in before:
+    if bracket and "=" not in before_parameters:
         parameter_list = parameters.rpartition(")")[0].split(",")
         types = ",".join("".join(_IDENTIFIER.findall(parameter)[:-1]) for parameter in parameter_list)
-        name = (_IDENTIFIER.findall(before) or [""])[-1]
-        member_of = _QUALIFIED.search(before)
+        name = (_IDENTIFIER.findall(before_parameters) or [""])[-1]
+        member_of = _QUALIFIED_NAME.search(before_parameters)
         prototype_mark = "" if "{" in text or "=>" in text else ";"
-        called = "".join(before.split()[-1:])
-        return {member_of[1] if member_of else name}, f"{called}({types}){prototype_mark}"  # "add(int,int)"
-    kind = _TYPE.search(before)
-    tail = text.rpartition("}")[2][:_LONGEST_HEAD] if "{" in text and "=" not in before else ""
+        function_name = "".join(before_parameters.split()[-1:])
+        return {member_of[1] if member_of else name}, f"{function_name}({types}){prototype_mark}"  # "add(int,int)"
+    type_match = _TYPE.search(before_parameters)
+    tail = text.rpartition("}")[2][:_MAX_HEAD_CHARS] if "{" in text and "=" not in before_parameters else ""
     names = set(_VARIABLE.findall(tail.partition(";")[0])) if tail.strip(" ;\n") else set()
-    if kind is not None:
-        names.add(kind[1])
+    if type_match is not None:
+        names.add(type_match[1])
     elif not names:
-        names.update(_VARIABLE.findall(before.partition("=")[0]))
+        names.update(_VARIABLE.findall(before_parameters.partition("=")[0]))
     return names, " ".join(sorted(names))
 
 

@@ -9,9 +9,9 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-_NAMES = ("Unit", "Pair", "Triplet", "Quartet", "Quintet")
-_IMPORT = "org.javatuples"
-_CLASS = """\
+_TUPLE_NAMES = ("Unit", "Pair", "Triplet", "Quartet", "Quintet")
+_JAVATUPLES_PACKAGE = "org.javatuples"
+_TUPLE_CLASS_TEMPLATE = """\
 package org.javatuples;
 public final class {name}<{types}> {{
     private final Object[] values;
@@ -28,7 +28,7 @@ public final class {name}<{types}> {{
     @Override public String toString() {{ return toList().toString(); }}
 }}
 """
-_MEMBERS = """\
+_TUPLE_MEMBERS_TEMPLATE = """\
     @SuppressWarnings("unchecked") public {type} getValue{at}() {{ return ({type}) values[{at}]; }}
     public <X> {name}<{types}> setAt{at}(X value{at}) {{ return new {name}<>({arguments}); }}
 """
@@ -36,19 +36,19 @@ _MEMBERS = """\
 
 def javatuples(source: str) -> dict[str, str]:
     """The source files of our javatuples replacement, by path; empty if `source` does not use that package."""
-    if _IMPORT not in source:
+    if _JAVATUPLES_PACKAGE not in source:
         return {}
-    return {f"org/javatuples/{name}.java": _class(name, size) for size, name in enumerate(_NAMES, 1)}
+    return {f"org/javatuples/{name}.java": _tuple_source(name, size) for size, name in enumerate(_TUPLE_NAMES, 1)}
 
 
-def _class(name: str, size: int) -> str:
+def _tuple_source(name: str, size: int) -> str:
     types = "ABCDE"[:size]
     members = ""
     for at, kind in enumerate(types):
-        others = ", ".join("X" if number == at else other for number, other in enumerate(types))
+        result_types = ", ".join("X" if number == at else other for number, other in enumerate(types))
         values = ", ".join(f"value{at}" if number == at else f"getValue{number}()" for number in range(size))
-        members += _MEMBERS.format(name=name, type=kind, at=at, types=others, arguments=values)
-    return _CLASS.format(
+        members += _TUPLE_MEMBERS_TEMPLATE.format(name=name, type=kind, at=at, types=result_types, arguments=values)
+    return _TUPLE_CLASS_TEMPLATE.format(
         name=name,
         types=", ".join(types),
         wild=", ".join("?" * size),
@@ -58,7 +58,7 @@ def _class(name: str, size: int) -> str:
     )
 
 
-_NAMESPACE = "KellermanSoftware.CompareNetObjects"
+_COMPARE_NET_NAMESPACE = "KellermanSoftware.CompareNetObjects"
 _COMPARE_NET_OBJECTS = """
 namespace KellermanSoftware.CompareNetObjects {
     using System.Collections;
@@ -96,10 +96,10 @@ namespace KellermanSoftware.CompareNetObjects {
 
 def compare_net_objects(source: str) -> str:
     """The C# source of our CompareNETObjects replacement; empty if `source` does not use that library."""
-    return _COMPARE_NET_OBJECTS if _NAMESPACE in source else ""
+    return _COMPARE_NET_OBJECTS if _COMPARE_NET_NAMESPACE in source else ""
 
 
-_PATH = "github.com/stretchr/testify"
+_TESTIFY_PATH = "github.com/stretchr/testify"
 _GOPATH = "go/src"  # below HOME, where the go command looks for packages without modules
 # Each assertion's name, its parameters, and the condition that it checks.
 _ASSERTIONS = (
@@ -202,7 +202,7 @@ next:
 	return true
 }}
 """
-_ASSERTION = """
+_ASSERTION_TEMPLATE = """
 func {name}(t TestingT, {parameters}, words ...any) bool {{ return check(t, {holds}, "{name}", {names}) }}
 func (a *Assertions) {name}({parameters}, words ...any) bool {{ return check(a.t, {holds}, "{name}", {names}) }}
 """
@@ -213,9 +213,10 @@ def testify(files: Mapping[str, str]) -> dict[str, str]:
     assertions = ""
     for name, parameters, holds in _ASSERTIONS:
         names = ", ".join(part.split()[0] for part in parameters.split(","))
-        assertions += _ASSERTION.format(name=name, parameters=parameters, holds=holds, names=names)
+        assertions += _ASSERTION_TEMPLATE.format(name=name, parameters=parameters, holds=holds, names=names)
     return {
-        f"{_GOPATH}/{_PATH}/{package}/{package}.go": _TESTIFY.format(package=package, failed=failed) + assertions
+        f"{_GOPATH}/{_TESTIFY_PATH}/{package}/{package}.go": _TESTIFY.format(package=package, failed=failed)
+        + assertions
         for package, failed in (("assert", ""), ("require", "t.(interface{ FailNow() }).FailNow()"))
-        if any(f'"{_PATH}/{package}"' in source for source in files.values())
+        if any(f'"{_TESTIFY_PATH}/{package}"' in source for source in files.values())
     }

@@ -21,7 +21,7 @@ _NAME = re.compile(r"[\w.:-]+")
 _FUNCTION = re.compile(r"^(?:function[ \t]+)?([\w.:-]++)[ \t]*+(?:\([ \t]*+\))?[ \t]*+\n?\{[^\n]*", re.M)
 # Each call runs the answer in a separate shell, so that its definitions (such as a function called `set`) do not affect
 # the tests that check its output.
-_CALL = """{name}() {{ bash -c '. ./{answer} "${{@:2}}" >/dev/null </dev/null; "$@"' answer {name} "$@"; }}\n"""
+_WRAPPER = """{name}() {{ bash -c '. ./{answer} "${{@:2}}" >/dev/null </dev/null; "$@"' answer {name} "$@"; }}\n"""
 
 
 def _complete_function(parts: ProgramParts, *, closed_by_tests: bool) -> str:
@@ -29,13 +29,13 @@ def _complete_function(parts: ProgramParts, *, closed_by_tests: bool) -> str:
     body, brace, rest = parts.answer.partition("\n}")
     if not parts.prompt.rstrip().endswith("{") or not (brace or closed_by_tests):
         return parts.continued
-    helpers = dict(reversed(list(_functions(rest))))
+    helpers = dict(reversed(list(_functions(rest))))  # reversed, so that the first definition of a name wins
     function = f"{parts.prompt}{body}\n}}\n"
-    called = _NAME.findall(function)
-    while called:
-        if helper := helpers.pop(called.pop(), ""):
+    pending_names = _NAME.findall(function)
+    while pending_names:
+        if helper := helpers.pop(pending_names.pop(), ""):
             function += f"{helper}\n"
-            called += _NAME.findall(helper)
+            pending_names += _NAME.findall(helper)
     return function
 
 
@@ -55,7 +55,7 @@ def _join(parts: ProgramParts) -> Program:
     answer = _complete_function(parts, closed_by_tests=closed_by_tests) if parts.is_completion else parts.answer
     if parts.entry_point is None or not _NAME.fullmatch(parts.entry_point):
         raise JudgeError("tests for bash need an 'entry_point', the name of the function")
-    call = _CALL.format(name=parts.entry_point, answer=_ANSWER)
+    call = _WRAPPER.format(name=parts.entry_point, answer=_ANSWER)
     return Program(
         answer, SourceNames(_ANSWER), {_TESTS: f"{_FAIL_ON_COMPARISON}{call}{tests}\nprintf '%s\\n' {parts.marker}\n"}
     )
@@ -69,7 +69,7 @@ BASH = CompiledLanguage(
     product="",
     run=("{bash}", "{source}"),
     self_test="echo ready\n",
-    tests=JoinedTests(_join, re.compile(rb""), run=("{bash}", _TESTS)),
+    tests=JoinedTests(_join, failed_assertion=re.compile(rb""), run=("{bash}", _TESTS)),
 )
 
 TOOLCHAINS = {"bash": BASH}

@@ -31,7 +31,7 @@ _DIRECTIVE = re.compile(r"#|%:|\?\?=")  # "#" with its digraph and trigraph
 _WHITESPACE = re.compile(r"[\s\0]*")
 _NAME = re.compile(r"\w+")
 # Print the marker only after the test function has returned, so that unwinding the stack does not print it.
-_END = """
+_MAIN_TEMPLATE = """
 int main(int count, char **words) {{
     (void)count; (void)words;
     int status = {tests}({arguments});
@@ -62,42 +62,42 @@ def join(parts: ProgramParts, headers: Mapping[str, str], source_name: str) -> P
     start, _, close = main
     name, header = parts.secret_name("halo_forge_tests"), _MAIN.match(tests, start)
     arguments = "" if header is None or header[1].strip() in ("", "void") else "count, words"
-    renamed = name + tests[start + len("main") : close] + "\nreturn 0;\n" + tests[close:]
-    end = _END.format(tests=name, arguments=arguments, marker=parts.marker)
-    macros = dict.fromkeys(("main", "NDEBUG", "assert", *_macros(_CONTINUED_LINE.sub("", parts.answer))))
-    undefined = "".join(f"#undef {macro}\n" for macro in macros)
-    source = f"{answer}\n{undefined}#include <assert.h>\n{tests[:start]}{renamed}{end}"
+    renamed_main = name + tests[start + len("main") : close] + "\nreturn 0;\n" + tests[close:]
+    end = _MAIN_TEMPLATE.format(tests=name, arguments=arguments, marker=parts.marker)
+    macros = dict.fromkeys(("main", "NDEBUG", "assert", *_macro_names(_CONTINUED_LINE.sub("", parts.answer))))
+    undef_lines = "".join(f"#undef {macro}\n" for macro in macros)
+    source = f"{answer}\n{undef_lines}#include <assert.h>\n{tests[:start]}{renamed_main}{end}"
     return Program(source, SourceNames(source_name))
 
 
-def _macros(text: str) -> Iterator[str]:
+def _macro_names(text: str) -> Iterator[str]:
     """The names of all macros that `text` may define, including definitions that appear to be in comments or strings.
 
     Those are included because an answer can disguise where a comment or a string ends.
     """
-    ends = [found.end() for found in re.finditer(r"\*/", text)]
+    comment_ends = [found.end() for found in re.finditer(r"\*/", text)]
     for directive in _DIRECTIVE.finditer(text):
-        start = _skip_whitespace(text, directive.end(), ends)
+        start = _skip_whitespace(text, directive.end(), comment_ends)
         if text.startswith("define", start):
-            name = _NAME.match(text, _skip_whitespace(text, start + len("define"), ends))
+            name = _NAME.match(text, _skip_whitespace(text, start + len("define"), comment_ends))
             if name is not None:
                 yield name[0]
 
 
-def _skip_whitespace(text: str, offset: int, ends: list[int]) -> int:
-    """The position after white space and comments that start at `offset`; `ends` lists where comments may end."""
+def _skip_whitespace(text: str, offset: int, comment_ends: list[int]) -> int:
+    """The position after the white space and comments at `offset`. `comment_ends` lists where comments may end."""
     while True:
         whitespace = _WHITESPACE.match(text, offset)
         offset = offset if whitespace is None else whitespace.end()
         if not text.startswith("/*", offset):
             return offset
-        closing = bisect_left(ends, offset + 4)
-        if closing == len(ends):
+        closing = bisect_left(comment_ends, offset + 4)
+        if closing == len(comment_ends):
             return offset
-        offset = ends[closing]
+        offset = comment_ends[closing]
 
 
-_INCLUDED = re.compile(r"^[ \t]*#[ \t]*include[ \t]*<([^>\n]+)>", re.M)
+_INCLUDE_LINE = re.compile(r"^[ \t]*#[ \t]*include[ \t]*<([^>\n]+)>", re.M)
 C_HEADERS = {  # header -> the common names that it declares, for answers that forget an include
     "ctype.h": "isalnum isalpha isdigit islower ispunct isspace isupper tolower toupper",
     "limits.h": "CHAR_BIT INT_MAX INT_MIN LLONG_MAX LLONG_MIN LONG_MAX LONG_MIN UINT_MAX",
@@ -135,7 +135,7 @@ CPP_HEADERS = C_HEADERS | {
 
 def missing_headers(answer: str, prompt: str, headers: Mapping[str, str]) -> str:
     """``#include`` lines for the `headers` that an answer needs and that neither it nor its prompt includes."""
-    included = set(_INCLUDED.findall(prompt + "\n" + answer))
+    included = set(_INCLUDE_LINE.findall(prompt + "\n" + answer))
     if "bits/stdc++.h" in included:
         return ""
     used = identifiers(answer, C_FAMILY)
@@ -146,10 +146,10 @@ def missing_headers(answer: str, prompt: str, headers: Mapping[str, str]) -> str
     )
 
 
-# Settings for glibc, which other C libraries ignore. Linkers request thousands of pages, so use fewer and larger ones,
-# and request 8 MiB at a time instead of 128 KiB.
+# malloc settings for glibc, which other C libraries ignore. Linkers allocate thousands of pages, so use huge pages,
+# and grow the heap by 8 MiB at a time instead of 128 KiB.
 MALLOC_ENV = {"GLIBC_TUNABLES": "glibc.malloc.hugetlb=1", "MALLOC_TOP_PAD_": str(8 << 20)}
-# Flags with which a quick compile is known to give the same result. Missing on purpose: standards before C99, where //
+# Flags with which a fast compile is known to give the same result. Missing on purpose: standards before C99, where //
 # starts no comment; -g, which records all other flags; -lmcheck, which records the program's original file name.
 KNOWN_FLAGS = (
     r"-w|-W(?![apl],)[\w=+-]*|-O\w*|-pedantic(-errors)?|-pthread|-D\w+(=.*)?|-U\w+|-l(?!gcc|mcheck)\w+"
@@ -159,7 +159,7 @@ KNOWN_FLAGS = (
 FAST_LINK = ("-fno-use-linker-plugin", "-B{warm}/")
 
 # Builds the directory that `fast_linking` describes. Arguments: COMPILER SOURCE OMITTED_LIBRARY...
-_PREPARE = """\
+_PREPARE_LINKING_SCRIPT = """\
 fail='echo "$0" >&2; exit 1'  # a function that ends all would need braces, which are marks here
 compiler=$0 source=$1; shift; umask 022
 ld=$(command -v "$("$compiler" -print-prog-name=ld)")
@@ -185,17 +185,17 @@ ln -s "$ld" linking/collect2
 def fast_linking(compiler: str, source: str, *omitted: str) -> PrecompileSpec:
     """Prepare a directory that makes linking faster. The compiler searches it first for libraries and the linker.
 
-    It contains the usual libraries without those that they link only as needed. For each of the latter, the linker
-    copies all symbols that it has so far, to be able to drop the library again. Hardly any program needs one; if one
+    It has copies of the linker scripts for libc and libm without their ``AS_NEEDED`` libraries. Those are slow, because
+    the linker copies its whole symbol table for each, to be able to drop it again. Hardly any program needs one; if one
     does, the fast compile fails with a missing symbol. The directory also has the linker itself in place of
-    ``collect2``, the program that usually calls it and does more only for old systems and link-time optimisation.
+    ``collect2``, gcc's wrapper around it, which matters only for old systems and link-time optimisation.
 
     Args:
         source: a program, which must be identical after a fast and a normal compile.
         omitted: libraries that are left out completely.
     """
     return PrecompileSpec(
-        source, compile=("/bin/sh", "-c", _PREPARE, compiler, "{source}", *omitted), product="linking/"
+        source, compile=("/bin/sh", "-c", _PREPARE_LINKING_SCRIPT, compiler, "{source}", *omitted), product="linking/"
     )
 
 

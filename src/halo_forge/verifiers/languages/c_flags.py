@@ -1,6 +1,6 @@
 """Adapts a C or C++ toolchain to the user's ``--compile-flags``, so that they work as they do in a Makefile.
 
-Libraries follow the source, the sandbox shows the files that the flags name, and sanitizers get enough memory.
+Libraries go after the source file, paths in the flags are mounted in the sandbox, and sanitizers get enough memory.
 """
 
 from __future__ import annotations
@@ -16,8 +16,8 @@ from halo_forge.verifiers.toolchain import CompiledLanguage
 _HEADER_OPTIONS = ("-I", "-isystem", "-iquote", "-idirafter", "-include")
 _LINKER_OPTIONS = ("-L", "-l", "-Xlinker", "-Wl,")
 _LIBRARY_EXTENSIONS = {".a", ".o", ".so"}
-# These reserve terabytes of address space, of which they use little.
-_WITH_SHADOW_MEMORY = {"address", "hwaddress", "leak", "memory", "thread"}
+# These sanitizers reserve terabytes of address space, of which they use little.
+_SHADOW_MEMORY_SANITIZERS = {"address", "hwaddress", "leak", "memory", "thread"}
 # The leak check stops the program's threads with ptrace, which the sandbox bans. The default quarantine of 256 MB would
 # count against the memory limit.
 _SANITIZER_ENV = {
@@ -37,10 +37,10 @@ def with_flags(spec: CompiledLanguage, user_flags: tuple[str, ...]) -> CompiledL
     libraries: list[str] = []
     header_paths: list[Path] = []
     library_paths: list[Path] = []
-    for option, value in _options(user_flags):
+    for option, value in _split_options(user_flags):
         is_for_linker = option in _LINKER_OPTIONS or (not option and _is_library(value))
-        names_path = option in (*_HEADER_OPTIONS, "-L") or (not option and is_for_linker)
-        if names_path and (path := _host_path(value)) is not None:
+        value_is_path = option in (*_HEADER_OPTIONS, "-L") or (not option and is_for_linker)
+        if value_is_path and (path := _host_path(value)) is not None:
             value = str(path)
             directory = path if path.is_dir() else path.parent
             refuse_home(path, directory)
@@ -50,7 +50,7 @@ def with_flags(spec: CompiledLanguage, user_flags: tuple[str, ...]) -> CompiledL
 
     sanitizers = {name for flag in flags if flag.startswith("-fsanitize=") for name in flag.split("=")[1].split(",")}
     run_env = dict(spec.run_env) | (_SANITIZER_ENV if sanitizers else {})
-    if library_paths:  # the values are templates
+    if library_paths:  # the values of `run_env` are format strings, so escape the braces
         run_env["LD_LIBRARY_PATH"] = ":".join(map(str, library_paths)).replace("{", "{{").replace("}", "}}")
     return replace(
         spec,
@@ -59,11 +59,11 @@ def with_flags(spec: CompiledLanguage, user_flags: tuple[str, ...]) -> CompiledL
         compile_directories=_outside_system((*header_paths, *library_paths)),
         run_directories=_outside_system(library_paths),
         run_env=run_env,
-        has_shadow_memory=not sanitizers.isdisjoint(_WITH_SHADOW_MEMORY),
+        has_shadow_memory=not sanitizers.isdisjoint(_SHADOW_MEMORY_SANITIZERS),
     )
 
 
-def _options(arguments: Sequence[str]) -> Iterator[tuple[str, str]]:
+def _split_options(arguments: Sequence[str]) -> Iterator[tuple[str, str]]:
     """Each flag as option and value: ``-Idir`` and ``-I dir`` give ``("-I", "dir")``, ``-O2`` gives ``("", "-O2")``."""
     remaining = iter(arguments)
     for argument in remaining:
@@ -79,7 +79,7 @@ def _is_library(argument: str) -> bool:
 def _host_path(name: str) -> Path | None:
     """The real path of a file or directory on this machine; ``None`` if there is none.
 
-    ``.`` stays the program's own directory. The user's working directory probably has the expected outputs.
+    ``.`` is not resolved, because the user's working directory probably holds the expected outputs.
     """
     return Path(os.path.realpath(name)) if os.path.normpath(name) != "." and os.path.exists(name) else None
 

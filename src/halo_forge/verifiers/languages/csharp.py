@@ -25,12 +25,12 @@ _SYNTAX = ClassSyntax(
         r"|\busing\s+(?:NUnit|Xunit|Microsoft\.VisualStudio\.TestTools)\b"
     ),
 )
-# Calls such as "Debug.Assert(". They are replaced by halo-forge's own assertions, because programs that are not
-# compiled for debugging omit them, and because an answer can change their effect (through listeners).
-_ASSERTION = re.compile(
+# Calls such as "Debug.Assert(". They are replaced by halo-forge's own assertions, because builds without
+# DEBUG omit them, and because an answer can change their effect (through listeners).
+_ASSERTION_CALL = re.compile(
     r"(?<![\w.])(?:System\.Diagnostics\.)?(?:(?:Debug|Trace)\s*\.\s*(Assert|Fail)|(?:Contracts\.)?Contract\s*\.\s*(Assert))\s*\("
 )
-_END = """
+_MAIN_TEMPLATE = """
 public static class HaloForgeEnd {{
     public static void Check(bool holds, params object[] words) {{
         if (!holds) throw new System.Exception("halo-forge: assertion failed");
@@ -48,7 +48,7 @@ public static class HaloForgeEnd {{
 # for a correct null result, and for a tuple that contains a collection or a nullable number.
 _EQUALS_NEW = re.compile(r"\)\.Equals\((?=\(*+(?:new (?:List|Dictionary)<|Tuple\.Create\(|(?:object\)\(*+)?null\b))")
 _COMPARES_COLLECTION = re.compile(r"\)\.Equals\((?:\(*+Tuple\.Create\([^\n]*?|\(*+)new (?:List|Dictionary)<")
-_SAME_CONTENT = """
+_DEEP_EQUALS_TEMPLATE = """
 static class {same}Class {{
     public static bool {same}(this object a, object b) {{
         if (a == null || b == null) return a == b;
@@ -86,22 +86,22 @@ def compares_references(tests: str) -> bool:
 
 
 def _join(parts: ProgramParts) -> Program:
-    tests = _ASSERTION.sub(
+    tests = _ASSERTION_CALL.sub(
         lambda found: f"global::HaloForgeEnd.{'Fail' if found[1] == 'Fail' else 'Check'}(", parts.tests
     )
     same = parts.secret_name("Same")  # an answer could otherwise declare a method that takes precedence
-    tests, comparisons = _EQUALS_NEW.subn(f").{same}(", tests)
+    tests, rewritten_count = _EQUALS_NEW.subn(f").{same}(", tests)
     source, main, header = join_classes(replace(parts, tests=tests), _SYNTAX)
     call = f"{main}()" if re.search(r"\(\s*\)", header) else f"{main}(args)"
     if re.search(r"\bint\b", header):
         call = f"int status = {call}; if (status != 0) return status"
-    end = _END.format(call=call, marker=parts.marker)
-    if comparisons:
-        end += _SAME_CONTENT.format(same=same)
+    end = _MAIN_TEMPLATE.format(call=call, marker=parts.marker)
+    if rewritten_count:
+        end += _DEEP_EQUALS_TEMPLATE.format(same=same)
     return Program(source + end + compare_net_objects(source), SourceNames("main.cs"))
 
 
-def _roslyn(csc: Path) -> Path:
+def _find_roslyn(csc: Path) -> Path:
     """Check that `csc` is the script that starts Roslyn on Mono, and resolve it. CHICKEN Scheme also has a csc."""
     with csc.open("rb") as script:
         if b"csc.exe" not in script.read(4096):
@@ -109,7 +109,7 @@ def _roslyn(csc: Path) -> Path:
     return csc.resolve()
 
 
-def _compiled_by(compiler: Tool, *options: str) -> CompiledLanguage:
+def _spec_for_compiler(compiler: Tool, *options: str) -> CompiledLanguage:
     command = (
         f"{{{compiler.name}}}",
         "{flags}",
@@ -144,9 +144,9 @@ def _compiled_by(compiler: Tool, *options: str) -> CompiledLanguage:
 
 # The libraries that mcs refers to by default. Roslyn's own default is to load forty.
 _LIBRARIES = tuple(f"-r:{name}.dll" for name in ("System", "System.Core", "System.Xml", "Microsoft.CSharp"))
-ROSLYN = _compiled_by(
-    Tool("csc", "conda install -c conda-forge mono", ("-version",), _roslyn), "-nologo", "-noconfig", *_LIBRARIES
+ROSLYN = _spec_for_compiler(
+    Tool("csc", "conda install -c conda-forge mono", ("-version",), _find_roslyn), "-nologo", "-noconfig", *_LIBRARIES
 )
-MONO = replace(_compiled_by(Tool("mcs", "apt install mono-mcs")), preferred=ROSLYN)
+MONO = replace(_spec_for_compiler(Tool("mcs", "apt install mono-mcs")), preferred=ROSLYN)
 
 TOOLCHAINS = {"mono": MONO}

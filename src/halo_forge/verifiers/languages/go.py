@@ -68,14 +68,14 @@ _PACKAGES = (
 _PACKAGE = re.compile(r"^[ \t]*package[ \t]+(\w+)[ \t;]*$", re.M)
 # An import declaration, with one package or a list in brackets
 _IMPORTS = re.compile(r'^[ \t]*import\s*(?:\(([^)]*)\)|((?:[\w.]+[ \t]+)?"[^"\n]+"))[ \t]*;?', re.M)
-_SPEC = re.compile(r'(?:[\w.]+[ \t]+)?"[^"\n]+"')  # one package of it: "fmt", or m "math"
+_SPEC = re.compile(r'(?:[\w.]+[ \t]+)?"[^"\n]+"')  # one import spec: "fmt", or m "math"
 _TEST = re.compile(r"\bfunc\s+(Test\w*)\s*\(\s*(\w+)\s+\*testing\.T\s*\)\s*\{")  # func TestAdd(t *testing.T) {
 _MAIN = re.compile(r"\bfunc\s+main\s*\(\s*\)\s*\{")
 # The head of a test, a benchmark, a fuzz target or an example
-_OWN_TEST = re.compile(r"\s*func\s+(?:(?:Test|Benchmark|Fuzz)\w*\s*\([^)]*\btesting\.[TBMF]\b|Example\w*\s*\(\s*\))")
+_TEST_HEAD = re.compile(r"\s*func\s+(?:(?:Test|Benchmark|Fuzz)\w*\s*\([^)]*\btesting\.[TBMF]\b|Example\w*\s*\(\s*\))")
 _SELECTOR = re.compile(r"(?<![\w.)\]])(\w+)\s*\.\s*[A-Z]")  # "strings" in strings.Split
 # Prints the marker after every test has passed and returned. A panic or `runtime.Goexit` never reaches this code.
-_END = """
+_END_TEMPLATE = """
 var {remaining} = {tests}
 
 func {end}(t *haloForgeTesting.T) {{
@@ -98,27 +98,31 @@ def join(parts: ProgramParts) -> Program:
     else:
         source = parts.prompt_helpers(LEXER) + parts.answer
     answer = remove_declarations(
-        _without_imports(source), LEXER, lambda item: is_main(item) or _OWN_TEST.match(item.head) is not None
+        _without_imports(source), LEXER, lambda item: is_main(item) or _TEST_HEAD.match(item.head) is not None
     )
-    called_tests = _call_tests(rename_duplicates(_without_imports(tests), answer, LEXER, parts.secret_name), parts)
+    wrapped_tests = _wrap_tests(rename_duplicates(_without_imports(tests), answer, LEXER, parts.secret_name), parts)
     clause = next(filter(None, map(_PACKAGE.search, (tests, parts.prompt, source))), None)
     package = f"package {clause[1] if clause else 'solution'}\n"
-    offered = [*_imports(parts.prompt), *_imports(tests)]
-    own = _imports(source)
+    given_specs = [*_import_specs(parts.prompt), *_import_specs(tests)]
+    own_specs = _import_specs(source)
     # Keep an unused import, which is a compile error in Go, unless the prompt or the tests have the same import.
     used = _packages_used(source)
-    unused = [] if parts.is_completion else [spec for spec in own if spec not in offered and _name(spec) not in used]
-    standard = () if own and not parts.is_completion else _PACKAGES
+    unused = (
+        []
+        if parts.is_completion
+        else [spec for spec in own_specs if spec not in given_specs and _local_package_name(spec) not in used]
+    )
+    stdlib = () if own_specs and not parts.is_completion else _PACKAGES
     always = ('haloForgeOS "os"', 'haloForgeTesting "testing"')
     files = {
-        _SOLUTION: package + _import([*own, *offered], answer, unused, standard) + answer,
-        _TESTS: package + _import(offered, called_tests, always, _PACKAGES) + called_tests,
+        _SOLUTION: package + _import_line([*own_specs, *given_specs], answer, unused, stdlib) + answer,
+        _TESTS: package + _import_line(given_specs, wrapped_tests, always, _PACKAGES) + wrapped_tests,
     }
     return Program(files[_SOLUTION], SourceNames(_SOLUTION), {_TESTS: files[_TESTS]} | testify(files))
 
 
-def _call_tests(tests: str, parts: ProgramParts) -> str:
-    """Rewrite Go tests so that they print the secret marker that shows that all of them ran to their end.
+def _wrap_tests(tests: str, parts: ProgramParts) -> str:
+    """Rewrite Go tests so that they print the secret marker once all of them have passed.
 
     Each test is renamed, and called by a wrapper with its old name.
     """
@@ -133,30 +137,31 @@ def _call_tests(tests: str, parts: ProgramParts) -> str:
         tests += f"\nfunc Test_{inner}(t *haloForgeTesting.T) {{ {inner}(); {end}(t) }}\n"
     else:
         raise JudgeError("the tests have no func Test…(t *testing.T), and no main function")
-    return tests + _END.format(tests=count, marker=parts.marker, end=end, remaining=parts.secret_name("haloForgeLeft"))
+    return tests + _END_TEMPLATE.format(
+        tests=count, marker=parts.marker, end=end, remaining=parts.secret_name("haloForgeLeft")
+    )
 
 
-def _import(specs: Iterable[str], body: str, always: Iterable[str], standard: Iterable[str]) -> str:
-    """The import declaration of a file: the `specs` and `standard` packages that it uses, and `always`."""
+def _import_line(specs: Iterable[str], body: str, always: Iterable[str], stdlib: Iterable[str]) -> str:
+    """The import declaration of a file: the `specs` and `stdlib` packages that it uses, and `always`."""
     code, used = LEXER.mask_literals(body), _packages_used(body)
     by_name = {}
     for spec in reversed([*specs]):
-        if (name := _name(spec)) in used:
+        if (name := _local_package_name(spec)) in used:
             by_name[spec if name in ("_", ".") else name] = spec  # no two other imports of a file may share a name
     for name in sorted(used):
-        path = next((path for path in standard if path.rpartition("/")[2] == name), None)
+        path = next((path for path in stdlib if path.rpartition("/")[2] == name), None)
         # A name that also occurs without a selector is a variable, because a variable has to be declared.
         if path is not None and name not in by_name and not re.search(rf"(?<![\w.]){name}\b(?!\s*\.)", code):
             by_name[name] = f'"{path}"'
     return f"import ({'; '.join([*by_name.values(), *always])}); "
 
 
-def _imports(text: str) -> list[str]:
+def _import_specs(text: str) -> list[str]:
     return [spec[0] for found in _IMPORTS.finditer(text) for spec in _SPEC.finditer(found[1] or found[2])]
 
 
-def _name(spec: str) -> str:
-    """The name by which the code refers to an imported package."""
+def _local_package_name(spec: str) -> str:
     fields = spec.split()
     return fields[0] if len(fields) > 1 else spec.strip('"').rpartition("/")[2]
 
@@ -172,7 +177,7 @@ def _without_imports(text: str) -> str:
 
 
 _CACHE = ".cache/go-build/"  # below HOME, where the go command looks for it
-# Link to the stored files, because the go command writes new ones next to them. A current trim.txt keeps the command
+# Symlink the files of the read-only build cache, because go writes new files next to them. A fresh trim.txt keeps go
 # from cleaning up the cache.
 _LINK_CACHE = f'mkdir -p .cache; cp -rs "$0" {_CACHE}; rm -f {_CACHE}trim.txt; date +%s >{_CACHE}trim.txt; exec "$@"'
 # Build a program and a test, so that the cache also has the packages that every test binary needs.

@@ -14,7 +14,7 @@ from halo_forge.verifiers.joining.classes import ClassSyntax, join_classes
 from halo_forge.verifiers.joining.libraries import javatuples
 from halo_forge.verifiers.toolchain import CompiledLanguage, PrecompileSpec, Tool
 
-# Comments, strings and characters, followed by the tokens that determine the names. The patterns for strings are
+# Matches comments and literals (to skip them), and package, type, main and braces. The patterns for strings are
 # unrolled and the number of modifiers is limited, because a source may be megabytes of the same word.
 _TOKEN = re.compile(
     r'//[^\n]*|/\*.*?(?:\*/|\Z)|"""[^\\]*?(?:\\.[^\\]*?)*?(?:"""|\Z)'
@@ -28,8 +28,8 @@ _TOKEN = re.compile(
 
 
 def names_of(source: str) -> SourceNames:
-    """The file that javac wants for a source, and the class that starts it."""
-    package = public = first = current = ""
+    """The file name that javac requires for a source, and the name of its main class."""
+    package = public = first = current_class = ""
     with_main: list[str] = []
     depth = 0
     for token in _TOKEN.finditer(source):
@@ -38,20 +38,20 @@ def names_of(source: str) -> SourceNames:
         elif token["package"] and not depth:
             package = f"{token['path']}."
         elif token["type"] and not depth:
-            current = token["name"]
-            first = first or current
-            public = public or (current if token["public"] else "")
+            current_class = token["name"]
+            first = first or current_class
+            public = public or (current_class if token["public"] else "")
         elif token["main"] and depth == 1:
-            with_main.append(current)
+            with_main.append(current_class)
     main_class = next((name for name in (public, "Main", *with_main) if name in with_main), public or first or "Main")
     return SourceNames(f"{public or first or 'Main'}.java", f"{package}{main_class}")
 
 
-_FEW_THREADS = ("-XX:+UseSerialGC", "-XX:ActiveProcessorCount=1", "-XX:-UsePerfData", "-Xshare:auto")
-_DEEP_STACK = "-Xss64m"
+_FEW_THREADS_OPTIONS = ("-XX:+UseSerialGC", "-XX:ActiveProcessorCount=1", "-XX:-UsePerfData", "-Xshare:auto")
+_DEEP_STACK_OPTION = "-Xss64m"
 _INSTALL = "apt install default-jdk-headless"
 _COMPILE = (
-    *(f"-J{option}" for option in (*_FEW_THREADS, _DEEP_STACK, "-XX:TieredStopAtLevel=1")),
+    *(f"-J{option}" for option in (*_FEW_THREADS_OPTIONS, _DEEP_STACK_OPTION, "-XX:TieredStopAtLevel=1")),
     "-J-Xlog:disable",
     "-J-Xmx{heap_mb}m",
     "-encoding",
@@ -66,10 +66,10 @@ _SELF_TEST = 'public class Ready { public static void main(String[] a) { System.
 _NO_TESTS = "class HaloForgeEmpty { public static void main(String[] args) {} }"
 _RUN = (
     "{java}",
-    *_FEW_THREADS,
+    *_FEW_THREADS_OPTIONS,
     "-Xms16m",
     "-Xmx{heap_mb}m",
-    _DEEP_STACK,
+    _DEEP_STACK_OPTION,
     "-Xlog:disable",
     "-Xlog:all=warning:stderr",
     "-DONLINE_JUDGE=true",
@@ -93,7 +93,7 @@ _PUBLIC = re.compile(r"^public\s+(?=(?:(?:final|abstract|strictfp)\s+)*(?:class|
 _TEST_CLASS = re.compile(r"^(?:(?:final|abstract|strictfp)\s+)*(?:class|enum|record)\s+(\w+)", re.M)
 # A class checks whether assertions are enabled only when it is initialised. The test classes are therefore initialised
 # first, before the answer can disable assertions.
-_END = """
+_MAIN_TEMPLATE = """
 class HaloForgeEnd {{
     static void begin(Class<?> tests) throws Throwable {{
         Class.forName(tests.getName());
@@ -116,7 +116,7 @@ def _join(parts: ProgramParts) -> Program:
     for name in _TEST_CLASS.findall(tests):
         secret = parts.secret_name(name)  # the class was renamed if the answer has a class of the same name
         begin += f" begin({secret if f'class {secret}' in source else name}.class);"
-    end = _END.format(begin=begin.strip(), main=main, marker=parts.marker)
+    end = _MAIN_TEMPLATE.format(begin=begin.strip(), main=main, marker=parts.marker)
     return Program(source + end, SourceNames(names_of(source).source, "HaloForgeEnd"), javatuples(source))
 
 

@@ -25,17 +25,17 @@ _IMPORT = re.compile(  # import what, { some } from "module"
     r"\s*+(?:\bfrom\s*+|=\s*+require\(\s*+)?(?P<module>'[^'\n]+'|\"[^\"\n]+\")(?:[ \t]*+\))?",
     re.M,
 )
-_CALLED = re.compile(r"(?<![\w$.])([\w$]+)\s*\(")  # "f(", but not "a.f("
+_CALL = re.compile(r"(?<![\w$.])([\w$]+)\s*\(")  # "f(", but not "a.f("
 _EXIT = re.compile(r"\s*process\s*\.\s*exit\b")
 # A declaration whose code does not run until it is called: "function f", "class A", "const f = (x) =>".
-_IS_FUNCTION = re.compile(
+_LAZY_DECLARATION = re.compile(
     r"\A\s*(?:(?:export|default|declare|abstract|async)\s+)*(?:function|class|interface|type|enum|namespace)\b"
     r"|=\s*(?:async\s*)?(?:function\b|class\b|[\w$]+\s*=>|\([^()]*(?:\([^()]*\)[^()]*)*\)\s*(?::[^=]*)?=>)"
 )
 # An answer can replace `require` and the modules that it returns. The assertions are therefore loaded and frozen before
 # the answer, and passed to the tests under a secret name. `console.assert` only prints, so the tests get a version that
 # throws. The replacement for lodash has only what published tests use. (The braces are doubled for `str.format`.)
-_START = """\
+_LAUNCHER_SCRIPT = """\
 const [, name, file] = process.argv, load = require, assert = load('node:assert');
 process.argv.splice(1, 2, load('node:path').resolve(file));
 const isDeepStrictEqual = load('node:util').isDeepStrictEqual, isArray = Array.isArray;
@@ -84,44 +84,44 @@ def join_script(parts: ProgramParts, declaration: str = "") -> tuple[str, str]:
 def _without_examples(answer: str, parts: ProgramParts) -> str:
     """An answer without its top-level statements that call the tested function or ``process.exit``.
 
-    They correspond to a ``main`` in other languages: examples and tests, which may fail although the function is right.
+    Like a ``main`` in other languages, these are examples and tests, which may fail although the function is right.
     """
     statements = declarations(answer, LEXER)
     names = {parts.entry_point} if parts.entry_point else identifiers(parts.tests, LEXER)
-    tested = {name for statement in statements for name in statement.names & names}
+    tested_names = {name for statement in statements for name in statement.names & names}
     callers: dict[str, set[str]] = {}
     for statement in statements:
-        for called in _calls(statement) if _IS_FUNCTION.search(statement.head) else ():
+        for called in _callees(statement) if _LAZY_DECLARATION.search(statement.head) else ():
             callers.setdefault(called, set()).update(statement.names)
-    call_tested, pending = set(tested), list(tested)  # directly or through other functions
+    test_targets, pending = (set(tested_names), list(tested_names))  # and their indirect callers
     while pending:
-        new = callers.pop(pending.pop(), set()) - call_tested
-        call_tested |= new
+        new = callers.pop(pending.pop(), set()) - test_targets
+        test_targets |= new
         pending += new
 
     results: set[str] = set()  # variables that hold results of such calls
 
     def is_example(item: Declaration) -> bool:
-        if _IS_FUNCTION.search(item.head) or item.names & tested:
+        if _LAZY_DECLARATION.search(item.head) or item.names & tested_names:
             return False
-        calls = not call_tested.isdisjoint(_calls(item)) or not results.isdisjoint(identifiers(item.text, LEXER))
-        if calls:
+        is_call = not test_targets.isdisjoint(_callees(item)) or not results.isdisjoint(identifiers(item.text, LEXER))
+        if is_call:
             results.update(item.names)
-        return calls or _EXIT.match(item.head) is not None
+        return is_call or _EXIT.match(item.head) is not None
 
     return remove_declarations(answer, LEXER, is_example)
 
 
-def _calls(declaration: Declaration) -> set[str]:
-    return set(_CALLED.findall(LEXER.mask_literals(declaration.text, keep_templates=True)))
+def _callees(declaration: Declaration) -> set[str]:
+    return set(_CALL.findall(LEXER.mask_literals(declaration.text, keep_templates=True)))
 
 
 def use_require(source: str) -> str:
     """`source` with ``require`` instead of ``import``, which is only allowed at the top level of a module."""
 
     def require(match: re.Match[str]) -> str:
-        some = re.sub(r"\s+as\s+", ": ", match["some"] or "")
-        names = ", ".join(f"{what} = require({match['module']})" for what in (match["what"], some) if what)
+        members = re.sub(r"\s+as\s+", ": ", match["some"] or "")
+        names = ", ".join(f"{binding} = require({match['module']})" for binding in (match["what"], members) if binding)
         return f"const {names}" if names else f"require({match['module']})"
 
     return _IMPORT.sub(require, source)
@@ -129,17 +129,17 @@ def use_require(source: str) -> str:
 
 NODE_RUN = ("--max-old-space-size={heap_mb}", "--stack-size=65536", "--v8-pool-size=1", "--single-threaded-gc")
 _ENV = {"UV_THREADPOOL_SIZE": "1", "NO_COLOR": "1"}
-_MODULE = re.compile(r"^(?:import\b[^(\n]*[\"'{*\w]|export\b)", re.M)  # an import or export statement
+_MODULE_SYNTAX = re.compile(r"^(?:import\b[^(\n]*[\"'{*\w]|export\b)", re.M)  # an import or export statement
 
 
 def _names(source: str) -> SourceNames:
     """The file name, whose extension alone tells node whether the source is an ECMAScript module."""
-    return SourceNames("main.mjs" if _MODULE.search(source) else "main.js")
+    return SourceNames("main.mjs" if _MODULE_SYNTAX.search(source) else "main.js")
 
 
 def run_tests(script: str) -> tuple[str, ...]:
     """The command that runs `script`, the file with the output of `join_script`."""
-    return "{node}", *NODE_RUN, "-e", _START, "{main}", script
+    return "{node}", *NODE_RUN, "-e", _LAUNCHER_SCRIPT, "{main}", script
 
 
 def _join(parts: ProgramParts) -> Program:

@@ -10,18 +10,18 @@ from halo_forge.verifiers.toolchain import CompiledLanguage, Tool
 
 # The patterns match comments, and strings in double and single quotes.
 _LEXER = Lexer(r"(?:#(?!\[)|//)[^\n]*|/\*.*?(?:\*/|\Z)", r'"(?:[^"\\]|\\.)*"?', r"'(?:[^'\\]|\\.)*'?")
-_OPENS = re.compile(r"<\?(?:php\b|=)")  # <?php or <?=
-_TAG = re.compile(r"\A\s*<\?php\b|\?>\s*\Z")  # <?php at the start of a text, or ?> at its end
+_OPENING_TAG = re.compile(r"<\?(?:php\b|=)")  # <?php or <?=
+_OUTER_TAG = re.compile(r"\A\s*<\?php\b|\?>\s*\Z")  # <?php at the start of a text, or ?> at its end
 _TO_STDERR = ("-d", "display_errors=stderr", "-d", "log_errors=0")  # warnings are not the program's output
 
 
-def _complete(source: str) -> str:
+def _add_opening_tag(source: str) -> str:
     """Add the opening tag if it is missing, because PHP would otherwise only print the source."""
-    return source if _OPENS.search(source) else f"<?php {source}"
+    return source if _OPENING_TAG.search(source) else f"<?php {source}"
 
 
 def _join(parts: ProgramParts) -> Program:
-    prompt, answer, tests = (_TAG.sub("", text) for text in (parts.prompt, parts.answer, parts.tests))
+    prompt, answer, tests = (_OUTER_TAG.sub("", text) for text in (parts.prompt, parts.answer, parts.tests))
     parts = replace(parts, prompt=prompt, answer=answer, tests=tests).normalized(_LEXER)
     if parts.is_completion:
         answer = "".join(parts.complete_function(_LEXER))
@@ -37,7 +37,7 @@ PHP = CompiledLanguage(
     tools=(Tool("php", "apt install php-cli"),),
     compile=("{php}", *_TO_STDERR, "{flags}", "-l", "{source}"),
     product="",
-    complete=_complete,
+    complete=_add_opening_tag,
     run=("{php}", *_TO_STDERR, "-d", "memory_limit=-1", "-d", "zend.assertions=1", "{source}"),
     self_test='echo "ready\\n";\n',
     tests=JoinedTests(_join, re.compile(rb"AssertionError|Uncaught Exception: Test failed")),

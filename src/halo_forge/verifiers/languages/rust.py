@@ -26,11 +26,11 @@ _ASSERTION = re.compile(r"(?<![\w:])(?:debug_)?(assert(?:_eq|_ne)?)\s*!")
 _TEST = re.compile(r"((?:#\[[^\]]*\]\s*(?://[^\n]*\n\s*)*)+)(?:pub\s+)?fn\s+(\w+)\s*\(\s*\)([^{;]*)\{")
 _MODULE = re.compile(r"\s*(?:pub\s+)?mod\s+(\w+)")  # "mod tests"
 _USE = re.compile(r"^use\s+(?:::)?(\w+)([^;]{0,499});", re.M)  # "use rand::Rng;": the crate, and the rest
-_PATH = re.compile(r"\b(\w+)\s*::")  # "regex" in regex::Regex
+_PATH_PREFIX = re.compile(r"\b(\w+)\s*::")  # "regex" in regex::Regex
 _STANDARD_CRATES = ("std", "core", "alloc", "crate", "self", "super")
 # Print the marker only after the tests have returned, so that a panic does not print it. The standard library gets a
 # secret name, which the answer can't redefine.
-_END = """
+_MAIN_TEMPLATE = """
 extern crate std as {std};
 fn main() {result} {{ let ended = {tests}(); {std}::println!("{marker}"); ended }}
 """
@@ -39,15 +39,14 @@ fn main() {result} {{ let ended = {tests}(); {std}::println!("{marker}"); ended 
 def join(parts: ProgramParts, *, has_crates: bool = True) -> Program:
     """The complete program, whose ``main`` calls the ``main`` of the tests, or else each ``#[test]`` function.
 
-    Args:
-        has_crates: whether crates other than the standard ones are available.
+    `has_crates` says whether crates other than the standard ones are available.
     """
     crates = {match[1] for match in _USE.finditer(parts.prompt)}.difference(_STANDARD_CRATES)
-    needed = crates.intersection(_PATH.findall(RUST.mask_literals(parts.tests)))
-    if needed and not has_crates:
-        raise JudgeError(f"the tests need crates, which rustc alone has not: {', '.join(sorted(needed))}")
+    crates_in_tests = crates.intersection(_PATH_PREFIX.findall(RUST.mask_literals(parts.tests)))
+    if crates_in_tests and not has_crates:
+        raise JudgeError(f"the tests need crates, which rustc alone has not: {', '.join(sorted(crates_in_tests))}")
     parts = parts.normalized(RUST)
-    answer = _answer(parts)
+    answer = _answer_source(parts)
     tests = _with_main(parts.distinct_tests(answer, RUST))
     main = RUST.find_function(tests, _MAIN)
     if main is None:
@@ -56,8 +55,8 @@ def join(parts: ProgramParts, *, has_crates: bool = True) -> Program:
     name, std = parts.secret_name("halo_forge_tests"), parts.secret_name("halo_forge_std")
     result = "".join(tests[start:brace].partition("->")[1:])  # "-> Result<…>", if main has a return type
     tests = f"{tests[:start]}fn {name}() {result}{tests[brace:]}"
-    tests = _ASSERTION.sub(rf"{std}::\1!", tests)  # not the answer's macro of that name
-    end = _END.format(marker=parts.marker, tests=name, std=std, result=result)
+    tests = _ASSERTION.sub(rf"{std}::\1!", tests)  # qualified, so that the answer can't shadow the macro
+    end = _MAIN_TEMPLATE.format(marker=parts.marker, tests=name, std=std, result=result)
     return Program(f"{answer}\n{tests}{end}", SourceNames("main.rs"))
 
 
@@ -81,7 +80,7 @@ def _with_main(tests: str) -> str:
     return f"{tests}\nfn main() {{ {' '.join(calls)} }}\n"
 
 
-def _answer(parts: ProgramParts) -> str:
+def _answer_source(parts: ProgramParts) -> str:
     prompt = _without_unused_crates(parts.prompt, parts.continued, parts.prompt)
     if parts.is_completion:
         return RUST.remove_function("".join(replace(parts, prompt=prompt).complete_function(RUST)), _MAIN)
@@ -97,16 +96,16 @@ def _without_unused_crates(text: str, program: str, prompt: str) -> str:
     """`text` without the prompt's imports from crates that `program` never uses, which may not be installed."""
     used = identifiers(_USE.sub("", program), RUST)
 
-    def keep(match: re.Match[str]) -> str:
+    def keep_if_used(match: re.Match[str]) -> str:
         is_used = not used.isdisjoint((match[1], *re.findall(r"\w+", match[2])))
         return match[0] if is_used or match[1] in _STANDARD_CRATES or match[0] not in prompt else ""
 
-    return _USE.sub(keep, text)
+    return _USE.sub(keep_if_used, text)
 
 
 # Creates a package for the answer. Its dependencies are the crates that the answer mentions and that are installed as
 # Debian packages. They are built again for each answer, which may take a few seconds.
-_BUILD = """\
+_CARGO_BUILD_SCRIPT = """\
 cargo=$0 rustc=$1 cc=$2 source=$3; shift 3
 mkdir src .cargo; cp "$source" src/main.rs
 printf '[source.crates-io]\\nreplace-with = "system"\\n[source.system]\\ndirectory = "%s"\\n' \\
@@ -167,7 +166,7 @@ RUSTC = CompiledLanguage(
 CARGO = replace(
     RUSTC,
     tools=(Tool("cargo", "apt install cargo", locate=_resolve_rustup), _RUSTC, _CC),
-    compile=("/bin/sh", "-c", _BUILD, "{cargo}", "{rustc}", "{cc}", "{source}", "{flags}"),
+    compile=("/bin/sh", "-c", _CARGO_BUILD_SCRIPT, "{cargo}", "{rustc}", "{cc}", "{source}", "{flags}"),
     flags=("--release",),
     tests=JoinedTests(join, _FAILED_ASSERTION, empty=_NO_TESTS),
 )

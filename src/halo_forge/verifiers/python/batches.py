@@ -19,17 +19,17 @@ from halo_forge.sandbox.base import PAYLOAD_FD, Command, ResourceLimits
 from halo_forge.sandbox.environment import speedups_enabled
 from halo_forge.types import Case, Execution, Problem
 from halo_forge.verifiers.inside.batch import HEADER, MAX_BYTES
-from halo_forge.verifiers.safe_errors import hides_nothing
+from halo_forge.verifiers.safe_errors import is_public_case
 
-PARSED = b"started parsed"  # the result of a command whose program was started
+PARSED = b"started parsed"  # what `inside.entry` reports once the program has parsed and is about to run
 _MIN_CASES, _MAX_CASES = 3, 128
 _FIRST_SIZE, _GROWTH = 8, 16  # batch sizes if the first failure stops judging: most wrong programs fail early
-_MAX_INPUT_BYTES = 4 * 1024 * 1024  # of a batch; forks have them in their memory
+_MAX_INPUT_BYTES = 4 * 1024 * 1024  # total input per batch; every fork inherits all of it
 _MAX_BATCH_S = 1.0
-_SHARE_OF_LIMIT = 0.5  # of the time and memory limits; a run that uses more is repeated alone
-_SIGNALLED = 128  # the exit code of a killed process is this plus the signal
+_SHARE_OF_LIMIT = 0.5  # a run that uses a larger share of the time or memory limit is repeated alone
+_SIGNAL_EXIT_OFFSET = 128  # the exit code of a killed process is this plus the signal
 # Programs that mention these could notice their parent, the limit on processes, or a port that an earlier run has used.
-_NEVER_BATCHED = ("getppid", "getpgid", "getsid", "kill", "fork", "socket", "subprocess", "multiprocessing", "/proc")
+_NO_BATCH_HINTS = ("getppid", "getpgid", "getsid", "kill", "fork", "socket", "subprocess", "multiprocessing", "/proc")
 
 
 class BatchedCases:
@@ -50,43 +50,43 @@ class BatchedCases:
         self._cases = problem.cases
         self._command = replace(command, argv=(*command.argv, PAYLOAD_FD))
         self._run_command, self._run_alone = run_command, run_alone
-        self._size = _FIRST_SIZE if problem.stop_at_first_failure else _MAX_CASES
+        self._batch_size = _FIRST_SIZE if problem.stop_at_first_failure else _MAX_CASES
         self._is_enabled = speedups_enabled() and not any(
-            name in f"{problem.preamble}{source}" for name in _NEVER_BATCHED
+            name in f"{problem.preamble}{source}" for name in _NO_BATCH_HINTS
         )
-        # The first case shows whether the program parses and the preamble works. What a program prints for an example
-        # may be shown to the model, so it must not find the other inputs in its memory.
-        shown = (
+        # Run the first case alone, to see whether the program parses and the preamble works. Run public examples alone
+        # too: their output may be shown to the model, so the program must not find hidden inputs in its memory.
+        public_case_numbers = (
             number
             for number, case in enumerate(self._cases, 1)
-            if problem.wants_errors and hides_nothing(problem, case)
+            if problem.wants_errors and is_public_case(problem, case)
         )
-        self._last_alone = max(shown, default=1)  # the cases up to this number are not batched
-        self._done = 0
+        self._last_unbatched_case = max(public_case_numbers, default=1)  # the cases up to this number are not batched
+        self._cases_done = 0
         self._results: deque[Execution] = deque()
 
     def __call__(self, case: Case) -> Execution:
-        if self._is_enabled and self._done >= self._last_alone and not self._results:
+        if self._is_enabled and self._cases_done >= self._last_unbatched_case and not self._results:
             self._run_batch()
-        self._done += 1
+        self._cases_done += 1
         return self._results.popleft() if self._results else self._run_alone(case)
 
     def _run_batch(self) -> None:
-        inputs = list(self._inputs())
+        inputs = list(self._next_inputs())
         if len(inputs) < _MIN_CASES:
             return
         limits = self._command.limits
         budget_s = min(_MAX_BATCH_S, _SHARE_OF_LIMIT * limits.cpu_s)
         batch = self._run_command(replace(self._command, payload=marshal.dumps((inputs, budget_s))))
-        runs = takewhile(lambda run: _is_far_from(limits, run), _read_runs(batch.result, len(inputs)))
+        runs = takewhile(lambda run: _is_well_within_limits(limits, run), _read_runs(batch.result, len(inputs)))
         self._results.extend(runs)
-        self._size = min(_MAX_CASES, _GROWTH * self._size)
+        self._batch_size = min(_MAX_CASES, _GROWTH * self._batch_size)
         # A batch that finished only a few cases was wasted, and the next one would be too.
         self._is_enabled = len(self._results) >= _MIN_CASES
 
-    def _inputs(self) -> Iterator[bytes]:
+    def _next_inputs(self) -> Iterator[bytes]:
         bytes_left = _MAX_INPUT_BYTES
-        for case in self._cases[self._done : self._done + self._size]:
+        for case in self._cases[self._cases_done : self._cases_done + self._batch_size]:
             if len(case.stdin) > MAX_BYTES:
                 return
             stdin = case.stdin.encode("utf-8", "surrogatepass")
@@ -108,10 +108,10 @@ def _read_runs(result: bytes, max_runs: int) -> Iterator[Execution]:
         offset = start + out_bytes + err_bytes
         if offset > len(result):
             return
-        code = code if code >= 0 else _SIGNALLED - code
+        code = code if code >= 0 else _SIGNAL_EXIT_OFFSET - code
         yield Execution(
             exit_code=code,
-            signal=code - _SIGNALLED if 0 < code - _SIGNALLED <= signal.SIGRTMAX else None,
+            signal=code - _SIGNAL_EXIT_OFFSET if 0 < code - _SIGNAL_EXIT_OFFSET <= signal.SIGRTMAX else None,
             stdout=result[start : start + out_bytes],
             stderr=result[start + out_bytes : offset],
             cpu_s=cpu_s,
@@ -120,7 +120,7 @@ def _read_runs(result: bytes, max_runs: int) -> Iterator[Execution]:
         )
 
 
-def _is_far_from(limits: ResourceLimits, run: Execution) -> bool:
+def _is_well_within_limits(limits: ResourceLimits, run: Execution) -> bool:
     return (
         0 <= run.cpu_s <= _SHARE_OF_LIMIT * limits.cpu_s
         and (run.peak_rss_mb or 0.0) <= _SHARE_OF_LIMIT * limits.memory_mb

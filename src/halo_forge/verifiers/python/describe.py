@@ -22,14 +22,14 @@ if TYPE_CHECKING:
     from typing import Any
 
 OLDEST = (3, 9)
-_NO_SOURCE = bytes(12)  # see `halo_forge.sandbox.zygote.archive`
+_EMPTY_PYC_HEADER = bytes(12)  # the rest of a .pyc header, all zeros; see `halo_forge.sandbox.zygote.archive`
 
 
 def _describe(sources: Mapping[str, str]) -> dict[str, Any]:
     import site
     from importlib.metadata import distributions
 
-    standard = set(sys.path)
+    stdlib_paths = set(sys.path)
     site.main()  # adds the directories of installed packages, and runs their .pth files
     packages: dict[str, str] = {}
     for distribution in distributions():
@@ -38,7 +38,7 @@ def _describe(sources: Mapping[str, str]) -> dict[str, Any]:
     return {
         "executable": sys.executable,
         "prefixes": [sys.prefix, sys.base_prefix, sys.base_exec_prefix],
-        "directories": [path for path in sys.path if path not in standard and os.path.isdir(path)],
+        "directories": [path for path in sys.path if path not in stdlib_paths and os.path.isdir(path)],
         "packages": packages,
         "magic": importlib.util.MAGIC_NUMBER.hex(),
         "bytecode": {path + "c": _bytecode(path, source) for path, source in sources.items()},
@@ -47,11 +47,11 @@ def _describe(sources: Mapping[str, str]) -> dict[str, Any]:
 
 def _bytecode(path: str, source: str) -> str:
     code = compile(source, path, "exec", dont_inherit=True)
-    return base64.b64encode(importlib.util.MAGIC_NUMBER + _NO_SOURCE + marshal.dumps(code)).decode()
+    return base64.b64encode(importlib.util.MAGIC_NUMBER + _EMPTY_PYC_HEADER + marshal.dumps(code)).decode()
 
 
 if __name__ == "__main__":
-    answer = {"implementation": sys.implementation.name, "version": ".".join(map(str, sys.version_info[:3]))}
+    description = {"implementation": sys.implementation.name, "version": ".".join(map(str, sys.version_info[:3]))}
     if sys.version_info >= OLDEST and sys.implementation.name == "cpython":
-        answer.update(_describe(json.load(sys.stdin)))
-    print(json.dumps(answer))  # noqa: T201
+        description.update(_describe(json.load(sys.stdin)))
+    print(json.dumps(description))  # noqa: T201

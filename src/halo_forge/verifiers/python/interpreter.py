@@ -1,8 +1,8 @@
 """Finds the Python that runs solutions: the one that runs halo-forge, or the environment that ``--python`` names.
 
-The former has only its standard library in the sandbox. An environment also has its installed packages, and all that it
-refers to: the Python that it was created from, and directories that its ``.pth`` files add. They are mounted read-only
-under their own paths. The packages of halo-forge itself are never visible.
+halo-forge's own Python has only its standard library in the sandbox. An environment also has its installed packages,
+the Python that it was created from, and the directories that its ``.pth`` files add. These are mounted read-only under
+their own paths. The packages of halo-forge itself are never visible.
 """
 
 from __future__ import annotations
@@ -98,17 +98,17 @@ def own_interpreter() -> Interpreter:
 
 
 def find_interpreter(typed: str, title: str | None = None) -> Interpreter:
-    """The Python of an environment, given its directory or its ``python``. Messages call it `title`, or its option.
+    """The Python of an environment, given its directory or its ``python``. `title` replaces ``--python`` in errors.
 
     Raises:
         ToolchainError: there is no such Python, it does not work, or it would expose files that programs must not see.
     """
-    option = title or f"--python {quote_path(typed)}"
+    label = title or f"--python {quote_path(typed)}"
     python = Path(os.path.abspath(typed))
     if python.is_dir():
         python /= "bin/python"
     if not os.access(python, os.X_OK) or not python.name.startswith("python"):  # never start anything else
-        raise ToolchainError(f"{option}: there is no Python ({python}); name an environment (python3 -m venv ENV)")
+        raise ToolchainError(f"{label}: there is no Python ({python}); name an environment (python3 -m venv ENV)")
     try:
         completed = subprocess.run(
             [python, "-I", "-S", "-B", describe.__file__],
@@ -122,17 +122,17 @@ def find_interpreter(typed: str, title: str | None = None) -> Interpreter:
         implementation, version = description["implementation"], description["version"]
     except subprocess.CalledProcessError as error:
         reason = last_line(error.stderr.encode()) or f"exit status {error.returncode}"
-        raise ToolchainError(f"{option}: this Python does not work: {reason}") from None
+        raise ToolchainError(f"{label}: this Python does not work: {reason}") from None
     except (OSError, ValueError, subprocess.TimeoutExpired) as error:
-        raise ToolchainError(f"{option}: this is not a working Python: {error}") from None
+        raise ToolchainError(f"{label}: this is not a working Python: {error}") from None
     if "executable" not in description:
         oldest = ".".join(map(str, describe.OLDEST))
         raise ToolchainError(
-            f"{option}: it is {implementation} {version}; make the environment with CPython {oldest} or newer"
+            f"{label}: it is {implementation} {version}; make the environment with CPython {oldest} or newer"
         )
     if "halo-forge" in description["packages"]:
         raise ToolchainError(
-            f"{option}: halo-forge itself is installed there, and programs must not see it; make an environment for "
+            f"{label}: halo-forge itself is installed there, and programs must not see it; make an environment for "
             "them: python3 -m venv ENV"
         )
     executable = Path(description["executable"])
@@ -140,7 +140,7 @@ def find_interpreter(typed: str, title: str | None = None) -> Interpreter:
         executable=executable,
         version=version,
         archive=zipped({path: base64.b64decode(code) for path, code in description["bytecode"].items()}),
-        read_only=tuple(_read_only(executable, description["prefixes"], description["directories"])),
+        read_only=tuple(_mount_paths(executable, description["prefixes"], description["directories"])),
         packages={name: description["packages"][name] for name in sorted(description["packages"].keys() - _INSTALLERS)},
         directories=tuple(description["directories"]),
         shares_bytecode=description["magic"] == MAGIC_NUMBER.hex(),
@@ -148,28 +148,27 @@ def find_interpreter(typed: str, title: str | None = None) -> Interpreter:
     )
 
 
-def _read_only(executable: Path, prefixes: Iterable[str], directories: Iterable[str]) -> Iterator[Path]:
+def _mount_paths(executable: Path, prefixes: Iterable[str], directories: Iterable[str]) -> Iterator[Path]:
     """The paths to mount for an environment, in mount order.
 
     Package directories come after their prefix, because the sandbox hides them unless they are mounted separately.
     """
-    real = Path(os.path.realpath(executable))
-    visible = {VISIBLE_INSIDE}
-    for prefix in (*install_prefix(real), *map(Path, map(os.path.realpath, prefixes))):
-        if not any(prefix.is_relative_to(other) for other in visible):
-            refuse_home(real, prefix)
-            visible.add(prefix)
+    real_executable = Path(os.path.realpath(executable))
+    visible_paths = {VISIBLE_INSIDE}
+    for prefix in (*install_prefix(real_executable), *map(Path, map(os.path.realpath, prefixes))):
+        if not any(prefix.is_relative_to(other) for other in visible_paths):
+            refuse_home(real_executable, prefix)
+            visible_paths.add(prefix)
             yield prefix
     for directory in dict.fromkeys(map(Path, map(os.path.realpath, directories))):
-        refuse_home(real, directory)
-        visible.add(directory)
+        refuse_home(real_executable, directory)
+        visible_paths.add(directory)
         yield directory
-    links = (link for path in (str(executable), *prefixes, *directories) for link in _links(Path(path)))
-    yield from (link for link in dict.fromkeys(links) if not any(link.is_relative_to(other) for other in visible))
+    links = (link for path in (str(executable), *prefixes, *directories) for link in _symlinks_followed(Path(path)))
+    yield from (link for link in dict.fromkeys(links) if not any(link.is_relative_to(other) for other in visible_paths))
 
 
-def _links(path: Path) -> Iterator[Path]:
-    """The symbolic links that are followed to open an existing file."""
+def _symlinks_followed(path: Path) -> Iterator[Path]:
     current, names = Path("/"), list(path.parts[1:])
     while names:
         name = names.pop(0)

@@ -10,19 +10,19 @@ from halo_forge.sandbox.base import ResourceLimits
 from halo_forge.types import Execution, JSONObject, KilledBy, Outcome, Verdict
 from halo_forge.verifiers.base import SIGKILL, SIGXCPU, VerdictBuilder, failure
 
-_FAILURES = (Outcome.WRONG_ANSWER, Outcome.RUNTIME_ERROR, Outcome.MEMORY_LIMIT)  # believed even without the nonce
+_FAILURE_OUTCOMES = (Outcome.WRONG_ANSWER, Outcome.RUNTIME_ERROR, Outcome.MEMORY_LIMIT)  # trusted without the nonce
 
 
 def read_report(result: bytes, nonce: str | None) -> JSONObject:
     """The tester's report, merged from the JSON lines that it wrote.
 
     If there is a `nonce`, the solution could write to the report too. Then only the tester's last line, which carries
-    the nonce, can report a pass or a fault of the tests.
+    the nonce (under the key ``word``), can report a pass or an error in the tests themselves.
     """
     report: JSONObject = {}
     if nonce is None:
-        for part in json.loads((b"[%s]" % b",".join(result.splitlines())).decode()):
-            report |= part
+        for entry in json.loads((b"[%s]" % b",".join(result.splitlines())).decode()):
+            report |= entry
         return report
     for line in result.splitlines():
         with suppress(ValueError, TypeError, RecursionError):
@@ -30,7 +30,7 @@ def read_report(result: bytes, nonce: str | None) -> JSONObject:
         if report.get("word") == nonce:
             break
     else:  # the tester did not finish, so only a failure is believed
-        if report.get("outcome") not in _FAILURES:
+        if report.get("outcome") not in _FAILURE_OUTCOMES:
             report.pop("outcome", None)
         report |= {"by_end": False, "signal": None, "detail": str(report.get("detail", ""))}
     return {key: value for key, value in report.items() if key not in ("passed", "total") or type(value) is int}
@@ -72,10 +72,10 @@ def _suite_outcome(report: JSONObject, execution: Execution, limits: ResourceLim
     is_killed = execution.killed_by is not None
     # The kernel kills the solution at its CPU time limit if halo-forge is late to do it. The tester can't distinguish
     # this from a crash.
-    by_kernel = (
+    hit_kernel_cpu_limit = (
         execution.killed_by is KilledBy.CPU and report.get("by_end") is True and report["signal"] in (SIGXCPU, SIGKILL)
     )
-    if outcome is None or by_kernel or (outcome is Outcome.ACCEPTED and is_killed):
+    if outcome is None or hit_kernel_cpu_limit or (outcome is Outcome.ACCEPTED and is_killed):
         return failure(execution, limits) or (Outcome.RUNTIME_ERROR, "the solution ended the tests")
     if outcome is Outcome.ACCEPTED:
         return outcome, ""

@@ -23,7 +23,7 @@ from halo_forge.sandbox.base import CONTROL_FD, WORKDIR, Command, ResourceLimits
 from halo_forge.sandbox.zygote.archive import ZYGOTE, ZYGOTE_PACKAGE, bytecode, zipped
 from halo_forge.verifiers import inside
 
-VISIBLE_INSIDE = Path("/usr")  # in the sandbox
+VISIBLE_INSIDE = Path("/usr")  # the host directory that every sandbox can see
 _PACKAGE = "inside"
 _PYTEST_PACKAGES = ("pytest", "_pytest", "py", "pluggy", "iniconfig", "packaging", "pygments")
 # Leave out most lexers of pygments, because test files are written in Python.
@@ -31,7 +31,7 @@ _LEXERS, _NEEDED_LEXERS = PurePath("pygments", "lexers"), ("__init__", "_mapping
 
 ARCHIVE = "inside.zip"
 BIND_NOW = "LD_BIND_NOW"
-"""A variable of the zygote's environment that resolves all symbols at start, so that forks need not repeat it.
+"""The environment variable that makes the zygote resolve all dynamic symbols at start, so that forks need not.
 
 Forks do not see it.
 """
@@ -84,14 +84,14 @@ def pytest_packages() -> bytes:
         raise ModuleNotFoundError("no module named 'pytest'", name="pytest")
     modules = {}
     for package in _PYTEST_PACKAGES:
-        for path, file in _sources(package):
+        for path, file in _package_files(package):
             name = ".".join(path.with_suffix("").parts).removesuffix(".__init__")
             code = SourceFileLoader(name, str(file)).get_code(name)
             modules[name] = (path.as_posix(), marshal.dumps(code))
     return marshal.dumps(modules)
 
 
-def _sources(package: str) -> Iterator[tuple[PurePath, Path]]:
+def _package_files(package: str) -> Iterator[tuple[PurePath, Path]]:
     """The modules of a package: the path relative to the directory of installed packages, and the full path.
 
     Empty if the package is not installed, because the dependencies differ between versions of pytest.
@@ -109,9 +109,9 @@ def _sources(package: str) -> Iterator[tuple[PurePath, Path]]:
             yield path, file
 
 
-_ARCHIVE, _HOME = "zygote.zip", "python"
-_START = (
-    f"import sys, gc; gc.disable(); sys.path.insert(0, '{_ARCHIVE}'); from zygote.forking import run_programs; "
+_EXECUTOR_ZIP, _EXECUTOR_PYTHON_DIR = "zygote.zip", "python"
+_START_EXECUTOR = (
+    f"import sys, gc; gc.disable(); sys.path.insert(0, '{_EXECUTOR_ZIP}'); from zygote.forking import run_programs; "
     "del sys.path[0]; run_programs(int(sys.argv[1]))"
 )
 ZYGOTE_LIMITS = ResourceLimits(cpu_s=60, memory_mb=1024, output_bytes=65536, file_mb=1, tmp_mb=1, processes=16)
@@ -125,20 +125,20 @@ def executor(read_only: tuple[Path, ...], hidden: tuple[Path, ...] = ()) -> Zygo
         prefixes = install_prefix(interpreter)
     except ToolchainError:
         return None
-    in_sandbox, mounted, env = interpreter, {}, {BIND_NOW: "1"}
-    for prefix in prefixes:  # mounted where forks have an empty directory, so that programs do not see this Python
-        mounted[_HOME] = prefix
-        in_sandbox = Path(WORKDIR, _HOME, interpreter.relative_to(prefix))
-        env["LD_LIBRARY_PATH"] = f"{WORKDIR}/{_HOME}/lib"
+    sandbox_python, mounts, env = interpreter, {}, {BIND_NOW: "1"}
+    for prefix in prefixes:  # hide this Python from programs: in forks its mount point is empty
+        mounts[_EXECUTOR_PYTHON_DIR] = prefix
+        sandbox_python = Path(WORKDIR, _EXECUTOR_PYTHON_DIR, interpreter.relative_to(prefix))
+        env["LD_LIBRARY_PATH"] = f"{WORKDIR}/{_EXECUTOR_PYTHON_DIR}/lib"
     start = Command(
-        argv=(str(in_sandbox), "-I", "-S", "-c", _START, CONTROL_FD),
+        argv=(str(sandbox_python), "-I", "-S", "-c", _START_EXECUTOR, CONTROL_FD),
         limits=ZYGOTE_LIMITS,
-        files={_ARCHIVE: zipped(bytecode(ZYGOTE_PACKAGE, ZYGOTE))},
+        files={_EXECUTOR_ZIP: zipped(bytecode(ZYGOTE_PACKAGE, ZYGOTE))},
         read_only=read_only,
         hidden=hidden,
         env=env,
     )
-    return Zygote(start, runs_programs=True, own_mounts=mounted, min_uses=3)
+    return Zygote(start, runs_programs=True, own_mounts=mounts, min_uses=3)
 
 
 def install_prefix(tool: Path) -> tuple[Path, ...]:

@@ -15,7 +15,7 @@ from halo_forge.types import Framework, JSONObject, Outcome
 from halo_forge.verifiers.inside.lending import TESTS_MODULE
 from halo_forge.verifiers.inside.suite import AssertionSuite
 from halo_forge.verifiers.inside.syntax import (
-    call_of,
+    call_source,
     has_tests,
     imported_modules,
     is_test_case,
@@ -23,7 +23,7 @@ from halo_forge.verifiers.inside.syntax import (
     uncalled_tests,
 )
 
-NEEDS_ONE_PROCESS = "the answer passes only in the process of its tests"  # how such a verdict's detail starts
+NEEDS_ONE_PROCESS = "the answer passes only in the process of its tests"  # starts the judge error's detail
 # Outcomes that a correct answer may get only because it does not run in the same process as its tests.
 MAY_NEED_ONE_PROCESS = frozenset({Outcome.WRONG_ANSWER, Outcome.RUNTIME_ERROR, Outcome.TIME_LIMIT})
 
@@ -33,7 +33,7 @@ warnings.filterwarnings("ignore", category=SyntaxWarning, module="^(prompt|pream
 
 _DEFINES_TESTS = re.compile(r"^\s*(async +)?def +test", re.MULTILINE)  # "def test_add"
 _PYTEST_FIXTURES = re.compile(r"^def (setup|teardown)_(function|module)\b", re.MULTILINE)  # "def setup_module"
-_SHARES_PROCESS = re.compile(  # calls such as "patch(", fixtures such as "capsys", assignments such as "sys.stdin ="
+_SHARED_STATE_USE = re.compile(  # calls such as "patch(", fixtures such as "capsys", assignments such as "sys.stdin ="
     r"\b(patch(\.\w+)?|seed|chdir|putenv|redirect_std\w+|assertLogs|assertWarns\w*|warns|catch_warnings|gcf|gca"
     r"|addHandler|signature|getsource|setlocale|getcontext)\("
     r"|\b(monkeypatch|mocker|capsys|capfd|caplog|recwarn|await|asyncio)\b"
@@ -56,15 +56,15 @@ def _framework_of(tests: str, candidate: str | None) -> Framework:
     except (SyntaxError, ValueError, RecursionError, MemoryError):  # the tester reports it
         return Framework.ASSERTS
     uncalled = [test for test in uncalled_tests(tree, nodes_of(tree)) if test.name != candidate]
-    if has_tests(tree):  # then a function with parameters is more likely a helper that was left over
-        uncalled = [test for test in uncalled if not isinstance(test, ast.FunctionDef) or _is_no_helper(test)]
+    if has_tests(tree):  # the suite already runs tests, so a function with parameters is probably an unused helper
+        uncalled = [test for test in uncalled if not isinstance(test, ast.FunctionDef) or _looks_like_test(test)]
     uses_pytest = "pytest" in imported_modules(tree) or _PYTEST_FIXTURES.search(tests) is not None
-    if not uncalled or (not uses_pytest and all(call_of(test, candidate) for test in uncalled)):
+    if not uncalled or (not uses_pytest and all(call_source(test, candidate) for test in uncalled)):
         return Framework.ASSERTS
     return Framework.UNITTEST if not uses_pytest and all(map(is_test_case, uncalled)) else Framework.PYTEST
 
 
-def _is_no_helper(test: ast.FunctionDef) -> bool:
+def _looks_like_test(test: ast.FunctionDef) -> bool:
     return bool(test.decorator_list) or not test.args.args
 
 
@@ -76,7 +76,7 @@ def shares_process(tests: str, code: str) -> str | None:
 
 @LruCache
 def _shared_state_uses(tests: str) -> tuple[str, ...]:
-    return tuple(dict.fromkeys(found[1] or found[3] or found[4] for found in _SHARES_PROCESS.finditer(tests)))
+    return tuple(dict.fromkeys(found[1] or found[3] or found[4] for found in _SHARED_STATE_USE.finditer(tests)))
 
 
 class _InspectedSuite(AssertionSuite):
@@ -194,5 +194,5 @@ def skip_asserts(tests: str, count: int) -> str:
     """The suite without its first `count` asserts; it has one assert per line."""
     lines = tests.splitlines(keepends=True)
     asserts = [number for number, line in enumerate(lines) if line.startswith("assert ")]
-    left_out = set(asserts[:count])
-    return "".join(line for number, line in enumerate(lines) if number not in left_out)
+    skipped_lines = set(asserts[:count])
+    return "".join(line for number, line in enumerate(lines) if number not in skipped_lines)

@@ -53,10 +53,10 @@ from halo_forge.verifiers.python.suites import (
 from halo_forge.verifiers.special_judge import checker_of, judge_interactive
 
 _IN_PREAMBLE = b"started preamble"  # the result of a run that ended in the problem's preamble
-_PREAMBLE = "preamble.py"
+_PREAMBLE_FILE = "preamble.py"
 _MAX_WAITING_S = 60.0
 _NO_FILES: Mapping[str, bytes] = MappingProxyType({})
-_SUITES = frozenset({TestStyle.ASSERTS, TestStyle.PYTEST, TestStyle.UNITTEST})
+_SUITE_STYLES = frozenset({TestStyle.ASSERTS, TestStyle.PYTEST, TestStyle.UNITTEST})
 _SELF_TESTS = (
     Problem("self-test", "", Language.PYTHON, cases=(Case("", "ready\n"),)),
     Problem("self-test", "", Language.PYTHON, tests="assert ready() == 'ready'", entry_point="ready"),
@@ -78,7 +78,7 @@ class PythonVerifier:
         self._context = context
         self._python = context.interpreter
         self._zygote = self._python.zygote
-        self._compiled_inside = LruCache(self._compile_inside)
+        self._compile_in_sandbox_cached = LruCache(self._compile_in_sandbox)
 
     def prepare(self, languages: frozenset[Language]) -> Mapping[str, str]:
         sample = Sample("self-test", 0, _SELF_TEST_SOLUTION)
@@ -97,25 +97,25 @@ class PythonVerifier:
         return versions
 
     def verify(self, problem: Problem, sample: Sample) -> Verdict:
-        verdict = VerdictBuilder(sample)
+        builder = VerdictBuilder(sample)
         code = extract_program(problem, sample)
         if isinstance(code, Refusal):
-            return verdict.build(code.outcome, compiled=False, detail=code.detail)
-        if problem.test_style not in _SUITES:
-            return self._judge_program(problem, problem.program_of(code, sample.form), verdict)
+            return builder.build(code.outcome, compiled=False, detail=code.detail)
+        if problem.test_style not in _SUITE_STYLES:
+            return self._judge_program(problem, problem.program_of(code, sample.form), builder)
         judge = self._judge_test_by_test if problem.limit_per_test else self._judge_suite
-        return judge(problem, sample.form, code, verdict)
+        return judge(problem, sample.form, code, builder)
 
     def _judge_test_by_test(self, problem: Problem, form: SampleForm, code: str, builder: VerdictBuilder) -> Verdict:
         """Judge a suite whose time limit applies to each test.
 
-        All tests first run together under one limit. If a test hits the limit, it is run again together with the tests
-        after it and with the full limit. If it was the first test of a run, it already had the full limit and fails.
+        All tests first run together under one limit. If a test hits the limit, a new run with a fresh limit starts at
+        that test. If it was already the first test of its run, it had the full limit, so it fails.
         """
         tests, passed, cpu_s = str(problem.tests), 0, 0.0
         while True:
-            rest = replace(problem, tests=skip_asserts(tests, passed))
-            verdict = self._judge_suite(rest, form, code, builder)
+            remaining_problem = replace(problem, tests=skip_asserts(tests, passed))
+            verdict = self._judge_suite(remaining_problem, form, code, builder)
             if verdict.tests_passed is None or verdict.tests_total is None:
                 return verdict
             cpu_s += 0.0 if verdict.cpu_s is None else verdict.cpu_s
@@ -140,6 +140,7 @@ class PythonVerifier:
             verdict = replace(verdict, errors=self._suite_errors(problem, form, code, verdict, report, builder))
         if problem.in_process or verdict.outcome not in MAY_NEED_ONE_PROCESS:
             return verdict
+        # "missed" names something that the tests did which may not work across processes.
         reason = shares_process(str(problem.tests), code) or report.get("missed")
         if reason and self._passes_in_process(problem, form, code, builder):
             raise JudgeError(
@@ -159,11 +160,11 @@ class PythonVerifier:
     ) -> str | None:
         if verdict.outcome is not Outcome.COMPILE_ERROR:
             parts = {"test": "", "line": "", "exception": verdict.detail.partition("\n")[0]}
-            reported = {name: str(report.get(name, default)) for name, default in parts.items()}
-            return safe_errors.of_suite(problem, code, **reported)
+            failure_fields = {name: str(report.get(name, default)) for name, default in parts.items()}
+            return safe_errors.suite_error_text(problem, code, **failure_fields)
         if not problem.in_process:
             return verdict.detail
-        # Parse it again alone, because in one process an answer can forge the report.
+        # Parse the answer again without the tests, because an in-process answer can forge the report.
         source = problem.program_of(code, form)
         return self._judge_program(replace(problem, tests=None, cases=()), source, builder).errors
 
@@ -183,16 +184,16 @@ class PythonVerifier:
         if framework is Framework.ASSERTS:
             suite, is_repeatable = compile_suite(*parts, self._python.directories)
             if suite and not self._python.shares_bytecode:
-                suite = self._compiled_inside(*parts)
+                suite = self._compile_in_sandbox_cached(*parts)
         nonce = secrets.token_hex(16) if problem.in_process else None
         payload = {**suite_fields(*parts), "code": code, "form": form, "framework": framework, "word": nonce}
         payload["stop_at_first_failure"] = problem.stop_at_first_failure
-        attachment = self._pytest() if framework is Framework.PYTEST else suite
+        attachment = self._pytest_attachment() if framework is Framework.PYTEST else suite
         limits = self._limits(problem, f"{code}{problem.tests}")
         if problem.in_process:
             # Suites with threads and sockets often wait forever for a wrong answer, and some have limits of minutes.
             limits = replace(limits, wall_limit_s=min(limits.wall_s, limits.cpu_s + _MAX_WAITING_S))
-        is_forked = bool(suite) and not problem.in_process  # forks lack the modules that other suites need
+        is_forked = bool(suite) and not problem.in_process  # the zygote's forks can run only precompiled suites
         command = self._command(
             ("in-process" if problem.in_process else "suite", PAYLOAD_FD, RESULT_FD),
             limits,
@@ -202,7 +203,7 @@ class PythonVerifier:
         execution = self._run(replace(command, uses_server=True) if is_forked and is_repeatable else command)
         return execution, read_report(execution.result, nonce), limits
 
-    def _compile_inside(self, *parts: str | None) -> bytes:
+    def _compile_in_sandbox(self, *parts: str | None) -> bytes:
         """Compile a suite with the sandbox's Python; empty if that fails, so the tester compiles it for each sample."""
         payload = json.dumps(suite_fields(*parts)).encode()
         arguments, limits = ("compile", PAYLOAD_FD, RESULT_FD), self._context.compile_limits()
@@ -212,7 +213,7 @@ class PythonVerifier:
             return b""
         return compiled.result if compiled.exit_code == 0 else b""
 
-    def _pytest(self) -> bytes:
+    def _pytest_attachment(self) -> bytes:
         """The packed pytest to send to the tester; empty if pytest is installed in the ``--python`` environment."""
         if self._python.packages is not None:
             if "pytest" not in self._python.packages:
@@ -228,13 +229,13 @@ class PythonVerifier:
 
     def program_command(self, problem: Problem, source: str, mode: str = "run") -> Command:
         """The command that runs `source` as a program, or that only parses it if `mode` is ``parse``."""
-        files = {"main.py": source.encode("utf-8", "surrogatepass"), _PREAMBLE: (problem.preamble or "").encode()}
-        arguments = (mode, RESULT_FD, "main.py", _PREAMBLE)
+        files = {"main.py": source.encode("utf-8", "surrogatepass"), _PREAMBLE_FILE: (problem.preamble or "").encode()}
+        arguments = (mode, RESULT_FD, "main.py", _PREAMBLE_FILE)
         return self._command(arguments, self._limits(problem, source), files, zygote=self._zygote)
 
     def _judge_program(self, problem: Problem, source: str, builder: VerdictBuilder) -> Verdict:
-        is_run = bool(problem.cases) and problem.interactor is None
-        command = self.program_command(problem, source, "run" if is_run else "parse")
+        runs_cases = bool(problem.cases) and problem.interactor is None
+        command = self.program_command(problem, source, "run" if runs_cases else "parse")
         limits = command.limits
 
         def run(case: Case) -> Execution:
@@ -247,7 +248,7 @@ class PythonVerifier:
             raise _SyntaxError(execution.stderr.decode(errors="replace").strip() or reason)
 
         try:
-            if is_run:
+            if runs_cases:
                 batch = self.program_command(problem, source, "batch")
                 cases = BatchedCases(problem, source, batch, self._context.run, run)
                 return run_cases(problem, limits, cases, builder, checker_of(self._context, problem))
@@ -259,11 +260,7 @@ class PythonVerifier:
         return builder.build(Outcome.ACCEPTED, compiled=True, detail="parsed; there is nothing to compare with")
 
     def _limits(self, problem: Problem, source: str) -> ResourceLimits:
-        """The resource limits for a program.
-
-        The address space is not limited if there are installed packages, because many of them start threads or reserve
-        more memory than they use.
-        """
+        # Installed packages often start threads or reserve unused memory, so with them the address space is unlimited.
         return self._context.run_limits(problem, source, address_space=self._python.packages is None)
 
     def _command(

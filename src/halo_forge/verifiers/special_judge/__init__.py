@@ -39,14 +39,14 @@ def checker_of(context: JudgeContext, problem: Problem) -> Decide | None:
     return None if problem.checker is None else SpecialJudge.of(context, problem, problem.checker, "checker").check
 
 
-def judge_interactive(context: JudgeContext, problem: Problem, program: Command, verdict: VerdictBuilder) -> Verdict:
+def judge_interactive(context: JudgeContext, problem: Problem, program: Command, builder: VerdictBuilder) -> Verdict:
     """Run the compiled answer, which `program` starts, against the interactor on each case, and return the verdict."""
     assert problem.interactor is not None
     interactor = SpecialJudge.of(context, problem, problem.interactor, "interactor")
-    return judge_cases(problem, partial(_dialogue, program, interactor, checker_of(context, problem)), verdict)
+    return judge_cases(problem, partial(_judge_dialogue, program, interactor, checker_of(context, problem)), builder)
 
 
-def _dialogue(
+def _judge_dialogue(
     program: Command, interactor: SpecialJudge, check: Decide | None, case: Case
 ) -> tuple[Execution, Failure | None]:
     dialogue = interact(interactor.context, program, interactor.command(case))

@@ -31,9 +31,9 @@ _INCLUDES_TESTLIB = re.compile(r'^[ \t]*#[ \t]*include[ \t]*["<]testlib\.h[">]',
 _C_FAMILY = (Language.C, Language.CPP)
 _BUILD_AND_PACK = 'result=$1 made=$2; shift 2; "$@" >&2 && exec tar -cf "$result" "$made"'
 _ARCHIVE = "made.tar"
-_CALLER = "call_function.py"
-_TIME_FACTOR = 3  # times the limit for compiling an answer; testlib.h alone takes a third of that limit
-_IN_MEMORY, _CACHE_BYTES = 256, 1 << 30  # number of builds kept in memory, and size of the cache on disk
+_CALLER_SCRIPT = "call_function.py"
+_TIME_FACTOR = 3  # a checker gets this multiple of an answer's compile time; testlib.h alone takes a third of it
+_MAX_BUILDS_IN_MEMORY, _CACHE_BYTES = 256, 1 << 30  # number of builds kept in memory, and size of the cache on disk
 
 
 class _BuildError(JudgeError):
@@ -50,10 +50,10 @@ class _CachedBuild:
 
 
 _lookup_lock = threading.Lock()
-_builds = itertools.count()
+_build_counter = itertools.count()  # counts uses of the disk cache, so that it is trimmed only now and then
 
 
-@functools.lru_cache(_IN_MEMORY)
+@functools.lru_cache(_MAX_BUILDS_IN_MEMORY)
 def _cached_build(digest: str) -> _CachedBuild:
     return _CachedBuild()
 
@@ -87,8 +87,8 @@ def _start_command(context: JudgeContext, checker: Checker, limits: ResourceLimi
         python = context.interpreter
         program: tuple[str, ...] = (checker.main,)
         if checker.convention is Convention.FUNCTION:
-            files[_CALLER] = resources.files(__package__).joinpath(_CALLER).read_bytes()
-            program = (_CALLER, checker.main, str(checker.function))
+            files[_CALLER_SCRIPT] = resources.files(__package__).joinpath(_CALLER_SCRIPT).read_bytes()
+            program = (_CALLER_SCRIPT, checker.main, str(checker.function))
         argv = (str(python.executable), "-s", "-B", *program)
         return Command(argv, limits, files, read_only=python.read_only, env=python.env)
     if language is None:
@@ -99,9 +99,9 @@ def _start_command(context: JudgeContext, checker: Checker, limits: ResourceLimi
     spec, source = toolchain.spec, checker.files[checker.main]
     names = spec.names_for(source)
     if language in _C_FAMILY:
-        others = (name for name in sorted(files) if _language_of(name) in _C_FAMILY and name != checker.main)
-        included = "".join(checker.files.values())
-        source += "".join(f'\n#include "{name}"' for name in others if f'"{name}"' not in included)
+        other_sources = (name for name in sorted(files) if _language_of(name) in _C_FAMILY and name != checker.main)
+        all_sources = "".join(checker.files.values())
+        source += "".join(f'\n#include "{name}"' for name in other_sources if f'"{name}"' not in all_sources)
         toolchain = replace(toolchain, spec=replace(spec, flags=(*spec.flags, "-I.")))
     files[names.source] = spec.complete(source).encode("utf-8", "replace")
     if spec.product:
@@ -138,29 +138,29 @@ def _build(context: JudgeContext, compiler: Command, product: str, versions: str
     sources = {name: hashlib.sha256(content).hexdigest() for name, content in compiler.files.items()}
     digest = json.dumps([compiler.argv, sources, versions], sort_keys=True)
     with _lookup_lock:
-        built = _cached_build(digest)
-    with built.lock:
-        if built.files is None and built.error is None:
+        entry = _cached_build(digest)
+    with entry.lock:
+        if entry.files is None and entry.error is None:
             try:
-                built.files = _unpack(_cached(digest, functools.partial(_compile, context, compiler, product)))
+                entry.files = _unpack(_cached_archive(digest, functools.partial(_compile, context, compiler, product)))
             except _BuildError as error:
-                built.error = str(error)
-    if built.files is None:
-        raise JudgeError(built.error)
-    return built.files
+                entry.error = str(error)
+    if entry.files is None:
+        raise JudgeError(entry.error)
+    return entry.files
 
 
-def _cached(digest: str, compile_it: functools.partial[bytes]) -> bytes:
+def _cached_archive(digest: str, compile_archive: functools.partial[bytes]) -> bytes:
     def fill(directory: Path) -> None:
-        (directory / _ARCHIVE).write_bytes(compile_it())
+        (directory / _ARCHIVE).write_bytes(compile_archive())
 
     try:
         directory = cached_directory("checkers", (digest, c_library()), fill, lambda _, error: error)
         archive = (directory / _ARCHIVE).read_bytes()
-        if next(_builds) % _IN_MEMORY == 0:  # not every time, because `evict` reads every directory
+        if next(_build_counter) % _MAX_BUILDS_IN_MEMORY == 0:  # not every time, because `evict` reads every directory
             evict(directory, max_bytes=_CACHE_BYTES)
     except OSError:  # the cache only saves time
-        return compile_it()
+        return compile_archive()
     return archive
 
 
@@ -170,8 +170,8 @@ def _compile(context: JudgeContext, compiler: Command, product: str) -> bytes:
     argv = ("/bin/sh", "-c", _BUILD_AND_PACK, "build", RESULT_PATH, product, *compiler.argv)
     execution = context.run(replace(compiler, argv=argv, limits=limits, wants_result=True))
     if (failed := failure(execution, limits)) is not None:
-        is_final = execution.killed_by is None and execution.signal is None
-        raise (_BuildError if is_final else JudgeError)(f"does not compile: {failed[1]}")
+        is_permanent = execution.killed_by is None and execution.signal is None
+        raise (_BuildError if is_permanent else JudgeError)(f"does not compile: {failed[1]}")
     return execution.result
 
 

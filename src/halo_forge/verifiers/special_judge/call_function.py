@@ -26,7 +26,7 @@ def main() -> int:
     if isinstance(sys.stdout, io.TextIOWrapper) and isinstance(sys.stdin, io.TextIOWrapper):
         sys.stdout.reconfigure(line_buffering=True)  # the answer waits for each line
         sys.stdin.reconfigure(errors="replace")
-    function = runpy.run_path(source, {"sys": sys, "json": json}, "checker")[name]
+    function = runpy.run_path(source, init_globals={"sys": sys, "json": json}, run_name="checker")[name]
     try:
         is_right = function(*texts)
     except EOFError:  # raised by input()

@@ -21,8 +21,7 @@ _EXPECTED = "case/expected"
 _OUTPUT = "case/output"
 _KATTIS_RIGHT = 42  # exit statuses
 _KATTIS_WRONG = 43
-# These scripts start the checker, and return the files that it wrote. Kattis files are preceded by their names, between
-# NULs.
+# These scripts run the checker and return the files that it wrote. Kattis files come as NUL, name, NUL, content.
 _WITH_FEEDBACK = (
     'result=$1; shift; mkdir feedback; "$@"; status=$?; '
     "for name in judgemessage.txt teammessage.txt judgeerror.txt score.txt score_multiplier.txt nextpass.in; do "
@@ -33,10 +32,10 @@ _WITH_OUTFILE = 'result=$1; shift; "$@"; status=$?; if [ -f outfile ]; then cat 
 _TESTLIB_WRONG = (1, 2, 4, 8)  # wrong answer, presentation error, output left over, early end of file
 _TESTLIB_POINTS = 7
 _POINTS = re.compile(r"(?:points )?(\d+(?:\.\d+)?)")  # "points 12.5 …", the start of testlib's message
-_CRASH = re.compile(rb"Traceback \(most recent call last\)|Exception in thread|  File \"")  # these exit with 1 too
+_CRASH = re.compile(rb"Traceback \(most recent call last\)|Exception in thread|  File \"")  # crashes also exit with 1
 _NUMBER = re.compile(r"[+-]?(?:\d+\.?\d*|\.\d+)(?:[eE][+-]?\d+)?")
 _OPEN_R1_FULL_POINTS = (1, 100)  # its checkers use both scales
-_ROUNDING = 1e-6  # of points
+_POINTS_TOLERANCE = 1e-6
 _MAX_SHOWN = 80  # characters
 _MB = 1024 * 1024
 
@@ -82,8 +81,8 @@ class SpecialJudge:
             stdin = output or b""
         elif output is not None:
             files[_OUTPUT] = output
-            compared = (_EXPECTED, _OUTPUT) if convention is Convention.OPEN_R1 else (_OUTPUT, _EXPECTED)
-            paths = (_INPUT, *compared)
+            output_paths = (_EXPECTED, _OUTPUT) if convention is Convention.OPEN_R1 else (_OUTPUT, _EXPECTED)
+            paths = (_INPUT, *output_paths)
         elif convention is Convention.TESTLIB:
             paths = (_INPUT, "outfile", _EXPECTED)
             script = _WITH_OUTFILE
@@ -113,13 +112,13 @@ class SpecialJudge:
             CheckerError: the checker gave no verdict.
         """
         execution = self.context.run(self.command(case, output))
-        if self._cannot_read(case, output, execution):
+        if self._crashed_on_malformed_output(case, output, execution):
             reason = _text(execution.stderr).rpartition("\n")[2]
             return Outcome.WRONG_ANSWER, f"the checker reads the expected output, but not this one: {reason}"
         return self.verdict(case, execution)
 
-    def _cannot_read(self, case: Case, output: bytes, execution: Execution) -> bool:
-        """Whether the checker crashed because the output is malformed: it accepts the expected output.
+    def _crashed_on_malformed_output(self, case: Case, output: bytes, execution: Execution) -> bool:
+        """Whether the checker crashed on malformed output. We assume so if it accepts the expected output.
 
         The Python checkers of data sets parse an output without validating it, and their own judges count an exception
         as a wrong answer. If such answers got no verdict, they would be left out of every pass rate.
@@ -141,48 +140,48 @@ class SpecialJudge:
             CheckerError: the run gave no verdict.
         """
         if execution.killed_by is not None or execution.signal is not None:
-            raise self._fault(execution)
+            raise self._no_verdict_error(execution)
         match self.checker.convention:
             case Convention.KATTIS | Convention.FUNCTION:
-                wrong = self._by_kattis(case, execution)
+                rejection = self._kattis_rejection(case, execution)
             case Convention.TESTLIB:
-                wrong = self._by_testlib(case, execution)
+                rejection = self._testlib_rejection(case, execution)
             case Convention.OPEN_R1:
-                wrong = self._by_open_r1(execution)
-        if wrong is None:
+                rejection = self._open_r1_rejection(execution)
+        if rejection is None:
             return None
-        return Outcome.WRONG_ANSWER, f"the {self.role} says: {wrong or 'wrong'}"
+        return Outcome.WRONG_ANSWER, f"the {self.role} says: {rejection or 'wrong'}"
 
-    def _by_kattis(self, case: Case, execution: Execution) -> str | None:
+    def _kattis_rejection(self, case: Case, execution: Execution) -> str | None:
         feedback = _feedback_files(execution.result)
         judge_message = feedback.get("judgemessage.txt", "")
         message = judge_message or feedback.get("teammessage.txt") or _text(execution.stderr)
         if execution.exit_code == _KATTIS_WRONG:
             return message
         if execution.exit_code != _KATTIS_RIGHT:
-            raise self._fault(execution, feedback.get("judgeerror.txt") or judge_message)
+            raise self._no_verdict_error(execution, feedback.get("judgeerror.txt") or judge_message)
         if "nextpass.in" in feedback:
             raise CheckerError(f"the {self.role} asks for another pass, and multi-pass problems are not supported")
-        for name, full in (("score_multiplier.txt", 1.0), ("score.txt", case.full_score)):
-            if name not in feedback or full is None:
+        for name, full_points in (("score_multiplier.txt", 1.0), ("score.txt", case.full_score)):
+            if name not in feedback or full_points is None:
                 continue
-            points = self._number(feedback[name])
-            if points < full - _ROUNDING:
-                return f"{points:g} of {full:g} points. {message}"
+            points = self._parse_points(feedback[name])
+            if points < full_points - _POINTS_TOLERANCE:
+                return f"{points:g} of {full_points:g} points. {message}"
         return None
 
-    def _by_testlib(self, case: Case, execution: Execution) -> str | None:
+    def _testlib_rejection(self, case: Case, execution: Execution) -> str | None:
         message = _text(execution.stderr)
         if execution.exit_code == 1 and _CRASH.match(execution.stderr):
-            raise self._fault(execution)
+            raise self._no_verdict_error(execution)
         is_partial = message.startswith("partially correct")  # with any exit status
         if execution.exit_code in _TESTLIB_WRONG or is_partial:
             return message
         if execution.exit_code == _TESTLIB_POINTS:
-            has_full_points = self._points(execution) >= self._full_points(case) - _ROUNDING
+            has_full_points = self._points(execution) >= self._full_points(case) - _POINTS_TOLERANCE
             return None if has_full_points else message
         if execution.exit_code != 0:
-            raise self._fault(execution)
+            raise self._no_verdict_error(execution)
         return None
 
     def _full_points(self, case: Case) -> float:
@@ -197,24 +196,24 @@ class SpecialJudge:
     def _points(self, execution: Execution) -> float:
         message = _text(execution.stderr)
         found = _POINTS.match(message)
-        return self._number(message if found is None else found[1])
+        return self._parse_points(message if found is None else found[1])
 
-    def _by_open_r1(self, execution: Execution) -> str | None:
+    def _open_r1_rejection(self, execution: Execution) -> str | None:
         if execution.exit_code != 0:
-            raise self._fault(execution)
+            raise self._no_verdict_error(execution)
         last_line = _text(execution.stdout).rpartition("\n")[2]
-        points = self._number(last_line)
+        points = self._parse_points(last_line)
         if points in _OPEN_R1_FULL_POINTS:
             return None
         return _text(execution.stderr) or f"{points:g} points"
 
-    def _number(self, text: str) -> float:
+    def _parse_points(self, text: str) -> float:
         if not _NUMBER.fullmatch(text):
             shown = text[:_MAX_SHOWN]
             raise CheckerError(f"the {self.role} of the problem gave {shown!r} instead of a number of points")
         return float(text)
 
-    def _fault(self, execution: Execution, feedback: str = "") -> CheckerError:
+    def _no_verdict_error(self, execution: Execution, feedback: str = "") -> CheckerError:
         failed = failure(execution, self.start.limits)
         how = f"exit status 0\n{_text(execution.stderr)}" if failed is None else failed[1]
         who = f"the {self.role} of the problem ({self.checker.convention.value})"

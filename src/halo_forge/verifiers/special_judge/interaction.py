@@ -20,10 +20,10 @@ from halo_forge.verifiers.output_comparison import Failure
 
 _CHUNK = 1 << 16
 _RETRY_TIME_FACTOR = 8  # the limit on elapsed time is multiplied by this for a second attempt
-# A sandbox does not count the time that its own program waits for a CPU, but it does count the time that the other side
-# waits. These thresholds are shares of the counted time. If both sides together ran or waited for a CPU for `_DELAYED`
-# of it, the dialogue is repeated. If the interactor then waits for a CPU for `_STARVED` of it, there is no verdict.
-_DELAYED, _STARVED = 0.3, 0.5
+# A sandbox's elapsed-time limit excludes the time that its own program waits for a CPU, but not the time that the other
+# side waits. So a busy machine can cause a timeout. Both thresholds are fractions of the counted time.
+_RETRY_BUSY_FRACTION = 0.3  # retry if both sides together ran or waited for a CPU for this long
+_OVERLOAD_WAIT_FRACTION = 0.5  # give no verdict if the interactor still waited for a CPU for this long in the retry
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,20 +37,20 @@ class Dialogue:
     def failure(self, limits: ResourceLimits, verdict: Callable[[Execution], Failure | None]) -> Failure | None:
         """Why the program failed; ``None`` if it passed.
 
-        The checks have this order. First, a fault of the interactor. Second, its rejection if it ended first, because
-        the program may do anything once it gets no more replies. Third, the program's limits and its crash. Last, the
+        In order of precedence: (1) the interactor gave no verdict; (2) the interactor rejected the program and ended
+        first, after which the program may do anything; (3) the program exceeded a limit or crashed; (4) the
         interactor's verdict.
 
         Args:
             verdict: reads the interactor's verdict, and raises `CheckerError` if there is none.
         """
-        both_waited = self.program.killed_by is KilledBy.WALL and not self.interactor_ended_first
-        if both_waited and self.interactor.killed_by is None:  # the interactor may crash when the program is killed
+        is_deadlock = self.program.killed_by is KilledBy.WALL and not self.interactor_ended_first
+        if is_deadlock and self.interactor.killed_by is None:  # the interactor may crash when the program is killed
             return failure(self.program, limits)
-        rejected = verdict(self.interactor)
-        if rejected is not None and self.interactor_ended_first:
-            return rejected
-        return failure(self.program, limits) or rejected
+        rejection = verdict(self.interactor)
+        if rejection is not None and self.interactor_ended_first:
+            return rejection
+        return failure(self.program, limits) or rejection
 
     def timed_out_with(self, lost_s: float, share: float) -> bool:
         """Whether the program hit its elapsed-time limit, and `lost_s` is at least `share` of the counted time."""
@@ -62,8 +62,8 @@ class Dialogue:
         """Whether the program or the interactor hit its elapsed-time limit while the two were still making progress."""
         busy_s = sum(side.cpu_s + side.kept_waiting_s for side in (self.program, self.interactor))
         if self.interactor.killed_by is KilledBy.WALL:
-            return self.program.kept_waiting_s >= _DELAYED * self.interactor.wall_s
-        return self.timed_out_with(busy_s, _DELAYED)
+            return self.program.kept_waiting_s >= _RETRY_BUSY_FRACTION * self.interactor.wall_s
+        return self.timed_out_with(busy_s, _RETRY_BUSY_FRACTION)
 
 
 def interact(context: JudgeContext, program: Command, interactor: Command) -> Dialogue:
@@ -76,7 +76,7 @@ def interact(context: JudgeContext, program: Command, interactor: Command) -> Di
     if not dialogue.was_delayed:
         return dialogue
     dialogue = _run_both(context, _with_more_time(program), _with_more_time(interactor))
-    if dialogue.timed_out_with(dialogue.interactor.kept_waiting_s, _STARVED):
+    if dialogue.timed_out_with(dialogue.interactor.kept_waiting_s, _OVERLOAD_WAIT_FRACTION):
         raise JudgeError(
             f"the dialogue had not ended after {dialogue.program.wall_s:.0f} s; is the machine overloaded?"
         )
@@ -97,26 +97,24 @@ def _run_both(context: JudgeContext, program: Command, interactor: Command) -> D
     """
     with ExitStack() as stack:
         to_program, to_interactor = (_Pipe(stack) for _ in range(2))
-        first = threading.Lock()  # the side that ends first gets it
+        finish_lock = threading.Lock()  # acquired by the side that ends first
 
         def run(command: Command, incoming: _Pipe, outgoing: _Pipe) -> tuple[Execution, bool]:
             try:
                 execution = context.run(replace(command, streams=(incoming.reader.fileno(), outgoing.writer.fileno())))
-                return execution, first.acquire(blocking=False)
+                return execution, finish_lock.acquire(blocking=False)
             finally:
                 outgoing.writer.close()
                 while incoming.reader.read(_CHUNK):
                     pass
 
         with ThreadPoolExecutor(1, "interactor") as thread:
-            other = thread.submit(run, interactor, to_interactor, to_program)
-            own, _ = run(program, to_program, to_interactor)
-            return Dialogue(own, *other.result())
+            interactor_future = thread.submit(run, interactor, to_interactor, to_program)
+            program_execution, _ = run(program, to_program, to_interactor)
+            return Dialogue(program_execution, *interactor_future.result())
 
 
 class _Pipe:
-    """A pipe that is closed with `stack`."""
-
     def __init__(self, stack: ExitStack) -> None:
         reader, writer = os.pipe()
         self.reader = stack.enter_context(os.fdopen(reader, "rb", buffering=0))

@@ -26,13 +26,13 @@ def header() -> bytes:
     Raises:
         ToolchainError: it can't be read or fetched.
     """
-    if named := os.environ.get(VARIABLE):
-        path = Path(named).expanduser()
+    if env_value := os.environ.get(VARIABLE):
+        path = Path(env_value).expanduser()
         try:
             return _read(path / NAME if path.is_dir() else path)
         except OSError as error:
-            raise ToolchainError(f"{VARIABLE} names {quote_path(named)}: {error.strerror}; name {NAME}") from error
-    return _read(cached_directory("testlib", SHA256, _fetch, lambda _, error: _missing(error)) / NAME)
+            raise ToolchainError(f"{VARIABLE} names {quote_path(env_value)}: {error.strerror}; name {NAME}") from error
+    return _read(cached_directory("testlib", SHA256, _fetch, lambda _, error: _download_error(error)) / NAME)
 
 
 @functools.cache
@@ -46,14 +46,14 @@ def _fetch(directory: Path) -> None:
     try:
         content = httpx.get(URL, timeout=_TIMEOUT_S, follow_redirects=True).raise_for_status().content
     except httpx.HTTPError as error:
-        raise _missing(error) from error
+        raise _download_error(error) from error
     if hashlib.sha256(content).hexdigest() != SHA256:
-        raise _missing("the downloaded file has the wrong hash")
+        raise _download_error("the downloaded file has the wrong hash")
     (directory / NAME).write_bytes(content)
 
 
-def _missing(why: object) -> ToolchainError:
-    reason = str(why).partition("\n")[0]
+def _download_error(cause: object) -> ToolchainError:
+    reason = str(cause).partition("\n")[0]
     return ToolchainError(
         f"a checker needs {NAME}, which could not be fetched ({reason}); set {VARIABLE} to a copy of {URL}"
     )
