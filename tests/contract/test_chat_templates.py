@@ -56,7 +56,7 @@ def test_both_render_a_question_alike_or_the_user_is_told(
                 return
             raise
         assert engine._model is not None
-        fields, _ = engine._prompt_fields(prompt, engine._rendered(engine._model, prompt))
+        fields, _ = engine._prompt_fields(prompt, engine._render_prompt(engine._model, prompt))
         assert engine.prompt_choice.thinking == directory.prompt_choice.thinking
     is_same = fields["prompt"] == directory.render(prompt)
     assert is_same or name.startswith(_FOR_IMAGES)

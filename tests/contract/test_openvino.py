@@ -212,6 +212,6 @@ def test_only_the_graphs_that_were_used_last_are_kept(tmp_path: Path) -> None:
         hours_ago = 0.5 if number == 11 else 12 - number  # the oldest first, and one that is in use
         os.utime(place, (time.time() - hours_ago * 3600,) * 2)
     (tmp_path / "making-abc").mkdir()
-    export._remove_old(tmp_path / "making-abc")
+    export._evict_old_graphs(tmp_path / "making-abc")
     left = sorted(path.name for path in tmp_path.iterdir())
     assert left == ["04", "05", "06", "07", "08", "09", "10", "11", "making-abc"]

@@ -138,7 +138,7 @@ def test_words_from_the_file_that_it_was_made_from(
     small_file: Path, small_directory: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Whatever splits text there need not be known here."""
-    monkeypatch.setattr("halo_forge.models.gguf_export.tokenizer._RULES", {})
+    monkeypatch.setattr("halo_forge.models.gguf_export.tokenizer._SPLIT_RULES", {})
     short_model("llama", small_directory, tmp_path)
     export_gguf(tmp_path, tmp_path / "model.gguf", "f16", tokenizer_from=small_file)
     before, after = gguf.GGUFReader(small_file).fields, gguf.GGUFReader(tmp_path / "model.gguf").fields

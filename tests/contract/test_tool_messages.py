@@ -45,7 +45,7 @@ def test_llama_cpp_renders_tools_calls_and_results(engine: str, small_file: Path
     with closing(LlamaCppEngine(file, SETTINGS, 400, build=build)) as opened:
         (reply,) = opened.reply([Request(PROMPT)], threading.Event())
         assert opened._model is not None
-        fields, _ = opened._prompt_fields(PROMPT, opened._rendered(opened._model, PROMPT))
+        fields, _ = opened._prompt_fields(PROMPT, opened._render_prompt(opened._model, PROMPT))
         assert opened._model.post("/apply-template", fields).json()["prompt"] == RENDERED
     assert (reply.prompt_id, reply.prompt_tokens) == ("p", len(library.tokenize(file, RENDERED)))
 

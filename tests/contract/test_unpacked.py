@@ -77,7 +77,7 @@ def test_nothing_stays_of_a_failure(small_file: Path, tmp_path: Path, monkeypatc
     """Digits that do not stand alone: how transformers by itself would read this very file."""
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
     plain = transformers.AutoTokenizer.from_pretrained(small_file.parent, gguf_file=small_file.name)
-    monkeypatch.setattr(module, "_tokenizer", lambda *_: plain)
+    monkeypatch.setattr(module, "_load_tokenizer", lambda *_: plain)
     refused(small_file, r"it reads the tokenizer differently from llama\.cpp; give the directory")
 
 

@@ -19,7 +19,7 @@ TEXT = "```python\ndef add_two_numbers(num1, num2):"
 
 @pytest.mark.parametrize("slots", [*(pytest.param(n, marks=pytest.mark.nightly) for n in (1, 3)), 16])
 def test_the_greedy_text(slots: int, model_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(llamacpp.engine, "_SLOTS", slots)
+    monkeypatch.setattr(llamacpp.engine, "_CPU_SLOTS", slots)
     settings = SamplingSettings(temperature=0.0, max_tokens=16)
     sampler = SingleTurn(llamacpp.LlamaCppEngine(model_path, settings, 100))
     requests = [GenerationRequest(COMPANY, 0, 2), GenerationRequest(PROBLEM, 0, 4)]

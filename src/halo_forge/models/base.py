@@ -26,7 +26,7 @@ from halo_forge.models.messages import NOTHING_YET, SEED_SPACE, Prompt, Reply, R
 from halo_forge.types import JSONObject, Problem, PromptStyle, Sample, SampleForm
 from halo_forge.version import FIRST_PROMPT_REVISION, PROMPT_REVISION
 
-GGUF_ENGINES = ("llamacpp", "llama-server")  # two builds of llama.cpp: our own, and the user's
+GGUF_ENGINES = ("llamacpp", "llama-server")  # the llama.cpp bundled with halo-forge, and the user's build
 ReasoningEffort = Literal["none", "minimal", "low", "medium", "high", "xhigh", "max"]
 REASONING_EFFORTS = get_args(ReasoningEffort)
 OFF: dict[str, float] = {
@@ -35,7 +35,7 @@ OFF: dict[str, float] = {
     "presence_penalty": 0.0,
     "repetition_penalty": 1.0,
 }
-"""The truncations and penalties that are off by default, each with the value at which it changes nothing."""
+"""The optional sampling settings (truncations and penalties), each with the value that disables it."""
 LLAMACPP_NAMES = {"repetition_penalty": "repeat_penalty"}  # the settings that llama.cpp and Ollama name differently
 LLAMACPP_SAMPLER_ORDER = ("penalties", "temperature", "top_k", "top_p", "min_p")
 _NOT_IN_IDENTITY = ("protocol", "tries", "needs_chat", "reuses_prompts", "offers_tools")
@@ -69,8 +69,8 @@ class FewShot:
 class SamplingSettings:
     """How to sample. The settings are part of a run's identity: different settings make a different run.
 
-    Penalties come first, then the temperature, then the truncations. One that is ``None`` is off, whatever the engine
-    would do by default.
+    Penalties come first, then the temperature, then the truncations. A setting that is ``None`` is disabled, whatever
+    the engine would do by default.
     """
 
     temperature: float = 0.7  # 0 is greedy
@@ -88,24 +88,24 @@ class SamplingSettings:
     min_p: float | None = None  # only tokens with this share of the highest probability, or more, can be chosen
     presence_penalty: float | None = None  # subtracted from the logit of each token that the answer contains already
     repetition_penalty: float | None = None  # scales the logits of the tokens of prompt and answer; 1 changes nothing
-    thinking: bool | None = None  # the chat template's switch; `None` leaves it to the template
+    thinking: bool | None = None  # sets the chat template's `enable_thinking`; `None` keeps its default
     reasoning_effort: str | None = None  # a level that the model knows, such as low, medium or high
     request_fields: Mapping[str, Any] | None = field(default=None, hash=False)  # added to each request to a server
     # names of the settings whose values were taken from the model (``--sampling model``)
     from_model: tuple[str, ...] | None = None
     # names of the settings that are not sent to the server, so that it applies its own, unknown defaults
     left_to_server: tuple[str, ...] | None = None
-    tries: int | None = None  # the number of tries if above 1, which needs a chat model; it affects no text
-    needs_chat: str | None = None  # the option of a solver that needs a chat model, for the error if there is none
+    tries: int | None = None  # --tries, if above 1; only used to check that the model is a chat model
+    needs_chat: str | None = None  # the solver option that requires a chat model; named in the error message
     # whether prompts are long and continue earlier ones. Engines then use their cache, even if that changes a text
     reuses_prompts: bool = False
     offers_tools: bool = False  # whether prompts will have tools, so that an engine can check its chat template early
     prompt_revision: int = PROMPT_REVISION  # see docs/reference/prompts.md
     stop_after_code: bool | None = None  # whether a chat answer ends after its first complete program
-    fim_template: str | None = None  # for problems with a suffix: a name in `halo_forge.models.fim`, or a text
+    fim_template: str | None = None  # for fill-in-the-middle: a name in `fim.TEMPLATES`, or a template's text
 
     def __post_init__(self) -> None:
-        for name, neutral in OFF.items():  # so that two ways to say "off" are the same run
+        for name, neutral in OFF.items():  # normalise, so that top_k=0 and top_k=None give the same identity
             if getattr(self, name) == neutral:
                 object.__setattr__(self, name, None)
 
@@ -140,22 +140,20 @@ class SamplingSettings:
 
     def of(self, prompt: Prompt | Problem) -> SamplingSettings:
         """The settings for a prompt or a problem, whose own settings override the run's."""
-        own = {name: value for name, value in asdict(prompt.sampling).items() if value is not None}
-        return replace(self, **own) if own else self
+        overrides = {name: value for name, value in asdict(prompt.sampling).items() if value is not None}
+        return replace(self, **overrides) if overrides else self
 
     def identity(self, **solver_settings: JSONObject) -> JSONObject:
         """The settings as part of a run's identity. Settings added in later versions are left out if unused.
 
         The protocol is left out too: it has its own entry in the run's identity, because it also affects verdicts.
-
-        Args:
-            solver_settings: the solver's own settings, which are stored among these.
         """
         shots = None if self.few_shot is None else self.few_shot.identity()
-        named = {**asdict(replace(self, few_shot=None, protocol=None)), "few_shot": shots}
+        all_settings = {**asdict(replace(self, few_shot=None, protocol=None)), "few_shot": shots}
         for name in _NOT_IN_IDENTITY:
-            del named[name]
-        used = {key: value for key, value in named.items() if value is not None or key == "system_prompt"}
+            del all_settings[name]
+        used = {key: value for key, value in all_settings.items() if value is not None or key == "system_prompt"}
+        # Settings that are left to the server come last, so that they are recorded as `None`.
         return used | solver_settings | dict.fromkeys(self.left_to_server or ())
 
 
@@ -178,7 +176,7 @@ class ModelInfo:
     engine_version: str  # version of the engine's library
     # hash of the weights file; for several files, hash of a list with a line ``SHA-256 NAME`` for each
     sha256: str | None = None
-    # hash of such a list for the configuration, tokenizer and chat template in the weights' directory
+    # hash of a ``SHA-256 NAME`` list of the configuration, tokenizer and chat template files
     config_sha256: str | None = None
     deterministic: bool = True  # whether the same seed gives the same text, whatever else is in the batch
     size_bytes: int | None = None  # total size of the weights files
@@ -187,13 +185,13 @@ class ModelInfo:
 
 @dataclass(frozen=True, slots=True)
 class Capabilities:
-    """What an engine can do in long conversations, as it states in its optional attribute ``capabilities``.
+    """An engine's support for multi-turn conversations, declared in its optional attribute ``capabilities``.
 
     Attributes:
         lanes: how many conversations should run in parallel.
         context: the context length in tokens; ``None`` if a server does not say.
-        tool_advice: what to do if tool calls do not work; ``None`` if the engine never returns any.
-        polls: whether the engine accepts the placeholder `messages.NOTHING_YET` among its requests, and asks again.
+        tool_advice: advice for the user if tool calls fail; ``None`` if the engine never returns tool calls.
+        polls: whether the engine accepts the placeholder request `messages.NOTHING_YET`, and polls again later.
         tells_context_later: whether `context` is known only after the first reply.
         is_hosted: whether the model runs at a hosted service, which probably charges for tokens.
     """
@@ -228,15 +226,10 @@ class Placement:
 
 @runtime_checkable
 class LoadsModel(Protocol):
-    """An engine that runs its model on this machine. Without a call of `load_model`, its first request loads it."""
+    """An engine that runs its model on this machine. The first request calls `load_model` if necessary."""
 
     def load_model(self, cancel: threading.Event) -> Placement:
-        """Load the model unless that is done, and say where it runs.
-
-        Raises:
-            ModelError: it cannot be loaded.
-            Cancelled: `cancel` was set.
-        """
+        """Load the model once, and return where it runs. Raises `ModelError` on failure, `Cancelled` on `cancel`."""
 
 
 @runtime_checkable
@@ -287,7 +280,7 @@ class Sampler(Protocol):
 
 
 def runs_on_this_cpu(sampler: Engine | Sampler) -> bool:
-    """Whether a model runs on the CPUs on which programs are judged. Its sampler then has ``on_processors = True``.
+    """Whether the model competes with the judge for this machine's CPUs, as declared by ``on_processors = True``.
 
     A server does not count: it is a separate process, perhaps with a GPU, with the priority that its owner gave it.
     """
@@ -300,7 +293,7 @@ def omitted_settings(sampler: Engine | Sampler) -> tuple[str, ...]:
 
 
 def outage_s(engine: Engine | Sampler) -> float | None:
-    """For how many seconds the engine's server has been down; ``None`` if it works, or if there is none."""
+    """For how many seconds the engine's server has been down; ``None`` if it is up, or there is no server."""
     return getattr(engine, "outage_s", None)
 
 
@@ -322,8 +315,8 @@ def sample_seed(run_seed: int, problem: Problem, index: int) -> int:
 
 def sample_form(problem: Problem, style: PromptStyle, settings: SamplingSettings | None = None) -> SampleForm:
     """The form of a sample's text: a whole solution, or a continuation of the prompt's code."""
-    continues = style is PromptStyle.COMPLETION and (settings or SamplingSettings()).treats_prompt_as_code(problem)
-    return SampleForm.COMPLETION if continues else SampleForm.SOLUTION
+    continues_code = style is PromptStyle.COMPLETION and (settings or SamplingSettings()).treats_prompt_as_code(problem)
+    return SampleForm.COMPLETION if continues_code else SampleForm.SOLUTION
 
 
 _AnyRequest = TypeVar("_AnyRequest", Request, GenerationRequest)

@@ -22,7 +22,7 @@ _CONFIG_FILES = ("config.json", "tokenizer.json", "tokenizer_config.json")
 ProgressCallback = Callable[[int, int], None]
 """Called during a download with the bytes downloaded so far and the total bytes."""
 
-Progress = ProgressCallback  # the released name
+Progress = ProgressCallback  # alias for compatibility with earlier releases
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,9 +31,9 @@ class BuiltInModel:
 
     Attributes:
         file: the GGUF file.
-        size_bytes, sha256: of the weights that are downloaded.
+        size_bytes, sha256: the size and hash of the downloaded weights, before any conversion.
         written_as: if the repository has only safetensors, the GGUF type (such as ``q8_0``) that they are converted to.
-        fallback: the name of the model to take if this one cannot be fetched.
+        fallback: the name of the built-in model to use if this one cannot be downloaded.
     """
 
     name: str
@@ -89,27 +89,26 @@ def fetch(model: BuiltInModel, progress: ProgressCallback, cancel: threading.Eve
     directory = cache_directory()
     try:
         directory.mkdir(parents=True, exist_ok=True)
-        work = tempfile.TemporaryDirectory(prefix="fetch-", dir=directory)
+        staging = tempfile.TemporaryDirectory(prefix="fetch-", dir=directory)
     except OSError as error:
         raise ModelError(f"{directory}: {error.strerror}; make room there, or set XDG_CACHE_HOME") from error
-    with work:
+    with staging:
         if model.written_as is None:
-            return keep(model, _download(model, model.file, Path(work.name), progress, cancel))
-        return _download_and_convert(model, model.written_as, Path(work.name), progress, cancel)
+            return keep(model, _download(model, model.file, Path(staging.name), progress, cancel))
+        return _download_and_convert(model, model.written_as, Path(staging.name), progress, cancel)
 
 
 def _download_and_convert(
-    model: BuiltInModel, kind: str, work: Path, progress: ProgressCallback, cancel: threading.Event | None
+    model: BuiltInModel, file_type: str, work: Path, progress: ProgressCallback, cancel: threading.Event | None
 ) -> Path:
-    """Download the publisher's safetensors weights, and convert them to a GGUF file in the cache."""
     from halo_forge.models.gguf_export.write import write_known_model
 
-    directory = work / Path(model.repository).name  # the file records this name
+    directory = work / Path(model.repository).name  # becomes the model's name in the GGUF file
     for name in _CONFIG_FILES:
         _download(model, name, directory, lambda done, total: None, cancel)
     _check_hash(model, _download(model, _SAFETENSORS, directory, progress, cancel))
     try:
-        write_known_model(directory, work / model.file, kind)
+        write_known_model(directory, work / model.file, file_type)
     except OSError as error:
         raise ModelError(f"{work.parent}: {error.strerror or error}; make room there, or set XDG_CACHE_HOME") from error
     return (work / model.file).replace(cache_directory() / model.file)
@@ -121,7 +120,7 @@ def _check_hash(model: BuiltInModel, file: Path) -> None:
 
 
 def keep(model: BuiltInModel, file: Path) -> Path:
-    """Check the hash of `file` and move it into the cache. It has to be on the cache's file system."""
+    """Check the hash of `file` and move it into the cache. `file` must be on the cache's file system."""
     _check_hash(model, file)
     target = cache_directory() / model.file
     os.replace(file, target)  # atomic, because two processes may do this at once
@@ -140,8 +139,8 @@ def _download(
             hf_hub_download(model.repository, file, revision=model.revision, local_dir=directory, tqdm_class=bar)
         )
     except (OSError, HTTPError, RuntimeError) as error:  # from the disk, the hub, the network or hf_xet
-        why = first_line(error.__cause__ or error)
-        by_hand = "" if model.written_as else f", or put {model.file} of {model.repository} into {cache_directory()}"
+        reason = first_line(error.__cause__ or error)
+        hint = "" if model.written_as else f", or put {model.file} of {model.repository} into {cache_directory()}"
         raise ModelError(
-            f"{model.name} could not be fetched from the hub ({why}); give a file with --model FILE.gguf{by_hand}"
+            f"{model.name} could not be fetched from the hub ({reason}); give a file with --model FILE.gguf{hint}"
         ) from error

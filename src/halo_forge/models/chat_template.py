@@ -1,7 +1,7 @@
 """Renders a chat template as transformers does, without importing it, and finds out what a template does by default.
 
-llama.cpp has a Jinja of its own, and sets variables that transformers leaves undefined. The authors of a template test
-it with transformers, so that rendering is the reference for every engine.
+llama.cpp has its own Jinja implementation, and sets variables that transformers leaves undefined. The authors of a
+template test it with transformers, so that rendering is the reference for every engine.
 
 Limits: conversations with tools are not rendered here.
 """
@@ -22,8 +22,8 @@ from halo_forge.types import JSONObject
 QUESTION: list[JSONObject] = [{"role": "user", "content": "a question"}]
 RENDERING_WARNING = "%s renders the chat template differently from transformers, which may change the score: %s"
 _ANSWER = "an answer"
-_OWN_DATE = re.compile(r"""set date_string = ["']([^"']+)["']""")  # set date_string = "26 Jul 2024"
-_SHOWN = 40  # characters of each side of a difference
+_HARD_CODED_DATE = re.compile(r"""set date_string = ["']([^"']+)["']""")  # set date_string = "26 Jul 2024"
+_EXCERPT_CHARS = 40  # how much of each rendering a warning quotes
 
 Render = Callable[[JSONObject], str | None]
 """Renders `QUESTION` with the given template variables. Returns ``None`` if the template raises an error."""
@@ -39,7 +39,7 @@ class ChatTemplate:
     @property
     def fixed_date(self) -> JSONObject:
         """The variable that keeps a template's hard-coded date (Llama 3.1), which llama.cpp would set to today."""
-        match = None if "strftime_now" in self._source else _OWN_DATE.search(self._source)
+        match = None if "strftime_now" in self._source else _HARD_CODED_DATE.search(self._source)
         return {} if match is None else {"date_string": match[1]}
 
     def question(self, variables: JSONObject) -> str | None:
@@ -57,11 +57,12 @@ class ChatTemplate:
         if reference is None:
             return None
         # llama.cpp removes the BOS token from the text if its tokenizer adds it.
-        ours, theirs = (text.removeprefix(self._tokens["bos_token"]) for text in (reference, rendered))
-        if ours == theirs:
+        expected, actual = (text.removeprefix(self._tokens["bos_token"]) for text in (reference, rendered))
+        if expected == actual:
             return None
-        at = common_length(ours, theirs)
-        return f"after {at} equal characters, it has {theirs[at : at + _SHOWN]!r} for {ours[at : at + _SHOWN]!r}"
+        start = common_length(expected, actual)
+        end = start + _EXCERPT_CHARS
+        return f"after {start} equal characters, it has {actual[start:end]!r} for {expected[start:end]!r}"
 
     def _render(self, messages: list[JSONObject], variables: JSONObject) -> str | None:
         try:
@@ -77,7 +78,7 @@ class ChatTemplate:
         from jinja2.sandbox import ImmutableSandboxedEnvironment
 
         class Generation(Extension):
-            """``{% generation %}`` marks the text that a trainer learns, and renders as its content."""
+            """``{% generation %}`` marks the tokens that count in the training loss. Here it only renders its body."""
 
             tags = {"generation"}  # noqa: RUF012  # Jinja's own attribute
 
@@ -98,7 +99,7 @@ def _refuse(message: str) -> NoReturn:
 
 
 def thinking_in_effect(settings: SamplingSettings, render: Render) -> bool | None:
-    """Whether thinking is on: as the user chose, or else by default. ``None`` if the template has no such switch."""
+    """Whether thinking is on: the user's choice, or else the template's default; ``None`` if it has no switch."""
     if settings.thinking is not None:
         return settings.thinking
     default = render(settings.template_arguments)

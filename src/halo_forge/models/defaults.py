@@ -22,29 +22,29 @@ from halo_forge.models.hub import fetch
 from halo_forge.models.registry import ModelSource
 from halo_forge.models.remote.address import api_key
 
-_NEUTRAL = {"temperature": 1.0, "top_p": 1.0, **OFF}
-_LOWEST = {"presence_penalty": -math.inf, "top_p": 1e-9, "repetition_penalty": 1e-9}
-_HIGHEST = {"top_p": 1.0, "min_p": 1.0}
-_GGUF_NAMES = {"temp": "temperature", "penalty_repeat": "repetition_penalty"}
-_FILE = "generation_config.json"
+_NEUTRAL_VALUES = {"temperature": 1.0, "top_p": 1.0, **OFF}
+_MINIMUMS = {"presence_penalty": -math.inf, "top_p": 1e-9, "repetition_penalty": 1e-9}
+_MAXIMUMS = {"top_p": 1.0, "min_p": 1.0}
+_GGUF_NAMES = {"temp": "temperature", "penalty_repeat": "repetition_penalty"}  # GGUF key -> setting
+_GENERATION_CONFIG = "generation_config.json"
 
 
 def with_model_sampling(source: ModelSource, settings: SamplingSettings, chosen: Collection[str]) -> SamplingSettings:
     """A copy of `settings` with the model's own sampling values, except for those that the user has `chosen`.
 
-    A hub's directory is downloaded. A GGUF file has to be downloaded first.
+    A Hugging Face checkpoint is downloaded if necessary. A GGUF file must already have been downloaded.
     """
-    names = tuple(name for name in _NEUTRAL if name not in chosen)
-    values = _values(source)
+    names = tuple(name for name in _NEUTRAL_VALUES if name not in chosen)
+    values = _read_model_settings(source)
     if values is None:
         return replace(settings, left_to_server=names)
-    if all(values.get(name) is None for name in _NEUTRAL):
+    if all(values.get(name) is None for name in _NEUTRAL_VALUES):
         raise ModelError(
             f"--sampling model: {source.name} comes without sampling settings; leave the option out, and give those of "
             "its model card, such as --temperature and --top-p"
         )
-    taken: dict[str, Any] = {name: _checked(name, values.get(name), source.name) for name in names}
-    return replace(settings, **taken, from_model=names)
+    model_values: dict[str, Any] = {name: _validate_setting(name, values.get(name), source.name) for name in names}
+    return replace(settings, **model_values, from_model=names)
 
 
 def described(settings: SamplingSettings) -> str:
@@ -55,8 +55,8 @@ def described(settings: SamplingSettings) -> str:
     return f"sampling, from the model: {values or 'nothing, because you gave every setting'}"
 
 
-def _values(source: ModelSource) -> Mapping[str, Any] | None:
-    """The model's settings under our names; ``None`` for a server that does not show them."""
+def _read_model_settings(source: ModelSource) -> Mapping[str, Any] | None:
+    """The model's settings, named as in `SamplingSettings`; ``None`` if a server does not report them."""
     if source.address is not None:
         from halo_forge.models.remote.engine import default_sampling
 
@@ -71,7 +71,7 @@ def _values(source: ModelSource) -> Mapping[str, Any] | None:
 
 def _checkpoint_values(weights: Checkpoint) -> dict[str, Any]:
     """The sampling settings in ``generation_config.json``, from the last adapter that has one or from the base."""
-    files = (directory / _FILE for directory in (*reversed(weights.adapters), weights.base))
+    files = (directory / _GENERATION_CONFIG for directory in (*reversed(weights.adapters), weights.base))
     file = next(filter(Path.is_file, files), None)
     if file is None:
         return {}
@@ -82,10 +82,10 @@ def _checkpoint_values(weights: Checkpoint) -> dict[str, Any]:
     return config | {"temperature": 0.0} if config.get("do_sample") is False else config
 
 
-def _checked(name: str, value: object, model: str) -> float:
+def _validate_setting(name: str, value: object, model: str) -> float:
     if value is None or (name == "top_k" and value == -1):  # vLLM's way to say "off"
-        return _NEUTRAL[name]
-    lowest = _LOWEST.get(name, 0)
-    if isinstance(value, bool) or not isinstance(value, int | float) or not lowest <= value <= _HIGHEST.get(name, 1e9):
+        return _NEUTRAL_VALUES[name]
+    lowest = _MINIMUMS.get(name, 0)
+    if isinstance(value, bool) or not isinstance(value, int | float) or not lowest <= value <= _MAXIMUMS.get(name, 1e9):
         raise ModelError(f"--sampling model: {model} has a {name} of {value!r}; give {option_of(name)}")
     return int(value) if name == "top_k" else float(f"{value:.6g}")  # llama.cpp stores 0.95 as 0.949999988

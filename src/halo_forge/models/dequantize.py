@@ -1,13 +1,13 @@
 """Convert a GGUF file to a directory that can be trained: float32 weights, tokenizer, chat template, end tokens.
 
 Trainers do not accept the quantised weights of a GGUF file. transformers unpacks them once, and the directory stays in
-the user's cache under the file's hash. It appears complete or not at all, even if several processes create it at once.
+the user's cache under the file's hash. It is created atomically, even if several processes do so at once.
 
-transformers reads some files wrongly without an error. So the model must contain every number of the file, and its
+transformers reads some files wrongly without an error. So the model must have as many parameters as the file, and its
 tokenizer must give the same tokens for a text as llama.cpp, or the file is rejected.
 
-Limits: single files that transformers can read; it does not support RoPE scaling (Llama 3.1 and later). Takes 4
-bytes a parameter, in memory and in the cache.
+Limits: single files that transformers can read; it does not support RoPE scaling (Llama 3.1 and later). Needs 4 bytes
+per parameter, in memory and in the cache.
 """
 
 from __future__ import annotations
@@ -34,12 +34,12 @@ from halo_forge.types import PromptStyle
 
 _log = logging.getLogger(__name__)
 
-_FORMAT = 1  # version of the cached directories; raise it when this module's output changes
+_CACHE_VERSION = 1  # part of the cache key; increment it when this module's output changes
 _PACKAGES = ("torch", "transformers")
-_END_KEYS = ("eos_token_id", "eot_token_id", "eom_token_id")
-_END_NAMES = frozenset(
+_END_TOKEN_KEYS = ("eos_token_id", "eot_token_id", "eom_token_id")
+_END_TOKEN_TEXTS = frozenset(
     ("<|endoftext|>", "<|end_of_text|>", "<|im_end|>", "<|eot_id|>", "<|eom_id|>", "<end_of_turn>", "</s>")
-)  # llama.cpp also ends a text at these, recognised by name
+)  # llama.cpp also stops at these tokens, even if the file does not declare them as end tokens
 
 
 def dequantized(gguf: Path) -> Path:
@@ -50,12 +50,13 @@ def dequantized(gguf: Path) -> Path:
     def cannot_store(cache: Path, error: OSError) -> ModelError:
         return ModelError(f"{cache}: {error.strerror or error}; make room there, or set XDG_CACHE_HOME")
 
-    return cached_directory("unpacked", [file_sha256(gguf), _FORMAT], lambda work: _unpack(gguf, work), cannot_store)
+    return cached_directory(
+        "unpacked", [file_sha256(gguf), _CACHE_VERSION], lambda work: _unpack(gguf, work), cannot_store
+    )
 
 
 @gc_paused()  # the reader of GGUF files also creates several objects for each token
 def _unpack(gguf: Path, work: Path) -> None:
-    """Write the model of a GGUF file in float32, and its tokenizer, into the directory `work`."""
     import transformers
     from safetensors import SafetensorError
 
@@ -64,10 +65,10 @@ def _unpack(gguf: Path, work: Path) -> None:
         isolated = Path(directory) / "model.gguf"  # transformers would prefer a tokenizer in the file's directory
         isolated.symlink_to(gguf.resolve())
         try:
-            model, tokenizer = _read(gguf, isolated)
+            model, tokenizer = _load_model_and_tokenizer(gguf, isolated)
         except ModelError:
             raise
-        except Exception as error:  # two libraries may raise anything
+        except Exception as error:  # transformers and gguf may raise any exception
             raise ModelError(
                 f"{gguf} cannot be unpacked by transformers {transformers.__version__}: {first_line(error)}; give the "
                 "directory that it was made from"
@@ -75,39 +76,36 @@ def _unpack(gguf: Path, work: Path) -> None:
     try:
         model.save_pretrained(work)
         tokenizer.save_pretrained(work)
-        if tokenizer.chat_template and _style(gguf) is PromptStyle.COMPLETION:  # the directory names every end token
+        # The directory declares the template's end-of-turn token as EOS, so a base model would pass for a chat model.
+        if tokenizer.chat_template and _prompt_style(gguf) is PromptStyle.COMPLETION:
             record_style(work, PromptStyle.COMPLETION)
-    except SafetensorError as error:  # safetensors' replacement for an OSError
+    except SafetensorError as error:  # safetensors raises this instead of OSError
         raise OSError(errno.EIO, first_line(error)) from error
 
 
-def _style(gguf: Path) -> PromptStyle:
+def _prompt_style(gguf: Path) -> PromptStyle:
     return GgufPrompts(gguf, read_header(gguf), LlamaOptions(), SamplingSettings()).choice.style
 
 
-def _read(gguf: Path, isolated: Path) -> tuple[Any, Any]:
-    """Load the model and the tokenizer of a GGUF file. `isolated` links to that file from an empty directory.
-
-    Raises:
-        ValueError: transformers reads the file wrongly.
-    """
+def _load_model_and_tokenizer(gguf: Path, isolated: Path) -> tuple[Any, Any]:
+    """Raises `ValueError` if transformers misreads the file. `isolated` links to `gguf` from an empty directory."""
     import torch
     import transformers
     from gguf import GGUFReader
 
     file = GGUFReader(isolated)
 
-    def value(name: str) -> Any:
+    def metadata(name: str) -> Any:
         field = file.get_field(name)
         return None if field is None else field.contents()
 
-    scaling = value(f"{value('general.architecture')}.rope.scaling.type")
+    scaling = metadata(f"{metadata('general.architecture')}.rope.scaling.type")
     if scaling not in (None, "none") or any(tensor.name.startswith("rope_f") for tensor in file.tensors):
         raise ValueError("it ignores RoPE scaling")
-    tokenizer = _tokenizer(isolated, value("tokenizer.ggml.pre"))
+    tokenizer = _load_tokenizer(isolated, metadata("tokenizer.ggml.pre"))
     if not same_tokens(gguf, tokenizer):
         raise ValueError("it reads the tokenizer differently from llama.cpp")
-    transformers.logging.set_verbosity_error()  # important messages become errors
+    transformers.logging.set_verbosity_error()  # the warnings that matter are checked below and raised as errors
     transformers.logging.disable_progress_bar()
     with contextlib.redirect_stderr(io.StringIO()):  # hides a progress bar that no setting switches off
         model, loading_info = transformers.AutoModelForCausalLM.from_pretrained(
@@ -123,9 +121,9 @@ def _read(gguf: Path, isolated: Path) -> tuple[Any, Any]:
     if sum(weights.numel() for weights in model.parameters()) != sum(int(tensor.n_elements) for tensor in file.tensors):
         raise ValueError("it ignores some of the tensors")
     # Collect every id that ends a text, because transformers takes at most one from the file.
-    named = {value(f"tokenizer.ggml.{key}") for key in _END_KEYS} - {None}
-    named |= {token for name, token in tokenizer.get_added_vocab().items() if name in _END_NAMES}
-    ends = PromptTokenizer(tokenizer, {int(i) for i in named}, SamplingSettings(), model.name_or_path).eos_token_ids
+    end_ids = {metadata(f"tokenizer.ggml.{key}") for key in _END_TOKEN_KEYS} - {None}
+    end_ids |= {token for name, token in tokenizer.get_added_vocab().items() if name in _END_TOKEN_TEXTS}
+    ends = PromptTokenizer(tokenizer, {int(i) for i in end_ids}, SamplingSettings(), model.name_or_path).eos_token_ids
     model.generation_config = transformers.GenerationConfig(
         bos_token_id=tokenizer.bos_token_id,
         eos_token_id=sorted(ends, key=lambda token: (token != tokenizer.eos_token_id, token)),
@@ -134,7 +132,7 @@ def _read(gguf: Path, isolated: Path) -> tuple[Any, Any]:
     return model, tokenizer
 
 
-def _tokenizer(gguf: Path, pre_tokenizer_name: str | None) -> Any:
+def _load_tokenizer(gguf: Path, pre_tokenizer_name: str | None) -> Any:
     import transformers
     from tokenizers import pre_tokenizers
 

@@ -24,13 +24,13 @@ from halo_forge.models.base import ModelInfo
 MODEL_FILE = "config.json"
 ADAPTER_FILE = "adapter_config.json"
 STYLE_FILE = "halo_forge.json"  # says which prompts the model needs, and how it was trained
-STAGES_KEY = "stages"  # in `STYLE_FILE`
+STAGES_KEY = "stages"  # the key in `STYLE_FILE` that lists the training stages
 _RESULT_DIRECTORIES = ("final_model", "adapter")  # where a training run stores its result; merged weights come first
-_CYCLE = re.compile(r"(cycle_\d+)_final")  # cycle_5_final
-_BASE = "base_model_name_or_path"
-_WEIGHTS = ("*.safetensors", "*.bin")
+_CYCLE_ALIAS = re.compile(r"(cycle_\d+)_final")  # cycle_5_final
+_BASE_MODEL_KEY = "base_model_name_or_path"
+_WEIGHT_PATTERNS = ("*.safetensors", "*.bin")
 # Files besides the weights that affect the samples, under the names that transformers uses.
-_CONFIG = (
+_CONFIG_FILES = (
     MODEL_FILE,
     ADAPTER_FILE,
     STYLE_FILE,
@@ -68,14 +68,14 @@ class Checkpoint:
 
     def config_sha256(self) -> str:
         """Hash of a list with a line ``SHA-256 NAME`` for each other file that affects the samples."""
-        files = (directory / name for directory in (self.base, *self.adapters) for name in _CONFIG)
+        files = (directory / name for directory in (self.base, *self.adapters) for name in _CONFIG_FILES)
         return _sha256_of_all(file for file in files if file.is_file())
 
     def stages(self) -> tuple[str, ...]:
         """An id for each stage of the model's training, from the untrained model to this one; empty if not recorded."""
         try:
             recorded = json.loads((self.top / STYLE_FILE).read_bytes())[STAGES_KEY]
-        except (OSError, ValueError, LookupError, TypeError):  # reading the prompt style reports a damaged file
+        except (OSError, ValueError, LookupError, TypeError):  # `trained_style` reports a damaged file
             return ()
         return tuple(map(str, recorded)) if isinstance(recorded, list) else ()
 
@@ -117,7 +117,7 @@ def _sha256_of_all(files: Iterable[Path]) -> str:
 def model_directory(path: Path) -> Path | None:
     """The model's directory: `path`, or the one that it refers to in a training run; ``None`` if there is no model."""
     candidates = [path, *(path / name for name in _RESULT_DIRECTORIES)]
-    if (cycle := _CYCLE.fullmatch(path.name)) is not None:
+    if (cycle := _CYCLE_ALIAS.fullmatch(path.name)) is not None:
         candidates.append(path.with_name(cycle[1]) / _RESULT_DIRECTORIES[0])
     for directory in candidates:
         if os.path.isfile(directory / ADAPTER_FILE) or os.path.isfile(directory / MODEL_FILE):
@@ -150,7 +150,7 @@ def resolve(path: Path, fetch: Callable[[str], Path]) -> Checkpoint:
     adapters: list[Path] = []
     while (path / ADAPTER_FILE).is_file():
         if path in adapters:
-            raise ModelError(f"{path}: the adapter is its own base; correct '{_BASE}' in its {ADAPTER_FILE}")
+            raise ModelError(f"{path}: the adapter is its own base; correct '{_BASE_MODEL_KEY}' in its {ADAPTER_FILE}")
         adapters.append(path)
         path = _base_of(path, fetch)
     return Checkpoint(path, tuple(reversed(adapters)))
@@ -164,27 +164,27 @@ def _base_of(adapter: Path, fetch: Callable[[str], Path]) -> Path:
         raise ModelError(f"{file}: {error.strerror}") from error
     except ValueError as error:
         raise ModelError(f"{file}: {error}; it has to be the file that PEFT wrote") from error
-    base = config.get(_BASE) if isinstance(config, dict) else None
+    base = config.get(_BASE_MODEL_KEY) if isinstance(config, dict) else None
     if not isinstance(base, str) or not base:
-        raise ModelError(f"{file} names no base model; write its directory or hub id under '{_BASE}'")
+        raise ModelError(f"{file} names no base model; write its directory or hub id under '{_BASE_MODEL_KEY}'")
     for directory in (Path(base), adapter / base):
         if os.path.isdir(directory) and (found := model_directory(directory)) is not None:
             return Path(os.path.abspath(found))
     if is_hub_id(base):
         return fetch(base)
-    raise ModelError(f"{file}: the base model '{base}' is not there; correct '{_BASE}' to where it is")
+    raise ModelError(f"{file}: the base model '{base}' is not there; correct '{_BASE_MODEL_KEY}' to where it is")
 
 
 def weight_files(directory: Path) -> list[Path]:
     """The files with a directory's weights. Raises `ModelError` if there are none."""
-    for pattern in _WEIGHTS:
+    for pattern in _WEIGHT_PATTERNS:
         if files := sorted(directory.glob(pattern)):
             return files
-    raise ModelError(f"{directory} holds no weights ({' or '.join(_WEIGHTS)}); copy the whole directory")
+    raise ModelError(f"{directory} holds no weights ({' or '.join(_WEIGHT_PATTERNS)}); copy the whole directory")
 
 
 def weight_bytes(directory: Path) -> int:
-    """Size of the weights, without a second copy in Mistral's own format."""
+    """The size of the weights, not counting a second copy in Mistral's format (``consolidated*``)."""
     files = weight_files(directory)
-    usual = [file for file in files if not file.name.startswith("consolidated")]
-    return sum(file.stat().st_size for file in usual or files)
+    standard_files = [file for file in files if not file.name.startswith("consolidated")]
+    return sum(file.stat().st_size for file in standard_files or files)

@@ -1,6 +1,7 @@
-"""The prompt templates for fill-in-the-middle, and the choice of one by a model's tokens.
+"""Prompt templates for fill-in-the-middle (FIM), and their detection from a model's special tokens.
 
-A template belongs to a model and not to a problem, so that models of different families can be compared.
+The model writes the code for the gap between a prefix and a suffix. The template depends on the model, not the problem,
+so that models of different families can be compared.
 
 Limits: a vocabulary shows neither the order of the tokens, nor that the model was trained with them.
 """
@@ -56,7 +57,6 @@ def render(template: str, prefix: str, suffix: str) -> str:
 
 
 def tokens_of(template: str) -> list[str]:
-    """The special tokens of a template."""
     return _TOKEN.findall(TEMPLATES.get(template, template))
 
 
@@ -66,27 +66,23 @@ def end_tokens(template: str | None) -> tuple[str, ...]:
 
 
 def in_vocabulary(texts: Sequence[str], vocabulary: Collection[str]) -> list[str]:
-    """Those of `texts` that are in `vocabulary`, also after SentencePiece's mark for a space, as in Code Llama."""
+    """The `texts` that are in `vocabulary`, with or without SentencePiece's leading space marker (Code Llama)."""
     return [text for text in texts if text in vocabulary or f"\u2581{text}" in vocabulary]
 
 
 def choose(engine: object, model: str) -> str:
-    """The name of the only template whose tokens the model has.
-
-    Raises:
-        ModelError: there is none, there are several, or the tokens cannot be seen.
-    """
+    """The name of the template whose tokens the model has. Raises `ModelError` unless exactly one is found."""
     known = known_tokens(engine, [token for name in TEMPLATES for token in tokens_of(name)])
     if known is None:
         advice = f"give {_OPTION} with one of {', '.join(TEMPLATES)}"
         raise ModelError(f"the server or engine of {model} does not report its tokens; {advice}")
-    fitting = [name for name in TEMPLATES if all(token in known for token in tokens_of(name))]
-    if not fitting:
+    matches = [name for name in TEMPLATES if all(token in known for token in tokens_of(name))]
+    if not matches:
         advice = f"choose a model for code completion, or give its own template with {_OPTION}"
         raise ModelError(f"{model} has none of the known tokens for fill-in-the-middle; {advice}")
-    if len(fitting) > 1:
-        raise ModelError(f"the tokens of {model} fit {' and '.join(fitting)}; see its model card, and give {_OPTION}")
-    return fitting[0]
+    if len(matches) > 1:
+        raise ModelError(f"the tokens of {model} fit {' and '.join(matches)}; see its model card, and give {_OPTION}")
+    return matches[0]
 
 
 def missing_tokens(engine: object, template: str) -> list[str]:

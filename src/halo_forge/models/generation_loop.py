@@ -1,9 +1,9 @@
 """The sampling loop of the engines ``transformers`` and ``openvino``, which batches several samples in slots.
 
-A free slot goes to the next sample at once, and a prompt is processed once for all of its samples. Each sample has its
-own random numbers and the sampling settings of its prompt. When a sample has used up its budget for thinking, the
-tokens of the closing tag replace the sampled ones. When memory runs out, the loop continues with half of the slots and
-restarts the unfinished samples, which gives the same texts.
+A slot is one row of the batch with its KV cache. A free slot is refilled at once (continuous batching), and a prompt is
+processed once for all of its samples. Each sample has its own random numbers and the sampling settings of its prompt.
+When a sample has used up its budget for thinking, the tokens of the closing tag replace the sampled ones. When memory
+runs out, the loop continues with half of the slots and restarts the unfinished samples, which gives the same texts.
 
 The model itself is behind the protocol `Decoder`.
 """
@@ -30,7 +30,7 @@ from halo_forge.types import FinishReason
 
 _log = logging.getLogger(__name__)
 
-_OUT_OF_MEMORY = ("can't allocate memory", "out of memory", "bad_alloc")  # from allocators without their own exceptions
+_OUT_OF_MEMORY = ("can't allocate memory", "out of memory", "bad_alloc")  # in the text of a RuntimeError
 
 
 class Slots(Protocol):
@@ -74,7 +74,7 @@ class Decoder(Protocol):
 
 
 class DecoderEngine:
-    """An `Engine` that runs the sampling loop on a `Decoder`. It is a `LoadsModel`."""
+    """An `Engine` that runs the sampling loop on a `Decoder`. It implements `base.LoadsModel`."""
 
     context_length: int | None = None  # if it is known before the decoder is loaded
     placement = Placement()
@@ -105,13 +105,13 @@ class DecoderEngine:
         return self.placement
 
     def reply(self, requests: Iterable[Request], cancel: threading.Event) -> Iterator[Reply]:
-        one_by_one = split_requests(requests, lambda: 1)
-        first = next(one_by_one, None)
+        single_requests = split_requests(requests, lambda: 1)
+        first = next(single_requests, None)
         if first is None or cancel.is_set():
             return
         self.load_model(cancel)
         assert self._decoder is not None
-        remaining = itertools.chain([first], one_by_one)
+        remaining = itertools.chain([first], single_requests)
         yield from _GenerationLoop(self._decoder, self._tokenizer, self.settings, remaining, cancel).samples()
 
     def close(self) -> None:
@@ -126,7 +126,7 @@ class _Sequence:
 
     request: Request
     prompt: list[int]
-    settings: SamplingSettings  # the settings for its prompt
+    settings: SamplingSettings  # including the prompt's overrides
     stops: tuple[str, ...]
     random: random.Random
     answer: list[int] = field(default_factory=list)
@@ -148,7 +148,8 @@ class _GenerationLoop:
     _requests: Iterator[Request]
     _cancel: threading.Event
     _waiting: deque[Request] = field(default_factory=deque)  # taken from the requests, but not in a slot
-    _prompt: tuple[Prompt, list[int], Any] | None = None  # the latest prompt, its tokens, and the result of `prefill`
+    # the latest prompt, its tokens, and the result of `prefill`
+    _latest_prompt: tuple[Prompt, list[int], Any] | None = None
     _slots: Slots | None = None
     _running: list[_Sequence] = field(default_factory=list)  # sequence i is in slot i
     _finished: deque[Reply] = field(default_factory=deque)
@@ -176,21 +177,21 @@ class _GenerationLoop:
                     return
                 self._waiting.append(request)
             self._start(self._waiting[0])
-            self._waiting.popleft()  # only now, so that it is not lost if memory runs out
+            self._waiting.popleft()  # after `_start`, so that the request is not lost if memory runs out
 
     def _start(self, request: Request) -> None:
         """Put one sample into a free slot, or finish it if its prompt leaves no room for an answer."""
         prompt, context = request.prompt, self._decoder.context
-        if self._prompt is None or self._prompt[0] is not prompt:
-            self._prompt = None  # frees its memory for the next prompt
+        if self._latest_prompt is None or self._latest_prompt[0] is not prompt:
+            self._latest_prompt = None  # frees its memory for the next prompt
             try:
                 tokens = self._tokenizer.encode(prompt)
             except TemplateRefused as error:
                 self._finished += refused_by_template(request, error)
                 return
             fits = len(tokens) < context
-            self._prompt = prompt, tokens, self._decoder.prefill(tokens) if fits else None
-        _, tokens, prefilled = self._prompt
+            self._latest_prompt = prompt, tokens, self._decoder.prefill(tokens) if fits else None
+        _, tokens, prefilled = self._latest_prompt
         if prefilled is None:
             self._finished.append(self._tokenizer.to_reply(request, tokens, (), "", FinishReason.CONTEXT))
             return
@@ -228,10 +229,10 @@ class _GenerationLoop:
         reason = FinishReason.STOP
         if answer[-1] in tokenizer.eos_token_ids:
             text = tokenizer.decode(prompt, answer[:-1])
-        elif sequence.stops and (cut := tokenizer.cut_at_stop(prompt, answer, sequence.stops)) is not None:
-            text = cut
-        elif (cut := tokenizer.cut_after_code(sequence.request.prompt, prompt, answer)) is not None:
-            text, reason = cut, FinishReason.CODE
+        elif sequence.stops and (cut_text := tokenizer.cut_at_stop(prompt, answer, sequence.stops)) is not None:
+            text = cut_text
+        elif (cut_text := tokenizer.cut_after_code(sequence.request.prompt, prompt, answer)) is not None:
+            text, reason = cut_text, FinishReason.CODE
         elif len(answer) >= sequence.settings.max_total_tokens or sequence.position + 1 >= self._decoder.context:
             text, reason = tokenizer.decode(prompt, answer), FinishReason.LENGTH
         else:
@@ -248,7 +249,7 @@ class _GenerationLoop:
         _log.warning("memory ran out with %d samples at once; continuing with %d", count, count // 2)
         self._waiting.extend(sequence.request for sequence in self._running)
         self._running = []
-        self._prompt = None
+        self._latest_prompt = None
         self._slots = None  # frees the memory for the new slots
         self._slots = self._decoder.fewer_slots(count // 2)
 
@@ -259,10 +260,10 @@ def _next_tokens(logits: Any, running: list[_Sequence]) -> list[int]:
     groups: dict[tuple[float, float], list[int]] = {}
     for row, sequence in enumerate(running):
         groups.setdefault((sequence.settings.temperature, sequence.settings.top_p), []).append(row)
-    chosen = [0] * len(running)
+    next_tokens = [0] * len(running)
     for rows in groups.values():
         settings = running[rows[0]].settings
         tokens = sample_tokens(logits if len(groups) == 1 else logits[rows], settings, [uniforms[row] for row in rows])
         for row, token in zip(rows, tokens, strict=True):
-            chosen[row] = token
-    return chosen
+            next_tokens[row] = token
+    return next_tokens

@@ -24,14 +24,14 @@ if TYPE_CHECKING:
     from numpy.typing import NDArray
 
 _UINT32, _STRING, _ARRAY, _UINT64 = 4, 8, 9, 10  # GGUF's numbers for the types of values
-_FORMATS = {0: "B", 1: "b", 2: "H", 3: "h", 4: "I", 5: "i", 6: "f", 7: "?", 10: "Q", 11: "q", 12: "d"}
-_LONGEST_STRING = 64 * 1024 * 1024
-_ALIGNMENT = 32  # of the tensors' data, unless the file states another
+_STRUCT_FORMATS = {0: "B", 1: "b", 2: "H", 3: "h", 4: "I", 5: "i", 6: "f", 7: "?", 10: "Q", 11: "q", 12: "d"}
+_MAX_STRING_BYTES = 64 * 1024 * 1024
+_DEFAULT_ALIGNMENT = 32  # tensor data starts at a multiple of this many bytes
 _FLOAT_FILE_TYPES = (0, 1)  # F32 and F16 in llama.cpp's `llama_ftype`
 _SPECIAL_TYPES = (3, 4)  # CONTROL and USER_DEFINED of llama.cpp's `llama_token_type`
 _END_KEYS = ("tokenizer.ggml.eos_token_id", "tokenizer.ggml.eot_token_id", "tokenizer.ggml.eom_token_id")
 _SAMPLING = "general.sampling."
-_SPLIT = re.compile(r"(.*)-\d{5}-of-(?!00000)(\d{5})\.gguf")  # model-00001-of-00003.gguf
+_SPLIT_FILE_NAME = re.compile(r"(.*)-\d{5}-of-(?!00000)(\d{5})\.gguf")  # model-00001-of-00003.gguf
 _COPY_AGAIN = "download or copy it again"
 
 
@@ -44,8 +44,8 @@ class GGUFHeader:
     layers: int  # the number of layers that llama.cpp can put on a GPU, including the output layer
     chat_template: str | None  # `None` for a base model
     has_plain_floats: bool  # whether most weights are float32 or float16
-    sampling: Mapping[str, Any]  # its own sampling settings, under llama.cpp's names
-    end_tokens: tuple[str, ...]  # the texts of the tokens EOS, EOT and EOM that the file names, without repeats
+    sampling: Mapping[str, Any]  # the model's recommended sampling settings, under llama.cpp's names
+    end_tokens: tuple[str, ...]  # the texts of the tokens EOS, EOT and EOM that the file declares, deduplicated
     special_tokens: Mapping[str, int]  # text -> id, of all control tokens and user-defined tokens
     values: Mapping[str, Any]  # every value that is not an array, by its full key
     arrays: Mapping[str, Sequence[Any]]  # the architecture's arrays, such as the heads of each layer, by full key
@@ -72,17 +72,17 @@ class _Tensor:
 
 @dataclass(frozen=True, slots=True)
 class _FileHeader:
-    """The header of one file. A split model has its values in the first part, and its tensors in any."""
+    """The header of one file. A split model has its metadata in the first part, and tensors in any part."""
 
     path: Path
-    values: dict[str, Any]  # an array is a sequence, whose strings are not decoded
+    values: dict[str, Any]  # the metadata; an array is a tuple, in which strings stay bytes
     tensors: dict[str, _Tensor]
     data_start: int
 
 
 def part_names(name: str) -> list[str]:
     """The names of all parts of a split file such as ``x-00001-of-00003.gguf``; otherwise just `name`."""
-    split = _SPLIT.fullmatch(name)
+    split = _SPLIT_FILE_NAME.fullmatch(name)
     if split is None:
         return [name]
     return [f"{split[1]}-{number:05}-of-{split[2]}.gguf" for number in range(1, int(split[2]) + 1)]
@@ -116,7 +116,7 @@ def read_header(path: Path) -> GGUFHeader:
     arrays = {key: value for key, value in first.values.items() if isinstance(value, tuple)}
     values = {key: value for key, value in first.values.items() if key not in arrays}
     if (architecture := values.get("general.architecture")) is None:
-        raise _unreadable(path, "it names no architecture")
+        raise _unreadable_error(path, "it names no architecture")
 
     def number(name: str, default: int) -> int:
         value = values.get(f"{architecture}.{name}", default)
@@ -133,27 +133,23 @@ def read_header(path: Path) -> GGUFHeader:
         chat_template=values.get("tokenizer.chat_template"),
         has_plain_floats=values.get("general.file_type", 0) in _FLOAT_FILE_TYPES,
         sampling={name.removeprefix(_SAMPLING): value for name, value in values.items() if name.startswith(_SAMPLING)},
-        end_tokens=tuple(_text(tokens[token]) for token in dict.fromkeys(end_ids)),
-        special_tokens={_text(tokens[token]): token for token in special_ids},
+        end_tokens=tuple(_decode(tokens[token]) for token in dict.fromkeys(end_ids)),
+        special_tokens={_decode(tokens[token]): token for token in special_ids},
         values=values,
         arrays={key: array for key, array in arrays.items() if key.startswith(f"{architecture}.")},
     )
 
 
 def output_rows(path: Path, ids: Sequence[int]) -> NDArray[np.float32] | None:
-    """The output layer's row for each of these token ids; it is the token's embedding if the two are tied.
-
-    Returns:
-        ``None`` if the file has no such rows, or if the ``gguf`` package cannot dequantise their type.
-    """
+    """The output layer's (or tied embeddings') rows for these token ids; ``None`` if missing or not dequantisable."""
     import numpy as np
     from gguf import GGMLQuantizationType, dequantize
 
-    parts = {name: part for part in map(_read_part, _part_paths(path)) for name in part.tensors}
-    name = "output.weight" if "output.weight" in parts else "token_embd.weight"
-    if name not in parts:
+    part_by_tensor = {name: part for part in map(_read_part, _part_paths(path)) for name in part.tensors}
+    name = "output.weight" if "output.weight" in part_by_tensor else "token_embd.weight"
+    if name not in part_by_tensor:
         return None
-    part, tensor = parts[name], parts[name].tensors[name]
+    part, tensor = part_by_tensor[name], part_by_tensor[name].tensors[name]
     width, row_bytes = tensor.shape[0], tensor.bytes_of(tensor.shape[0])
     if not row_bytes or not all(0 <= token < tensor.shape[-1] for token in ids):
         return None
@@ -169,12 +165,11 @@ def output_rows(path: Path, ids: Sequence[int]) -> NDArray[np.float32] | None:
     return rows
 
 
-def _unreadable(path: Path, why: object) -> ModelError:
+def _unreadable_error(path: Path, why: object) -> ModelError:
     return ModelError(f"{path} is not a readable GGUF file ({why}); give the path of a .gguf model")
 
 
 def _read_part(path: Path) -> _FileHeader:
-    """Read one file's header, and check that the file is long enough for its tensors."""
     try:
         with path.open("rb") as file:
             parser = _Parser(file)
@@ -184,15 +179,15 @@ def _read_part(path: Path) -> _FileHeader:
     except EOFError:
         raise ModelError(f"{path} is cut off: it ends within its header; {_COPY_AGAIN}") from None
     except (ValueError, TypeError, RecursionError) as error:
-        raise _unreadable(path, error) from error
+        raise _unreadable_error(path, error) from error
     ends = (tensor.offset + tensor.bytes_of(math.prod(tensor.shape)) for tensor in part.tensors.values())
-    needed = max((part.data_start + end for end in ends), default=0)
-    if parser.size < needed:
-        raise ModelError(f"{path} is cut off: it has {parser.size:,} of {needed:,} bytes; {_COPY_AGAIN}")
+    required_bytes = max((part.data_start + end for end in ends), default=0)
+    if parser.size < required_bytes:
+        raise ModelError(f"{path} is cut off: it has {parser.size:,} of {required_bytes:,} bytes; {_COPY_AGAIN}")
     return part
 
 
-def _text(raw: object) -> str:
+def _decode(raw: object) -> str:
     return raw.decode("utf-8", "replace") if isinstance(raw, bytes) else str(raw)
 
 
@@ -211,7 +206,7 @@ class _Parser:
         tensor_count, value_count = self._numbers(_UINT64, 2)
         values = {self._value(_STRING): self._value(self._value(_UINT32)) for _ in range(value_count)}
         tensors = {self._value(_STRING): self._tensor() for _ in range(tensor_count)}
-        alignment = values.get("general.alignment") or _ALIGNMENT
+        alignment = values.get("general.alignment") or _DEFAULT_ALIGNMENT
         return _FileHeader(path, values, tensors, math.ceil(self._file.tell() / alignment) * alignment)
 
     def _tensor(self) -> _Tensor:
@@ -220,29 +215,29 @@ class _Parser:
 
     def _value(self, kind: int) -> Any:
         if kind == _STRING:
-            return _text(self._string())
+            return _decode(self._string())
         if kind != _ARRAY:
             return self._numbers(kind, 1)[0]
-        item, length = self._value(_UINT32), self._value(_UINT64)
-        if item == _STRING:
+        item_type, length = self._value(_UINT32), self._value(_UINT64)
+        if item_type == _STRING:
             return tuple(self._string() for _ in range(length))
-        if item == _ARRAY:
-            return tuple(self._value(item) for _ in range(length))
-        return self._numbers(item, length)
+        if item_type == _ARRAY:
+            return tuple(self._value(item_type) for _ in range(length))
+        return self._numbers(item_type, length)
 
     def _numbers(self, kind: int, count: int) -> tuple[Any, ...]:
-        if kind not in _FORMATS:
+        if kind not in _STRUCT_FORMATS:
             raise ValueError(f"a value of type {kind}")
-        size = count * struct.calcsize(f"<{_FORMATS[kind]}")
+        size = count * struct.calcsize(f"<{_STRUCT_FORMATS[kind]}")
         if self._file.tell() + size > self.size:
             raise EOFError
-        return struct.unpack(f"<{count}{_FORMATS[kind]}", self._file.read(size))
+        return struct.unpack(f"<{count}{_STRUCT_FORMATS[kind]}", self._file.read(size))
 
     def _string(self) -> bytes:
         """The next string. It avoids `_numbers`, because a vocabulary has hundreds of thousands of strings."""
         prefix = self._file.read(8)
         length = int.from_bytes(prefix, "little")
-        if length > _LONGEST_STRING:
+        if length > _MAX_STRING_BYTES:
             raise ValueError(f"a string of {length} bytes")
         data = self._file.read(length)
         if len(prefix) < 8 or len(data) < length:

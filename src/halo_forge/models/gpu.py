@@ -21,7 +21,7 @@ from halo_forge.errors import first_line, last_line
 
 STRIX_HALO = "gfx1151"
 _ROOT = Path("/")  # tests replace it
-_AMD = "0x1002"  # its PCI vendor id
+_AMD_PCI_VENDOR = "0x1002"  # as in sysfs
 _PROBE_TIMEOUT_S = 180.0  # for the first import of torch, and a driver's start
 
 
@@ -37,7 +37,7 @@ class MachineGpu:
     Attributes:
         target: AMD's name for its architecture, such as `STRIX_HALO`.
         cuda: the newest version of CUDA that NVIDIA's driver supports.
-        obstacle: why no ROCm program of this user can use it, with the remedy.
+        obstacle: why this user cannot use the GPU through ROCm, and how to fix that.
     """
 
     vendor: Vendor
@@ -55,15 +55,15 @@ class MachineGpu:
 def machine_gpu() -> MachineGpu | None:
     """The GPU of this machine. A container may see a driver, but none of its GPUs."""
     if any(_ROOT.glob("dev/nvidia[0-9]*")):
-        return _nvidia()
+        return _nvidia_gpu()
     devices = (_ROOT / "sys/class/drm" / node.name / "device" for node in sorted(_ROOT.glob("dev/dri/renderD*")))
-    device = next((device for device in devices if _text(device / "vendor") == _AMD), None)
+    device = next((device for device in devices if _text(device / "vendor") == _AMD_PCI_VENDOR), None)
     if device is not None:
         return MachineGpu(Vendor.AMD, _text(device / "product_name") or None, _amd_target(), obstacle=_kfd_obstacle())
-    return _nvidia() if (_ROOT / "usr/lib/wsl/lib/libcuda.so.1").exists() else None
+    return _nvidia_gpu() if (_ROOT / "usr/lib/wsl/lib/libcuda.so.1").exists() else None
 
 
-def _nvidia() -> MachineGpu:
+def _nvidia_gpu() -> MachineGpu:
     product = cuda = None
     with suppress(Exception):  # a driver may raise anything, and its GPU is still there
         nvml = importlib.import_module("pynvml")
@@ -106,7 +106,7 @@ class TorchStatus:
     """Whether the installed torch can use the machine's GPU.
 
     Attributes:
-        cuda, rocm: the version that it was built for.
+        cuda, rocm: the CUDA or ROCm version that torch was built for.
         gpu: the name of the GPU, if a test computation on it has worked.
         reason: torch's error message, if that test has failed.
     """
@@ -119,12 +119,12 @@ class TorchStatus:
 
 
 def try_torch() -> TorchStatus:
-    """Import torch, and multiply on its GPU. A build may find a GPU for which it has no kernels."""
+    """Import torch and multiply two matrices on the GPU, because torch may detect a GPU that it has no kernels for."""
     import torch
 
     gpu = reason = None
     with warnings.catch_warnings():
-        warnings.simplefilter("ignore")  # the error says the same
+        warnings.simplefilter("ignore")  # torch's warnings only repeat the exception
         try:
             ones = torch.ones(8, 8, device="cuda")
             (ones @ ones).cpu()
@@ -135,14 +135,14 @@ def try_torch() -> TorchStatus:
 
 
 def try_torch_in_child() -> TorchStatus:
-    """`try_torch` in a process of its own, which a driver may crash."""
+    """Run `try_torch` in a child process, because a GPU driver may crash it."""
     try:
-        done = subprocess.run(python_module(__name__), capture_output=True, timeout=_PROBE_TIMEOUT_S, check=False)
+        process = subprocess.run(python_module(__name__), capture_output=True, timeout=_PROBE_TIMEOUT_S, check=False)
     except subprocess.TimeoutExpired:
         return TorchStatus(reason=f"it did not answer within {_PROBE_TIMEOUT_S:g} s")
-    if done.returncode:
-        return TorchStatus(reason=last_line(done.stderr) or f"its process ended with status {done.returncode}")
-    return TorchStatus(**json.loads(last_line(done.stdout)))
+    if process.returncode:
+        return TorchStatus(reason=last_line(process.stderr) or f"its process ended with status {process.returncode}")
+    return TorchStatus(**json.loads(last_line(process.stdout)))
 
 
 if __name__ == "__main__":

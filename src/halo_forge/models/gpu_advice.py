@@ -1,7 +1,8 @@
 """Says what to install so that an engine or the training uses the machine's GPU. Nothing is installed here.
 
-PyPI's torch and vLLM are built for CUDA 13. An extra keeps a torch that is installed already, and so does ``pip install
-torch`` from another index. So the right build has to come before the extra, and a wrong one has to be removed first.
+PyPI's torch and vLLM are built for CUDA 13. Neither ``pip install halo-forge[extra]`` nor ``pip install torch`` from
+another index replaces an installed torch. So the right build has to be installed before the extra, and a wrong build
+has to be uninstalled first.
 """
 
 from __future__ import annotations
@@ -73,11 +74,11 @@ def torch_remedy(gpu: MachineGpu, torch: TorchStatus) -> str | None:
     if gpu.cuda is not None and gpu.cuda < _OLDEST_CUDA:
         return "update NVIDIA's driver to 580 or newer (CUDA 13)"
     if gpu.vendor is Vendor.AMD:
-        is_other_build = torch.rocm is None
+        is_wrong_build = torch.rocm is None
     else:
-        is_other_build = torch.cuda is None or (gpu.cuda is not None and int(torch.cuda.split(".")[0]) > gpu.cuda[0])
+        is_wrong_build = torch.cuda is None or (gpu.cuda is not None and int(torch.cuda.split(".")[0]) > gpu.cuda[0])
     steps = []
-    if is_other_build:
+    if is_wrong_build:
         uninstall = pip_command("uninstall", "--yes", *_TIED_TO_TORCH)
         steps.append(f"{uninstall} && {_install_torch(gpu) or pip_install('torch')}")
     if gpu.obstacle:
@@ -93,11 +94,7 @@ def install_xllamacpp(gpu: MachineGpu) -> str:
 
 
 def unused_gpu(sampler: Engine | Sampler, is_usable: Callable[[], bool]) -> str | None:
-    """A warning that the model runs on the CPU although there is a GPU; ``None`` if that is not the case.
-
-    Args:
-        is_usable: whether another engine that is installed would run this model on the GPU.
-    """
+    """A warning if the model runs on the CPU despite a GPU. `is_usable` tells if another engine could use it."""
     if not runs_on_this_cpu(sampler) or (gpu := machine_gpu()) is None:
         return None
     subject = f"engine {sampler.info.engine}"

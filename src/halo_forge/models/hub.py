@@ -13,11 +13,11 @@ from halo_forge._util.hub_leftovers import mention_leftovers
 from halo_forge.errors import Cancelled, ModelError
 from halo_forge.models.hub_gguf import Files, HubGGUF, choices, models_among, size_of
 
-_FILES = ["*.json", "*.jinja", "*.txt", "*.model", "*.safetensors"]
+_FILE_PATTERNS = ["*.json", "*.jinja", "*.txt", "*.model", "*.safetensors"]
 _OTHER_FORMATS = ["original/*", "metal/*"]  # a second copy of the weights, for other programs
-# Mistral's own format is usually a second copy too, but a few models have no other weights.
-_FIRST_CHOICE = {"allow_patterns": _FILES, "ignore_patterns": [*_OTHER_FORMATS, "consolidated*"]}
-_IF_NO_SAFETENSORS = {"allow_patterns": [*_FILES, "*.bin"], "ignore_patterns": _OTHER_FORMATS}
+# Mistral's consolidated* files are usually a second copy too. The fallback is for models without other safetensors.
+_DEFAULT_PATTERNS = {"allow_patterns": _FILE_PATTERNS, "ignore_patterns": [*_OTHER_FORMATS, "consolidated*"]}
+_FALLBACK_PATTERNS = {"allow_patterns": [*_FILE_PATTERNS, "*.bin"], "ignore_patterns": _OTHER_FORMATS}
 _WEIGHTS = (".safetensors", ".bin")
 _TIMEOUT_S = 20
 
@@ -35,7 +35,7 @@ class GGUFDownload(NamedTuple):
 
     repository: str
     commit: str
-    parts: Files  # in order
+    parts: Files  # file name -> size, for each part of a split file, in order
 
     @property
     def missing_bytes(self) -> int:
@@ -44,7 +44,7 @@ class GGUFDownload(NamedTuple):
 
         if self.cached is not None:
             return 0
-        with _errors(self.repository):
+        with _translate_errors(self.repository):
             return sum(
                 size
                 for part, size in self.parts.items()
@@ -65,7 +65,7 @@ class GGUFDownload(NamedTuple):
 
         mention_leftovers(self.repository)
         paths, earlier_bytes = [], 0
-        with _errors(self.repository):
+        with _translate_errors(self.repository):
             for part, size in self.parts.items():
                 bar = progress_bar(progress, cancel, earlier_bytes)
                 paths.append(hf_hub_download(self.repository, part, revision=self.commit, tqdm_class=bar))
@@ -108,7 +108,7 @@ def cached() -> list[CachedModel]:
 
 
 @contextmanager
-def _errors(hub_id: str) -> Iterator[None]:
+def _translate_errors(hub_id: str) -> Iterator[None]:
     """Turn the hub's errors into `ModelError`. An id that is not found may be a mistyped path such as models/tuned."""
     from huggingface_hub.errors import GatedRepoError, LocalEntryNotFoundError, RepositoryNotFoundError
 
@@ -123,11 +123,10 @@ def _errors(hub_id: str) -> Iterator[None]:
         raise ModelError(f"there is no model directory '{hub_id}', and {error}") from cause
 
 
-def _listing(repository: str) -> tuple[str, Files]:
-    """The commit that the hub has now, and its files."""
+def _list_remote_files(repository: str) -> tuple[str, Files]:
     from huggingface_hub import HfApi
 
-    with _errors(repository):
+    with _translate_errors(repository):
         info = HfApi().model_info(repository, timeout=_TIMEOUT_S, files_metadata=True)
     return str(info.sha), {file.rfilename: file.size or 0 for file in info.siblings or ()}
 
@@ -144,7 +143,7 @@ def find_gguf(model: HubGGUF) -> GGUFDownload:
         return GGUFDownload(model.repository, commit, {part: files[part] for part in model.parts_among(files)})
 
     try:
-        listing = _listing(model.repository)
+        listing = _list_remote_files(model.repository)
     except ModelError:
         for listing in _cached_listings(model.repository):
             with suppress(ModelError):
@@ -154,9 +153,9 @@ def find_gguf(model: HubGGUF) -> GGUFDownload:
 
 
 def refuse_gguf_repository(hub_id: str) -> None:
-    """Raise `ModelError`, with the types to choose from, if a repository is known to have only GGUF models."""
+    """Raise `ModelError`, listing the quantisation types, if a repository is known to have only GGUF models."""
     try:
-        _, files = _listing(hub_id)
+        _, files = _list_remote_files(hub_id)
     except ModelError:  # a download reports this, unless the model is cached
         files = {path: size for _, cached_files in _cached_listings(hub_id) for path, size in cached_files.items()}
     if models_among(files) and not _has_weights(files):
@@ -166,16 +165,16 @@ def refuse_gguf_repository(hub_id: str) -> None:
 def fetch(hub_id: str) -> Path:
     """The directory of a hub's model in the hub's own cache. Files that are not cached are downloaded.
 
-    The hub's client resumes after a lost connection. A later call starts an unfinished file again.
+    The hub's client resumes after a lost connection. But if this call is interrupted, the next one restarts the file.
     """
     from huggingface_hub import snapshot_download
 
     refuse_gguf_repository(hub_id)
     mention_leftovers(hub_id)
-    with _errors(hub_id):
-        path = Path(snapshot_download(hub_id, **_FIRST_CHOICE))
+    with _translate_errors(hub_id):
+        path = Path(snapshot_download(hub_id, **_DEFAULT_PATTERNS))
         if not any(path.glob("*.safetensors")):
-            path = Path(snapshot_download(hub_id, **_IF_NO_SAFETENSORS))
+            path = Path(snapshot_download(hub_id, **_FALLBACK_PATTERNS))
     if not any(file.suffix in _WEIGHTS for file in path.glob("*")):
         raise ModelError(f"model '{hub_id}' has no weights ({' or '.join(_WEIGHTS)}) in its top folder; name another")
     return path
@@ -186,7 +185,7 @@ def progress_bar(progress: Callable[[int], None], cancel: threading.Event | None
     from huggingface_hub.utils import tqdm
 
     class Bar(tqdm):  # type: ignore[misc]
-        """Each bar counts for itself, because the client has one for downloading and one for writing."""
+        """Each instance keeps its own count, because the client creates one for downloading and one for writing."""
 
         def __init__(self, *arguments: Any, **settings: Any) -> None:
             super().__init__(*arguments, **{**settings, "disable": True})
@@ -208,20 +207,20 @@ def cache_directory() -> str:
 
 
 def missing_bytes(hub_id: str) -> int:
-    """The bytes that `fetch` would download. Without the hub, a model that is in the cache counts as complete."""
+    """The bytes that `fetch` would download. If the hub is unreachable, a cached model counts as complete."""
     from huggingface_hub import snapshot_download
     from huggingface_hub.errors import DryRunError, LocalEntryNotFoundError
 
-    def listed(patterns: dict[str, list[str]]) -> list[Any]:
+    def list_files(patterns: dict[str, list[str]]) -> list[Any]:
         silent_bar = progress_bar(lambda done: None, None)
         return list(snapshot_download(hub_id, **patterns, dry_run=True, tqdm_class=silent_bar))
 
     refuse_gguf_repository(hub_id)
-    with _errors(hub_id):
+    with _translate_errors(hub_id):
         try:
-            files = listed(_FIRST_CHOICE)
+            files = list_files(_DEFAULT_PATTERNS)
             if not any(file.filename.endswith(".safetensors") for file in files):
-                files = listed(_IF_NO_SAFETENSORS)
+                files = list_files(_FALLBACK_PATTERNS)
         except DryRunError as error:
             if any(model.hub_id == hub_id for model in cached()):
                 return 0

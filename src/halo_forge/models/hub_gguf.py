@@ -1,7 +1,7 @@
 """Choose the GGUF files of a hub's repository that ``--model owner/name:Q4_K_M`` means. `hub` downloads them.
 
 As in llama.cpp's ``-hf``, the quantisation type is searched for in the paths, ignoring letter case. llama.cpp takes the
-first path that contains it, which may be ``BF16`` for ``F16``. Here it has to be a whole word that names one model.
+first path that contains it, which may be ``BF16`` for ``F16``. Here it must match a whole word, and only one model.
 """
 
 from __future__ import annotations
@@ -18,8 +18,8 @@ from halo_forge.models.gguf import part_names
 
 _TAG = re.compile(r"[\w.+/-]+", re.ASCII)  # Q4_K_M or folder/model.gguf
 _EXTENSION = re.compile(r"(-\d{5}-of-\d{5})?\.gguf$")  # .gguf or -00001-of-00003.gguf
-_TYPE = re.compile(r"(?<![a-z\d])(UD-)?(I?Q|TQ|B?F|(MX|NV)?FP)\d\w*$", re.IGNORECASE)  # UD-Q4_K_XL, BF16, MXFP4
-# Files that accompany a model, and that llama.cpp skips too: for images, for quantising, and for drafting tokens.
+_QUANT_TYPE = re.compile(r"(?<![a-z\d])(UD-)?(I?Q|TQ|B?F|(MX|NV)?FP)\d\w*$", re.IGNORECASE)  # UD-Q4_K_XL, BF16, MXFP4
+# Files that accompany a model, and that llama.cpp skips too: vision projectors, importance matrices and draft models.
 _NOT_A_MODEL = re.compile(r"(?i:mmproj)|imatrix|mtp-|eagle3-|dflash-|dspark-")
 
 Files = Mapping[str, int]
@@ -51,8 +51,8 @@ class HubGGUF:
         return f"{name}-{self.tag.upper()}"
 
     def parts_among(self, files: Files) -> list[str]:
-        """The model's file, or all its parts in order. Raises `ModelError` unless it refers to exactly one model."""
-        matches = _matching(self.tag, _first_parts(files))
+        """The model's file, or all its parts in order. Raises `ModelError` unless `tag` matches one model."""
+        matches = _matching_paths(self.tag, _first_parts(files))
         if len(matches) == 1:
             return part_names(matches[0])
         if matches:
@@ -69,8 +69,8 @@ def models_among(files: Files) -> dict[str, list[str]]:
     first_parts = _first_parts(files)
     models = {}
     for path in sorted(first_parts, key=lambda path: size_of(part_names(path), files)):
-        is_unique = _matching(_type(path), first_parts) == [path]
-        models[_type(path) if is_unique else path] = part_names(path)
+        is_unique = _matching_paths(_quantization_type(path), first_parts) == [path]
+        models[_quantization_type(path) if is_unique else path] = part_names(path)
     return models
 
 
@@ -82,12 +82,12 @@ def choices(repository: str, files: Files) -> str:
     """Advice that lists the types of a repository with GGUF models, and their sizes."""
     models = models_among(files)
     example = next((tag for tag in models if tag.upper() == "Q4_K_M"), next(iter(models)))
-    listed = ", ".join(f"{tag} ({format_bytes(size_of(parts, files))})" for tag, parts in models.items())
-    return f"name one of its types, as in {repository}:{example}. It has {listed}"
+    listing = ", ".join(f"{tag} ({format_bytes(size_of(parts, files))})" for tag, parts in models.items())
+    return f"name one of its types, as in {repository}:{example}. It has {listing}"
 
 
 def _first_parts(files: Files) -> list[str]:
-    """The first file of each complete model. Of a model that is there both split and whole, only one form counts."""
+    """The first file of each complete model. A model that exists both split and unsplit counts once."""
     models: dict[str, str] = {}
     for path in sorted(files):
         is_model = path.endswith(".gguf") and not _NOT_A_MODEL.search(PurePosixPath(path).name)
@@ -96,10 +96,10 @@ def _first_parts(files: Files) -> list[str]:
     return list(models.values())
 
 
-def _matching(tag: str, paths: list[str]) -> list[str]:
+def _matching_paths(tag: str, paths: list[str]) -> list[str]:
     """The paths that `tag` refers to. An exact match wins, so that ``Q4_K_M`` does not also mean ``UD-Q4_K_M``."""
     whole_word = re.compile(rf"(?<![a-z\d]){re.escape(tag)}([-./]|$)", re.IGNORECASE)
-    exact = [path for path in paths if tag.lower() in (path.lower(), _type(path).lower())]
+    exact = [path for path in paths if tag.lower() in (path.lower(), _quantization_type(path).lower())]
     return exact or [path for path in paths if whole_word.search(path)]
 
 
@@ -107,7 +107,7 @@ def _stem(path: str) -> str:
     return _EXTENSION.sub("", PurePosixPath(path).name)
 
 
-def _type(path: str) -> str:
+def _quantization_type(path: str) -> str:
     """The type at the end of a file's name, such as ``UD-Q4_K_XL``; the whole path if there is none."""
-    match = _TYPE.search(_stem(path))
+    match = _QUANT_TYPE.search(_stem(path))
     return path if match is None else match[0]

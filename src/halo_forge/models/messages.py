@@ -28,12 +28,12 @@ def encodable(value: Any) -> Any:
 
 
 def as_object(value: object) -> JSONObject:
-    """`value` if it is a JSON object, or else an empty one. A server may send anything in any field."""
+    """`value` if it is a dict, or else ``{}``. A server may send anything in any field."""
     return value if isinstance(value, dict) else {}
 
 
 def as_objects(value: object) -> list[JSONObject]:
-    """The JSON objects in `value` if it is a list, or else none."""
+    """The JSON objects in `value` if it is a list, or else ``[]``."""
     return [item for item in value if isinstance(item, dict)] if isinstance(value, list) else []
 
 
@@ -58,7 +58,7 @@ class ToolCall:
     id: str
     name: str
     arguments: Mapping[str, Any] = field(hash=False)
-    echo: JSONObject | None = field(default=None, hash=False)  # see `Message.echo`
+    echo: JSONObject | None = field(default=None, hash=False)  # extra fields to send back; see `Message.echo`
 
     @property
     def encoded_arguments(self) -> str:
@@ -86,7 +86,7 @@ class Message:
         """The message in the form of OpenAI's chat API. Without tools, it has only ``role`` and ``content``.
 
         Args:
-            encode_arguments: whether a call's arguments are JSON text, as OpenAI has them. Chat templates and Ollama
+            encode_arguments: whether a call's arguments are JSON text, as in OpenAI's API. Chat templates and Ollama
                 take an object instead.
         """
         message: JSONObject = {"role": self.role, "content": self.content, **(self.echo or {})}
@@ -116,11 +116,11 @@ class Prompt:
         chat_stop, completion_stop: the stop sequences for each of the two forms.
         lane: the index of this prompt's conversation among those that run in parallel. Prompts with the same index
             go to the same slot or server, which has the earlier turns in its cache.
-        in_conversation: whether the model's own replies make up the prompt, or will. If a server or a chat template
+        in_conversation: whether the prompt is a turn of a multi-turn conversation. If a server or a chat template
             keeps refusing such a prompt, the reply has `FinishReason.REFUSED`, and is not an error.
-        ends_before_code: whether `text` ends with white space that leads to a word or to an indented line. An engine
-            may then leave that white space to the model; see `halo_forge.models.token_healing`.
-        program_end: cuts a chat answer after its program; ``None`` lets the model end it.
+        ends_before_code: whether `text` ends with white space after which a word or an indented line is expected. An
+            engine may then leave that white space to the model; see `halo_forge.models.token_healing`.
+        program_end: cuts a chat answer after its first program (``--stop-after-code``); ``None`` disables that.
         own_part: if many prompts share a long prefix, such as a source file or solved examples, the text that follows
             that prefix in this prompt; otherwise empty.
     """
@@ -188,9 +188,9 @@ class Request:
 
     def refused(self, message: str) -> list[Reply]:
         """The replies to a request that a server or a chat template has refused with the error `message`."""
-        counts: dict[str, Any] = {"n_tokens": 0, "prompt_tokens": 0, "think_tokens": 0}
+        zero_counts: dict[str, Any] = {"n_tokens": 0, "prompt_tokens": 0, "think_tokens": 0}
         return [
-            Reply(self.prompt.id, index, "", finish_reason=FinishReason.REFUSED, refusal=message, **counts)
+            Reply(self.prompt.id, index, "", finish_reason=FinishReason.REFUSED, refusal=message, **zero_counts)
             for index in self.indices
         ]
 

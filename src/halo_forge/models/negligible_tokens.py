@@ -11,13 +11,13 @@ from halo_forge.sandbox.environment import speedups_enabled
 from halo_forge.types import JSONObject
 
 # Relative to the most probable token. Even a million such tokens together vanish in the rounding of float32.
-_NEGLIGIBLE = 2.0**-44
+_NEGLIGIBLE_RATIO = 2.0**-44
 
 
 def prefilter_fields(settings: SamplingSettings, *, penalties: bool) -> JSONObject:
     """The request fields that set up this filter. Empty if the settings use min-p or top-k."""
     if settings.min_p is not None or settings.top_k is not None or not speedups_enabled():
         return {}
-    ratio = _NEGLIGIBLE**settings.temperature  # the filter runs before the temperature is applied
+    min_p = _NEGLIGIBLE_RATIO**settings.temperature  # the filter runs before the temperature is applied
     samplers = ["min_p", "temperature", "top_p"]
-    return {"samplers": ["penalties", *samplers] if penalties else samplers, "min_p": ratio}
+    return {"samplers": ["penalties", *samplers] if penalties else samplers, "min_p": min_p}

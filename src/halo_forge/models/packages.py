@@ -1,4 +1,4 @@
-"""Finds out whether the packages of an extra are installed, without importing them."""
+"""Finds out whether optional dependencies are installed, without importing them."""
 
 from __future__ import annotations
 

@@ -12,15 +12,11 @@ from halo_forge.types.plan import Download, EnginePlan
 
 
 class _NotCached(Exception):
-    """A hub's model is needed and is not in the cache. The argument is its `Download`."""
+    """A model from the hub is needed but not cached. The exception's argument is the `Download`."""
 
 
 def missing_download(source: ModelSource) -> Download | None:
-    """The model, or the base of an adapter, if it has to be downloaded. The hub is only asked for sizes.
-
-    Raises:
-        ModelError: the hub does not have it, or refuses it.
-    """
+    """The model or adapter base that has to be downloaded, if any. Raises `ModelError` if the hub denies it."""
     if (model := source.built_in) is not None:
         download = Download(f"model {model.name}", model.size_bytes, str(built_in.cache_directory()))
         return download if built_in.cached(model) is None else None
@@ -31,9 +27,9 @@ def missing_download(source: ModelSource) -> Download | None:
         path = source.path if source.hub_id is None else _cached_or_raise(source.hub_id)
         if path is not None and path.is_dir():
             resolve(path, _cached_or_raise)
-    except _NotCached as missing:
-        needed: Download = missing.args[0]
-        return needed
+    except _NotCached as not_cached:
+        required_download: Download = not_cached.args[0]
+        return required_download
     return None
 
 
@@ -51,7 +47,7 @@ def _cached_or_raise(hub_id: str) -> Path:
 
 
 def engine_plan(engine: Engine | Sampler) -> EnginePlan:
-    """The device and the context of an open engine. It may state them as ``device`` and ``context_length``."""
+    """The device and the context of an open engine. It may have the attributes ``device`` and ``context_length``."""
     name = engine.info.engine
     device: str | None = "CPU" if runs_on_this_cpu(engine) else getattr(engine, "device", None)
     if name == SERVER:

@@ -1,11 +1,11 @@
 """Chooses between chat and completion prompts, by the same evidence for a directory and for a GGUF file.
 
 A chat template does not make a chat model: Qwen's base models ship one that they were never trained on. Such a model
-does not name the template's end-of-turn token as an end. Some fine-tuned chat models don't either, so the weights
-decide: a token that a model has never seen has nearly the same row in the output layer as the other unused tokens.
+does not declare the template's end-of-turn token as an EOS token. Some fine-tuned chat models don't either, so the
+weights decide: an untrained token has nearly the same row in the output layer as the other unused tokens.
 
-Limits: LoRA does not change that row. A base model with a merged chat adapter is recognised only if it names the token,
-or comes with its trainer's files.
+Limits: LoRA does not change that row. A base model with a merged chat adapter is recognised only if it declares the
+token as EOS, or its directory has the files of transformers' Trainer.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ STYLE_KEY = "prompt_style"  # in `STYLE_FILE`
 GGUF_STYLE_KEY = "general.description"
 _TRAINER_FILES = ("training_args.bin", "trainer_state.json")  # transformers' Trainer saves them with a model
 _OUTPUT_LAYERS = ("lm_head.weight", "embed_tokens.weight", "tok_embeddings.weight", "wte.weight")  # by preference
-_STORED_AS = {"F32": "<f4", "F16": "<f2", "BF16": "<u2"}  # numpy has no bfloat16
+_NUMPY_DTYPES = {"F32": "<f4", "F16": "<f2", "BF16": "<u2"}  # numpy has no bfloat16
 _MAX_COMPARED_ROWS = 512
 # A token counts as untrained if its row is this close to that of another special token, relative to its length. The
 # distance is 0.01 and 0.07 for SmolLM2's base models, and 0.14 and 0.16 for their chat versions.
@@ -40,7 +40,7 @@ MAX_UNTRAINED_DISTANCE = 0.1
 
 @dataclass(frozen=True, slots=True)
 class PromptChoice:
-    """How a model is prompted. An engine states it in its optional attribute ``prompt_choice``.
+    """How a model is prompted. An engine declares it in its optional attribute ``prompt_choice``.
 
     Attributes:
         reason: completes "chat prompts, because …".
@@ -69,7 +69,7 @@ def choose(
     """The prompts for a model. The user's choice comes first.
 
     Args:
-        by_template: chat if the model has a template, and otherwise completion. Other harnesses and 1.0 choose so.
+        by_template: chat if the model has a template, and otherwise completion. Other harnesses use this rule.
         evidence: finds out whether a model with a template really is a chat model. It may read weights.
 
     Raises:
@@ -84,17 +84,17 @@ def choose(
         return PromptChoice(style, "the protocol has them" if is_from_protocol else "--prompt-style asks for them")
     if style is PromptStyle.COMPLETION or evidence is None:
         return by_template
-    by_evidence = evidence()
-    if by_evidence.style is style:
+    detected = evidence()
+    if detected.style is style:
         return by_template
     if (option := prompting.option_for_chat(settings)) is not None:
         reason, advice = f"{option} needs them", "a chat model would do better"
     elif protocol is not None or settings.uses_prompt_revision_1:
-        by = "revision 1" if protocol is None else f"--protocol {protocol.name}"
-        reason, advice = f"{by} gives them to every model with a chat template", "try --prompt-style completion"
+        cause = "revision 1" if protocol is None else f"--protocol {protocol.name}"
+        reason, advice = f"{cause} gives them to every model with a chat template", "try --prompt-style completion"
     else:
-        return by_evidence
-    return PromptChoice(style, reason, warning=f"chat prompts may not suit this model: {by_evidence.reason}; {advice}")
+        return detected
+    return PromptChoice(style, reason, warning=f"chat prompts may not suit this model: {detected.reason}; {advice}")
 
 
 def gguf_template(header: gguf.GGUFHeader, source: str) -> ChatTemplate:
@@ -106,14 +106,16 @@ def gguf_template(header: gguf.GGUFHeader, source: str) -> ChatTemplate:
 
 def gguf_evidence(path: Path, header: gguf.GGUFHeader, template: ChatTemplate) -> PromptChoice:
     """The prompts that suit a GGUF file that has this template."""
-    if (trained := choice_from_metadata(header.values)) is not None:
-        return trained
-    after = template.text_after_answer()
-    turn_end = max((text for text in header.special_tokens if text and after.startswith(text)), key=len, default=None)
+    if (recorded := choice_from_metadata(header.values)) is not None:
+        return recorded
+    answer_end = template.text_after_answer()
+    turn_end = max(
+        (text for text in header.special_tokens if text and answer_end.startswith(text)), key=len, default=None
+    )
     if turn_end is None or turn_end in header.end_tokens:
         return WITH_TEMPLATE
     tokens = _compared_tokens(header.special_tokens[turn_end], header.special_tokens.values())
-    return _by_weights(turn_end, gguf.output_rows(path, tokens))
+    return _choose_by_weights(turn_end, gguf.output_rows(path, tokens))
 
 
 def directory_evidence(
@@ -122,16 +124,16 @@ def directory_evidence(
     """The prompts that suit a model's directory that has a chat template.
 
     Args:
-        unnamed_end: the id and the text of the template's end-of-turn token, if the model does not name it as an end.
+        unnamed_end: the id and the text of the template's end-of-turn token, unless it is declared as EOS.
         special: the ids of the tokenizer's special tokens.
     """
-    if (trained := trained_style(weights)) is not None:
-        return _as_trained(trained)
+    if (recorded := trained_style(weights)) is not None:
+        return _trained_choice(recorded)
     is_fine_tuned = bool(weights.adapters) or any((weights.base / name).is_file() for name in _TRAINER_FILES)
     if unnamed_end is None or is_fine_tuned:
         return WITH_TEMPLATE
     token, text = unnamed_end
-    return _by_weights(text, _output_rows(weights.base, _compared_tokens(token, special)))
+    return _choose_by_weights(text, _output_rows(weights.base, _compared_tokens(token, special)))
 
 
 def trained_style(weights: Checkpoint) -> PromptStyle | None:
@@ -161,11 +163,11 @@ def choice_from_metadata(metadata: Mapping[str, Any]) -> PromptChoice | None:
     """The prompts that the metadata of a GGUF file asks for; ``None`` unless halo-forge has written them."""
     for style in (PromptStyle.CHAT, PromptStyle.COMPLETION):
         if metadata.get(GGUF_STYLE_KEY) == style_description(style):
-            return _as_trained(style)
+            return _trained_choice(style)
     return None
 
 
-def _as_trained(style: PromptStyle) -> PromptChoice:
+def _trained_choice(style: PromptStyle) -> PromptChoice:
     return PromptChoice(style, f"the model was trained with {style} prompts")
 
 
@@ -173,8 +175,8 @@ def _compared_tokens(turn_end: int, special: Iterable[int]) -> list[int]:
     return [turn_end, *sorted(set(special) - {turn_end})[:_MAX_COMPARED_ROWS]]
 
 
-def _by_weights(turn_end: str, rows: NDArray[Any] | None) -> PromptChoice:
-    """Completion prompts if the token `turn_end` looks untrained. `rows` of the output layer start with its row."""
+def _choose_by_weights(turn_end: str, rows: NDArray[Any] | None) -> PromptChoice:
+    """Choose completion prompts if `turn_end` looks untrained. ``rows[0]`` is its row; the rest are other tokens'."""
     import numpy as np
 
     if rows is None:
@@ -194,9 +196,9 @@ def _output_rows(directory: Path, tokens: Sequence[int]) -> NDArray[Any] | None:
         files = sorted(directory.glob("*.safetensors"))
         tensors = {name: tensor for file in files for name, tensor in SafetensorsLocal(file).tensors.items()}
         layer = next((tensors[name] for suffix in _OUTPUT_LAYERS for name in tensors if name.endswith(suffix)), None)
-        if layer is None or layer.dtype not in _STORED_AS:
+        if layer is None or layer.dtype not in _NUMPY_DTYPES:
             return None
-        rows = layer.mmap_bytes().view(_STORED_AS[layer.dtype]).reshape(layer.shape)[list(tokens)]
+        rows = layer.mmap_bytes().view(_NUMPY_DTYPES[layer.dtype]).reshape(layer.shape)[list(tokens)]
     except (OSError, ValueError, IndexError):  # loading the model will say what is wrong with the files
         return None
     as_floats = (rows.astype(np.uint32) << 16).view(np.float32) if layer.dtype == "BF16" else rows

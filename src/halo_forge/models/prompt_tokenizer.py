@@ -19,7 +19,7 @@ from halo_forge.models.prompt_style import WITH_TEMPLATE, WITHOUT_TEMPLATE, Prom
 from halo_forge.types import FinishReason, JSONObject, PromptStyle, thinking
 
 _DECODE_CONTEXT = 8  # preceding tokens that may affect how a text's first token is decoded (a leading space)
-_ANCHORS = ("\n", "\ue000", "0")  # characters that few tokens continue; the second is from a private-use area
+_ANCHORS = ("\n", "\ue000", "0")  # rarely merged with following text; U+E000 is a private-use character
 _MAX_TAG_TOKENS = 32  # enough for any tag that opens the thinking, even if each character is a token
 
 
@@ -46,34 +46,35 @@ class PromptTokenizer:
         self._tokenizer = tokenizer
         self.settings = settings
         # Mistral's own tokenizer writes prompts without a template. Nothing in its file tells a base model from others.
-        self._is_mistrals = type(tokenizer).__name__ == "MistralCommonBackend"
-        chats = self._is_mistrals or bool(tokenizer.chat_template)
-        self.can_chat = chats
+        self._is_mistral = type(tokenizer).__name__ == "MistralCommonBackend"
+        can_chat = self._is_mistral or bool(tokenizer.chat_template)
+        self.can_chat = can_chat
         tokenizer_eos = set() if tokenizer.eos_token_id is None else {tokenizer.eos_token_id}
-        turn_end = self._turn_end() if chats else set()
-        evidence = partial(self._evidence, weights, turn_end - eos_token_ids - tokenizer_eos)
-        self._choice = choose(settings, WITH_TEMPLATE if chats else WITHOUT_TEMPLATE, evidence)
+        turn_end = self._turn_end_ids() if can_chat else set()
+        evidence = partial(self._detect_style, weights, turn_end - eos_token_ids - tokenizer_eos)
+        self._choice = choose(settings, WITH_TEMPLATE if can_chat else WITHOUT_TEMPLATE, evidence)
         self.style = self._choice.style
-        if self.style is PromptStyle.CHAT and not chats:
+        if self.style is PromptStyle.CHAT and not can_chat:
             raise ModelError(f"{model_name} has no chat template, so it is a base model; leave --prompt-style chat out")
         self.eos_token_ids = frozenset(eos_token_ids | tokenizer_eos | turn_end | self._fim_end_tokens())
-        preferred = turn_end if self.style is PromptStyle.CHAT else tokenizer_eos
-        self.eos_token_id = min(preferred or self.eos_token_ids, default=None)
+        preferred_ids = turn_end if self.style is PromptStyle.CHAT else tokenizer_eos
+        self.eos_token_id = min(preferred_ids or self.eos_token_ids, default=None)
         special = _special_tokens(tokenizer)
-        marks = {token for token, text in special.items() if thinking.is_mark(text)} - self.eos_token_ids
-        self._dropped = special.keys() - marks if marks else None  # `None` lets the tokenizer drop all special tokens
+        tag_ids = {token for token, text in special.items() if thinking.is_mark(text)} - self.eos_token_ids
+        # `None` lets the tokenizer drop all special tokens
+        self._dropped_ids = special.keys() - tag_ids if tag_ids else None
         prompting.check_switches(settings, self._render_with, model_name)
 
     def known_tokens(self, texts: Sequence[str]) -> list[str]:
         return fim.in_vocabulary(texts, self._tokenizer.get_vocab())
 
     def _fim_end_tokens(self) -> set[int]:
-        """The tokens that end the filling of a gap. Decoding drops special tokens, so no stop sequence finds them."""
+        """The ids that end a fill-in-the-middle answer. Stop sequences cannot, as decoding drops special tokens."""
         ends = fim.end_tokens(self.settings.fim_template)
         return {token for token, text in _special_tokens(self._tokenizer).items() if text.lstrip("\u2581") in ends}
 
-    def _evidence(self, weights: Checkpoint | None, unnamed_ends: set[int]) -> PromptChoice:
-        if weights is None or self._is_mistrals:
+    def _detect_style(self, weights: Checkpoint | None, unnamed_ends: set[int]) -> PromptChoice:
+        if weights is None or self._is_mistral:
             return WITH_TEMPLATE
         unnamed_end = next(((token, self.token_text(token)) for token in unnamed_ends), None)
         return directory_evidence(weights, unnamed_end, self._tokenizer.added_tokens_decoder)
@@ -83,13 +84,13 @@ class PromptTokenizer:
         """The prompts that the model gets, and why."""
         if self.style is not PromptStyle.CHAT:
             return self._choice
-        choice = replace(self._choice, thinking=thinking_in_effect(self.settings, self._question))
-        rendered = self._question(self.settings.template_arguments)
-        if rendered is not None and QUESTION[0]["content"] not in rendered:  # some templates for images take no text
+        choice = replace(self._choice, thinking=thinking_in_effect(self.settings, self._render_test_question))
+        rendered = self._render_test_question(self.settings.template_arguments)
+        if rendered is not None and QUESTION[0]["content"] not in rendered:  # as some vision templates do
             return replace(choice, warning="the chat template leaves the question out; give --prompt-style completion")
         return choice
 
-    def _question(self, variables: JSONObject) -> str | None:
+    def _render_test_question(self, variables: JSONObject) -> str | None:
         try:
             return self._render_with(QUESTION, variables, "a question")
         except TemplateRefused:
@@ -113,9 +114,9 @@ class PromptTokenizer:
         """The whole prompt as text, special tokens included."""
         if self.style is PromptStyle.COMPLETION:
             return self.sent(prompt).text
-        return str(self._templated(prompt, tokenize=False))
+        return str(self._apply_to_prompt(prompt, tokenize=False))
 
-    def _templated(self, prompt: Prompt, *, tokenize: bool) -> Any:
+    def _apply_to_prompt(self, prompt: Prompt, *, tokenize: bool) -> Any:
         return self._apply_template(
             prompt.message_dicts(encode_arguments=False),
             f"problem '{prompt.id}'",
@@ -146,11 +147,11 @@ class PromptTokenizer:
             is_answered: whether the last message is the model's whole answer, so that no other follows.
             variables: for the template, instead of those of the settings.
         """
-        end = {"continue_final_message": True} if is_prefilled else {"add_generation_prompt": not is_answered}
+        end_options = {"continue_final_message": True} if is_prefilled else {"add_generation_prompt": not is_answered}
         arguments = self.settings.template_arguments if variables is None else variables
         try:
             return self._tokenizer.apply_chat_template(
-                messages, tokenize=tokenize, return_dict=False, **end, **arguments
+                messages, tokenize=tokenize, return_dict=False, **end_options, **arguments
             )
         except Exception as error:  # a template is third-party code and may raise anything
             raise TemplateRefused(f"the chat template refused {about}: {first_line(error)}; {advice}") from error
@@ -158,7 +159,7 @@ class PromptTokenizer:
     def encode(self, prompt: Prompt) -> list[int]:
         if self.style is PromptStyle.COMPLETION:
             return self.encode_text(self.sent(prompt).text)
-        ids: list[int] = self._templated(prompt, tokenize=True)
+        ids: list[int] = self._apply_to_prompt(prompt, tokenize=True)
         return ids
 
     def encode_messages(self, messages: list[dict[str, str]], about: str) -> list[int]:
@@ -168,8 +169,8 @@ class PromptTokenizer:
 
     @property
     def has_template(self) -> bool:
-        """Whether chat prompts are rendered as text first, so that `render_messages` can be used."""
-        return not self._is_mistrals
+        """Whether a Jinja template renders chat prompts as text, so that `render_messages` can be used."""
+        return not self._is_mistral
 
     def render_messages(
         self, messages: list[JSONObject], tools: Sequence[JSONObject], about: str, *, is_answered: bool = False
@@ -197,19 +198,19 @@ class PromptTokenizer:
         return ids
 
     def encode_continuation(self, text: str) -> list[int]:
-        """The tokens that spell a text where it follows other tokens.
+        """Encode a text as it is tokenized in the middle of a sequence.
 
-        Many tokenizers put a space before a text on its own. Then the text is encoded behind a character that does not
-        merge with its start.
+        Many tokenizers add a leading space to a text. To avoid that, the text is encoded after an anchor character,
+        whose tokens are then removed.
         """
-        alone = self.encode_answer(text)
-        if self.spells(alone, text):
-            return alone
+        plain_ids = self.encode_answer(text)
+        if self.spells(plain_ids, text):
+            return plain_ids
         for anchor in _ANCHORS:
-            head, both = self.encode_answer(anchor), self.encode_answer(anchor + text)
-            if both[: len(head)] == head:
-                return both[len(head) :]
-        return alone
+            anchor_ids, joined_ids = self.encode_answer(anchor), self.encode_answer(anchor + text)
+            if joined_ids[: len(anchor_ids)] == anchor_ids:
+                return joined_ids[len(anchor_ids) :]
+        return plain_ids
 
     def spells(self, ids: Sequence[int], text: str) -> bool:
         """Whether these tokens are decoded to exactly `text` where they follow other tokens."""
@@ -227,15 +228,15 @@ class PromptTokenizer:
 
     def decode(self, prompt: Sequence[int], answer: Sequence[int]) -> str:
         """Decode the tokens of `answer`, dropping special tokens except for thinking tags such as ``<think>``."""
-        before = list(prompt[-_DECODE_CONTEXT:])
-        head, whole = self._decode_ids(before), self._decode_ids([*before, *answer])
-        return whole.removeprefix(head) if whole.startswith(head) else self._decode_ids(answer)
+        context_ids = list(prompt[-_DECODE_CONTEXT:])
+        context_text, full_text = self._decode_ids(context_ids), self._decode_ids([*context_ids, *answer])
+        return full_text.removeprefix(context_text) if full_text.startswith(context_text) else self._decode_ids(answer)
 
     def _decode_ids(self, ids: Sequence[int]) -> str:
-        dropped = self._dropped
-        kept = list(ids) if dropped is None else [token for token in ids if token not in dropped]
+        dropped = self._dropped_ids
+        kept_ids = list(ids) if dropped is None else [token for token in ids if token not in dropped]
         skip = dropped is None
-        return str(self._tokenizer.decode(kept, skip_special_tokens=skip, clean_up_tokenization_spaces=False))
+        return str(self._tokenizer.decode(kept_ids, skip_special_tokens=skip, clean_up_tokenization_spaces=False))
 
     def think_prefix(self, prompt: Sequence[int]) -> str:
         """The opening thinking tag, such as ``<think>``, that the chat template put at the end of the prompt, if any.
@@ -256,14 +257,14 @@ class PromptTokenizer:
             return None
         question, arguments = [{"role": "user", "content": "?"}], self.settings.template_arguments
         prompt = self._render_with(question, arguments, "a question")
-        if opened := thinking.opened_by(prompt):
-            return thinking.marks_of(opened)
+        if opening_tag := thinking.opened_by(prompt):
+            return thinking.marks_of(opening_tag)
         template = str(getattr(self._tokenizer, "chat_template", ""))
         marks = next((marks for marks in thinking.MARKS if marks.end in template), None)
-        if marks is thinking.HARMONY:  # it has no switch, and always thinks
+        if marks is thinking.HARMONY:  # gpt-oss has no switch, and always thinks
             return marks
-        off = arguments | SamplingSettings(thinking=False).template_arguments
-        return marks if self._render_with(question, off, "a question") != prompt else None
+        thinking_off = arguments | SamplingSettings(thinking=False).template_arguments
+        return marks if self._render_with(question, thinking_off, "a question") != prompt else None
 
     def whole_text(self, prompt: Sequence[int], answer: Sequence[int]) -> str:
         """Decode `answer`, and prepend the opening thinking tag if the chat template ended the prompt with one."""
@@ -280,12 +281,12 @@ class PromptTokenizer:
         marks = thinking.marks_of(text)
         if marks is None or not thinking.is_thinking_still(text):
             return []
-        opening = 0 if self.think_prefix(prompt) else len(self._encode_marks(marks.start))
-        return self._encode_marks(marks.closing) if len(answer) >= budget + opening else []
+        tag_length = 0 if self.think_prefix(prompt) else len(self._encode_marks(marks.start))
+        return self._encode_marks(marks.closing) if len(answer) >= budget + tag_length else []
 
     def _encode_marks(self, text: str) -> list[int]:
         """Encode a thinking tag. Mistral's tokenizer needs a lookup: it never encodes text as a special token."""
-        if self._is_mistrals and (token := self._tokenizer.convert_tokens_to_ids(text)) != self._tokenizer.unk_token_id:
+        if self._is_mistral and (token := self._tokenizer.convert_tokens_to_ids(text)) != self._tokenizer.unk_token_id:
             return [token]
         return self.encode_answer(text)
 
@@ -331,9 +332,9 @@ class PromptTokenizer:
         )
         return token_healing.restored(reply, request.prompt, self.sent(request.prompt))
 
-    def _turn_end(self) -> set[int]:
+    def _turn_end_ids(self) -> set[int]:
         """The added token that the chat template puts after an answer. Fine-tuned models often emit only this one."""
-        if self._is_mistrals:
+        if self._is_mistral:
             return {self._tokenizer.eos_token_id}
         answer = "an answer"
         messages = [{"role": "user", "content": "a question"}, {"role": "assistant", "content": answer}]
@@ -341,16 +342,16 @@ class PromptTokenizer:
             text = str(self._tokenizer.apply_chat_template(messages, tokenize=False))
         except Exception:  # a template may reject these messages; then only the configured ids are used
             return set()
-        after = self.encode_answer(text.rpartition(answer)[2].strip())
+        ids_after_answer = self.encode_answer(text.rpartition(answer)[2].strip())
         # The token may be missing from every configuration, and may not even be marked as special.
-        return set(after[:1]) & {*self._tokenizer.all_special_ids, *self._tokenizer.added_tokens_decoder}
+        return set(ids_after_answer[:1]) & {*self._tokenizer.all_special_ids, *self._tokenizer.added_tokens_decoder}
 
 
 def _special_tokens(tokenizer: Any) -> dict[int, str]:
     """The tokens that ``skip_special_tokens`` drops, by id."""
-    named = list(tokenizer.all_special_ids)
+    special_ids = list(tokenizer.all_special_ids)
     added = getattr(tokenizer, "added_tokens_decoder", None)  # Mistral's own tokenizer has none
     special = (
-        {number: str(token) for number, token in added.items() if token.special} if isinstance(added, dict) else {}
+        {token_id: str(token) for token_id, token in added.items() if token.special} if isinstance(added, dict) else {}
     )
-    return special | dict(zip(named, tokenizer.convert_ids_to_tokens(named), strict=True))
+    return special | dict(zip(special_ids, tokenizer.convert_ids_to_tokens(special_ids), strict=True))

@@ -16,9 +16,9 @@ from halo_forge.models.base import REASONING_EFFORTS, SamplingSettings
 from halo_forge.models.messages import Reply, Request
 from halo_forge.types import JSONObject, PromptStyle, thinking
 
-FENCE_TOKENS = 8  # enough for a fence and its line break, even if each character is a token
+FENCE_TOKENS = 8  # enough for a code fence (```) and its line break, even if each character is a token
 _TEMPLATE_TOKENS = 512  # allowance for what a chat template adds to a prompt
-_CONVERSATION_CONTEXT = 32_768  # tokens that a growing conversation gets at least, if the model has them
+_CONVERSATION_CONTEXT = 32_768  # minimum context for a conversation, in tokens, if the model supports it
 
 
 def style_of(settings: SamplingSettings, model_style: PromptStyle) -> PromptStyle:
@@ -58,32 +58,28 @@ def check_switches(
     def prompt(given: SamplingSettings) -> str:
         return render([{"role": "user", "content": "?"}], given.template_arguments, "--thinking or --reasoning-effort")
 
-    def changed(**changes: Any) -> str | None:
+    def render_with(**changes: Any) -> str | None:
         try:
             return prompt(replace(settings, **changes))
-        except ModelError:  # so the template does read the variable
+        except ModelError:  # an error proves that the template reads the variable
             return None
 
-    own = prompt(settings)
-    if settings.thinking is not None and changed(thinking=not settings.thinking) == own:
-        has_levels = changed(reasoning_effort="high") != changed(reasoning_effort="none")
+    actual = prompt(settings)
+    if settings.thinking is not None and render_with(thinking=not settings.thinking) == actual:
+        has_levels = render_with(reasoning_effort="high") != render_with(reasoning_effort="none")
         advice = "give --reasoning-effort instead" if has_levels else "leave the option out"
         raise ModelError(f"--thinking: the chat template of {model} has no switch for thinking; {advice}")
     effort = settings.reasoning_effort
-    if effort is not None and changed(reasoning_effort="unknown") == own:
+    if effort is not None and render_with(reasoning_effort="unknown") == actual:
         # A template may map every unknown value to one of its levels. The prompt then contains that level's name.
-        known = [level for level in REASONING_EFFORTS if changed(reasoning_effort=level) not in (own, None)]
-        if not (known and effort in own.lower()):
-            advice = f"give {' or '.join(known)}, or leave the option out" if known else "leave the option out"
+        levels = [level for level in REASONING_EFFORTS if render_with(reasoning_effort=level) not in (actual, None)]
+        if not (levels and effort in actual.lower()):
+            advice = f"give {' or '.join(levels)}, or leave the option out" if levels else "leave the option out"
             raise ModelError(f"--reasoning-effort {effort}: the chat template of {model} ignores it; {advice}")
 
 
 def refused_by_template(request: Request, error: TemplateRefused) -> list[Reply]:
-    """The replies to a request for which the chat template raised `error`.
-
-    Raises:
-        TemplateRefused: the model has not replied yet, so the user's own prompt is at fault.
-    """
+    """The replies for a template's `error`. It is raised if the model has not replied yet: the user is at fault."""
     if not request.prompt.has_replies:
         raise error
     return request.refused(str(error))
@@ -105,7 +101,7 @@ def truncate_at_stop(text: str, stops: Iterable[str]) -> str | None:
     start = thinking.answer_start(text)
     if start is None:
         return None
-    positions = [at for stop in stops if (at := text.find(stop, start)) >= 0]
+    positions = [index for stop in stops if (index := text.find(stop, start)) >= 0]
     return text[: min(positions)] if positions else None
 
 
@@ -122,14 +118,14 @@ def think_tokens(pieces: Sequence[str], n_tokens: int) -> int | None:
     The result is ``None`` if the pieces do not correspond to tokens: a character made of several tokens arrives as one
     piece. The token that ends an answer has no piece.
     """
-    remaining = thinking.answer_start("".join(pieces))
-    if remaining is None:
+    thinking_chars = thinking.answer_start("".join(pieces))
+    if thinking_chars is None:
         return n_tokens
-    if remaining and len(pieces) not in (n_tokens, n_tokens - 1):
+    if thinking_chars and len(pieces) not in (n_tokens, n_tokens - 1):
         return None
     count = 0
-    while remaining > 0:
-        remaining -= len(pieces[count])
+    while thinking_chars > 0:
+        thinking_chars -= len(pieces[count])
         count += 1
     return count
 

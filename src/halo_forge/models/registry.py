@@ -1,8 +1,8 @@
 """Find the model that ``--model`` refers to, and open the engine that runs it.
 
 To add an engine, add a module to this package and a line in `ENGINES`, or an entry point in the group
-``halo_forge.engines``. Several engines can run a directory of weights: `_for_weights` chooses the fastest one that is
-installed.
+``halo_forge.engines``. Several engines can run a Hugging Face checkpoint: `_checkpoint_source` chooses the fastest one
+that is installed.
 """
 
 from __future__ import annotations
@@ -54,15 +54,15 @@ EXTRAS: Mapping[str, tuple[str, ...]] = {
     "transformers": _TORCH_PACKAGES,
     "vllm": ("vllm",),
 }
-"""Engine -> the packages that its extra installs, by their import names."""
-# Engines for directories, adapters and models of a hub -> the class in their module `engine`.
-_DIRECTORY_ENGINES = {"openvino": "OpenVinoEngine", "transformers": "TransformersEngine", "vllm": "VllmEngine"}
-_GPU_FILES = ("/proc/driver/nvidia/version", "/dev/kfd", "/dev/dxg")  # of CUDA's, ROCm's and WSL's drivers
-_WITH_OPTIONS = (*GGUF_ENGINES, "vllm")
-# The settings that are newer than the plug-in API.
-_LATER_SETTINGS = (*OFF, "thinking", "reasoning_effort", "request_fields", "stop_after_code")
-_IN_PROCESS = (*GGUF_ENGINES, "scripted", *_DIRECTORY_ENGINES)
-_LONGEST_SHOWN = 200
+"""Engine -> the import names of the packages that ``pip install halo-forge[ENGINE]`` installs."""
+# The engines for Hugging Face checkpoints and adapters -> the class name in their module `engine`.
+_CHECKPOINT_ENGINES = {"openvino": "OpenVinoEngine", "transformers": "TransformersEngine", "vllm": "VllmEngine"}
+_GPU_FILES = ("/proc/driver/nvidia/version", "/dev/kfd", "/dev/dxg")  # created by CUDA, ROCm and WSL drivers
+_OPTION_ENGINES = (*GGUF_ENGINES, "vllm")
+# Settings that are newer than the plug-in API, so a plug-in has to declare that it supports them.
+_OPT_IN_SETTINGS = (*OFF, "thinking", "reasoning_effort", "request_fields", "stop_after_code")
+_LOCAL_ENGINES = (*GGUF_ENGINES, "scripted", *_CHECKPOINT_ENGINES)
+_MAX_SHOWN = 200  # characters of the user's input that an error message quotes
 _HUB_PREFIX = re.compile(r"^(hf|huggingface)\.co/", re.IGNORECASE)  # Ollama's form: hf.co/owner/name
 
 
@@ -76,11 +76,11 @@ class ModelSource:
     path: Path | None = None
     built_in: BuiltInModel | None = None
     address: Address | None = None
-    other_addresses: tuple[Address, ...] = ()  # of other servers that have the same model
+    other_addresses: tuple[Address, ...] = ()  # further servers that have the same model
     hub_id: str | None = None
     why: str = ""  # the kind of model, which explains the choice of engine; empty if the user chose the engine
     otherwise: str | None = None  # the engine to use if `engine` cannot run this particular model
-    hub_gguf: HubGGUF | None = None  # `hub_id` is only for directories of weights
+    hub_gguf: HubGGUF | None = None  # a GGUF file on the hub; `hub_id` is only for Hugging Face checkpoints
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,7 +100,7 @@ class EngineRequest:
     dry_run: bool = False  # whether the engine is only opened to describe it, so that it must not generate or export
 
 
-def _llamacpp(request: EngineRequest) -> Engine:
+def _open_llamacpp(request: EngineRequest) -> Engine:
     from halo_forge.models.llamacpp import LlamaCppEngine, library, program
     from halo_forge.models.llamacpp.options import LlamaOptions
 
@@ -120,20 +120,19 @@ def _llamacpp(request: EngineRequest) -> Engine:
     return engine
 
 
-def _directory_engine(request: EngineRequest) -> Engine:
-    """Open an engine for directories of weights, which are downloaded if the model is on a hub."""
+def _open_checkpoint_engine(request: EngineRequest) -> Engine:
     source, engine = request.source, request.source.engine
     _require_engine(source)
     limit_openmp_spinning()
     with gc_paused():
         module = import_module(f"halo_forge.models.{engine}.engine")
-    engine_class: Callable[..., Engine] = getattr(module, _DIRECTORY_ENGINES[engine])
+    engine_class: Callable[..., Engine] = getattr(module, _CHECKPOINT_ENGINES[engine])
     path = source.path
     if path is None:
         assert source.hub_id is not None
         path = hub.fetch(source.hub_id)
-    options: dict[str, object] = {"options": request.options} if engine in _WITH_OPTIONS else {}
-    if engine == "openvino":  # the only one that works on the weights when it is opened
+    options: dict[str, object] = {"options": request.options} if engine in _OPTION_ENGINES else {}
+    if engine == "openvino":  # opening this engine exports the weights, which a dry run must skip
         options["dry_run"] = request.dry_run
     return engine_class(
         path,
@@ -146,18 +145,18 @@ def _directory_engine(request: EngineRequest) -> Engine:
     )
 
 
-def _scripted(request: EngineRequest) -> Sampler:
+def _open_scripted(request: EngineRequest) -> Sampler:
     from halo_forge.models.scripted import ScriptedSampler
 
     assert request.source.path is not None
     return ScriptedSampler.from_file(request.source.path, request.settings)
 
 
-def _remote(request: EngineRequest) -> Engine:
+def _open_remote(request: EngineRequest) -> Engine:
     from halo_forge.models.remote.engine import OpenAIEngine
     from halo_forge.models.remote.load_balancing import open_load_balancer
 
-    first, further = request.source.address, request.source.other_addresses
+    first, others = request.source.address, request.source.other_addresses
     assert first is not None
 
     def open_one(address: Address) -> Engine:
@@ -168,18 +167,18 @@ def _remote(request: EngineRequest) -> Engine:
             concurrency=request.concurrency,
             longest_answer=request.longest_answer,
             chosen=request.chosen,
-            has_others=bool(further),
+            has_others=bool(others),
             dry_run=request.dry_run,
         )
 
-    return open_load_balancer(open_one, (first, *further)) if further else open_one(first)
+    return open_load_balancer(open_one, (first, *others)) if others else open_one(first)
 
 
 ENGINES: Mapping[str, Callable[[EngineRequest], Engine | Sampler]] = {
-    **dict.fromkeys(GGUF_ENGINES, _llamacpp),
-    "scripted": _scripted,
-    **dict.fromkeys(_DIRECTORY_ENGINES, _directory_engine),
-    SERVER: _remote,
+    **dict.fromkeys(GGUF_ENGINES, _open_llamacpp),
+    "scripted": _open_scripted,
+    **dict.fromkeys(_CHECKPOINT_ENGINES, _open_checkpoint_engine),
+    SERVER: _open_remote,
 }
 
 
@@ -190,7 +189,7 @@ def missing_packages_for(engine: str) -> list[str]:
 
 def engine_names() -> list[str]:
     """The names of all engines, plug-ins included."""
-    return sorted({*ENGINES, *(point.name for point in entry_points(group=ENTRY_POINTS))})
+    return sorted({*ENGINES, *(entry_point.name for entry_point in entry_points(group=ENTRY_POINTS))})
 
 
 def find_model(model: str, engine: str = AUTO) -> ModelSource:
@@ -200,21 +199,21 @@ def find_model(model: str, engine: str = AUTO) -> ModelSource:
             f"unknown engine '{engine}'{did_you_mean(engine, engine_names())}; there are {', '.join(engine_names())}"
         )
     if engine == SERVER or is_url(model) or model.startswith("@"):
-        address, *further = parse_addresses(model, os.environ)
+        address, *others = parse_addresses(model, os.environ)
         api_key(os.environ)  # reports an invalid key before anything slow begins
         source = ModelSource(
-            address.model or model, SERVER, address=address, other_addresses=tuple(further), why="a server"
+            address.model or model, SERVER, address=address, other_addresses=tuple(others), why="a server"
         )
     else:
         source = _local_or_hub_model(model)
     if engine == AUTO:
-        return _for_gguf(source) if source.engine in GGUF_ENGINES else source
-    able_engines = next(
-        (group for group in (GGUF_ENGINES, _DIRECTORY_ENGINES) if source.engine in group), (source.engine,)
+        return _choose_gguf_engine(source) if source.engine in GGUF_ENGINES else source
+    compatible_engines = next(
+        (group for group in (GGUF_ENGINES, _CHECKPOINT_ENGINES) if source.engine in group), (source.engine,)
     )
     if engine in GGUF_ENGINES and source.hub_id is not None:
         raise ModelError(f"engine {engine} needs a GGUF file; name its type, as in {source.hub_id}:Q4_K_M")
-    if engine not in able_engines and engine in ENGINES:
+    if engine not in compatible_engines and engine in ENGINES:
         raise ModelError(f"engine {engine} cannot run '{model}'; leave --engine out to get {source.engine}")
     return replace(source, engine=engine, otherwise=None, why="")
 
@@ -222,7 +221,7 @@ def find_model(model: str, engine: str = AUTO) -> ModelSource:
 def with_file(source: ModelSource, path: Path) -> ModelSource:
     """`source` with its downloaded GGUF file. The file's size may change the engine, unless the user chose that."""
     source = replace(source, path=path)
-    return _for_gguf(source) if source.why and source.engine == "llamacpp" else source
+    return _choose_gguf_engine(source) if source.why and source.engine == "llamacpp" else source
 
 
 def check_request(request: EngineRequest) -> None:
@@ -230,15 +229,15 @@ def check_request(request: EngineRequest) -> None:
     source = request.source
     if request.concurrency is not None and source.address is None:
         raise ModelError(f"--concurrency is for servers; {source.engine} chooses its own concurrency")
-    if request.options and source.engine in ENGINES and source.engine not in _WITH_OPTIONS:
-        raise ModelError(f"--engine-option is for the engines {', '.join(_WITH_OPTIONS)}; {source.engine} has none")
+    if request.options and source.engine in ENGINES and source.engine not in _OPTION_ENGINES:
+        raise ModelError(f"--engine-option is for the engines {', '.join(_OPTION_ENGINES)}; {source.engine} has none")
     if request.options and source.engine in GGUF_ENGINES:
         from halo_forge.models.llamacpp.options import LlamaOptions
 
         LlamaOptions.parse(request.options)
-    if request.settings.request_fields and source.engine in _IN_PROCESS:
+    if request.settings.request_fields and source.engine in _LOCAL_ENGINES:
         raise ModelError(f"--request-field is for servers; engine {source.engine} sends no requests")
-    if source.engine in _DIRECTORY_ENGINES:
+    if source.engine in _CHECKPOINT_ENGINES:
         _require_engine(source)
 
 
@@ -248,7 +247,7 @@ def _require_engine(source: ModelSource) -> None:
         # A mistyped path such as models/tuned looks like a hub id.
         model = f"model {source.name}"
         if source.hub_id is not None:
-            hub.refuse_gguf_repository(source.hub_id)  # it needs no extra
+            hub.refuse_gguf_repository(source.hub_id)  # a GGUF model would not need these packages
             model = f"there is no model directory '{source.hub_id}'; a hub's model of that name"
         raise ModelError(
             f"{model} needs engine {engine}, and {' and '.join(missing)} cannot be imported; "
@@ -259,7 +258,7 @@ def _require_engine(source: ModelSource) -> None:
 def open_engine(request: EngineRequest) -> Engine | Sampler:
     """Open the engine that ``request.source`` names. The engine ``scripted`` and some plug-ins return a `Sampler`.
 
-    A GGUF file has to be downloaded first (`halo_forge.runs.inputs.fetched`).
+    A GGUF file has to be downloaded first (see `halo_forge.runs.inputs`).
     """
     source = request.source
     if (source.built_in or source.hub_gguf) and source.path is None:
@@ -267,15 +266,15 @@ def open_engine(request: EngineRequest) -> Engine | Sampler:
         raise ModelError(f"model {name} has not been fetched; run: halo-forge models pull {name}")
     check_request(request)
     if source.engine not in ENGINES:
-        (point,) = entry_points(group=ENTRY_POINTS, name=source.engine)
-        open_plugin: Callable[[EngineRequest], Engine | Sampler] = point.load()
-        return _checked_plugin(open_plugin(request), request)
+        (entry_point,) = entry_points(group=ENTRY_POINTS, name=source.engine)
+        open_plugin: Callable[[EngineRequest], Engine | Sampler] = entry_point.load()
+        return _check_plugin(open_plugin(request), request)
     try:
         sampler = _open_built_in_engine(request)
     except EngineUnfit as unfit:
         sampler = _open_built_in_engine(with_fallback(request, unfit))
-    if (line := unused_gpu(sampler, _gguf_has_gpu if source.engine in GGUF_ENGINES else _has_gpu)) is not None:
-        _log.warning("%s", line)
+    if (warning := unused_gpu(sampler, _gguf_has_gpu if source.engine in GGUF_ENGINES else _has_gpu)) is not None:
+        _log.warning("%s", warning)
     return sampler
 
 
@@ -296,13 +295,13 @@ def with_fallback(request: EngineRequest, unfit: EngineUnfit) -> EngineRequest:
     return other
 
 
-def _checked_plugin(sampler: Engine | Sampler, request: EngineRequest) -> Engine | Sampler:
+def _check_plugin(sampler: Engine | Sampler, request: EngineRequest) -> Engine | Sampler:
     """Return a plug-in's sampler, after checking that it supports the sampling settings in use.
 
-    A plug-in has to list in ``sampling_settings`` the settings that it supports among `_LATER_SETTINGS`.
+    A plug-in has to list in ``sampling_settings`` the settings that it supports among `_OPT_IN_SETTINGS`.
     """
     known = getattr(sampler, "sampling_settings", ())
-    if unknown := [name for name in request.settings.in_use(_LATER_SETTINGS) if name not in known]:
+    if unknown := [name for name in request.settings.in_use(_OPT_IN_SETTINGS) if name not in known]:
         sampler.close()
         raise ModelError(f"engine {request.source.engine} cannot apply {' and '.join(unknown)}; leave that out")
     return sampler
@@ -319,10 +318,10 @@ def _open_built_in_engine(request: EngineRequest) -> Engine | Sampler:
         ) from error
 
 
-def _for_gguf(source: ModelSource) -> ModelSource:
-    """Choose the engine for a GGUF file: the user's llama-server if it has a GPU, and our own build has none.
+def _choose_gguf_engine(source: ModelSource) -> ModelSource:
+    """Choose the engine for a GGUF file: the user's llama-server if it has a GPU, and the bundled build has none.
 
-    llama-server is also chosen for weights that do not fit the GPU, because it knows best what to leave on the CPU.
+    llama-server is also chosen for weights that do not fit the GPU, because it splits them better between GPU and CPU.
     """
     if shutil.which("llama-server") is None:
         return source
@@ -331,14 +330,14 @@ def _for_gguf(source: ModelSource) -> ModelSource:
 
     if not program.gpus():
         return source
-    built_in_gpus = _built_in_build_gpus()
+    built_in_gpus = _bundled_gpus()
     if built_in_gpus and (source.path is None or file_size(source.path) <= usable_gpu_bytes(used_gpus(built_in_gpus))):
         return source
     why = "this build can split it between GPU and CPU" if built_in_gpus else "this build has a GPU"
     return replace(source, engine=program.NAME, why=f"{source.why}; {why}", otherwise=source.engine)
 
 
-def _built_in_build_gpus() -> list[Gpu]:
+def _bundled_gpus() -> list[Gpu]:
     from halo_forge.models.llamacpp import library
 
     try:
@@ -350,10 +349,10 @@ def _built_in_build_gpus() -> list[Gpu]:
 def _gguf_has_gpu() -> bool:
     from halo_forge.models.llamacpp import program
 
-    return bool(_built_in_build_gpus() or program.gpus())
+    return bool(_bundled_gpus() or program.gpus())
 
 
-def _for_weights(name: str, why: str, path: Path | None = None, hub_id: str | None = None) -> ModelSource:
+def _checkpoint_source(name: str, why: str, path: Path | None = None, hub_id: str | None = None) -> ModelSource:
     """The `ModelSource` for Hugging Face weights, with the fastest installed engine."""
     fastest = "vllm" if _has_gpu() else "openvino"
     if missing_packages_for(fastest):
@@ -362,7 +361,7 @@ def _for_weights(name: str, why: str, path: Path | None = None, hub_id: str | No
 
 
 def _has_gpu() -> bool:
-    """Whether the installed torch can use a GPU. It is only imported, which takes seconds, if the machine has one."""
+    """Whether the installed torch can use a GPU. The slow import is skipped if there is no GPU driver."""
     if not any(os.path.exists(file) for file in _GPU_FILES):
         return False
     limit_openmp_spinning()
@@ -373,11 +372,8 @@ def _has_gpu() -> bool:
     return bool(torch.cuda.is_available())
 
 
-def _built_in(model: BuiltInModel) -> ModelSource:
-    """The `ModelSource` for a built-in model, or for its fallback if only the fallback is in the cache.
-
-    A run that was started with the fallback has to be resumed with it.
-    """
+def _built_in_source(model: BuiltInModel) -> ModelSource:
+    # Keep the fallback if only it is cached: a run that was started with it has to be resumed with it.
     why = "a GGUF file that is built in"
     if model.fallback is not None and cached(model) is None and cached(MODELS[model.fallback]) is not None:
         why = f"{model.fallback} stands in for {model.name}, which `halo-forge models pull {model.name}` fetches"
@@ -387,7 +383,7 @@ def _built_in(model: BuiltInModel) -> ModelSource:
 
 def _local_or_hub_model(model: str) -> ModelSource:
     if model in MODELS:
-        return _built_in(MODELS[model])
+        return _built_in_source(MODELS[model])
     if model.startswith("scripted:"):
         path = Path(model.removeprefix("scripted:"))
         return ModelSource(path.stem, "scripted", path, why="a file of answers")
@@ -395,7 +391,7 @@ def _local_or_hub_model(model: str) -> ModelSource:
     if os.path.isfile(path) and path.suffix == ".gguf":  # unlike Path.is_file, it accepts any string
         return ModelSource(path.stem, "llamacpp", path, why="a GGUF file")
     if (directory := model_directory(path)) is not None:
-        return _for_weights(short_name(directory), f"a model's directory, {directory}", directory)
+        return _checkpoint_source(short_name(directory), f"a model's directory, {directory}", directory)
     if not os.path.exists(path) and (source := _hub_model(model)) is not None:
         return source
     raise ModelError(_unknown_model_message(model, path))
@@ -409,18 +405,18 @@ def _hub_model(model: str) -> ModelSource | None:
     if os.path.isdir(os.path.dirname(model)) or name.endswith(".gguf"):
         return None
     if is_hub_id(name):
-        return _for_weights(os.path.basename(name), "no file here, so a hub's model", hub_id=name)
+        return _checkpoint_source(os.path.basename(name), "no file here, so a hub's model", hub_id=name)
     repository, _, revision = name.partition(":")[0].partition("@")
     if is_hub_id(repository) and revision:
         raise ModelError(
-            f"there is no model directory '{model[:_LONGEST_SHOWN]}', and a hub id cannot have a revision; run "
-            f"`hf download {repository} --revision {revision[:_LONGEST_SHOWN]}`, and give the downloaded model's path"
+            f"there is no model directory '{model[:_MAX_SHOWN]}', and a hub id cannot have a revision; run "
+            f"`hf download {repository} --revision {revision[:_MAX_SHOWN]}`, and give the downloaded model's path"
         )
     return None
 
 
 def _unknown_model_message(model: str, path: Path) -> str:
-    known = (
+    valid_forms = (
         f"{', '.join(MODELS)} (built in), a .gguf file, a model's directory, a hub id (OWNER/NAME, or "
         f"OWNER/NAME:Q4_K_M for a GGUF file), a server such as {EXAMPLE}, or scripted:FILE"
     )
@@ -429,16 +425,16 @@ def _unknown_model_message(model: str, path: Path) -> str:
         advice = f"give what is inside, such as {inside[-1]}" if inside else "copy the whole model, or name another one"
         return f"model '{model}' is a directory without config.json or adapter_config.json; {advice}"
     if os.path.isfile(path):
-        return f"model '{model}' is not a .gguf file; give {known}"
+        return f"model '{model}' is not a .gguf file; give {valid_forms}"
     if re.match(r"[\w.-]+:\d+(/|#|$)", model):  # localhost:8000/v1
-        return f"model '{model[:_LONGEST_SHOWN]}' looks like a server's address; put http:// before it"
-    near = list(MODELS)
+        return f"model '{model[:_MAX_SHOWN]}' looks like a server's address; put http:// before it"
+    candidates = list(MODELS)
     if os.path.isdir(path.parent):
-        near += [str(p) for p in (*path.parent.glob("*.gguf"), *models_in(path.parent))]
-    what = "there is no file" if path.suffix == ".gguf" else "unknown model"
+        candidates += [str(p) for p in (*path.parent.glob("*.gguf"), *models_in(path.parent))]
+    problem = "there is no file" if path.suffix == ".gguf" else "unknown model"
     if path.suffix != ".gguf" and os.sep in model and "://" not in model:
-        return f"there is no model directory '{model[:_LONGEST_SHOWN]}'{did_you_mean(model, near)}; check the path"
-    return f"{what} '{model[:_LONGEST_SHOWN]}'{did_you_mean(model, near)}; give {known}"
+        return f"there is no model directory '{model[:_MAX_SHOWN]}'{did_you_mean(model, candidates)}; check the path"
+    return f"{problem} '{model[:_MAX_SHOWN]}'{did_you_mean(model, candidates)}; give {valid_forms}"
 
 
 __getattr__ = _compat.moved_names(__name__)

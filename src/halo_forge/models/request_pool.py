@@ -4,8 +4,8 @@ The consumer itself takes and starts requests, when it asks for a sample and eno
 slows the engine down, and only the consumer's thread uses the iterable of requests. `ThreadRequestPool` starts a
 request only after the previous one has started to answer, so that one prompt is processed at a time.
 
-Limits: a thread cannot be stopped during a call that does not return. Such a thread, a daemon, is abandoned after a
-second.
+Limits: a thread cannot be stopped during a call that does not return. Such a thread is a daemon thread, and is
+abandoned after one second.
 """
 
 from __future__ import annotations
@@ -32,13 +32,13 @@ class RequestPool(ABC):
 
     def __init__(self, requests: Iterator[Request], slots: int, cancel: threading.Event) -> None:
         self._requests = requests
-        self._free = slots
+        self._free_slots = slots
         self._cancel = cancel
         self._next_request: Request | None = None  # taken already, but too large for the free slots
-        self._in_prefill = False
+        self._in_prefill = False  # whether a thread is still processing its prompt
         self._ended = threading.Event()  # the consumer stopped iterating, or a request failed
         self._done: queue.SimpleQueue[Reply | BaseException | None] = queue.SimpleQueue()  # `None` wakes the consumer
-        self._running = 0
+        self._running_samples = 0
 
     def samples(self) -> Generator[Reply, None, None]:
         """Yield each sample as soon as it is finished. Errors of the engine and of `requests` are raised here."""
@@ -46,14 +46,14 @@ class RequestPool(ABC):
             while not self._stopped():
                 while self._start_next():
                     pass
-                if not self._running:
+                if not self._running_samples:
                     return
                 item = self._next_item()
                 if isinstance(item, BaseException):
                     raise item
                 if item is not None:
-                    self._free += 1
-                    self._running -= 1
+                    self._free_slots += 1
+                    self._running_samples -= 1
                     yield item
         finally:
             self._ended.set()
@@ -67,17 +67,16 @@ class RequestPool(ABC):
     def _stop(self) -> None:
         """Stop the requests that are in progress."""
 
-    def _start_next(self) -> bool:
-        """Start the next request if no prompt is in progress and enough slots are free. True if it was started."""
-        if self._in_prefill or not self._free:
+    def _start_next(self) -> bool:  # returns whether a request was started
+        if self._in_prefill or not self._free_slots:
             return False
         request = ready_request(self._requests) if self._next_request is None else self._next_request
         self._next_request = request
-        if request is None or request.count > self._free:
+        if request is None or request.count > self._free_slots:
             return False
         self._next_request = None
-        self._free -= request.count
-        self._running += request.count
+        self._free_slots -= request.count
+        self._running_samples += request.count
         self._launch(request)
         return True
 
@@ -135,9 +134,9 @@ class ThreadRequestPool(RequestPool):
         self._done.put(None)
 
     def _stop(self) -> None:
-        until = time.monotonic() + JOIN_TIMEOUT_S
+        deadline = time.monotonic() + JOIN_TIMEOUT_S
         for thread in self._threads:
-            thread.join(max(0.0, until - time.monotonic()))
+            thread.join(max(0.0, deadline - time.monotonic()))
 
 
 class EventLoopThread:
@@ -152,7 +151,7 @@ class EventLoopThread:
         return asyncio.run_coroutine_threadsafe(work, self.loop)
 
     def close(self, last: Coroutine[Any, Any, None] | None = None) -> None:
-        """Cancel all tasks, run `last`, and end the thread. May be called only once."""
+        """Cancel all tasks, run the cleanup coroutine `last`, and end the thread. May be called only once."""
         self.start(_cancel_other_tasks()).result()
         if last is not None:
             self.start(last).result()
@@ -162,11 +161,11 @@ class EventLoopThread:
 
 
 async def _cancel_other_tasks() -> None:
-    until = time.monotonic() + JOIN_TIMEOUT_S
+    deadline = time.monotonic() + JOIN_TIMEOUT_S
     while tasks := asyncio.all_tasks() - {asyncio.current_task()}:  # a cancelled task may have started others
         for task in tasks:
             task.cancel()
-        remaining_s = until - time.monotonic()
+        remaining_s = deadline - time.monotonic()
         if remaining_s <= 0:
             return
         await asyncio.wait(tasks, timeout=remaining_s)

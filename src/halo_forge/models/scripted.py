@@ -5,8 +5,8 @@ A file is JSONL: ``{"problem_id": …, "text": …}``, optionally with ``finish_
 the lines are repeated from the first one. Lines with ``"try": 2`` are the samples' second tries, and so on; without
 such lines a later try repeats the previous answer.
 
-Limits: of the settings, only ``stop_after_code`` changes an answer's text. The others determine its seed and how the
-text is interpreted. A script answers problems and not prompts, so this is a `Sampler`.
+Limits: ``stop_after_code`` is the only setting that changes an answer's text. The others determine its seed and how the
+text is interpreted. Answers are looked up by problem, not by prompt, so this is a `Sampler` and not an `Engine`.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from halo_forge.types import FinishReason, Problem, PromptStyle, Sample
 from halo_forge.version import __version__
 
 PREFIX = "scripted:"
-_COUNTS = ("n_tokens", "prompt_tokens", "think_tokens")
+_TOKEN_COUNT_KEYS = ("n_tokens", "prompt_tokens", "think_tokens")
 
 Script = Callable[[Problem, int, int], str]
 """Takes the problem, the sample's index and its seed, and returns the answer."""
@@ -52,7 +52,7 @@ class ScriptedSampler:
         self._style = style_of(settings, PromptStyle.CHAT)
         self._delay_s = delay_s
         self._script = script if callable(script) else None
-        self._lines: dict[tuple[str, int], list[dict[str, Any]]] = {}
+        self._lines: dict[tuple[str, int], list[dict[str, Any]]] = {}  # (problem id, try) -> one line per sample
         for line in [] if callable(script) else script:
             self._lines.setdefault((str(line["problem_id"]), line.get("try", 1)), []).append(line)
 
@@ -62,7 +62,7 @@ class ScriptedSampler:
             content = path.read_bytes()
         except OSError as error:
             raise ModelError(f"{path}: {error.strerror}; write {PREFIX}FILE with a file of answers") from error
-        lines = [_line(path, number, raw) for number, raw in enumerate(content.splitlines(), 1) if raw.strip()]
+        lines = [_parse_line(path, number, raw) for number, raw in enumerate(content.splitlines(), 1) if raw.strip()]
         if not lines:
             raise ModelError(f"{path}: there is no answer in it; write one JSON object a line: 'problem_id' and 'text'")
         return cls(lines, settings, name=path.stem, sha256=hashlib.sha256(content).hexdigest())
@@ -72,12 +72,12 @@ class ScriptedSampler:
             for index in range(request.first_index, request.first_index + request.count):
                 if cancel.wait(self._delay_s) if self._delay_s else cancel.is_set():
                     return
-                yield self._stopped_after_code(request.problem, self._sample(request.problem, index))
+                yield self._cut_after_code(request.problem, self._sample(request.problem, index))
 
     def close(self) -> None:
         """Do nothing: there are no resources to free."""
 
-    def _stopped_after_code(self, problem: Problem, sample: Sample) -> Sample:
+    def _cut_after_code(self, problem: Problem, sample: Sample) -> Sample:
         applies = self._settings.stop_after_code and self._style is PromptStyle.CHAT
         program_end = ProgramEnd.of(problem) if applies else None
         cut = None if program_end is None else program_end.cut(sample.text)
@@ -94,13 +94,13 @@ class ScriptedSampler:
         if lines is None:
             raise EngineError(f"the script has no answer for problem '{problem.id}'; add one and start over (--fresh)")
         line = lines[index % len(lines)]
-        counts = {key: line.get(key) for key in _COUNTS}
+        counts = {key: line.get(key) for key in _TOKEN_COUNT_KEYS}
         return Sample(
             problem.id, index, line["text"], form, FinishReason(line.get("finish_reason", "stop")), seed=seed, **counts
         )
 
 
-def _line(path: Path, number: int, raw: bytes) -> dict[str, Any]:
+def _parse_line(path: Path, number: int, raw: bytes) -> dict[str, Any]:
     try:
         line = json.loads(raw)
     except ValueError as error:
@@ -112,7 +112,7 @@ def _line(path: Path, number: int, raw: bytes) -> dict[str, Any]:
     if line.get("finish_reason", "stop") not in set(FinishReason):
         reason = line["finish_reason"]
         raise ModelError(f"{path}:{number}: unknown finish_reason {reason!r}; give one of {', '.join(FinishReason)}")
-    for key in _COUNTS:
+    for key in _TOKEN_COUNT_KEYS:
         count = line.get(key)
         if count is not None and (type(count) is not int or count < 0):
             raise ModelError(f"{path}:{number}: '{key}' is a whole number, 0 or more")

@@ -14,7 +14,7 @@ import torch
 
 from halo_forge.models.base import SamplingSettings
 
-_CANDIDATES = 128  # nearly always enough for the nucleus; sorting the whole vocabulary costs more than the model
+_TOP_CANDIDATES = 128  # nearly always enough for the nucleus; sorting the whole vocabulary is slower than the model
 
 
 @torch.inference_mode()
@@ -28,9 +28,9 @@ def penalized(
     logits = logits.to(torch.float32, copy=True)
     for row, prompt, answer in zip(logits, prompts, answers, strict=True):
         if repetition is not None:
-            seen = torch.tensor(list({*prompt, *answer}), dtype=torch.long, device=row.device)
-            values = row[seen]
-            row[seen] = torch.where(values > 0, values / repetition, values * repetition)
+            seen_ids = torch.tensor(list({*prompt, *answer}), dtype=torch.long, device=row.device)
+            values = row[seen_ids]
+            row[seen_ids] = torch.where(values > 0, values / repetition, values * repetition)
         if presence is not None:
             row[torch.tensor(list(set(answer)), dtype=torch.long, device=row.device)] -= presence
     return logits
@@ -49,36 +49,36 @@ def sample_tokens(logits: Any, settings: SamplingSettings, uniforms: list[float]
     if settings.temperature == 0.0:
         tokens = logits.argmax(-1)
     else:
-        scaled, ids = logits.float() / settings.temperature, None
-        if settings.top_k is not None and settings.top_k < scaled.shape[-1]:
-            scaled, ids = scaled.topk(settings.top_k, dim=-1)
-        total = scaled.logsumexp(-1, keepdim=True)
-        draws = torch.tensor(uniforms, dtype=torch.float64, device=scaled.device)
-        tokens, needs_more = _draw(scaled, total, settings, draws, min(_CANDIDATES, scaled.shape[-1]))
+        scores, ids = logits.float() / settings.temperature, None
+        if settings.top_k is not None and settings.top_k < scores.shape[-1]:
+            scores, ids = scores.topk(settings.top_k, dim=-1)
+        log_normalizer = scores.logsumexp(-1, keepdim=True)
+        draws = torch.tensor(uniforms, dtype=torch.float64, device=scores.device)
+        tokens, needs_more = _draw(scores, log_normalizer, settings, draws, min(_TOP_CANDIDATES, scores.shape[-1]))
         if bool(needs_more.any()):
             rows = needs_more.nonzero()[:, 0]
-            tokens[rows], _ = _draw(scaled[rows], total[rows], settings, draws[rows], scaled.shape[-1])
+            tokens[rows], _ = _draw(scores[rows], log_normalizer[rows], settings, draws[rows], scores.shape[-1])
         if ids is not None:
             tokens = ids.gather(-1, tokens[:, None])[:, 0]
-    listed: list[int] = tokens.tolist()
-    return listed
+    token_ids: list[int] = tokens.tolist()
+    return token_ids
 
 
-def _draw(scaled: Any, total: Any, settings: SamplingSettings, draws: Any, count: int) -> tuple[Any, Any]:
+def _draw(scores: Any, log_normalizer: Any, settings: SamplingSettings, draws: Any, count: int) -> tuple[Any, Any]:
     """Sample one token per row of logits, looking only at the row's `count` most probable tokens.
 
     Returns the token ids, and a mask of the rows for which `count` was too small, so that their token is not valid.
     """
-    best, ids = scaled.topk(count, dim=-1)
-    cumulative = (best - total).double().exp().cumsum(-1)
+    top_logits, top_ids = scores.topk(count, dim=-1)
+    cumulative = (top_logits - log_normalizer).double().exp().cumsum(-1)
     cutoffs = []  # for each truncation, the index of the last token that it keeps; `count` if that may lie further on
     if settings.top_p < 1:
         cutoffs.append((cumulative < settings.top_p).sum(-1))
     if settings.min_p is not None:
-        kept = (best >= best[:, :1] + math.log(settings.min_p)).sum(-1)
-        cutoffs.append(torch.where(kept < count, kept - 1, count))
+        kept_count = (top_logits >= top_logits[:, :1] + math.log(settings.min_p)).sum(-1)
+        cutoffs.append(torch.where(kept_count < count, kept_count - 1, count))
     if cutoffs:
-        last = torch.stack(cutoffs).amin(0)
-        draws = draws * cumulative.gather(-1, last.clamp(max=count - 1)[:, None])[:, 0]
+        last_kept = torch.stack(cutoffs).amin(0)
+        draws = draws * cumulative.gather(-1, last_kept.clamp(max=count - 1)[:, None])[:, 0]
     index = (cumulative <= draws[:, None]).sum(-1)
-    return ids.gather(-1, index.clamp(max=count - 1)[:, None])[:, 0], (last if cutoffs else index) >= count
+    return top_ids.gather(-1, index.clamp(max=count - 1)[:, None])[:, 0], (last_kept if cutoffs else index) >= count

@@ -1,10 +1,10 @@
 """Token healing: removes white space from the end of a base model's prompt, so that the model writes it itself.
 
 Tokenizers join a space with the word after it, and some join a line break with the indentation after it. A model that
-gets such white space as a token of its own concludes that no word, or no indented line, follows: after the last line
+gets such white space as a separate token concludes that no word, or no indented line, follows: after the last line
 break of a HumanEval prompt, SmolLM2 and StarCoder start the next function. Other tokenizers join the line break with
-the text before it, and their models need it. So the tokenizer decides what is held back, and the model writes that
-white space itself.
+the text before it, and their models need it. So what is removed depends on the tokenizer. `healed` shortens the prompt,
+and `restored` strips the same white space from the answer.
 
 Limits: only white space is held back, and the model is not forced to write it.
 """
@@ -40,8 +40,8 @@ def healed(prompt: Prompt, *, joins: bool) -> Prompt:
         return prompt
     text = prompt.text.rstrip() if depends_on_tokenizer(prompt) else prompt.text[:-1]
     # A stop sequence inside the removed white space would end the answer too early. `restored` applies it later.
-    start = prompt.text[len(text) :] + _INDENTATION
-    stops = tuple(stop for stop in prompt.completion_stop if stop not in start)
+    whitespace = prompt.text[len(text) :] + _INDENTATION
+    stops = tuple(stop for stop in prompt.completion_stop if stop not in whitespace)
     return replace(prompt, text=text, completion_stop=stops, ends_before_code=False)
 
 
@@ -54,9 +54,9 @@ def restored(reply: Reply, prompt: Prompt, sent: Prompt) -> Reply:
     """Turn the reply to the `healed` prompt `sent` into a continuation of the original `prompt`."""
     if sent is prompt:
         return reply
-    rewritten = held_back(prompt, sent)
-    while not reply.text.startswith(rewritten):
-        rewritten = rewritten[:-1]
-    text = reply.text.removeprefix(rewritten)
+    whitespace = held_back(prompt, sent)
+    while not reply.text.startswith(whitespace):  # the model may have written only a part of it
+        whitespace = whitespace[:-1]
+    text = reply.text.removeprefix(whitespace)
     cut = truncate_at_stop(text, prompt.completion_stop)
     return replace(reply, text=text) if cut is None else replace(reply, text=cut, finish_reason=FinishReason.STOP)

@@ -91,7 +91,7 @@ def test_the_last_server_that_dies_ends_the_run(servers: list[Server]) -> None:
 
 
 def test_servers_that_are_all_away_are_waited_for(servers: list[Server], monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(load_balancing, "_OTHERS_ANSWER_S", 0.1)
+    monkeypatch.setattr(load_balancing, "_ALL_SILENT_S", 0.1)
 
     def leave() -> Iterator[None]:
         yield

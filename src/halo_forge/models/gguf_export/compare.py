@@ -1,8 +1,8 @@
 """Checks after an export that the GGUF file gets the same prompts as the original model, and stops at the same tokens.
 
-A file with another chat template, tokenizer or end token loads without an error and writes worse, or never stops. So
-llama.cpp itself is asked, as an engine would ask it. Equal templates are not enough: its Jinja and its tokenizer are
-other programs than those of transformers. Limits: conversations with tools are not compared.
+A file with another chat template, tokenizer or end token loads without an error, but answers worse or never stops. So
+the file is loaded into llama.cpp and queried. Comparing the templates' text is not enough, because llama.cpp has its
+own implementations of Jinja and of the tokenizer. Limits: conversations with tools are not compared.
 """
 
 from __future__ import annotations
@@ -23,8 +23,8 @@ from halo_forge.models.messages import Message, Prompt
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.types import JSONObject, PromptStyle
 
-_CONTEXT = 256  # tokens; hardly anything is generated
-_SHOWN = 40  # characters of each side of a difference
+_CONTEXT_TOKENS = 256  # hardly anything is generated
+_EXCERPT_CHARS = 40  # how much of each prompt a difference quotes
 _FORCING_BIAS = 1000.0  # a logit bias that leaves no other choice
 
 _SYSTEM, _QUESTION = Message("system", "Answer briefly."), Message("user", "Write `add(a, b)` in Python.")
@@ -67,57 +67,61 @@ def compare_prompts(gguf: Path, model: PromptTokenizer) -> PromptComparison:
     """Compare a file's tokenizer, chat template and end tokens with those of `model`."""
     header = read_header(gguf)
     prompts = GgufPrompts(gguf, header, LlamaOptions(), model.settings)
-    with closing(LoadedModel(gguf, _CONTEXT, 1)) as file:
+    with closing(LoadedModel(gguf, _CONTEXT_TOKENS, slots=1)) as server:
         differences = []
-        if [token for token, _ in file.tokenize(PROBE)] != model.encode_answer(PROBE):
+        if [token for token, _ in server.tokenize(PROBE)] != model.encode_answer(PROBE):
             differences.append("tokenizer: the file splits a text into other tokens than the model")
-        if (found := _prompt_difference(file, model, header.has_chat_template, prompts.variables)) is not None:
+        if (found := _prompt_difference(server, model, header.has_chat_template, prompts.variables)) is not None:
             differences.append(f"chat template: {found}")
         remarks: list[str] = []
         if header.has_chat_template and model.can_chat and prompts.choice.style is not model.style:
-            what = f"the file gets {prompts.choice.style} prompts by default, and the model {model.style} prompts"
-            remarks.append(f"prompt style: {what}; run the file with --prompt-style {model.style}")
+            message = f"the file gets {prompts.choice.style} prompts by default, and the model {model.style} prompts"
+            remarks.append(f"prompt style: {message}; run the file with --prompt-style {model.style}")
         for token in sorted(model.eos_token_ids):
-            if not _ends_at(file, token):
-                what = f"end token: the model stops at {model.token_text(token)!r}, and the file does not"
-                (differences if token == model.eos_token_id else remarks).append(what)
-        added = file.prompt_tokens("x")[: -len(file.tokenize("x"))]
-    return PromptComparison(tuple(differences), tuple(remarks), "".join(map(model.token_text, added)))
+            if not _stops_at_token(server, token):
+                message = f"end token: the model stops at {model.token_text(token)!r}, and the file does not"
+                (differences if token == model.eos_token_id else remarks).append(message)
+        added_tokens = server.prompt_tokens("x")[: -len(server.tokenize("x"))]
+    return PromptComparison(tuple(differences), tuple(remarks), "".join(map(model.token_text, added_tokens)))
 
 
 def _prompt_difference(
-    file: RunningModel, model: PromptTokenizer, has_template: bool, variables: JSONObject
+    server: RunningModel, model: PromptTokenizer, has_template: bool, variables: JSONObject
 ) -> str | None:
     if model.style is not PromptStyle.CHAT:
         if has_template and not model.can_chat:
             return "the file has one, and the model has none"
-        return _difference(model, model.encode_text("def f():"), file.prompt_tokens("def f():"), file, "a text")
+        return _token_difference(
+            model, model.encode_text("def f():"), server.prompt_tokens("def f():"), server, "a text"
+        )
     if not has_template:
         return "the model has one, and the file has none"
     for name, prompt in accepted_conversations(model):
         try:
-            text = file.render(prompt.message_dicts(), variables, name)
+            text = server.render(prompt.message_dicts(), variables, name)
         except ModelError as error:
             return f"in the file, {error}"
-        if (found := _difference(model, model.encode(prompt), file.prompt_tokens(text), file, name)) is not None:
+        if (
+            found := _token_difference(model, model.encode(prompt), server.prompt_tokens(text), server, name)
+        ) is not None:
             return found
     return None
 
 
-def _difference(
-    model: PromptTokenizer, model_tokens: list[int], file_tokens: list[int], file: RunningModel, about: str
+def _token_difference(
+    model: PromptTokenizer, model_tokens: list[int], file_tokens: list[int], server: RunningModel, about: str
 ) -> str | None:
-    """Where the tokens of two prompts start to differ; ``None`` if they are equal."""
     if model_tokens == file_tokens:
         return None
-    same = common_length(model_tokens, file_tokens)
-    ours = "".join(map(model.token_text, model_tokens[same:]))
-    theirs = file.post("/detokenize", {"tokens": file_tokens[same:]}).json()["content"]
-    return f"for {about}, after {same} equal tokens the model gets {ours[:_SHOWN]!r} and the file {theirs[:_SHOWN]!r}"
+    shared = common_length(model_tokens, file_tokens)
+    ref_text = "".join(map(model.token_text, model_tokens[shared:]))
+    file_text = server.post("/detokenize", {"tokens": file_tokens[shared:]}).json()["content"]
+    ref_excerpt, file_excerpt = ref_text[:_EXCERPT_CHARS], file_text[:_EXCERPT_CHARS]
+    return f"for {about}, after {shared} equal tokens the model gets {ref_excerpt!r} and the file {file_excerpt!r}"
 
 
-def _ends_at(file: RunningModel, token: int) -> bool:
+def _stops_at_token(server: RunningModel, token: int) -> bool:
     """Whether llama.cpp ends an answer at this token. The model is forced to write it."""
     request = {"prompt": "x", "n_predict": 2, "temperature": 0, "logit_bias": [[token, _FORCING_BIAS]]}
-    answer = file.post("/completion", request).json()
+    answer = server.post("/completion", request).json()
     return (answer.get("stop_type"), answer.get("tokens_predicted")) == ("eos", 1)

@@ -19,7 +19,7 @@ from halo_forge.models.llamacpp.library import LoadedModel
 from halo_forge.models.prompt_style import GGUF_STYLE_KEY, record_style, style_description, trained_style
 from halo_forge.store import files
 
-_CONTEXT = 256  # tokens, to load a file
+_TEST_CONTEXT = 256  # context length in tokens, for checking that a file loads
 _ALWAYS_MTP = ("qwen3_next", "qwen3_5")  # for these, the converter always expects multi-token prediction (MTP) layers
 _LOSSLESS = {"bfloat16": "bf16", "float16": "f16", "float32": "f32"}  # torch's type -> the GGUF type that holds it
 
@@ -38,7 +38,7 @@ def write_gguf(
     stage: Callable[[str], None],
     tokenizer_from: Path | None = None,
 ) -> None:
-    """Write the file `target`, which appears complete or not at all. `stage` is called with the name of each step.
+    """Write the file `target` atomically. `stage` is called with the name of each step, to show progress.
 
     Args:
         tokenizer_from: the GGUF file that the model was trained from, if any.
@@ -49,35 +49,35 @@ def write_gguf(
     from halo_forge.models.transformers.load import quantization_of, read_config, stored_dtype_name
 
     config = read_config(weights)
-    is_plain = not weights.adapters and quantization_of(config) is None and any(weights.base.glob("*.safetensors"))
+    is_merged = not weights.adapters and quantization_of(config) is None and any(weights.base.glob("*.safetensors"))
     quantizes = needs_quantizer(quantization, imatrix)
-    copies = 1 + (not is_plain) + quantizes / 2  # the converted file, the merged weights, and the quantised file
+    copies = 1 + (not is_merged) + quantizes / 2  # the converted file, the merged weights, and the quantised file
     _check_disk_space(target.parent, weight_bytes(weights.base) * copies)
     dtype = stored_dtype_name(config)
     file_type = _LOSSLESS.get(dtype, "f32") if quantizes else quantization.lower()
-    with files.store_errors(target), tempfile.TemporaryDirectory(prefix=".export-", dir=target.parent) as name:
-        directory, file = weights.base, Path(name, "converted.gguf")
-        if not is_plain:
+    with files.store_errors(target), tempfile.TemporaryDirectory(prefix=".export-", dir=target.parent) as temp_dir:
+        directory, file = weights.base, Path(temp_dir, "converted.gguf")
+        if not is_merged:
             stage("merging the weights")
-            directory = _merged(weights, dtype, Path(name, short_name(weights.top)))
+            directory = _save_merged(weights, dtype, Path(temp_dir, short_name(weights.top)))
         stage(f"converting to {file_type}")
         try:
             export_gguf(directory, file, file_type, tokenizer_from)
         except NeedsConverter as error:
-            options = [*_style_options(directory, Path(name)), *_mtp_options(directory, config)]
+            options = [*_style_options(directory, Path(temp_dir)), *_mtp_options(directory, config)]
             tools.convert(directory, file, file_type, f"{weights.top}: {error.reason}", options)
             _check_output_layer(directory, file, weights.top)
             _check_loads(file, weights.top)
         if quantizes:
             stage(f"quantising to {quantization}")
-            converted, file = file, Path(name, "quantized.gguf")
+            converted, file = file, Path(temp_dir, "quantized.gguf")
             tools.quantize(converted, file, quantization, imatrix)
         files.sync(file)
         file.replace(target)
 
 
 def check_writer(weights: Checkpoint, tools: LlamaCppTools) -> None:
-    """Raise `ModelError` if the model's architecture needs llama.cpp's converter, and that is not there."""
+    """Raise `ModelError` if the model's architecture needs llama.cpp's converter, and it cannot be found."""
     from halo_forge.models.transformers.load import read_config
 
     try:
@@ -101,18 +101,19 @@ def _mtp_options(directory: Path, config: Any) -> list[str]:
     from halo_forge.models.transformers.adapters import tensor_shapes
     from halo_forge.models.transformers.save import PREDICTION_LAYERS
 
-    text = config.get_text_config()
-    if not (text.model_type.startswith(_ALWAYS_MTP) or any(hasattr(text, key) for key in PREDICTION_LAYERS)):
+    lm_config = config.get_text_config()
+    if not (lm_config.model_type.startswith(_ALWAYS_MTP) or any(hasattr(lm_config, key) for key in PREDICTION_LAYERS)):
         return []
-    last = text.num_hidden_layers
+    layer_count = lm_config.num_hidden_layers
     names = tensor_shapes(weight_files(directory))
-    has_them = any("mtp." in name or f"model.layers.{last}." in name for name in names)  # GLM appends them as layers
-    return [] if has_them else [NO_PREDICTION_LAYERS]
+    # GLM appends them as layers
+    has_mtp = any("mtp." in name or f"model.layers.{layer_count}." in name for name in names)
+    return [] if has_mtp else [NO_PREDICTION_LAYERS]
 
 
 def _check_loads(file: Path, model: Path) -> None:
     try:
-        LoadedModel(file, _CONTEXT, 1).close()
+        LoadedModel(file, _TEST_CONTEXT, slots=1).close()
     except ModelError as error:
         reason = str(error).replace(str(file), f"the file that {CONVERTER} made of {model}")
         raise ModelError(f"{reason}; if that converter is of another version, {clone_advice()}") from error
@@ -122,7 +123,9 @@ def _check_output_layer(directory: Path, file: Path, model: Path) -> None:
     """For some architectures, llama.cpp's converter drops the output layer without looking at it."""
     import gguf
 
-    if has_own_output_layer(directory) and all(one.name != "output.weight" for one in gguf.GGUFReader(file).tensors):
+    if has_own_output_layer(directory) and all(
+        tensor.name != "output.weight" for tensor in gguf.GGUFReader(file).tensors
+    ):
         raise ModelError(
             f"{model} has an output layer that differs from its embeddings, and llama.cpp's converter drops it for "
             "this architecture; train the two tied, or leave lm_head out of the adapter"
@@ -137,7 +140,7 @@ def _check_disk_space(folder: Path, needed: float) -> None:
         )
 
 
-def _merged(weights: Checkpoint, dtype: str, directory: Path) -> Path:
+def _save_merged(weights: Checkpoint, dtype: str, directory: Path) -> Path:
     """Save the model in `directory` as plain safetensors, with its adapters merged in float32."""
     from halo_forge.models.transformers.load import load, read_prompt_tokenizer
     from halo_forge.models.transformers.save import save_model

@@ -20,63 +20,65 @@ from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.types import PromptStyle
 
 Separators = dict[tuple[str, str], str]
-"""(the role before, the role after) -> the text between the two messages. `_EDGE` is the start or the end."""
+"""(the role before, the role after) -> the text between the two messages. `_BOUNDARY` is the prompt's start or end."""
 
-_EDGE = ""
-_PROBES: tuple[tuple[Role, ...], ...] = (("user", "assistant", "user"), ("system", "user"))
+_BOUNDARY = ""
+_TEST_ROLE_SEQUENCES: tuple[tuple[Role, ...], ...] = (("user", "assistant", "user"), ("system", "user"))
 
 
 def go_template(model: PromptTokenizer, added_text: str) -> str | None:
-    """The Go template that renders the model's prompts; ``None`` if no fixed texts between the messages do that.
+    """The Go template that renders the model's prompts; ``None`` if fixed separators cannot reproduce them.
 
     Args:
-        added_text: the start of a prompt that Ollama adds itself, as a token.
+        added_text: the text of the token, usually BOS, that Ollama itself puts before every prompt.
     """
     if model.style is not PromptStyle.CHAT:
         return "{{ .Prompt }}"
     separators = _separators(model)
-    if any(_joined(separators, prompt.messages) != model.render(prompt) for _, prompt in accepted_conversations(model)):
+    if any(
+        _render_like_go(separators, prompt.messages) != model.render(prompt)
+        for _, prompt in accepted_conversations(model)
+    ):
         return None
     # Each line is like: {{- if and (eq $last "user") (eq .Role "assistant") }}{{ "<|im_end|>…" }}{{ end }}
-    between, end = [], ""
-    for (before, after), text in separators.items():
-        literal = _go_string(text.removeprefix(added_text) if before == _EDGE else text)
-        if after == _EDGE:
-            end = f'{{{{- if eq $last "{before}" }}}}{{{{ {literal} }}}}{{{{ end }}}}'
+    separator_lines, last_line = [], ""
+    for (previous, following), text in separators.items():
+        literal = _go_string(text.removeprefix(added_text) if previous == _BOUNDARY else text)
+        if following == _BOUNDARY:
+            last_line = f'{{{{- if eq $last "{previous}" }}}}{{{{ {literal} }}}}{{{{ end }}}}'
         else:
-            between.append(
-                f'{{{{- if and (eq $last "{before}") (eq .Role "{after}") }}}}{{{{ {literal} }}}}{{{{ end }}}}'
+            separator_lines.append(
+                f'{{{{- if and (eq $last "{previous}") (eq .Role "{following}") }}}}{{{{ {literal} }}}}{{{{ end }}}}'
             )
     start, content = '{{- $last := "" }}{{ range .Messages }}', "{{- .Content }}{{ $last = .Role }}{{ end }}"
-    return "\n".join([start, *between, content, end]) if end else None
+    return "\n".join([start, *separator_lines, content, last_line]) if last_line else None
 
 
 def _separators(model: PromptTokenizer) -> Separators:
     """Render test conversations, and take the text between their messages."""
     separators: Separators = {}
-    for roles in _PROBES:
+    for roles in _TEST_ROLE_SEQUENCES:
         messages = tuple(Message(role, f"MESSAGE{number}TEXT") for number, role in enumerate(roles))
         try:
             rest = model.render(Prompt("a conversation", messages))
         except ModelError:  # some templates refuse a system message
             continue
-        for before, message in zip((_EDGE, *roles), messages, strict=False):
+        for before, message in zip((_BOUNDARY, *roles), messages, strict=False):
             separators[before, message.role], _, rest = rest.partition(message.content)
-        separators[roles[-1], _EDGE] = rest
+        separators[roles[-1], _BOUNDARY] = rest
     return separators
 
 
-def _joined(separators: Separators, messages: Sequence[Message]) -> str:
-    """The prompt that the Go template renders."""
-    text, last = "", _EDGE
+def _render_like_go(separators: Separators, messages: Sequence[Message]) -> str:
+    text, last = "", _BOUNDARY
     for message in messages:
         text += separators.get((last, message.role), "") + message.content
         last = message.role
-    return text + separators.get((last, _EDGE), "")
+    return text + separators.get((last, _BOUNDARY), "")
 
 
 def _go_string(text: str) -> str:
-    return json.dumps(text, ensure_ascii=False)  # Go reads all of JSON's escapes that this writes
+    return json.dumps(text, ensure_ascii=False)  # these JSON escapes are also valid in a Go string
 
 
 def modelfile(gguf: str, model: PromptTokenizer, template: str | None) -> str:

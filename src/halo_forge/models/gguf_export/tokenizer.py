@@ -1,9 +1,9 @@
 """Write a tokenizer to a GGUF file: tokens and their types, merges, special ids, pre-tokenizer, chat template.
 
 llama.cpp has the pre-tokenizers (the rules that split text before BPE) built in, and a GGUF file only names one. So the
-rule in ``tokenizer.json`` is looked up in `_RULES`. `llamacpp.same_tokens` later checks that both split text alike.
+rule in ``tokenizer.json`` is looked up in `_SPLIT_RULES`. `llamacpp.same_tokens` later verifies the result.
 
-Limits: byte-level BPE with one of the rules in `_RULES`. A tokenizer copied from another GGUF file can be of any kind.
+Limits: byte-level BPE with one of the rules in `_SPLIT_RULES`. Any tokenizer can be copied from a GGUF file.
 """
 
 from __future__ import annotations
@@ -18,19 +18,19 @@ from halo_forge.errors import ModelError
 from halo_forge.models.gguf import read_header
 
 # The pre-tokenizer pattern of Qwen2 and Llama 3. They differ only in how many digits make a piece, which replaces %s.
-_SPLIT = r"(?i:'s|'t|'re|'ve|'m|'ll|'d)|[^\r\n\p{L}\p{N}]?\p{L}+|%s| ?[^\s\p{L}\p{N}]+[\r\n]*|\s*[\r\n]+|\s+(?!\S)|\s+"
-_RULES: Mapping[tuple[str, ...], str] = {
+_REGEX = r"(?i:'s|'t|'re|'ve|'m|'ll|'d)|[^\r\n\p{L}\p{N}]?\p{L}+|%s| ?[^\s\p{L}\p{N}]+[\r\n]*|\s*[\r\n]+|\s+(?!\S)|\s+"
+_SPLIT_RULES: Mapping[tuple[str, ...], str] = {
     ("digits", "words"): "smollm",
     ("words",): "gpt-2",
-    (_SPLIT % r"\p{N}",): "qwen2",
-    (_SPLIT % r"\p{N}{1,3}",): "llama-bpe",
+    (_REGEX % r"\p{N}",): "qwen2",
+    (_REGEX % r"\p{N}{1,3}",): "llama-bpe",
 }
-"""The steps by which text is split, in order -> llama.cpp's name for the rule."""
+"""The result of `_pre_tokenizer_steps` -> llama.cpp's name for that pre-tokenizer."""
 _SPECIAL = ("bos", "eos", "unk", "pad")
 
 
 class NeedsConverter(ModelError):
-    """halo-forge's writer does not know a part of the model, which llama.cpp's converter may know."""
+    """halo-forge's GGUF writer does not support this model, but llama.cpp's converter may."""
 
     def __init__(self, directory: Path, reason: str) -> None:
         super().__init__(
@@ -45,7 +45,7 @@ class Vocabulary:
     """The parts of a tokenizer that are written to a GGUF file.
 
     Attributes:
-        definition: as in ``tokenizer.json``.
+        definition: the parsed content of ``tokenizer.json``.
         special: the ids of its special tokens, by their names in `_SPECIAL`, or ``eot``.
         chat_template: one template, or several with the keys ``name`` and ``template``.
     """
@@ -67,8 +67,8 @@ class Vocabulary:
         return cls(
             json.loads(tokenizer.backend_tokenizer.to_str()),
             special,
-            tokenizer("x")["input_ids"][0] == special.get("bos"),
-            template or None,
+            adds_bos=tokenizer("x")["input_ids"][0] == special.get("bos"),
+            chat_template=template or None,
         )
 
     @classmethod
@@ -87,22 +87,20 @@ class Vocabulary:
 def add_tokenizer(writer: Any, directory: Path, tokenizer: Vocabulary | Path, rows: int) -> None:
     """Add the tokenizer and the chat template to a `gguf.GGUFWriter`.
 
-    Args:
-        tokenizer: the vocabulary of the model in `directory`, or a GGUF file to copy it from.
-        rows: number of tokens in the model's embeddings.
+    `tokenizer` is the model's vocabulary, or a GGUF file to copy it from. `rows` is the number of embedding rows.
     """
     if isinstance(tokenizer, Path):
         _copy_tokenizer(writer, directory, rows, tokenizer)
         return
     definition = tokenizer.definition
-    name = _RULES.get(_rule(definition))
+    name = _SPLIT_RULES.get(_pre_tokenizer_steps(definition))
     if definition["model"]["type"] != "BPE" or name is None:
         raise NeedsConverter(
-            directory, f"its tokenizer is not byte-level BPE of a known kind ({', '.join(_RULES.values())})"
+            directory, f"its tokenizer is not byte-level BPE of a known kind ({', '.join(_SPLIT_RULES.values())})"
         )
     writer.add_tokenizer_model("gpt2")
     writer.add_tokenizer_pre(name)
-    tokens, kinds = _tokens(definition, rows)
+    tokens, kinds = _tokens_and_types(definition, rows)
     writer.add_token_list(tokens)
     writer.add_token_types(kinds)
     merges = definition["model"]["merges"]
@@ -128,26 +126,26 @@ def _copy_tokenizer(writer: Any, directory: Path, rows: int, tokenizer_from: Pat
         )
     for name, field in source.fields.items():
         if name.startswith("tokenizer."):
-            kind = field.types[-1] if len(field.types) > 1 else None
-            writer.add_key_value(name, field.contents(), field.types[0], sub_type=kind)
+            item_type = field.types[-1] if len(field.types) > 1 else None
+            writer.add_key_value(name, field.contents(), field.types[0], sub_type=item_type)
 
 
-def _tokens(definition: dict[str, Any], rows: int) -> tuple[list[str], list[int]]:
+def _tokens_and_types(definition: dict[str, Any], rows: int) -> tuple[list[str], list[int]]:
     """Every token and its type, by id. Some models have more rows than tokens; the extra rows are marked unused."""
     import gguf
 
     token_type = gguf.TokenType
-    tokens = [f"[PAD{number}]" for number in range(rows)]
+    tokens = [f"[PAD{token_id}]" for token_id in range(rows)]
     types = [int(token_type.UNUSED)] * rows
-    for text, number in definition["model"]["vocab"].items():
-        tokens[number], types[number] = text, int(token_type.NORMAL)
-    for added in definition["added_tokens"]:
-        tokens[added["id"]] = added["content"]
-        types[added["id"]] = int(token_type.CONTROL if added["special"] else token_type.USER_DEFINED)
+    for text, token_id in definition["model"]["vocab"].items():
+        tokens[token_id], types[token_id] = text, int(token_type.NORMAL)
+    for added_token in definition["added_tokens"]:
+        tokens[added_token["id"]] = added_token["content"]
+        types[added_token["id"]] = int(token_type.CONTROL if added_token["special"] else token_type.USER_DEFINED)
     return tokens, types
 
 
-def _rule(definition: dict[str, Any]) -> tuple[str, ...]:
+def _pre_tokenizer_steps(definition: dict[str, Any]) -> tuple[str, ...]:
     """The steps by which a tokenizer splits text, or an empty tuple if one is unknown."""
     pre_tokenizer = definition["pre_tokenizer"] or {}
     steps = []

@@ -18,16 +18,16 @@ from halo_forge._util.child import Child
 from halo_forge.errors import Cancelled, ModelError, did_you_mean, last_line, pip_install
 
 QUANTIZER, CONVERTER = "llama-quantize", "convert_hf_to_gguf.py"
-NO_PREDICTION_LAYERS = "--no-mtp"
+NO_PREDICTION_LAYERS = "--no-mtp"  # the converter's option to omit the layers for multi-token prediction
 _POLL_S = 0.2
-_TYPE = re.compile(r"^\s*\d+\s+or\s+(\w+)\s*:", re.MULTILINE)  # a line of --help: "  15  or  Q4_K_M  :  4.58G, …"
+_QUANT_TYPE = re.compile(r"^\s*\d+\s+or\s+(\w+)\s*:", re.MULTILINE)  # a line of --help: "  15  or  Q4_K_M  :  4.58G, …"
 _MISSING_MODULE = re.compile(r"No module named '(\w+)")
-_CAUSE = re.compile(rb"^.*(?:failed to quantize:|ERROR|Error:).*", re.MULTILINE)
-_REFUSES_OPTION = re.compile(rb"not supported for|unrecognized arguments")
+_ERROR_LINE = re.compile(rb"^.*(?:failed to quantize:|ERROR|Error:).*", re.MULTILINE)
+_UNSUPPORTED_OPTION = re.compile(rb"not supported for|unrecognized arguments")
 
 
 def clone_advice() -> str:
-    """How to get the converter of halo-forge's own llama.cpp. A newer one may write files that this cannot load."""
+    """How to get the converter that matches the bundled llama.cpp, which may not load a newer converter's files."""
     build = version("xllamacpp").split(".")[2]  # its versions are YEAR.MONTH.BUILD
     clone = f"git clone --depth 1 --branch b{build} https://github.com/ggml-org/llama.cpp"
     return f"run: {clone}, and add --llama-cpp llama.cpp"
@@ -41,12 +41,12 @@ class LlamaCppTools:
     cancel: threading.Event
 
     def check_type(self, quantization: str) -> None:
-        """Raise `ModelError` unless the quantiser is there and knows this type."""
-        known = _TYPE.findall(self._run([self._quantizer(), "--help"])[1].decode(errors="replace"))
-        if known and quantization not in known:
+        """Raise `ModelError` unless the quantiser is installed and supports this type."""
+        types = _QUANT_TYPE.findall(self._run([self._quantizer(), "--help"])[1].decode(errors="replace"))
+        if types and quantization not in types:
             raise ModelError(
-                f"--quantization {quantization} is unknown to {QUANTIZER}{did_you_mean(quantization, known)}; there "
-                f"are {', '.join(known)}"
+                f"--quantization {quantization} is unknown to {QUANTIZER}{did_you_mean(quantization, types)}; there "
+                f"are {', '.join(types)}"
             )
 
     def quantize(self, source: Path, target: Path, quantization: str, imatrix: Path | None) -> None:
@@ -60,43 +60,43 @@ class LlamaCppTools:
                 raise ModelError(
                     f"{quantization} needs an importance matrix; make one with llama-imatrix, and give --imatrix"
                 )
-            raise ModelError(f"{QUANTIZER} failed: {_cause(log, status)}")
+            raise ModelError(f"{QUANTIZER} failed: {_last_error(log, status)}")
 
     def converter(self, why: str) -> str:
         """The path of llama.cpp's converter. `why` says why halo-forge's own writer cannot be used."""
-        found = self._find(CONVERTER, os.R_OK)
-        if found is None:
+        path = self._find(CONVERTER, os.R_OK)
+        if path is None:
             raise ModelError(f"{why}, so it needs llama.cpp's {CONVERTER}; {clone_advice()}")
-        return found
+        return path
 
     def convert(self, directory: Path, target: Path, file_type: str, why: str, options: Sequence[str] = ()) -> None:
         """Convert a directory of weights with llama.cpp's converter, which also gets `options`."""
         files = [os.path.abspath(directory), "--outfile", os.path.abspath(target)]
         status, log = self._run([sys.executable, self.converter(why), *files, "--outtype", file_type, *options])
-        if status and NO_PREDICTION_LAYERS in options and _REFUSES_OPTION.search(log):
+        if status and NO_PREDICTION_LAYERS in options and _UNSUPPORTED_OPTION.search(log):
             # Only some architectures take this option, and older converters do not know it.
             other_options = [option for option in options if option != NO_PREDICTION_LAYERS]
             self.convert(directory, target, file_type, why, other_options)
         elif status:
-            cause = _cause(log, status)
+            cause = _last_error(log, status)
             missing = _MISSING_MODULE.search(cause)
             advice = "a newer llama.cpp may know the model" if missing is None else f"run: {pip_install(missing[1])}"
             raise ModelError(f"{CONVERTER} failed: {cause}; {advice}")
 
     def _quantizer(self) -> str:
-        found = self._find(QUANTIZER, os.X_OK)
-        if found is None:
+        path = self._find(QUANTIZER, os.X_OK)
+        if path is None:
             raise ModelError(
                 f"this type needs llama.cpp's {QUANTIZER}, which is not on the PATH; install it (brew install "
                 "llama.cpp, conda install -c conda-forge llama.cpp, or a release of github.com/ggml-org/llama.cpp with "
                 "--llama-cpp DIR), or give --quantization Q8_0"
             )
-        return found
+        return path
 
     def _find(self, name: str, mode: int) -> str | None:
-        places = [] if self.folder is None else [self.folder, self.folder / "bin", self.folder / "build" / "bin"]
-        found = shutil.which(name, mode, os.pathsep.join([*map(str, places), *os.get_exec_path()]))
-        return None if found is None else os.path.abspath(found)
+        directories = [] if self.folder is None else [self.folder, self.folder / "bin", self.folder / "build" / "bin"]
+        path = shutil.which(name, mode, os.pathsep.join([*map(str, directories), *os.get_exec_path()]))
+        return None if path is None else os.path.abspath(path)
 
     def _run(self, command: Sequence[str]) -> tuple[int, bytes]:
         """A program's exit status and all its output."""
@@ -113,6 +113,5 @@ class LlamaCppTools:
             return status, log.read()
 
 
-def _cause(log: bytes, status: int) -> str:
-    """The last line of a log that reports an error."""
-    return last_line(b"\n".join(_CAUSE.findall(log)) or log) or f"exit status {status}"
+def _last_error(log: bytes, status: int) -> str:
+    return last_line(b"\n".join(_ERROR_LINE.findall(log)) or log) or f"exit status {status}"

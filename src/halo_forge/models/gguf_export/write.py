@@ -3,8 +3,8 @@
 Names and values are those of llama.cpp's own converter (convert_hf_to_gguf.py). Before a new file gets its final name,
 llama.cpp has to load it and tokenize a text as the directory's tokenizer does. Only one tensor at a time is in memory.
 
-Limits: the architectures in `ARCHITECTURES` with full attention, and the types in `FILE_TYPES`. A GGUF file names only
-the tokens that end a text and a turn; llama.cpp recognises the other usual ones by name.
+Limits: the architectures in `ARCHITECTURES` with full attention, and the types in `FILE_TYPES`. A GGUF file declares
+only the EOS and end-of-turn tokens; llama.cpp recognises other common end tokens by their text.
 """
 
 from __future__ import annotations
@@ -36,11 +36,11 @@ FILE_TYPES: Mapping[str, str] = {"f32": "ALL_F32", "f16": "MOSTLY_F16", "bf16": 
 """Format of the weights -> file type in the GGUF header. Vectors are always in float32."""
 ARCHITECTURES = ("llama", "qwen2", "qwen3")
 _LLAMA3_ROPE = "llama3"
-_OUTPUT = "lm_head.weight"
-_EMBEDDINGS = "embed_tokens.weight"
+_OUTPUT_WEIGHT = "lm_head.weight"
+_EMBEDDING_WEIGHT = "embed_tokens.weight"
 _LARGEST_F16 = 65504.0
 _PACKAGES = ("torch", "transformers")
-_STORED_AS = {"F64": "<f8", "F32": "<f4", "F16": "<f2", "BF16": "<u2"}  # safetensors' types; numpy has no bfloat16
+_NUMPY_DTYPES = {"F64": "<f8", "F32": "<f4", "F16": "<f2", "BF16": "<u2"}  # safetensors' types; numpy has no bfloat16
 
 
 def export_gguf(directory: Path, gguf: Path, file_type: str = "f16", tokenizer_from: Path | None = None) -> None:
@@ -64,7 +64,7 @@ def export_gguf(directory: Path, gguf: Path, file_type: str = "f16", tokenizer_f
         with tempfile.NamedTemporaryFile(dir=gguf.parent, prefix=f".{gguf.name}-", delete=False) as part:
             target = Path(part.name)
         try:
-            _write_checked(directory, target, file_type, tokenizer_from)
+            _write_and_verify(directory, target, file_type, tokenizer_from)
             target.chmod(0o644)
             target.replace(gguf)
         except BaseException:
@@ -85,7 +85,7 @@ def write_known_model(directory: Path, gguf: Path, file_type: str) -> None:
     _write(directory, gguf, file_type, config, Vocabulary.read(directory))
 
 
-def _write_checked(directory: Path, target: Path, file_type: str, tokenizer_from: Path | None) -> None:
+def _write_and_verify(directory: Path, target: Path, file_type: str, tokenizer_from: Path | None) -> None:
     from halo_forge.models.transformers.load import read_config, read_eos_ids, read_tokenizer
 
     weights = Checkpoint(directory)
@@ -96,7 +96,7 @@ def _write_checked(directory: Path, target: Path, file_type: str, tokenizer_from
         _write(directory, target, file_type, config, tokenizer_from or Vocabulary.of(tokenizer, prompts.eos_token_id))
     except (ModelError, OSError):
         raise
-    except Exception as error:  # two libraries may raise anything
+    except Exception as error:  # gguf and transformers may raise any exception
         raise ModelError(f"{directory} cannot be written as a GGUF file: {first_line(error)}") from error
     if not same_tokens(target, tokenizer):
         raise NeedsConverter(directory, "llama.cpp reads its tokenizer differently")
@@ -105,8 +105,8 @@ def _write_checked(directory: Path, target: Path, file_type: str, tokenizer_from
 def check_supported(directory: Path, config: Any) -> None:
     """Raise `ModelError` if the model has a feature that this writer would silently convert wrongly."""
     if config.model_type not in ARCHITECTURES:
-        known = ", ".join(ARCHITECTURES)
-        raise NeedsConverter(directory, f"it is a {config.model_type} model, and halo-forge writes only {known}")
+        names = ", ".join(ARCHITECTURES)
+        raise NeedsConverter(directory, f"it is a {config.model_type} model, and halo-forge writes only {names}")
     rope = config.rope_parameters.get("rope_type", "default")
     reason = None
     if config.hidden_act != "silu":
@@ -122,12 +122,12 @@ def check_supported(directory: Path, config: Any) -> None:
 def _write(directory: Path, target: Path, file_type: str, config: Any, tokenizer: Vocabulary | Path) -> None:
     import gguf
 
-    tensors, factors = _tensors(directory, file_type, config), _rope_factors(config)
+    tensors, factors = _list_tensors(directory, file_type, config), _rope_factors(config)
     with closing(gguf.GGUFWriter(target, config.model_type)) as writer:
         _add_settings(writer, directory, file_type, config)
         add_tokenizer(writer, directory, tokenizer, config.vocab_size)
         for tensor in tensors:
-            _add_tensor_info(writer, tensor.name, tensor.stored.shape, tensor.type)
+            _add_tensor_info(writer, tensor.name, tensor.source.shape, tensor.type)
         if factors is not None:
             _add_tensor_info(writer, "rope_freqs.weight", factors.shape, gguf.GGMLQuantizationType.F32)
         writer.write_header_to_file()
@@ -142,21 +142,20 @@ def _write(directory: Path, target: Path, file_type: str, config: Any, tokenizer
             os.fsync(file.fileno())
 
 
-def _add_tensor_info(writer: Any, name: str, shape: tuple[int, ...], kind: Any) -> None:
-    """Add a tensor's name, shape and type to the header, which precedes the values of all tensors."""
+def _add_tensor_info(writer: Any, name: str, shape: tuple[int, ...], ggml_type: Any) -> None:
     import gguf
 
-    stored: Any = {"F32": np.float32, "F16": np.float16}.get(kind.name, np.uint8)
-    if stored is np.uint8:
-        shape = gguf.quants.quant_shape_to_byte_shape(shape, kind)
-    size = int(np.prod(shape)) * np.dtype(stored).itemsize
-    writer.add_tensor_info(name, shape, np.dtype(stored), size, raw_dtype=kind)
+    numpy_dtype: Any = {"F32": np.float32, "F16": np.float16}.get(ggml_type.name, np.uint8)
+    if numpy_dtype is np.uint8:
+        shape = gguf.quants.quant_shape_to_byte_shape(shape, ggml_type)
+    size = int(np.prod(shape)) * np.dtype(numpy_dtype).itemsize
+    writer.add_tensor_info(name, shape, np.dtype(numpy_dtype), size, raw_dtype=ggml_type)
 
 
 def _add_settings(writer: Any, directory: Path, file_type: str, config: Any) -> None:
     import gguf
 
-    width = getattr(config, "head_dim", None) or config.hidden_size // config.num_attention_heads
+    head_dim = getattr(config, "head_dim", None) or config.hidden_size // config.num_attention_heads
     writer.add_type("model")
     writer.add_name(short_name(directory))
     if (style := trained_style(Checkpoint(directory))) is not None:
@@ -170,9 +169,9 @@ def _add_settings(writer: Any, directory: Path, file_type: str, config: Any) -> 
     writer.add_feed_forward_length(config.intermediate_size)
     writer.add_head_count(config.num_attention_heads)
     writer.add_head_count_kv(config.num_key_value_heads)
-    writer.add_key_length(width)
-    writer.add_value_length(width)
-    writer.add_rope_dimension_count(width)
+    writer.add_key_length(head_dim)
+    writer.add_value_length(head_dim)
+    writer.add_rope_dimension_count(head_dim)
     writer.add_rope_freq_base(config.rope_parameters["rope_theta"])
     writer.add_layer_norm_rms_eps(config.rms_norm_eps)
 
@@ -183,13 +182,13 @@ class _Tensor:
     type: Any  # in the GGUF file
     file: Path
     key: str  # its name in `file`
-    stored: Any  # a `gguf.utility.LocalTensor`; its shape is rows and columns, or only the length of a vector
+    source: Any  # a `gguf.utility.LocalTensor`; its shape is rows and columns, or only the length of a vector
     heads: int  # number of attention heads whose rows have to be reordered; 0 keeps the order
 
     def read(self) -> Array:
         """The values in float32, in llama.cpp's order of rows."""
-        values: Array = self.stored.mmap_bytes().view(_STORED_AS[self.stored.dtype]).reshape(self.stored.shape)
-        if self.stored.dtype == "BF16":  # the upper half of a float32
+        values: Array = self.source.mmap_bytes().view(_NUMPY_DTYPES[self.source.dtype]).reshape(self.source.shape)
+        if self.source.dtype == "BF16":  # a bfloat16 is the upper 16 bits of a float32
             values = (values.astype(np.uint32) << 16).view(np.float32)
         values = np.array(values, dtype=np.float32)
         largest = float(np.abs(values).max(initial=0))
@@ -203,7 +202,7 @@ class _Tensor:
             )
         if not self.heads:
             return values
-        # for rope, transformers rotates the two halves of a head, and llama.cpp (for llama) adjacent rows
+        # RoPE pairs row i with row i + head_dim/2 in transformers, but adjacent rows in llama.cpp's llama.
         halves = values.reshape(self.heads, 2, -1, *values.shape[1:])
         return np.ascontiguousarray(halves.swapaxes(1, 2).reshape(values.shape))
 
@@ -215,46 +214,46 @@ def has_own_output_layer(directory: Path) -> bool:
     """
     from gguf.utility import SafetensorsLocal
 
-    stored: dict[str, Any] = {}
+    tensors: dict[str, Any] = {}
     for file in directory.glob("*.safetensors"):
-        stored |= SafetensorsLocal(file).tensors
-    output = next((tensor for key, tensor in stored.items() if key.endswith(_OUTPUT)), None)
-    embeddings = next((tensor for key, tensor in stored.items() if key.endswith(_EMBEDDINGS)), None)
+        tensors |= SafetensorsLocal(file).tensors
+    output = next((tensor for key, tensor in tensors.items() if key.endswith(_OUTPUT_WEIGHT)), None)
+    embeddings = next((tensor for key, tensor in tensors.items() if key.endswith(_EMBEDDING_WEIGHT)), None)
     if output is None or embeddings is None:
         return False
     return output.dtype != embeddings.dtype or not np.array_equal(output.mmap_bytes(), embeddings.mmap_bytes())
 
 
-def _tensors(directory: Path, file_type: str, config: Any) -> list[_Tensor]:
+def _list_tensors(directory: Path, file_type: str, config: Any) -> list[_Tensor]:
     import gguf
     from gguf.utility import SafetensorsLocal
 
     architectures = {name: number for number, name in gguf.MODEL_ARCH_NAMES.items()}
-    names = gguf.get_tensor_name_map(architectures[config.model_type], config.num_hidden_layers)
+    name_map = gguf.get_tensor_name_map(architectures[config.model_type], config.num_hidden_layers)
     requested_type = gguf.GGMLQuantizationType[file_type.upper()]
-    block, _ = gguf.GGML_QUANT_SIZES[requested_type]
-    reordered = {".q_proj.": config.num_attention_heads, ".k_proj.": config.num_key_value_heads}
+    block_size, _ = gguf.GGML_QUANT_SIZES[requested_type]
+    heads_by_projection = {".q_proj.": config.num_attention_heads, ".k_proj.": config.num_key_value_heads}
     shares_embeddings = config.tie_word_embeddings and not has_own_output_layer(directory)
     tensors = []
     for file in sorted(directory.glob("*.safetensors")):
-        for key, stored in SafetensorsLocal(file).tensors.items():
-            if key == _OUTPUT and shares_embeddings:
+        for key, source in SafetensorsLocal(file).tensors.items():
+            if key == _OUTPUT_WEIGHT and shares_embeddings:
                 continue  # llama.cpp uses the embeddings instead
-            name = names.get_name(key, try_suffixes=(".weight", ".bias"))
+            name = name_map.get_name(key, try_suffixes=(".weight", ".bias"))
             if name is None:
                 raise ModelError(
                     f"{file}: a GGUF file of a {config.model_type} model has no place for the tensor {key}"
                 )
-            if stored.dtype not in _STORED_AS:
-                raise ModelError(f"{file}: {key} is stored as {stored.dtype}; give the weights before quantisation")
-            heads = next((heads for part, heads in reordered.items() if part in key), 0)
+            if source.dtype not in _NUMPY_DTYPES:
+                raise ModelError(f"{file}: {key} is stored as {source.dtype}; give the weights before quantisation")
+            heads = next((heads for part, heads in heads_by_projection.items() if part in key), 0)
             # rows that do not fill whole blocks are stored as F16, as llama.cpp's converter does
-            kind = requested_type if stored.shape[-1] % block == 0 else gguf.GGMLQuantizationType.F16
-            if len(stored.shape) == 1:
-                kind = gguf.GGMLQuantizationType.F32
-            tensors.append(_Tensor(name, kind, file, key, stored, heads if config.model_type == "llama" else 0))
-    if not tensors or not (config.tie_word_embeddings or any(tensor.key == _OUTPUT for tensor in tensors)):
-        raise ModelError(f"{directory} has no {_OUTPUT if tensors else 'safetensors'}; copy the whole directory")
+            ggml_type = requested_type if source.shape[-1] % block_size == 0 else gguf.GGMLQuantizationType.F16
+            if len(source.shape) == 1:
+                ggml_type = gguf.GGMLQuantizationType.F32
+            tensors.append(_Tensor(name, ggml_type, file, key, source, heads if config.model_type == "llama" else 0))
+    if not tensors or not (config.tie_word_embeddings or any(tensor.key == _OUTPUT_WEIGHT for tensor in tensors)):
+        raise ModelError(f"{directory} has no {_OUTPUT_WEIGHT if tensors else 'safetensors'}; copy the whole directory")
     return tensors
 
 
@@ -265,8 +264,8 @@ def _rope_factors(config: Any) -> Array | None:
     import torch
     from transformers.modeling_rope_utils import ROPE_INIT_FUNCTIONS
 
-    scaled, _ = ROPE_INIT_FUNCTIONS[_LLAMA3_ROPE](config, torch.device("cpu"))
-    width = 2 * len(scaled)
-    plain = config.rope_parameters["rope_theta"] ** -(np.arange(0, width, 2) / width)
-    factors: Array = (plain / scaled.double().numpy()).astype(np.float32)
+    scaled_frequencies, _ = ROPE_INIT_FUNCTIONS[_LLAMA3_ROPE](config, torch.device("cpu"))
+    head_dim = 2 * len(scaled_frequencies)
+    base_frequencies = config.rope_parameters["rope_theta"] ** -(np.arange(0, head_dim, 2) / head_dim)
+    factors: Array = (base_frequencies / scaled_frequencies.double().numpy()).astype(np.float32)
     return factors

@@ -19,14 +19,14 @@ from halo_forge.models.llamacpp.options import LlamaOptions
 from halo_forge.types import JSONObject
 
 _REQUEST_TIMEOUT_S = 60
-_GPU_RESERVE = 3 * 2**29  # 1.5 GiB of each GPU: llama.cpp's own margin of 1 GiB, and its buffers for computing
+_GPU_RESERVE_BYTES = 3 * 2**29  # 1.5 GiB of each GPU: llama.cpp's own margin of 1 GiB, plus its compute buffers
 _LOG_LEVEL = re.compile(r"[\d.]+ ([DIWE]) +")  # "0.01.234.567 E ", a time and a level; older builds print neither
 _ERROR_HINT = re.compile(r"error|failed|out of memory|unknown|invalid|couldn't", re.IGNORECASE)
 
 
 @dataclass(frozen=True, slots=True)
 class Gpu:
-    name: str  # llama.cpp's, such as CUDA0 or Vulkan0
+    name: str  # llama.cpp's device name, such as CUDA0 or Vulkan0
     free_bytes: int
     is_integrated: bool = False
     product: str = ""
@@ -42,13 +42,13 @@ def used_gpus(listed: Sequence[Gpu]) -> tuple[Gpu, ...]:
     It also uses a card only once if two backends list it. The list does not show which entries are the same card, so
     only those of the first backend count.
     """
-    preferred = [gpu for gpu in listed if not gpu.is_integrated] or listed
-    return tuple(gpu for gpu in preferred if gpu.backend == preferred[0].backend)
+    candidates = [gpu for gpu in listed if not gpu.is_integrated] or listed
+    return tuple(gpu for gpu in candidates if gpu.backend == candidates[0].backend)
 
 
 def usable_gpu_bytes(gpus: Sequence[Gpu]) -> int:
     """The bytes that these GPUs have for weights and the KV cache."""
-    return sum(max(0, gpu.free_bytes - _GPU_RESERVE) for gpu in gpus)
+    return sum(max(0, gpu.free_bytes - _GPU_RESERVE_BYTES) for gpu in gpus)
 
 
 def placement(gpus: Sequence[Gpu], gpu_layers: int | None, layers: int | None) -> Placement:
@@ -60,7 +60,7 @@ def placement(gpus: Sequence[Gpu], gpu_layers: int | None, layers: int | None) -
 
 
 def logged_error(log: bytes) -> str | None:
-    """The first error in a log of llama.cpp. The later ones only say which callers gave up."""
+    """The first error in a log of llama.cpp. Later errors are only its consequences."""
     for line in log.decode(errors="replace").splitlines():
         level = _LOG_LEVEL.match(line)
         is_error = _ERROR_HINT.search(line) if level is None else level[1] == "E"
@@ -98,17 +98,17 @@ class RunningModel(ABC):
 
     @abstractmethod
     def generate(self, body: JSONObject, receive: Callable[[JSONObject], bool]) -> None:
-        """Send a request for a streamed completion or chat. `receive` gets each chunk, and returns True to end it."""
+        """Send a request for a streamed completion or chat. `receive` gets each chunk, and returns True to abort."""
 
     def tokenize(self, text: str) -> list[tuple[int, str]]:
         """The id and the text of each token. Special tokens are parsed, but none is added."""
-        answer = self.post("/tokenize", {"content": text, "parse_special": True, "with_pieces": True})
-        return [(token["id"], str(token["piece"])) for token in answer.raise_for_status().json()["tokens"]]
+        response = self.post("/tokenize", {"content": text, "parse_special": True, "with_pieces": True})
+        return [(token["id"], str(token["piece"])) for token in response.raise_for_status().json()["tokens"]]
 
     def prompt_tokens(self, text: str) -> list[int]:
         """The tokens that the model gets for a prompt."""
-        answer = self.post("/tokenize", {"content": text, "parse_special": True, "add_special": True})
-        return list(answer.raise_for_status().json()["tokens"])
+        response = self.post("/tokenize", {"content": text, "parse_special": True, "add_special": True})
+        return list(response.raise_for_status().json()["tokens"])
 
     def slot_action(self, slot: int, action: str, file: str) -> JSONObject:
         """Save or restore the cache of a slot. Returns the server's counts, or its error."""
@@ -116,7 +116,7 @@ class RunningModel(ABC):
         return dict(self.post(f"/slots/{slot}?action={action}", {"filename": file}, timeout_s=None).json())
 
     def is_special(self, piece: str) -> bool:
-        """Whether the text of a token is that of a special token."""
+        """Whether `piece` is a special token: such a token splits into several if it is tokenized as plain text."""
         return len(self.post("/tokenize", {"content": piece, "parse_special": False}).json()["tokens"]) > 1
 
     def render(
@@ -129,13 +129,13 @@ class RunningModel(ABC):
             about: describes the messages in an error, such as ``problem 'x'``.
             tools: the request's fields for tools.
         """
-        answer = self.post(
+        response = self.post(
             "/apply-template", {"messages": messages, "chat_template_kwargs": arguments, **(tools or {})}
         )
-        if answer.is_error:
-            reason = str(answer.json()["error"]["message"]).strip().splitlines()[-1]  # after an excerpt of the template
+        if response.is_error:
+            reason = str(response.json()["error"]["message"]).strip().splitlines()[-1]  # skips the template excerpt
             raise TemplateRefused(f"the chat template refused {about}: {reason}")
-        return str(answer.json()["prompt"])
+        return str(response.json()["prompt"])
 
     def close(self) -> None:
         self._client.close()
@@ -161,7 +161,7 @@ class Build:
     Attributes:
         engine: the name of the engine that uses it.
         program: the build's name, which precedes `version` in the reported engine version.
-        is_pinned: whether halo-forge installs it, and so knows that it has the newest request fields.
+        is_pinned: whether this is the bundled build, which is known to support the newest request fields.
     """
 
     engine: str
@@ -176,9 +176,4 @@ class Loader(Protocol):
     def __call__(
         self, path: Path, context: int, slots: int, options: LlamaOptions, cancel: threading.Event
     ) -> RunningModel:
-        """Start a server with `slots` slots of `context` tokens each, and the rest of the user's `options`.
-
-        Raises:
-            ModelError: the file cannot be loaded.
-            Cancelled: `cancel` was set.
-        """
+        """Start a server with `slots` slots of `context` tokens. Raises `ModelError`, or `Cancelled` on `cancel`."""

@@ -20,7 +20,7 @@ def main() -> None:
     params = pickle.load(sys.stdin.buffer)()
     params.api_keys = [secrets.token_hex(16)]
     params.verbosity = _ERRORS_ONLY
-    params.fit_params = False  # its errors are not fatal, and would come first
+    params.fit_params = False  # memory fitting logs harmless errors, which would hide the real one
     try:
         _server = xllamacpp.Server(params)
     except RuntimeError:

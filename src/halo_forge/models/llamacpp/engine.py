@@ -1,8 +1,8 @@
 """Generate samples from a GGUF file with llama.cpp.
 
 Each sample is a request in a slot of its own, and all slots share each step of the model (continuous batching).
-`prompt_cache` computes a prompt once for all its samples. Only with the prompts of version 1.0, whose texts have to be
-reproduced, a few samples share one request instead.
+`prompt_cache` computes a prompt once for all its samples. The exception is prompt revision 1: to reproduce the texts of
+halo-forge 1.0, a few samples share one request instead.
 
 On a CPU, a sample's text depends only on its seed, not on the rest of the batch. This needs three settings, and each
 was measured to be necessary: no flash attention; a separate KV cache for each slot (``kv_unified`` off, and no reuse of
@@ -65,10 +65,10 @@ from halo_forge.models.prompt_style import PromptChoice
 from halo_forge.models.request_pool import ThreadRequestPool
 from halo_forge.types import JSONObject, PromptStyle, thinking
 
-_SLOTS, _GPU_SLOTS = 16, 64  # the most slots on a CPU and on a GPU
-_SAMPLES_PER_REQUEST = 4  # they share the processing of their prompt
-_CACHE_SHARE = 0.25  # of the machine's memory, for the keys and values of all slots
-_GPU_CACHE_SHARE = 0.5  # of the GPUs' memory that the weights leave free
+_CPU_SLOTS, _MAX_GPU_SLOTS = 16, 64  # a slot generates one sample at a time
+_SAMPLES_PER_REQUEST = 4  # without the prompt cache, this many samples share one prefill
+_KV_FRACTION = 0.25  # of the machine's memory, for the keys and values of all slots
+_GPU_KV_FRACTION = 0.5  # of the GPUs' memory that the weights leave free
 _DEFAULT_CONTEXT = 4096  # if the file does not give one
 _TOOL_ADVICE = "give it a chat template that handles tools with --engine-option chat_template=FILE"
 _TEST_TOOL = Tool("test", "Shows whether the template prints tools", {"type": "object", "properties": {}})
@@ -95,8 +95,8 @@ class LlamaCppEngine:
     ) -> None:
         """Read the file's header. `load_model` loads the weights.
 
-        The arguments are those of `halo_forge.models.registry.EngineRequest`, with its options parsed. The
-        `build` is our own by default.
+        The arguments are those of `halo_forge.models.registry.EngineRequest`, with its options parsed. `build` defaults
+        to the llama.cpp that is bundled with halo-forge.
         """
         self._path = path
         self.settings = settings
@@ -104,22 +104,23 @@ class LlamaCppEngine:
         self._special_tokens = header.special_tokens
         self._options = options = LlamaOptions() if options is None else options
         self._template = options.template or header.chat_template or ""
-        longest = prompting.max_sequence_length(longest_prompt, settings, longest_answer)  # at least 1 byte per token
-        self._context = _context(options.context, longest, header.context_length)
+        # at least 1 byte per token
+        max_length = prompting.max_sequence_length(longest_prompt, settings, longest_answer)
+        self._context = _choose_context(options.context, max_length, header.context_length)
         self._build = build = library.build() if build is None else build
         gpus = () if options.gpu_layers == 0 else used_gpus(build.gpus)
         self.on_processors = not gpus
         self.device = " and ".join(gpu.name for gpu in gpus) or "CPU"
         if settings.reuses_prompts and self.on_processors:
             self._options = options.for_long_prompts()
-        # In a unified cache, every token pays for the long conversations of others, and no slot has a limit of its own.
+        # No unified cache for conversations or a fixed context: long sequences slow all slots, and none has a limit.
         if gpus and options.kv_unified is None and not settings.reuses_prompts and options.context is None:
             self._options = replace(options, kv_unified=True)
         slot_bytes = self._options.cache_bytes(self._context, header, on_gpu=bool(gpus))
-        self._slots = options.slots or _slots(slot_bytes, file_size(path), gpus)
+        self._slots = options.slots or _choose_slot_count(slot_bytes, file_size(path), gpus)
         self._prompts = GgufPrompts(path, header, options, settings)
         self._style = self._prompts.choice.style
-        # Whether a token's logits are kept independent of the batch. That is cheap, even if determinism isn't promised.
+        # Whether to keep a token's logits independent of the batch. It is cheap, so non-deterministic models do it too.
         self._is_batch_invariant = not (gpus or options.flash_attention or options.kv_unified)
         backend = f"[{gpus[0].backend}]" if gpus else ""
         self.capabilities = Capabilities(self._slots, self._context, _TOOL_ADVICE, polls=True)
@@ -132,13 +133,13 @@ class LlamaCppEngine:
             deterministic=build.is_pinned and self._is_batch_invariant and not header.has_plain_floats,
         )
         self._model: RunningModel | None = None
-        self._cache: PromptCache | None = None  # not for conversations, which have their slots
+        self._cache: PromptCache | None = None  # unused for conversations, because each keeps its own slot
         self._shared_prefix = "", Snapshot()  # the latest prompt's shared prefix, and its snapshot
-        self._mark_tokens: dict[thinking.Marks, list[str]] = {}
-        self._parser_knows_think = False
+        self._mark_tokens: dict[thinking.Marks, list[str]] = {}  # pair of thinking tags -> its special tokens
+        self._parser_keeps_think_tag = False  # see `_parser_sees_opening`
         self._turn_ends: list[str] = []  # end-of-turn tokens at which llama.cpp would not stop by itself
         self._has_checked_tools = False
-        self._joins_indentation = False
+        self._joins_indentation = False  # see `token_healing.joins_indentation`
 
     @property
     def prompt_choice(self) -> PromptChoice:
@@ -151,8 +152,8 @@ class LlamaCppEngine:
         if self._model is None:
             self._model = self._load(cancel)
             self.on_processors = self._model.placement.device == "CPU"
-            repeats_first_texts = self.info.deterministic and self.settings.uses_prompt_revision_1
-            if not (self.settings.reuses_prompts or repeats_first_texts):
+            reproduces_revision_1 = self.info.deterministic and self.settings.uses_prompt_revision_1
+            if not (self.settings.reuses_prompts or reproduces_revision_1):
                 self._cache = PromptCache(self._model, self._slots, is_batch_invariant=self._is_batch_invariant)
         return self._model.placement
 
@@ -167,7 +168,7 @@ class LlamaCppEngine:
             return
         assert self._model is not None
         self._check_template_shows_tools(self._model)
-        groups = itertools.chain.from_iterable(map(self._split, itertools.chain([first], source)))
+        groups = itertools.chain.from_iterable(map(self._split_request, itertools.chain([first], source)))
         yield from ThreadRequestPool(groups, partial(self._answer, self._model), self._slots, cancel).samples()
 
     def close(self) -> None:
@@ -192,7 +193,7 @@ class LlamaCppEngine:
                 and self.settings.think_budget is not None
                 and thinking.THINK.end in self._template
             ):
-                self._parser_knows_think = _parser_sees_opening(model, self._prompts.variables)
+                self._parser_keeps_think_tag = _parser_sees_opening(model, self._prompts.variables)
             on_failure.pop_all()
         return model
 
@@ -204,10 +205,10 @@ class LlamaCppEngine:
             raise NoToolCalls(f"the chat template of {self.info.name} ignores tools")
         self._has_checked_tools = True
 
-    def _split(self, request: Request) -> Iterator[Request]:
+    def _split_request(self, request: Request) -> Iterator[Request]:
         """Split a request into smaller ones for llama.cpp.
 
-        Without the cache, some samples share a request, unless they may end early: llama.cpp can only abort all.
+        Without the cache, some samples share a request, unless they may end early: aborting a request ends them all.
         """
         prompt = request.prompt
         if self._cache is not None and request.count and prompt.lane is None:
@@ -222,19 +223,19 @@ class LlamaCppEngine:
     def _prefixes_to_cache(self, model: RunningModel, request: _CachedRequest, text: str) -> list[CachedPrefix]:
         """The parts of a prompt to cache: the prefix that it shares with others, and then all but its last token."""
         prefix_snapshot, prompt_snapshot = request.snapshots
-        start = request.prompt.shared_start(text)
+        prefix_text = request.prompt.shared_start(text)
         # For reproducible texts, the way in which a prompt is computed must not depend on the number of samples.
         is_sampled = self.settings.of(request.prompt).temperature > 0
         is_repeated = is_sampled if self._is_batch_invariant else prompt_snapshot.is_reused
-        if not start and not is_repeated:
+        if not prefix_text and not is_repeated:
             return []
         tokens = model.prompt_tokens(text)
         if not 1 < len(tokens) < self._context:
             return []
         # Tokens are compared, because one may span the end of the prefix.
-        shared = common_length(model.prompt_tokens(start), tokens[:-2]) if start else 0
+        shared_length = common_length(model.prompt_tokens(prefix_text), tokens[:-2]) if prefix_text else 0
         whole_prompt = (tokens[:-1], prompt_snapshot)
-        return [(tokens[:shared], prefix_snapshot), whole_prompt] if shared else [whole_prompt]
+        return [(tokens[:shared_length], prefix_snapshot), whole_prompt] if shared_length else [whole_prompt]
 
     def _client_side_stops(self, prompt: Prompt) -> tuple[str, ...]:
         """The stop sequences that halo-forge applies itself, because llama.cpp would apply them to the thinking too.
@@ -263,16 +264,16 @@ class LlamaCppEngine:
             deliver(token_healing.restored(reply, original, prompt))
 
         try:
-            text = self._rendered(model, prompt)
+            text = self._render_prompt(model, prompt)
         except TemplateRefused as error:
             prefill_done()
             for refusal in prompting.refused_by_template(request, error):
                 deliver(refusal)
             return
-        prompt_fields, opened = self._prompt_fields(prompt, text)
-        stream = Stream(request, self._style, deliver_restored, opened, self._client_side_stops(prompt))
+        prompt_fields, opening_tag = self._prompt_fields(prompt, text)
+        stream = Stream(request, self._style, deliver_restored, opening_tag, self._client_side_stops(prompt))
         body = self._body(request) | prompt_fields | {"timings_per_token": stream.ends_early or bool(prompt.tools)}
-        next_prompt_may_start = cache(prefill_done)  # so that it is called only once
+        next_prompt_may_start = cache(prefill_done)  # `cache` makes repeated calls harmless
         if not self.on_processors or self.settings.reuses_prompts:
             next_prompt_may_start()
         with ExitStack() as reserved:
@@ -293,7 +294,7 @@ class LlamaCppEngine:
             "seed": prompt.seed_of(request.first_index),  # choice i gets seed + i
             "max_tokens": settings.max_total_tokens,
             **sampler_fields(settings),
-            "repeat_last_n": self._context,  # for both penalties; 64 by default
+            "repeat_last_n": self._context,  # the window of both penalties; llama.cpp's default is 64 tokens
             "stop": [*(() if has_client_side_stops else prompt.stop(self._style)), *self._turn_ends],
             "preserved_tokens": [
                 *itertools.chain(*self._mark_tokens.values()),
@@ -307,7 +308,7 @@ class LlamaCppEngine:
             "stream_options": {"include_usage": True},
         }
 
-    def _rendered(self, model: RunningModel, prompt: Prompt) -> str:
+    def _render_prompt(self, model: RunningModel, prompt: Prompt) -> str:
         """The prompt's text. A chat is always rendered here first, so that an error can be blamed on the template."""
         if self._style is PromptStyle.COMPLETION:
             return prompt.text
@@ -324,52 +325,51 @@ class LlamaCppEngine:
         if tools:  # only the chat parser finds tool calls
             limit = {} if settings.think_budget is None else {"thinking_budget_tokens": settings.think_budget}
             return {**chat, **limit, "reasoning_format": "deepseek"}, ""
-        opened = thinking.opened_by(text)
+        opening_tag = thinking.opened_by(text)
         if settings.think_budget is None:
-            return {"prompt": text}, opened
+            return {"prompt": text}, opening_tag
         if not self._build.is_pinned:  # the user's build takes a budget only in a chat, for tags that its parser knows
-            return {**chat, "thinking_budget_tokens": settings.think_budget}, opened
+            return {**chat, "thinking_budget_tokens": settings.think_budget}, opening_tag
 
-        def evidence(marks: thinking.Marks) -> int:
+        def evidence_score(marks: thinking.Marks) -> int:
             return (marks.end in self._template) + (marks.start in text) + (marks in self._mark_tokens)
 
         # llama.cpp can watch for only one pair of tags, so take the pair that the model most likely uses.
-        marks = thinking.marks_of(opened) or max(thinking.MARKS, key=evidence)
+        marks = thinking.marks_of(opening_tag) or max(thinking.MARKS, key=evidence_score)
         budget = {
             "reasoning_budget_tokens": settings.think_budget,
-            "reasoning_budget_start_tag": library.ALWAYS_OPENED if opened else marks.start,
-            "reasoning_budget_end_tags": [marks.between + marks.end, marks.end],  # the first one is inserted
+            "reasoning_budget_start_tag": library.ALWAYS_OPENED if opening_tag else marks.start,
+            "reasoning_budget_end_tags": [marks.between + marks.end, marks.end],  # llama.cpp forces the first
             "reasoning_budget_message": "",
         }
-        if marks is thinking.THINK and self._parser_knows_think:
+        if marks is thinking.THINK and self._parser_keeps_think_tag:
             budget["reasoning_budget_start_tag"] = marks.start
             return {**chat, **budget}, ""
-        return {"prompt": text, **budget}, opened
+        return {"prompt": text, **budget}, opening_tag
 
 
 def _generate(
     model: RunningModel, body: JSONObject, stream: Stream, on_chunk: Callable[[], None], stopped: Callable[[], bool]
 ) -> None:
-    """Send one request, and pass its chunks to `stream` until that has all samples."""
-    caught: list[Exception] = []
-    name = stream.request.prompt.id
+    errors: list[Exception] = []
+    problem_id = stream.request.prompt.id
 
     def receive(chunk: dict[str, Any]) -> bool:  # True ends the call; exceptions cannot pass through C++
         on_chunk()
         try:
             stream.receive(chunk)
         except Exception as error:
-            caught.append(error)
-        return bool(caught) or stopped() or (stream.ends_early and not stream.missing)
+            errors.append(error)
+        return bool(errors) or stopped() or (stream.ends_early and not stream.missing)
 
     try:
         model.generate(body, receive)
     except Exception as error:
-        raise EngineError(f"llama.cpp failed on problem '{name}': {error}") from error
-    if caught:
-        raise caught[0]
+        raise EngineError(f"llama.cpp failed on problem '{problem_id}': {error}") from error
+    if errors:
+        raise errors[0]
     if stream.missing and not stopped():
-        raise EngineError(f"llama.cpp left {stream.missing} samples of problem '{name}' unfinished")
+        raise EngineError(f"llama.cpp left {stream.missing} samples of problem '{problem_id}' unfinished")
 
 
 def sampler_fields(settings: SamplingSettings) -> JSONObject:
@@ -391,13 +391,13 @@ def _unknown_turn_ends(model: RunningModel, arguments: JSONObject) -> list[str]:
         text = model.render([{"role": role, "content": content} for role, content in turns], arguments, "a question")
     except TemplateRefused:
         return []
-    after = model.tokenize(text.rpartition(answer)[2].strip()) if answer in text else []
-    if not after or thinking.is_mark(after[0][1]) or not model.is_special(after[0][1]):
+    tokens_after = model.tokenize(text.rpartition(answer)[2].strip()) if answer in text else []
+    if not tokens_after or thinking.is_mark(tokens_after[0][1]) or not model.is_special(tokens_after[0][1]):
         return []
-    token, piece = after[0]
+    token, piece = tokens_after[0]
     # Force the model to write that token, and see whether llama.cpp stops there.
-    forced = {"prompt": "?", "n_predict": 2, "temperature": 0, "logit_bias": [[token, 1e4]], "cache_prompt": False}
-    return [piece] if model.post("/completion", forced).json().get("stop_type") == "limit" else []
+    body = {"prompt": "?", "n_predict": 2, "temperature": 0, "logit_bias": [[token, 1e4]], "cache_prompt": False}
+    return [piece] if model.post("/completion", body).json().get("stop_type") == "limit" else []
 
 
 def _mark_tokens(model: RunningModel) -> dict[thinking.Marks, list[str]]:
@@ -424,20 +424,22 @@ def _parser_sees_opening(model: RunningModel, arguments: JSONObject) -> bool:
     return any(thinking.thinks(choice["message"]["content"]) for choice in reply.get("choices", ()))
 
 
-def _context(chosen: int | None, needed: int, trained: int | None) -> int:
+def _choose_context(chosen: int | None, needed: int, max_context: int | None) -> int:
     """The context length of one slot, in tokens: the user's choice, or what the longest prompt and answer need."""
     if chosen is None:
-        return min(needed, trained or _DEFAULT_CONTEXT)
-    if trained is not None and chosen > trained:  # llama.cpp would silently shorten it
-        raise ModelError(f"--engine-option context={chosen}: the model has a context of {trained}; give that or less")
+        return min(needed, max_context or _DEFAULT_CONTEXT)
+    if max_context is not None and chosen > max_context:  # llama.cpp would silently shorten it
+        raise ModelError(
+            f"--engine-option context={chosen}: the model has a context of {max_context}; give that or less"
+        )
     return chosen
 
 
-def _slots(slot_bytes: int, weight_bytes: int, gpus: Sequence[Gpu]) -> int:
+def _choose_slot_count(slot_bytes: int, weight_bytes: int, gpus: Sequence[Gpu]) -> int:
     """The number of concurrent samples: as many as are fast and have room for their keys and values."""
-    max_slots, cache_bytes = _SLOTS, _CACHE_SHARE * os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES")
+    max_slots, cache_bytes = _CPU_SLOTS, _KV_FRACTION * os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES")
     if gpus:
         free = sum(gpu.free_bytes for gpu in gpus)
         # If the weights do not fit, llama.cpp keeps some layers on the CPU, and each slot moves more of them there.
-        max_slots, cache_bytes = _GPU_SLOTS, max(_GPU_CACHE_SHARE * (free - weight_bytes), free / 10)
+        max_slots, cache_bytes = _MAX_GPU_SLOTS, max(_GPU_KV_FRACTION * (free - weight_bytes), free / 10)
     return max(1, min(max_slots, int(cache_bytes / max(1, slot_bytes))))

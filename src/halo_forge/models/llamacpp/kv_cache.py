@@ -3,7 +3,7 @@
 Each layer counts by its kind: full attention, a sliding window, another layer's cache, or a recurrent state. Both
 engines leave ``swa_full`` off, so a sliding window keeps only its own tokens and one batch.
 
-Limits: a layer of unknown kind counts as full attention. Buffers for computing are not included.
+Limits: a layer of unknown kind counts as full attention. Compute buffers are not included.
 """
 
 from __future__ import annotations
@@ -35,20 +35,18 @@ def slot_bytes(header: GGUFHeader, context: int, *, number_bytes: float, batch: 
         elif layer.has_own_cache:
             tokens = min(context, layer.window + batch) if layer.window else context
             width = layer.width("key")
-            if not layer.hparam("attention.key_length_mla"):  # latent attention finds its values in the keys
+            if not layer.hparam("attention.key_length_mla"):  # latent attention (MLA) stores no separate values
                 width += max(layer.width("value"), min_value_width)
             total += math.ceil(tokens / _PADDING) * _PADDING * width * number_bytes
     return int(total)
 
 
 class _Layer:
-    """What a header says about one layer."""
-
     def __init__(self, header: GGUFHeader, index: int) -> None:
         self._header, self._index = header, index
 
     def hparam(self, name: str, default: int = 0) -> int:
-        """A setting of the architecture, which the file has either once or for each layer."""
+        """A hyperparameter, which the file stores either as one value or as an array with one value per layer."""
         key = f"{self._header.architecture}.{name}"
         per_layer = self._header.arrays.get(key, ())
         value = per_layer[self._index] if self._index < len(per_layer) else self._header.values.get(key)
@@ -60,21 +58,21 @@ class _Layer:
 
     def width(self, kind: str) -> int:
         """The number of elements per token in this layer's keys or values. `kind` is ``key`` or ``value``."""
-        usual = self.hparam("embedding_length") // max(self.hparam("attention.head_count"), 1)
-        length = self.hparam(f"attention.{kind}_length", usual)
+        default_length = self.hparam("embedding_length") // max(self.hparam("attention.head_count"), 1)
+        length = self.hparam(f"attention.{kind}_length", default_length)
         if self.window:
             length = self.hparam(f"attention.{kind}_length_swa", length)
         return self.heads * length
 
     @property
     def window(self) -> int:
-        """The tokens of its sliding window; 0 for full attention."""
+        """The size of the layer's sliding window in tokens; 0 for full attention."""
         architecture, name = self._header.architecture, "attention.sliding_window_pattern"
         if f"{architecture}.{name}" in self._header.arrays:
-            slides = bool(self.hparam(name))
+            is_sliding = bool(self.hparam(name))
         else:
-            slides = not self._is_multiple_of(self.hparam(name, _FULL_ATTENTION_EVERY.get(architecture, 1)))
-        return self.hparam("attention.sliding_window") if slides else 0
+            is_sliding = not self._is_every_nth_layer(self.hparam(name, _FULL_ATTENTION_EVERY.get(architecture, 1)))
+        return self.hparam("attention.sliding_window") if is_sliding else 0
 
     @property
     def has_own_cache(self) -> bool:
@@ -84,8 +82,8 @@ class _Layer:
 
     @property
     def is_recurrent(self) -> bool:
-        by_interval = not self._is_multiple_of(self.hparam("full_attention_interval", 1))
-        return not self.heads or bool(self.hparam("attention.recurrent_layers", by_interval))
+        is_recurrent_by_default = not self._is_every_nth_layer(self.hparam("full_attention_interval", 1))
+        return not self.heads or bool(self.hparam("attention.recurrent_layers", is_recurrent_by_default))
 
     @property
     def state_size(self) -> int:
@@ -94,5 +92,5 @@ class _Layer:
         channels = inner + 2 * self.hparam("ssm.group_count") * state
         return max(self.hparam("ssm.conv_kernel") - 1, 0) * channels + inner * state
 
-    def _is_multiple_of(self, period: int) -> bool:
+    def _is_every_nth_layer(self, period: int) -> bool:
         return period > 0 and (self._index + 1) % period == 0

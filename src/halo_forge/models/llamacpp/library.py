@@ -35,9 +35,10 @@ from halo_forge.models.llamacpp.build import (
 from halo_forge.models.llamacpp.options import LlamaOptions
 from halo_forge.types import JSONObject
 
-_TOKENS_CONTEXT = 256  # context of a server that only tokenizes
-# A completion request cannot say that its prompt has opened the thinking. So llama.cpp is told that every answer
-# starts with this text, which the model never sees. Such a request then gives this text as its opening thinking tag.
+_TOKENIZER_CONTEXT = 256  # context of a server that only tokenizes
+# The thinking budget only counts after an opening tag, and a completion request cannot say that its prompt has one. So
+# llama.cpp is told that every answer starts with this dummy text, which the model never sees. A request whose prompt
+# ends in an opening tag names the dummy text as its start tag.
 ALWAYS_OPENED = "(opened by the chat template)"
 _DISCRETE, _INTEGRATED = "GGML_BACKEND_DEVICE_TYPE_GPU", "GGML_BACKEND_DEVICE_TYPE_IGPU"
 
@@ -76,7 +77,7 @@ def parameters(path: Path, context: int, slots: int, *, on_gpu: bool, options: L
         params.cpuparams.n_threads = params.cpuparams_batch.n_threads = len(os.sched_getaffinity(0))
         params.flash_attn_type = xllamacpp.llama_flash_attn_type.LLAMA_FLASH_ATTN_TYPE_DISABLED
     if options is not None:
-        _apply(options, params)
+        _apply_options(options, params)
     params.reasoning_format = xllamacpp.common_reasoning_format.COMMON_REASONING_FORMAT_NONE
     params.sampling.generation_prompt = ALWAYS_OPENED
     params.kv_unified = options is not None and bool(options.kv_unified)
@@ -90,7 +91,7 @@ def parameters(path: Path, context: int, slots: int, *, on_gpu: bool, options: L
     return params
 
 
-def _apply(options: LlamaOptions, params: Any) -> None:
+def _apply_options(options: LlamaOptions, params: Any) -> None:
     import xllamacpp
 
     if options.gpu_layers is not None:
@@ -133,7 +134,7 @@ class LoadedModel(RunningModel):
             self.server.handle_completions({"prompt": " ", "max_tokens": 1})
         except Exception as error:
             snapshots.cleanup()
-            reason = _logged_reason(new_parameters) or first_line(error)
+            reason = _diagnose_load_failure(new_parameters) or first_line(error)
             raise ModelError(f"llama.cpp (xllamacpp {version('xllamacpp')}) cannot load {path}: {reason}") from error
         super().__init__(self.server.listening_address, key, snapshots)
 
@@ -145,7 +146,7 @@ class LoadedModel(RunningModel):
         self.server = None
 
 
-def _logged_reason(new_parameters: Callable[[], Any]) -> str | None:
+def _diagnose_load_failure(new_parameters: Callable[[], Any]) -> str | None:
     """Repeat a failed load in a child process, whose log can be read, and return llama.cpp's error."""
     command = python_module("halo_forge.models.llamacpp.diagnosis")
     return logged_error(run_child(command, lambda: None, stdin=pickle.dumps(new_parameters)).stderr)
@@ -153,48 +154,48 @@ def _logged_reason(new_parameters: Callable[[], Any]) -> str | None:
 
 def build() -> Build:
     """The build of llama.cpp that is installed with halo-forge (the package xllamacpp)."""
-    listed = tuple(gpus())
+    available_gpus = tuple(gpus())
 
     def load(path: Path, context: int, slots: int, options: LlamaOptions, cancel: threading.Event) -> LoadedModel:
-        if listed and options.gpu_layers != 0:
-            return _load_on_gpus(path, context, slots, options, used_gpus(listed))
+        if available_gpus and options.gpu_layers != 0:
+            return _load_on_gpus(path, context, slots, options, used_gpus(available_gpus))
         return LoadedModel(path, context, slots, options=options)
 
-    return Build("llamacpp", "xllamacpp", version("xllamacpp"), listed, load, is_pinned=True)
+    return Build("llamacpp", "xllamacpp", version("xllamacpp"), available_gpus, load, is_pinned=True)
 
 
-def _load_on_gpus(path: Path, context: int, slots: int, options: LlamaOptions, used: tuple[Gpu, ...]) -> LoadedModel:
+def _load_on_gpus(path: Path, context: int, slots: int, options: LlamaOptions, devices: tuple[Gpu, ...]) -> LoadedModel:
     """Load a model with the user's number of layers on the GPUs, or with as many as fit.
 
-    llama.cpp's own fitting gives up in xllamacpp, which does not provide the buffer that it needs.
+    llama.cpp's automatic fitting (``--fit``) does not work here, because xllamacpp lacks a buffer that it needs.
     """
-    header, weights, gpu_bytes = read_header(path), file_size(path), usable_gpu_bytes(used)
+    header, weight_bytes, gpu_bytes = read_header(path), file_size(path), usable_gpu_bytes(devices)
 
     def load(layers: int) -> LoadedModel:
         model = LoadedModel(path, context, slots, on_gpu=True, options=replace(options, gpu_layers=layers))
-        model.placement = placement(used, min(layers, header.layers), header.layers)
+        model.placement = placement(devices, min(layers, header.layers), header.layers)
         return model
 
     if options.gpu_layers is not None:
         return load(options.gpu_layers)
-    fitting = header.layers * gpu_bytes // (weights + slots * options.cache_bytes(context, header, on_gpu=True))
-    if fitting < header.layers and weights <= gpu_bytes:
+    max_layers = header.layers * gpu_bytes // (weight_bytes + slots * options.cache_bytes(context, header, on_gpu=True))
+    if max_layers < header.layers and weight_bytes <= gpu_bytes:
         with suppress(ModelError):  # the estimate of the cache is too high for layers of an unknown kind
             return load(header.layers)
-    return load(min(fitting, header.layers))
+    return load(min(max_layers, header.layers))
 
 
 def tokenize(path: Path, text: str) -> list[int]:
     """The tokens of `text` from llama.cpp's tokenizer for a GGUF file. Special tokens are parsed, but none is added."""
-    with closing(LoadedModel(path, _TOKENS_CONTEXT, 1)) as model:
+    with closing(LoadedModel(path, _TOKENIZER_CONTEXT, slots=1)) as model:
         return [token for token, _ in model.tokenize(text)]
 
 
 def same_tokens(gguf: Path, tokenizer: Any) -> bool:
     """Whether a transformers tokenizer and llama.cpp (with the file `gguf`) give the same tokens for a test text.
 
-    Both read some tokenizers wrongly without an error. A model that gets different tokens from those it was trained on
-    writes worse, and nothing reports it. So this check runs whenever a model is converted from one format to the other.
+    Both libraries silently misread some tokenizers. A model that gets different tokens from those it was trained on
+    answers worse, and nothing reports it. So this check runs after every conversion between the two formats.
     """
     tokens: list[int] = tokenizer(PROBE, add_special_tokens=False)["input_ids"]
     return tokens == tokenize(gguf, PROBE)

@@ -26,7 +26,7 @@ CACHE_BYTES = {
 }
 """The types of llama.cpp's KV cache, each with the bytes that one element takes."""
 
-_RANGES = {
+_INTEGER_RANGES = {
     "context": (16, 2**24),
     "gpu_layers": (0, 9999),
     "threads": (1, 1024),
@@ -34,8 +34,8 @@ _RANGES = {
     "ubatch_size": (1, 2048),
 }
 _UBATCH = 512  # llama.cpp's own default
-_SWITCH = {"on": True, "true": True, "off": False, "false": False}
-_LLAMA_CPP_NAMES = {
+_BOOLEANS = {"on": True, "true": True, "off": False, "false": False}
+_OPTION_ALIASES = {
     "ctx_size": "context",
     "n_ctx": "context",
     "n_gpu_layers": "gpu_layers",
@@ -77,18 +77,18 @@ class LlamaOptions:
     @classmethod
     def parse(cls, options: Mapping[str, str]) -> LlamaOptions:
         """Parse the user's ``--engine-option`` values. Raises `ModelError` for an unknown key or an invalid value."""
-        known = [field.name for field in fields(cls)]
+        keys = [field.name for field in fields(cls)]
         values: dict[str, Any] = {}
         for key, text in options.items():
             name = key.replace("-", "_")
-            name = _LLAMA_CPP_NAMES.get(name, name)
-            if name not in known:
+            name = _OPTION_ALIASES.get(name, name)
+            if name not in keys:
                 raise ModelError(
-                    f"--engine-option {quote(key)}{did_you_mean(name, known)}: llama.cpp takes {', '.join(known)}"
+                    f"--engine-option {quote(key)}{did_you_mean(name, keys)}: llama.cpp takes {', '.join(keys)}"
                 )
             if name in values:
                 raise ModelError(f"--engine-option {name} is given twice; give it once")
-            values[name] = _template_file(text) if name == "chat_template" else _value(name, text.strip().lower())
+            values[name] = _template_file(text) if name == "chat_template" else _parse_value(name, text.strip().lower())
         if CACHE_BYTES[values.get("cache_type", "f16")] < CACHE_BYTES["f16"]:
             if values.get("flash_attention") is False:
                 raise ModelError("--engine-option: a quantised cache_type needs flash_attention=on")
@@ -111,7 +111,7 @@ class LlamaOptions:
     def for_long_prompts(self) -> LlamaOptions:
         """The options for long conversations on a CPU. Their defaults give up reproducible texts for speed.
 
-        Small batches can make a prompt ten times as slow, and attention without flash needs gigabytes for a long one.
+        Small batches can make prefill ten times as slow, and without flash attention a long prompt needs gigabytes.
         """
         return replace(self, flash_attention=self.flash_attention is not False, ubatch_size=self.ubatch_size or _UBATCH)
 
@@ -141,9 +141,9 @@ def _template_file(text: str) -> Path:
     return path
 
 
-def _value(name: str, text: str) -> int | str | bool:
-    if name in _RANGES:
-        low, high = _RANGES[name]
+def _parse_value(name: str, text: str) -> int | str | bool:
+    if name in _INTEGER_RANGES:
+        low, high = _INTEGER_RANGES[name]
         if text.isascii() and text.isdecimal() and len(text) < 10 and low <= int(text) <= high:
             return int(text)
         advice = f"a whole number from {low} to {high}"
@@ -152,7 +152,7 @@ def _value(name: str, text: str) -> int | str | bool:
             return text
         advice = f"one of {', '.join(CACHE_BYTES)}"
     else:
-        if text in _SWITCH:
-            return _SWITCH[text]
+        if text in _BOOLEANS:
+            return _BOOLEANS[text]
         advice = "on or off"
     raise ModelError(f"--engine-option {name}={quote(text)}: give {advice}")

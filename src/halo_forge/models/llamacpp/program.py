@@ -1,10 +1,10 @@
 """Runs the user's own ``llama-server`` from the ``PATH`` (Vulkan, ROCm, CUDA) as a child process for one run.
 
-It listens on loopback and takes only a random key, which it gets through its environment.
+It listens on loopback and requires a random API key, which it gets through an environment variable.
 
 Limits: the user's ``LLAMA_ARG_*`` variables are not passed on, because they could change the text without a trace in
-the result. For what ``--engine-option`` lacks, start the server yourself and give its URL to ``--model``. Its
-files ``config.ini`` cannot be switched off, so their hash becomes a part of the engine's version.
+the result. For what ``--engine-option`` lacks, start the server yourself and give its URL to ``--model``. llama-server
+always reads its ``config.ini`` files, so their hash becomes a part of the engine's version.
 """
 
 from __future__ import annotations
@@ -53,16 +53,16 @@ _BLAS_BATCH = 32  # from this many tokens on, a BLAS build rounds differently, s
 _POLL_S, _LONGEST_POLL_S = 0.05, 2.0  # frequent requests would make a hung server look busy
 _EXIT_WAIT_S = 5.0  # how long a dying server may take to exit after its connections close
 _PORT_ATTEMPTS = 3  # another program may take a free port before the server binds it
-_LOG_TAIL_BYTES, _LOG_BYTES = 16_384, 16 * 2**20
-# From this build on, the layers are only logged at level 4. In older ones, that level has lines for every token.
+_LOG_TAIL_BYTES, _MAX_LOG_BYTES = 16_384, 16 * 2**20
+# From this build on, the number of offloaded layers is only logged at verbosity 4. Older builds log every token there.
 _QUIET_BUILD = 9222
-_OFFLOADED = re.compile(rb"offloaded (\d+)/(\d+) layers to GPU")
+_OFFLOAD_LOG_LINE = re.compile(rb"offloaded (\d+)/(\d+) layers to GPU")
 # "  Vulkan0: AMD Radeon 8060S (98304 MiB, 98000 MiB free)"
 _DEVICE = re.compile(r"^\s+(\w+): (.*) \((\d+) MiB, (\d+) MiB free\)", re.MULTILINE)
-_NO_GPU = re.compile(r"^(CPU|BLAS|RPC)|llvmpipe")
+_NON_GPU_DEVICE = re.compile(r"^(CPU|BLAS|RPC)|llvmpipe")
 # The list does not mark integrated GPUs. Vulkan's log does, if it is shown; otherwise they are recognised by name.
 _SHARES_MEMORY = re.compile(r"ggml_vulkan: (\d+) = .*\| uma: 1")
-_INTEGRATED = re.compile(
+_INTEGRATED_GPU_NAME = re.compile(
     r"Radeon(\(TM\))? (Graphics|\d{3}M|80\d0S|(RX )?Vega \d+ Graphics)|RADV (RAPHAEL|RENOIR|REMBRANDT|PHOENIX|RAVEN)"
     r"|Intel.*\b(U?HD Graphics|Iris|Arc\(TM\) (Graphics|1\d0[VT]))|Intel\(R\) Graphics",
     re.IGNORECASE,
@@ -70,34 +70,31 @@ _INTEGRATED = re.compile(
 
 
 def build() -> Build:
-    """Find the ``llama-server`` on the ``PATH``, and read its version and its GPUs.
-
-    Raises:
-        EngineUnfit: there is none, or it does not start.
-    """
+    """Read the version and GPUs of the ``llama-server`` on the ``PATH``. Raises `EngineUnfit` if none works."""
     program = shutil.which(NAME)
     if program is None:
         raise EngineUnfit(
             f"there is no {NAME} on the PATH; install llama.cpp (docs/reference/engines.md), or leave --engine out"
         )
-    version_line = re.search(r"^version: (.*)", _output(program, "--version"), re.MULTILINE)
+    version_line = re.search(r"^version: (.*)", _run_with_option(program, "--version"), re.MULTILINE)
     version = "-".join(re.findall(r"[\w.]+", version_line[1])) if version_line else "0"
     if files := _config_files():
         version += f", config.ini {hashlib.sha256(b''.join(files.values())).hexdigest()[:8]}"
-    listed = listed_gpus(_output(program, "--list-devices"))
+    all_gpus = listed_gpus(_run_with_option(program, "--list-devices"))
     # The build number: 9222 in "9222 (1a2b3c4)" or in "… (build 9222, …".
     number = re.search(r"^\d+(?= )|(?<=build )\d+", version_line[1]) if version_line else None
-    is_quiet = number is None or not 1 < int(number[0]) < _QUIET_BUILD  # a build without git's history has 0 or 1
-    return Build(NAME, NAME, version, listed, partial(_load, program, listed, is_quiet), is_pinned=False)
+    # a build without git's history has 0 or 1
+    needs_verbosity = number is None or not 1 < int(number[0]) < _QUIET_BUILD
+    return Build(NAME, NAME, version, all_gpus, partial(_load, program, all_gpus, needs_verbosity), is_pinned=False)
 
 
 def listed_gpus(listing: str) -> tuple[Gpu, ...]:
     """The GPUs in the output of ``--list-devices``."""
     integrated = {f"Vulkan{number}" for number in _SHARES_MEMORY.findall(listing)}
     return tuple(
-        Gpu(name, int(free_mb) << 20, name in integrated or _INTEGRATED.search(product) is not None, product)
+        Gpu(name, int(free_mb) << 20, name in integrated or _INTEGRATED_GPU_NAME.search(product) is not None, product)
         for name, product, total_mb, free_mb in _DEVICE.findall(listing)
-        if int(total_mb) and not _NO_GPU.search(f"{name} {product}")
+        if int(total_mb) and not _NON_GPU_DEVICE.search(f"{name} {product}")
     )
 
 
@@ -131,11 +128,11 @@ class _StartedModel(RunningModel):
         if self.snapshots is not None:
             command = [*command, "--slot-save-path", self.snapshots]
         self._log = tempfile.TemporaryFile("a+b")  # noqa: SIM115
-        listening = ["--host", "127.0.0.1", "--port", str(port), "--alias", self._alias]
+        address_options = ["--host", "127.0.0.1", "--port", str(port), "--alias", self._alias]
         environment = {**_environment(), "LLAMA_API_KEY": key}
-        self._child = Child([*command, *listening], stdout=self._log, stderr=self._log, env=environment)
+        self._child = Child([*command, *address_options], stdout=self._log, stderr=self._log, env=environment)
         self.process = self._child.process
-        self._waiting_threads = {threading.get_ident()}  # the server can only hang while one waits
+        self._waiting_threads = {threading.get_ident()}  # silence is only a hang while a thread waits for it
         self._watch = HangWatch(self._child, self._log.fileno(), lambda: bool(self._waiting_threads))
 
     def wait_until_loaded(self, cancel: threading.Event) -> bool:
@@ -153,14 +150,14 @@ class _StartedModel(RunningModel):
                 raise Cancelled("stopped")
         return False
 
-    def offloaded(self) -> tuple[int, int] | tuple[None, None]:
-        """How many layers are on the GPU, and of how many. The log's earlier lines are about attempts to fit them."""
-        matches = _OFFLOADED.findall(os.pread(self._log.fileno(), _LOG_BYTES, 0))
+    def offloaded_layers(self) -> tuple[int, int] | tuple[None, None]:
+        """(Layers on the GPU, all layers) from the last such log line. Earlier ones are only attempts at fitting."""
+        matches = _OFFLOAD_LOG_LINE.findall(os.pread(self._log.fileno(), _MAX_LOG_BYTES, 0))
         return (int(matches[-1][0]), int(matches[-1][1])) if matches else (None, None)
 
     def generate(self, body: JSONObject, receive: Callable[[JSONObject], bool]) -> None:
         route = "/v1/chat/completions" if "messages" in body else "/v1/completions"
-        if os.fstat(self._log.fileno()).st_size > _LOG_BYTES:
+        if os.fstat(self._log.fileno()).st_size > _MAX_LOG_BYTES:
             self._log.truncate(0)
         self._waiting_threads.add(threading.get_ident())
         try:
@@ -182,9 +179,9 @@ class _StartedModel(RunningModel):
     def failure_reason(self, error: httpx.HTTPError) -> str:
         with suppress(subprocess.TimeoutExpired):
             self.process.wait(_EXIT_WAIT_S)
-        return super().failure_reason(error) if self.process.poll() is None else self.why_ended()
+        return super().failure_reason(error) if self.process.poll() is None else self.exit_reason()
 
-    def why_ended(self) -> str:
+    def exit_reason(self) -> str:
         """How the server ended, with the line of its log that says why."""
         if self._watch.reason is not None:
             return f"{NAME} {self._watch.reason}"
@@ -205,34 +202,34 @@ class _StartedModel(RunningModel):
 
 def _load(
     program: str,
-    listed: tuple[Gpu, ...],
-    is_quiet: bool,
+    all_gpus: tuple[Gpu, ...],
+    needs_verbosity: bool,
     path: Path,
     context: int,
     slots: int,
     options: LlamaOptions,
     cancel: threading.Event,
 ) -> RunningModel:
-    used = () if options.gpu_layers == 0 else used_gpus(listed)
+    devices = () if options.gpu_layers == 0 else used_gpus(all_gpus)
     for file in _config_files():
         _log.warning("%s may take options from %s, which can change the model's text", NAME, file)
     command = [program, "--model", str(path), "--ctx-size", str(context * slots), "--parallel", str(slots)]
-    help_text = _output(program, "--help")
-    command += _arguments(help_text, options, on_gpu=bool(used))
-    if used and is_quiet:
+    help_text = _run_with_option(program, "--help")
+    command += _arguments(help_text, options, on_gpu=bool(devices))
+    if devices and needs_verbosity:
         command += ["--verbosity", "4"]
     for _ in range(_PORT_ATTEMPTS):
         with ExitStack() as on_failure:
             model = _StartedModel(command, saves_slots="--slot-save-path" in help_text)
             on_failure.callback(model.close)
             if model.wait_until_loaded(cancel):
-                model.placement = placement(used, *model.offloaded())
+                model.placement = placement(devices, *model.offloaded_layers())
                 on_failure.pop_all()
                 return model
-            why = model.why_ended()
-        if "bind" not in why:
+            reason = model.exit_reason()
+        if "bind" not in reason:
             break
-    raise ModelError(f"{program} cannot load {path} ({why}); to try another build, add --engine llamacpp")
+    raise ModelError(f"{program} cannot load {path} ({reason}); to try another build, add --engine llamacpp")
 
 
 def _arguments(help_text: str, options: LlamaOptions, *, on_gpu: bool) -> list[str]:
@@ -257,12 +254,12 @@ def _arguments(help_text: str, options: LlamaOptions, *, on_gpu: bool) -> list[s
         defaults["--n-gpu-layers"] = ["999"]
     supported = {option: values for option, values in defaults.items() if option in help_text}
     arguments = []
-    for option, values in (supported | _chosen_arguments(help_text, options)).items():
+    for option, values in (supported | _user_arguments(help_text, options)).items():
         arguments += [option, *values]
     return arguments
 
 
-def _chosen_arguments(help_text: str, options: LlamaOptions) -> dict[str, list[str]]:
+def _user_arguments(help_text: str, options: LlamaOptions) -> dict[str, list[str]]:
     """The llama-server arguments for the user's options. They are always passed, so an unsupported one is an error."""
     values = {
         "--n-gpu-layers": options.gpu_layers,
@@ -272,12 +269,12 @@ def _chosen_arguments(help_text: str, options: LlamaOptions) -> dict[str, list[s
         "--ubatch-size": options.ubatch_size,
         "--chat-template-file": options.chat_template,
     }
-    chosen = {option: [str(value)] for option, value in values.items() if value is not None}
+    arguments = {option: [str(value)] for option, value in values.items() if value is not None}
     if options.flash_attention is not None and "--flash-attn [on" in help_text:
-        chosen["--flash-attn"] = ["on" if options.flash_attention else "off"]
+        arguments["--flash-attn"] = ["on" if options.flash_attention else "off"]
     elif options.flash_attention:  # in older versions it is a flag, and off by default
-        chosen["--flash-attn"] = []
-    return chosen
+        arguments["--flash-attn"] = []
+    return arguments
 
 
 def _environment() -> dict[str, str]:
@@ -285,9 +282,9 @@ def _environment() -> dict[str, str]:
     return {name: value for name, value in os.environ.items() if not name.startswith(("LLAMA_ARG_", "LLAMA_LOG_"))}
 
 
-def _output(program: str, option: str) -> str:
+def _run_with_option(program: str, option: str) -> str:
     try:
-        done = subprocess.run(
+        process = subprocess.run(
             [program, option],
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
@@ -298,6 +295,6 @@ def _output(program: str, option: str) -> str:
         )
     except (OSError, subprocess.TimeoutExpired) as error:
         raise EngineUnfit(f"{program} does not start ({first_line(error)}); install llama.cpp again") from error
-    if done.returncode:
-        raise EngineUnfit(f"{program} {option} fails ({last_line(done.stdout)}); install a current llama.cpp")
-    return done.stdout.decode(errors="replace")
+    if process.returncode:
+        raise EngineUnfit(f"{program} {option} fails ({last_line(process.stdout)}); install a current llama.cpp")
+    return process.stdout.decode(errors="replace")

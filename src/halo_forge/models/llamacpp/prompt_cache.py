@@ -4,10 +4,11 @@ llama.cpp's own cache only helps the slot that has computed a prompt. So that sl
 restored into the slot of each further sample. A saved prompt lacks its last token, which each sample computes itself to
 get its logits. A cache is never rolled back, so this also works for recurrent models.
 
-For reproducible texts, a token's logits must not depend on what else is in the batch. They do depend on whether the
+For reproducible texts, a token's logits must not depend on what else is in the batch. But they do depend on whether the
 token is computed alone or with others of its prompt, and llama.cpp computes a slot's first new token alone whenever a
 neighbouring slot takes a single token in the same step. That is harmless for the first token of a text, or if only one
-token is new. But to add several tokens to a cached prefix, slot 0 is used, while its neighbour, slot 1, starts nothing.
+token is new. So several tokens are only added to a cached prefix in slot 0, while its one neighbour, slot 1, is not
+starting a sample (see `may_overlap`).
 
 Limits: if a file cannot be written or read, the prompt is computed again, which gives the same text.
 """
@@ -26,7 +27,7 @@ from halo_forge.models.llamacpp.build import RunningModel
 from halo_forge.types import JSONObject
 
 # The most new tokens per request. llama.cpp would split more than 2,048 at points that depend on the other slots.
-_PIECE = 1024
+_CHUNK_TOKENS = 1024
 
 
 @dataclass(eq=False)
@@ -62,23 +63,23 @@ class PromptCache:
     @contextmanager
     def slot_with(self, prefixes: Sequence[CachedPrefix]) -> Iterator[int]:
         """Reserve a slot whose cache holds the last of `prefixes`. Each prefix extends the one before it."""
-        takes_several_requests = len(prefixes) > 1 or any(len(tokens) > _PIECE for tokens, _ in prefixes)
+        takes_several_requests = len(prefixes) > 1 or any(len(tokens) > _CHUNK_TOKENS for tokens, _ in prefixes)
         if not (self._is_batch_invariant and takes_several_requests):
-            with self._reserved(self._slots) as slot:
+            with self._reserve_slot(self._slots) as slot:
                 self._load(slot, prefixes)
                 yield slot
             return
         tokens, snapshot = prefixes[-1]
-        if len(self._slots) > 1:  # the sample moves on, so that slot 0 is free for the next prompt
+        if len(self._slots) > 1:  # compute in slot 0, but sample in another, to free slot 0 for the next prompt
             snapshot.is_reused = True
             if snapshot.tokens != tokens:
-                with self._reserved([0]):
+                with self._reserve_slot([0]):
                     self._load(0, prefixes)
-            with self._reserved(self._slots[1:]) as slot:
+            with self._reserve_slot(self._slots[1:]) as slot:
                 if self._restore(slot, tokens, snapshot):
                     yield slot
                     return
-        with self._reserved([0]):
+        with self._reserve_slot([0]):
             self._load(0, prefixes)
             yield 0
 
@@ -87,11 +88,11 @@ class PromptCache:
         return not self._is_batch_invariant or slot != 1
 
     @contextmanager
-    def _reserved(self, among: Sequence[int]) -> Iterator[int]:
-        """The lowest free slot, because each gap between busy slots costs a further pass of the model."""
+    def _reserve_slot(self, candidates: Sequence[int]) -> Iterator[int]:
+        """Reserve the lowest free slot, because each gap between busy slots costs an extra forward pass."""
         with self._freed:
-            self._freed.wait_for(lambda: not self._busy.issuperset(among))
-            slot = min(set(among) - self._busy)
+            self._freed.wait_for(lambda: not self._busy.issuperset(candidates))
+            slot = min(set(candidates) - self._busy)
             self._busy.add(slot)
         try:
             yield slot
@@ -104,7 +105,7 @@ class PromptCache:
         if not prefixes:
             return
         tokens, snapshot = prefixes[-1]
-        with snapshot.lock:  # the other samples wait for the first
+        with snapshot.lock:  # the first sample computes the prefix while the others wait
             if snapshot.tokens is None:
                 self._compute(slot, prefixes)
                 self._save(slot, tokens, snapshot)
@@ -115,19 +116,19 @@ class PromptCache:
     def _compute(self, slot: int, prefixes: Sequence[CachedPrefix]) -> None:
         self._load(slot, prefixes[:-1])
         tokens = prefixes[-1][0]
-        cached = len(prefixes[-2][0]) if len(prefixes) > 1 else 0
-        pieces = range(cached + _PIECE, len(tokens), _PIECE) if self._is_batch_invariant else ()
-        for end in (*pieces, len(tokens)):
+        n_cached = len(prefixes[-2][0]) if len(prefixes) > 1 else 0
+        chunk_ends = range(n_cached + _CHUNK_TOKENS, len(tokens), _CHUNK_TOKENS) if self._is_batch_invariant else ()
+        for end in (*chunk_ends, len(tokens)):
             body: JSONObject = {
                 "prompt": list(tokens[:end]),
                 "max_tokens": 1,  # the last generated token never enters the cache
                 "temperature": 0,
                 "id_slot": slot,
-                "cache_prompt": cached > 0 or not self._is_batch_invariant,
+                "cache_prompt": n_cached > 0 or not self._is_batch_invariant,
                 "stream": True,
             }
             self._model.generate(body, lambda chunk: False)  # the sample's own request will report any error
-            cached = end
+            n_cached = end
 
     def _save(self, slot: int, tokens: Sequence[int], snapshot: Snapshot) -> None:
         if not snapshot.is_reused or self._model.snapshots is None:

@@ -23,8 +23,8 @@ class GgufPrompts:
     """How a GGUF file is prompted.
 
     Attributes:
-        variables: for the chat template. llama.cpp switches thinking on and sets today's date unless it is told
-            otherwise, so they include the template's own defaults.
+        variables: the variables for the chat template. llama.cpp would enable thinking and set today's date, so these
+            include the template's own defaults.
     """
 
     def __init__(self, path: Path, header: GGUFHeader, options: LlamaOptions, settings: SamplingSettings) -> None:
@@ -33,8 +33,8 @@ class GgufPrompts:
         if options.chat_template is not None:  # a user who gives a template wants chat prompts
             choice = choose(settings, WITH_TEMPLATE)
         else:
-            by_template = WITH_TEMPLATE if header.has_chat_template else WITHOUT_TEMPLATE
-            choice = choose(settings, by_template, partial(gguf_evidence, path, header, self._template))
+            default_choice = WITH_TEMPLATE if header.has_chat_template else WITHOUT_TEMPLATE
+            choice = choose(settings, default_choice, partial(gguf_evidence, path, header, self._template))
         thinking = thinking_in_effect(settings, self._template.question) if choice.style is PromptStyle.CHAT else None
         if settings.uses_prompt_revision_1 and settings.thinking is None and thinking is not None:
             self.variables, thinking = settings.template_arguments, self._thinks_in_llama_cpp()

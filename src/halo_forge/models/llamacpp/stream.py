@@ -14,7 +14,7 @@ from halo_forge.models.remote.tool_calls import UNPARSED_CALL, CallReader
 from halo_forge.models.wire.chat import REASONING_CONTENT, EchoReader
 from halo_forge.types import FinishReason, PromptStyle, thinking
 
-_OVERFLOW = "exceed_context_size_error"
+_CONTEXT_OVERFLOW_ERROR = "exceed_context_size_error"
 
 
 @dataclass(slots=True)
@@ -23,8 +23,8 @@ class Stream:
 
     Attributes:
         opening_tag: the thinking tag with which the chat template ended the prompt, if any. Each text starts with it.
-        stops: stop sequences that llama.cpp was not given. The request has to be for one sample then, and to ask for
-            ``timings_per_token``. The same holds if the answer is to end after its program.
+        stops: stop sequences that llama.cpp was not given. If there are any, or with ``--stop-after-code``, the request
+            must be for one sample, and must set ``timings_per_token``.
         missing: number of samples that are not delivered yet.
     """
 
@@ -35,7 +35,7 @@ class Stream:
     stops: tuple[str, ...] = ()
     missing: int = field(init=False)
     _pieces: list[list[str]] = field(init=False)
-    _ended: tuple[int, FinishReason] = (0, FinishReason.UNKNOWN)  # the latest choice to end; its usage comes next
+    _last_end: tuple[int, FinishReason] = (0, FinishReason.UNKNOWN)  # (index, reason); its usage comes next
     _calls: CallReader = field(default_factory=CallReader)  # a request with tools is for one sample
     _echo: EchoReader = field(default_factory=EchoReader)
     _timings: dict[str, Any] = field(default_factory=dict)
@@ -60,23 +60,23 @@ class Stream:
             if text:
                 has_opening = pieces or ("delta" in choice and thinking.thinks(text))  # some chat parsers add the tag
                 pieces.append(text if has_opening else self.opening_tag + text)
-                if (ended := self._early_end(pieces)) is not None:
-                    cut, reason_of_cut = ended
+                if (early_end := self._early_end(pieces)) is not None:
+                    cut_text, cut_reason = early_end
                     counts = chunk["timings"]
                     prompt_tokens = counts["prompt_n"] + counts.get("cache_n", 0)
-                    self._finish(offset, reason_of_cut, counts["predicted_n"], prompt_tokens, cut)
+                    self._finish(offset, cut_reason, counts["predicted_n"], prompt_tokens, cut_text)
                     return
             if reason := choice.get("finish_reason"):
-                self._ended = offset, FinishReason.LENGTH if reason == "length" else FinishReason.STOP
+                self._last_end = offset, FinishReason.LENGTH if reason == "length" else FinishReason.STOP
         if usage := chunk.get("usage"):
             self._finish(
-                *self._ended, usage["completion_tokens"], usage["prompt_tokens"], cached=self._timings.get("cache_n")
+                *self._last_end, usage["completion_tokens"], usage["prompt_tokens"], cached=self._timings.get("cache_n")
             )
 
     def _finish_failed(self, error: dict[str, Any]) -> None:
-        """Deliver the replies that an error of llama.cpp stands for. Raises `EngineError` if llama.cpp is at fault."""
+        """Turn an error that the model or the prompt caused into replies. Raises `EngineError` for any other error."""
         prompt, message = self.request.prompt, str(error.get("message", error))
-        if error.get("type") == _OVERFLOW:
+        if error.get("type") == _CONTEXT_OVERFLOW_ERROR:
             for offset in range(self.request.count):
                 self._finish(offset, FinishReason.CONTEXT, 0, error.get("n_prompt_tokens"))
         elif prompt.tools and reports_broken_call(message):
@@ -94,14 +94,14 @@ class Stream:
 
     def _early_end(self, pieces: list[str]) -> tuple[str, FinishReason] | None:
         """The answer's text and why it ends, if its last piece completed a stop sequence or its program."""
-        if self.stops and (cut := self._cut(pieces)) is not None:
+        if self.stops and (cut := self._text_before_stop(pieces)) is not None:
             return cut, FinishReason.STOP
         end = self.request.prompt.program_end_for(self.style)
         if end is not None and prompting.may_end_code(pieces) and (cut := end.cut("".join(pieces))) is not None:
             return cut, FinishReason.CODE
         return None
 
-    def _cut(self, pieces: list[str]) -> str | None:
+    def _text_before_stop(self, pieces: list[str]) -> str | None:
         """The text before a stop sequence, if the last piece completed one."""
         tail = "".join(pieces[-max(map(len, self.stops)) :])  # joining everything each time would get slower and slower
         if not any(stop in tail for stop in self.stops):
@@ -138,7 +138,7 @@ class Stream:
         prompt, index = self.request.prompt, self.request.first_index + offset
         pieces = self._pieces[offset]
         calls, broken_call = self._calls.finish()
-        echo = self._echo.finish("", "")
+        echo = self._echo.finish(text="", thinking="")
         reasoning = echo.get(REASONING_CONTENT) or None  # with tools, llama.cpp takes it out of the text
         self.missing -= 1
         self.deliver(
@@ -163,5 +163,5 @@ class Stream:
 
 
 def _is_caused_by_model_text(message: str, prompt: Prompt) -> bool:
-    """Whether an error is about what the model wrote: now, or earlier in a conversation that llama.cpp had taken."""
+    """Whether the model's own output caused an error: either this reply, or an earlier one in the conversation."""
     return reports_broken_call(message) or (prompt.has_replies and not reports_server_fault(message))

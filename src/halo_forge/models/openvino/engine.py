@@ -28,8 +28,8 @@ from halo_forge.models.openvino.graph import Graph, PagedSlots, PrefilledBlocks
 from halo_forge.models.prompting import max_sequence_length
 from halo_forge.models.transformers.load import context_of, free_memory, read_config, read_prompt_tokenizer
 
-_SLOTS, _SLOTS_WITHOUT_AVX512 = 128, 64
-_CACHE_SHARE = 0.2  # of the machine's memory, for the keys and values of all slots
+_MAX_SLOTS, _MAX_SLOTS_WITHOUT_AVX512 = 128, 64
+_KV_FRACTION = 0.2  # of the machine's memory, for the keys and values of all slots
 
 
 def max_slots() -> int:
@@ -38,7 +38,7 @@ def max_slots() -> int:
     Without AVX-512, OpenVINO changes the order of its sums from about 90 rows on.
     """
     cpuinfo = Path("/proc/cpuinfo")
-    return _SLOTS if cpuinfo.exists() and "avx512f" in cpuinfo.read_text() else _SLOTS_WITHOUT_AVX512
+    return _MAX_SLOTS if cpuinfo.exists() and "avx512f" in cpuinfo.read_text() else _MAX_SLOTS_WITHOUT_AVX512
 
 
 class OpenVinoEngine(DecoderEngine):
@@ -62,21 +62,21 @@ class OpenVinoEngine(DecoderEngine):
         """
         weights = resolve(path, fetch)
         config = read_config(weights)
-        if (why := export_obstacle(weights, config)) is not None:
-            raise EngineUnfit(f"engine openvino cannot run {path}: {why}; try --engine transformers")
+        if (reason := export_obstacle(weights, config)) is not None:
+            raise EngineUnfit(f"engine openvino cannot run {path}: {reason}; try --engine transformers")
         tokenizer = read_prompt_tokenizer(weights, settings, path)
         version = f"{openvino.get_version()}, cpu float32"
         info = weights.info(path, name, source, "openvino", version, deterministic=True)
-        graph = cache(lambda: exported(weights, str(info.sha256), lambda made, tokens: Graph(made).logits(tokens)))
+        export_once = cache(lambda: exported(weights, str(info.sha256), lambda out, tokens: Graph(out).logits(tokens)))
         if not dry_run:
-            graph()  # now, because another engine takes over if the export is wrong
+            export_once()  # export now, while the registry can still fall back to another engine
         self.context_length = context_of(config)
-        longest = max_sequence_length(longest_prompt // 2, settings, longest_answer)  # assumes two bytes per token
+        max_length = max_sequence_length(longest_prompt // 2, settings, longest_answer)  # assumes two bytes per token
         super().__init__(
             info,
             tokenizer,
             settings,
-            lambda: _OpenVinoDecoder(Graph(graph()), context_of(config), longest, slots),
+            lambda: _OpenVinoDecoder(Graph(export_once()), context_of(config), max_length, slots),
         )
 
 
@@ -84,8 +84,8 @@ class OpenVinoEngine(DecoderEngine):
 class _OpenVinoDecoder:
     _graph: Graph
     context: int
-    _longest: int  # tokens of the longest sequence
-    _count: int | None  # number of slots; `None` means as many as are fast and fit into memory
+    _max_length: int  # tokens of the longest sequence
+    _slot_count: int | None  # number of slots; `None` means as many as are fast and fit into memory
     _slots: PagedSlots | None = None
 
     def prefill(self, tokens: list[int]) -> PrefilledBlocks:
@@ -94,8 +94,8 @@ class _OpenVinoDecoder:
     def slots(self, prompt: PrefilledBlocks) -> PagedSlots:
         if self._slots is not None:  # from an earlier call of `reply`
             self._slots.release()
-        by_memory = int(_CACHE_SHARE * free_memory("cpu") / (self._graph.bytes_per_token * self._longest))
-        return self._new_slots(min(max_slots(), max(1, by_memory)) if self._count is None else self._count)
+        memory_limit = int(_KV_FRACTION * free_memory("cpu") / (self._graph.bytes_per_token * self._max_length))
+        return self._new_slots(min(max_slots(), max(1, memory_limit)) if self._slot_count is None else self._slot_count)
 
     def fewer_slots(self, count: int) -> PagedSlots:
         self._slots = None
@@ -103,7 +103,7 @@ class _OpenVinoDecoder:
         return self._new_slots(count)
 
     def _new_slots(self, count: int) -> PagedSlots:
-        self._graph.reserve(count + 1, self._longest)  # one more for the prompt
+        self._graph.reserve(count + 1, self._max_length)  # the extra sequence holds the prefilled prompt
         self._slots = PagedSlots(self._graph, count)
         return self._slots
 

@@ -39,12 +39,12 @@ _log = logging.getLogger(__name__)
 GRAPH, LAYERS = "graph.xml", "layers.json"
 _MAX_CACHED_GRAPHS = 8  # number of graphs; a removed one is exported again when it is needed
 _IN_USE_S = 3600.0  # a graph used this recently is kept, because another process may be about to load it
-_FORMAT = 1  # version of the cached files; raise it when this module's graphs change
-_ATTENTION = "halo_forge_alone"
-_UNSUPPORTED = ("softcap", "s_aux")  # arguments of attention functions that the graph does not support
-_FIXED_ROPES = {"default", "linear", "llama3", "yarn", "proportional"}  # others depend on the length of the text
-_MEMORY_SHARE = 0.4  # of the machine, for float32 weights: the graph and torch's model are in memory together
-_CHECK_TOKENS, _LONGEST_CHECK = 48, 1200
+_CACHE_VERSION = 1  # part of the cache key; increment it when this module's graphs change
+_ATTENTION_NAME = "halo_forge_alone"
+_UNSUPPORTED_ARGUMENTS = ("softcap", "s_aux")  # arguments of attention functions that the graph does not support
+_STATIC_ROPE_TYPES = {"default", "linear", "llama3", "yarn", "proportional"}  # independent of text length
+_MAX_MEMORY_FRACTION = 0.4  # for float32 weights; an export holds both the graph and torch's model in memory
+_CHECK_TOKENS, _MAX_CHECK_TOKENS = 48, 1200  # length of the input on which a graph is compared with torch
 _MAX_LOGPROB_ERROR = 0.01  # nats; float32 rounding causes less than a hundredth of this
 
 Logits = Callable[[Path, list[int]], Any]
@@ -63,19 +63,19 @@ class Layer:
 
 def export_obstacle(weights: Checkpoint, config: Any) -> str | None:
     """Why a model cannot be exported, judging by its configuration, or ``None`` if it can."""
-    if (why := unsupported_reason(config)) is not None:
-        return why
+    if (reason := unsupported_reason(config)) is not None:
+        return reason
     if not can_be_floats(config):
         return f"its weights are quantised ({quantization_of(config)})"
-    text = config.get_text_config()
-    ropes = getattr(text, "rope_parameters", None) or {}
-    kinds = {str(ropes.get("rope_type", "default"))} | {
+    text_config = config.get_text_config()
+    ropes = getattr(text_config, "rope_parameters", None) or {}
+    rope_types = {str(ropes.get("rope_type", "default"))} | {
         str(part.get("rope_type", "default")) for part in ropes.values() if isinstance(part, dict)
     }
-    if dynamic := kinds - _FIXED_ROPES:
-        return f"its positions change with the length of the text (rope {', '.join(sorted(dynamic))})"
-    if (needed := float32_bytes(weights, config)) > _MEMORY_SHARE * free_memory("cpu"):
-        return f"its weights take {needed / 1e9:.0f} GB in float32"
+    if dynamic_types := rope_types - _STATIC_ROPE_TYPES:
+        return f"its positions change with the length of the text (rope {', '.join(sorted(dynamic_types))})"
+    if (size := float32_bytes(weights, config)) > _MAX_MEMORY_FRACTION * free_memory("cpu"):
+        return f"its weights take {size / 1e9:.0f} GB in float32"
     return None
 
 
@@ -84,7 +84,7 @@ def exported(weights: Checkpoint, sha256: str, logits: Logits) -> Path:
     versions = [openvino.get_version(), torch.__version__, transformers.__version__]
     # configurations can change a model with the same weights: a longer rope, a scaled adapter
     files = [weights.base / MODEL_FILE, *(adapter / ADAPTER_FILE for adapter in weights.adapters)]
-    cache_key = [sha256, [hashlib.sha256(file.read_bytes()).hexdigest() for file in files], _FORMAT, versions]
+    cache_key = [sha256, [hashlib.sha256(file.read_bytes()).hexdigest() for file in files], _CACHE_VERSION, versions]
     return cached_directory("openvino", cache_key, partial(_export, weights, logits), _cache_error)
 
 
@@ -92,7 +92,7 @@ def _export(weights: Checkpoint, logits: Logits, work: Path) -> None:
     _log.warning("exporting %s for OpenVINO, once", weights.top)
     model = load(weights, "cpu", "float32")
     expected, tokens = _reference_logits(model)
-    layers = _write(model, work)
+    layers = _save_graph(model, work)
     del model
     actual = torch.as_tensor(logits(work, tokens))
     difference = (actual.log_softmax(-1) - expected.log_softmax(-1)).abs().max().item()
@@ -101,10 +101,10 @@ def _export(weights: Checkpoint, logits: Logits, work: Path) -> None:
             f"engine openvino is wrong for {weights.top}: its log-probabilities are up to {difference:.2g} "
             f"from torch's ({layers} layers)"
         )
-    _remove_old(work)
+    _evict_old_graphs(work)
 
 
-def _remove_old(newest: Path) -> None:
+def _evict_old_graphs(newest: Path) -> None:
     """Remove the least recently used graphs. Training makes a new model, and so a new graph, in each cycle."""
     evict(newest, max_count=_MAX_CACHED_GRAPHS, min_idle_s=_IN_USE_S)
 
@@ -120,7 +120,7 @@ class _SingleTokenModel(torch.nn.Module):  # type: ignore[misc]  # torch has no 
         return self.model(input_ids=input_ids, position_ids=position_ids, use_cache=False).logits
 
 
-def _write(model: Any, directory: Path) -> int:
+def _save_graph(model: Any, directory: Path) -> int:
     """Save a model as an OpenVINO graph with each layer's attention parameters, and return the number of layers."""
     layers: dict[int, Layer] = {}
     unsupported: set[str] = set()
@@ -133,27 +133,27 @@ def _write(model: Any, directory: Path) -> int:
         mask: Any,
         scaling: float | None = None,
         sliding_window: int | None = None,
-        **more: Any,
+        **kwargs: Any,
     ) -> tuple[Any, None]:
-        unsupported.update(name for name in _UNSUPPORTED if more.get(name) is not None)
-        heads, groups, width, value_width = (
+        unsupported.update(name for name in _UNSUPPORTED_ARGUMENTS if kwargs.get(name) is not None)
+        heads, kv_heads, width, value_width = (
             int(size) for size in (query.shape[1], key.shape[1], query.shape[3], value.shape[3])
         )
-        layers[module.layer_idx] = Layer(groups, width, value_width, 0 if sliding_window is None else sliding_window)
-        # query heads that share a key take the place of tokens, so the node needs no grouped attention
-        grouped = query.reshape(-1, groups, heads // groups, width)
+        layers[module.layer_idx] = Layer(kv_heads, width, value_width, 0 if sliding_window is None else sliding_window)
+        # Put the query heads of each KV head on the token axis, so that the node needs no grouped-query attention.
+        grouped = query.reshape(-1, kv_heads, heads // kv_heads, width)
         attended = torch.nn.functional.scaled_dot_product_attention(grouped, key, value, scale=scaling)
         return attended.reshape(-1, 1, heads, value_width), None
 
-    ALL_ATTENTION_FUNCTIONS.register(_ATTENTION, attend)
-    ALL_MASK_ATTENTION_FUNCTIONS.register(_ATTENTION, lambda *_, **__: None)
+    ALL_ATTENTION_FUNCTIONS.register(_ATTENTION_NAME, attend)
+    ALL_MASK_ATTENTION_FUNCTIONS.register(_ATTENTION_NAME, lambda *_, **__: None)
     try:
-        model.set_attn_implementation(_ATTENTION)
+        model.set_attn_implementation(_ATTENTION_NAME)
         example = {"input_ids": torch.ones(3, 1, dtype=torch.long), "position_ids": torch.tensor([[3], [4], [5]])}
         with torch.inference_mode(False), torch.no_grad(), warnings.catch_warnings():
             warnings.simplefilter("ignore")  # tracing warns of each value that it treats as constant
             graph = openvino.convert_model(_SingleTokenModel(model), example_input=example)
-    except Exception as error:  # a model that cannot be traced may fail anywhere in two libraries
+    except Exception as error:  # torch and OpenVINO may raise any exception for a model that cannot be traced
         raise EngineUnfit(f"engine openvino cannot export this model: {first_line(error)}") from error
     if unsupported:
         raise EngineUnfit(f"engine openvino does not support attention with {', '.join(sorted(unsupported))}")
@@ -161,7 +161,7 @@ def _write(model: Any, directory: Path) -> int:
         raise EngineUnfit("engine openvino cannot export this model: its attention is not of the usual kind")
     try:
         openvino.save_model(graph, directory / GRAPH, compress_to_fp16=False)
-    except RuntimeError as error:  # OpenVINO's replacement for an OSError
+    except RuntimeError as error:  # OpenVINO raises this instead of OSError
         raise OSError(errno.EIO, "the graph cannot be written") from error
     (directory / LAYERS).write_text(json.dumps([asdict(layers[index]) for index in sorted(layers)]))
     return len(layers)
@@ -172,11 +172,11 @@ def _reference_logits(model: Any) -> tuple[Any, list[int]]:
 
     There are more tokens than the model's sliding window holds, unless that window is very long.
     """
-    text = model.config.get_text_config()
-    window = getattr(text, "sliding_window", None) or 0
-    count = min(max(_CHECK_TOKENS, window + _CHECK_TOKENS if window < _LONGEST_CHECK else 0), _LONGEST_CHECK)
-    count = min(count, getattr(text, "max_position_embeddings", count) - 1)
-    tokens = torch.randint(text.vocab_size, (count,), generator=torch.Generator().manual_seed(0)).tolist()
+    text_config = model.config.get_text_config()
+    window = getattr(text_config, "sliding_window", None) or 0
+    count = min(max(_CHECK_TOKENS, window + _CHECK_TOKENS if window < _MAX_CHECK_TOKENS else 0), _MAX_CHECK_TOKENS)
+    count = min(count, getattr(text_config, "max_position_embeddings", count) - 1)
+    tokens = torch.randint(text_config.vocab_size, (count,), generator=torch.Generator().manual_seed(0)).tolist()
     with torch.inference_mode():
         return model(input_ids=torch.tensor([tokens]), use_cache=False).logits[0], tokens
 

@@ -1,7 +1,7 @@
 """Load a graph that `export` has written, give it paged attention, compile it for the CPU, and run it.
 
 Keys and values are stored in blocks of 32 tokens, and each slot has a table of its blocks. Sequences of any length can
-share a step without padding. Everything is in float32, because lower precisions fail the fidelity test.
+share a step without padding. Everything is in float32, because lower precisions differ too much from torch.
 
 Limits: paged attention is an experimental operation of OpenVINO without a promise of compatibility, so OpenVINO's
 version is pinned. The operation's inputs are listed below, in their order.
@@ -25,8 +25,8 @@ from halo_forge.models.base import common_length
 from halo_forge.models.openvino.export import GRAPH, LAYERS, Layer
 
 ROWS = 8  # the rows of a step are padded to a multiple of this, so that few different shapes occur
-_CHUNK = 256  # tokens of a prompt that are processed at once; limited because their logits take memory
-_TABLES = ("past_lens", "subsequence_begins", "block_indices", "block_indices_begins")  # inputs of every layer
+_PREFILL_CHUNK = 256  # tokens of a prompt that are processed at once; limited because their logits take memory
+_TABLE_INPUTS = ("past_lens", "subsequence_begins", "block_indices", "block_indices_begins")  # inputs of every layer
 _PRECISION = {"INFERENCE_PRECISION_HINT": "f32", "KV_CACHE_PRECISION": "f32", "PERFORMANCE_HINT": "LATENCY"}
 
 
@@ -38,7 +38,7 @@ class PrefilledBlocks:
     table: list[int]
 
 
-Prompt = PrefilledBlocks  # the released name
+Prompt = PrefilledBlocks  # alias for compatibility with earlier releases
 
 
 class Graph:
@@ -52,25 +52,25 @@ class Graph:
         compiled = core.compile_model(model, "CPU", _PRECISION)
         self._request = compiled.create_infer_request()
         self._caches = [port for port in compiled.inputs if any("_cache." in name for name in port.get_names())]
-        self.block = self._caches[0].partial_shape[2].get_length()
+        self.block = self._caches[0].partial_shape[2].get_length()  # tokens per block
         self.bytes_per_token = sum(
             port.element_type.size * port.partial_shape[1].get_length() * port.partial_shape[3].get_length()
             for port in self._caches
         )
         self.blocks = 0  # size of the pool, free blocks included
         self._free: list[int] = []
-        self._prompt: list[int] = []  # the blocks of the last prompt
+        self._prompt_blocks: list[int] = []  # the blocks of the last prompt
         self._prompt_tokens: list[int] = []
 
     def prefill(self, tokens: list[int]) -> PrefilledBlocks:
-        self._prompt = self.extended_table(self._prompt, len(tokens))
-        # Only whole chunks of the last prompt are kept, so that the sums are the same as without them.
-        kept = common_length(tokens, self._prompt_tokens) // _CHUNK * _CHUNK
+        self._prompt_blocks = self.extended_table(self._prompt_blocks, len(tokens))
+        # Reuse only whole chunks of the previous prompt, so that rounding is the same as without reuse.
+        reused_length = common_length(tokens, self._prompt_tokens) // _PREFILL_CHUNK * _PREFILL_CHUNK
         self._prompt_tokens = []
-        for start in range(kept, len(tokens), _CHUNK):
-            self.run(tokens[start : start + _CHUNK], [start], [self._prompt])
+        for start in range(reused_length, len(tokens), _PREFILL_CHUNK):
+            self.run(tokens[start : start + _PREFILL_CHUNK], [start], [self._prompt_blocks])
         self._prompt_tokens = tokens
-        return PrefilledBlocks(len(tokens), self._prompt)
+        return PrefilledBlocks(len(tokens), self._prompt_blocks)
 
     def logits(self, tokens: list[int]) -> Any:
         """The logits after each token of a text. The second half is processed token by token, as in sampling."""
@@ -83,16 +83,16 @@ class Graph:
 
     def extended_table(self, table: list[int], tokens: int) -> list[int]:
         """A copy of the block table `table`, with enough free blocks added to hold `tokens` tokens."""
-        missing = -(-tokens // self.block) - len(table)
+        missing = -(-tokens // self.block) - len(table)  # -(-a // b) divides and rounds up
         if missing > len(self._free):
             self._grow(missing - len(self._free))
         return table + [self._free.pop() for _ in range(missing)]
 
     def reserve(self, sequences: int, tokens: int) -> None:
         """Grow the pool to hold `sequences` of `tokens` tokens. The kernel assigns memory only on the first write."""
-        wanted = sequences * -(-tokens // self.block)
-        if wanted > self.blocks:
-            self._grow(wanted - self.blocks)
+        required_blocks = sequences * -(-tokens // self.block)
+        if required_blocks > self.blocks:
+            self._grow(required_blocks - self.blocks)
 
     def release(self, table: list[int]) -> None:
         """Return the blocks of `table` to the pool."""
@@ -106,7 +106,7 @@ class Graph:
 
     def empty(self) -> None:
         """Free the memory of all blocks. Existing tables become invalid."""
-        self.blocks, self._free, self._prompt, self._prompt_tokens = 0, [], [], []
+        self.blocks, self._free, self._prompt_blocks, self._prompt_tokens = 0, [], [], []
         for port in self._caches:
             self._request.set_tensor(port, openvino.Tensor(port.element_type, _shape_of(port, 0)))
 
@@ -123,20 +123,21 @@ class Graph:
     def run(self, tokens: list[int], past: list[int], tables: list[list[int]]) -> Any:
         """Run the graph on one token for each of ``len(past)`` texts, or on several tokens of a single text.
 
-        The logits have the shape (len(tokens), vocabulary) and are valid until the next run.
+        `past` is the number of cached tokens of each text, and `tables` its block table. The logits have the shape
+        (len(tokens), vocabulary) and are valid until the next run.
         """
-        texts = len(past)
-        tokens_per_text = len(tokens) // texts
+        text_count = len(past)
+        tokens_per_text = len(tokens) // text_count
         lengths = [start + tokens_per_text for start in past]
-        used = [table[: -(-length // self.block)] for table, length in zip(tables, lengths, strict=True)]
+        used_tables = [table[: -(-length // self.block)] for table, length in zip(tables, lengths, strict=True)]
         positions = [start + i for start in past for i in range(tokens_per_text)]
         inputs = {
             "input_ids": np.array(tokens, dtype=np.int64)[:, None],
             "position_ids": np.array(positions, dtype=np.int64)[:, None],
             "past_lens": np.array(past, dtype=np.int32),
             "subsequence_begins": np.arange(0, len(tokens) + 1, tokens_per_text, dtype=np.int32),
-            "block_indices": np.array([block for table in used for block in table], dtype=np.int32),
-            "block_indices_begins": np.array([0, *accumulate(len(table) for table in used)], dtype=np.int32),
+            "block_indices": np.array([block for table in used_tables for block in table], dtype=np.int32),
+            "block_indices_begins": np.array([0, *accumulate(len(table) for table in used_tables)], dtype=np.int32),
             "max_context_len": np.array(max(lengths), dtype=np.int32),
         }
         for name, value in inputs.items():
@@ -153,7 +154,7 @@ class PagedSlots:
         self.count = count
         self._graph = graph
         self._tables: list[list[int]] = [[] for _ in range(count)]
-        self._idle = graph.extended_table([], 1)
+        self._padding_table = graph.extended_table([], 1)
 
     def place(self, row: int, prompt: PrefilledBlocks, tokens: int) -> None:
         self._tables[row] = self._graph.extended_table(self._tables[row], tokens)
@@ -164,37 +165,36 @@ class PagedSlots:
 
     def release(self) -> None:
         """Return all blocks to the pool. The slots cannot be used afterwards."""
-        for table in (*self._tables, self._idle):
+        for table in (*self._tables, self._padding_table):
             self._graph.release(table)
 
     def step(self, tokens: list[int], positions: list[int]) -> Any:
-        live = len(tokens)
-        idle = min(-live % ROWS, self.count - live)
-        tables = self._tables[:live] + [self._idle] * idle
-        logits = self._graph.run(tokens + [0] * idle, positions + [0] * idle, tables)
-        return torch.from_numpy(logits[:live])
+        active_rows = len(tokens)
+        padding = min(-active_rows % ROWS, self.count - active_rows)
+        tables = self._tables[:active_rows] + [self._padding_table] * padding
+        logits = self._graph.run(tokens + [0] * padding, positions + [0] * padding, tables)
+        return torch.from_numpy(logits[:active_rows])
 
 
-Slots = PagedSlots  # the released name
+Slots = PagedSlots  # alias for compatibility with earlier releases
 
 
 def _make_paged(model: Any, layers: list[Layer]) -> None:
-    """Replace each plain attention node by paged attention."""
     nodes = [node for node in model.get_ordered_ops() if node.get_type_name() == "ScaledDotProductAttention"]
-    tables = [_parameter(name, openvino.Type.i32, [-1]) for name in _TABLES]
-    longest = _parameter("max_context_len", openvino.Type.i32, [])
+    tables = [_parameter(name, openvino.Type.i32, [-1]) for name in _TABLE_INPUTS]
+    max_length = _parameter("max_context_len", openvino.Type.i32, [])
     caches = []
     for index, (node, layer) in enumerate(zip(nodes, layers, strict=True)):
         keys, values = (
             _parameter(f"{kind}_cache.{index}", openvino.Type.dynamic, [-1] * 4) for kind in ("key", "value")
         )
         caches += [keys, values]
-        _replace(node, layer, keys, values, tables, longest)
-    model.add_parameters([*tables, longest, *caches])
+        _replace_attention(node, layer, keys, values, tables, max_length)
+    model.add_parameters([*tables, max_length, *caches])
     model.validate_nodes_and_infer_types()
 
 
-def _replace(node: Any, layer: Layer, keys: Any, values: Any, tables: list[Any], longest: Any) -> None:
+def _replace_attention(node: Any, layer: Layer, keys: Any, values: Any, tables: list[Any], max_length: Any) -> None:
     query, key, value = (node.input_value(i) for i in range(3))
     shape = query.get_partial_shape()
     groups, width = shape[2].get_length(), shape[3].get_length()
@@ -202,16 +202,16 @@ def _replace(node: Any, layer: Layer, keys: Any, values: Any, tables: list[Any],
     no_ints, no_floats, zero = _int32_constant([]), _float32_constant([]), _int32_constant(0)
     paged = PagedAttention(
         [
-            _flat(query, layer.heads * groups * width),
-            _flat(key, layer.heads * layer.key_width),
-            _flat(value, layer.heads * layer.value_width),
+            _flatten(query, layer.heads * groups * width),
+            _flatten(key, layer.heads * layer.key_width),
+            _flatten(value, layer.heads * layer.value_width),
             keys.output(0),
             values.output(0),
             *(table.output(0) for table in tables),
             scale,
             _int32_constant(layer.window),
             no_floats,  # slopes of ALiBi
-            longest.output(0),
+            max_length.output(0),
             no_ints,  # eviction: number of queries whose scores are summed
             no_ints,  # rotation: blocks
             no_ints,  # rotation: angles
@@ -237,7 +237,7 @@ def _replace(node: Any, layer: Layer, keys: Any, values: Any, tables: list[Any],
         target.replace_source_output(shaped.output(0))
 
 
-def _flat(port: Any, width: int) -> Any:
+def _flatten(port: Any, width: int) -> Any:
     return ops.reshape(port, np.array([-1, width]), special_zero=False).output(0)
 
 

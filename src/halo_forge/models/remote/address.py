@@ -20,7 +20,7 @@ from halo_forge.models.remote.server_kinds import Api
 BASE_URL, API_KEY = "OPENAI_BASE_URL", "OPENAI_API_KEY"
 EXAMPLE = "http://localhost:8000/v1"
 _LOOPBACK = ("localhost", "127.0.0.1", "::1")
-_APIS_IN_URL = (Api.CHAT, Api.RESPONSES, Api.MESSAGES)
+_SELECTABLE_APIS = (Api.CHAT, Api.RESPONSES, Api.MESSAGES)
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,15 +34,14 @@ class Address:
 
 
 def parse_address(model: str, environment: Mapping[str, str]) -> Address:
-    """The address that `model` refers to."""
     if is_url(model):
-        return _parsed(model, "--model")
+        return _parse_url(model, "--model")
     base = environment.get(BASE_URL, "")
     if not is_url(base):
         raise ModelError(f"which server has '{model}'? Set {BASE_URL}, or give it: --model {EXAMPLE}#{model}")
     if not model:
         raise ModelError(f"--model is empty; give the name of a model that {BASE_URL} has")
-    return replace(_parsed(base, BASE_URL), model=model)
+    return replace(_parse_url(base, BASE_URL), model=model)
 
 
 def parse_addresses(model: str, environment: Mapping[str, str]) -> tuple[Address, ...]:
@@ -60,25 +59,25 @@ def parse_addresses(model: str, environment: Mapping[str, str]) -> tuple[Address
     return tuple(replace(address, model=name) for address in addresses)
 
 
-def read_urls(typed: str, option: str) -> list[str]:
+def read_urls(value: str, option: str) -> list[str]:
     """The URLs in ``URL,URL,…``, or in ``@FILE`` with one on each line."""
-    wanted = "write for example http://localhost:8000"
-    if typed.startswith("@"):
-        source = Source(f"{option} {typed}", ModelError)
-        with open_file(typed.removeprefix("@"), source, wanted="a file with a server's address on each line") as stream:
+    format_hint = "write for example http://localhost:8000"
+    if value.startswith("@"):
+        source = Source(f"{option} {value}", ModelError)
+        with open_file(value.removeprefix("@"), source, wanted="a file with a server's address on each line") as stream:
             urls = [line.strip() for line in read_text(stream, source).removeprefix("\ufeff").splitlines()]
         urls = [line for line in urls if line]
         if not urls:
-            raise source.bad(f"it is empty; {wanted} on each line")
+            raise source.bad(f"it is empty; {format_hint} on each line")
     else:
-        source, urls = Source(option, ModelError), re.split(r"\s*,\s*(?=https?://)", typed.strip(), flags=re.IGNORECASE)
+        source, urls = Source(option, ModelError), re.split(r"\s*,\s*(?=https?://)", value.strip(), flags=re.IGNORECASE)
     for url in urls:
         try:
             is_valid = is_url(url) and urlsplit(url).hostname and urlsplit(url).port != 0 and " " not in url
         except ValueError:
             is_valid = False
         if not is_valid:
-            raise source.bad(f"an entry is not a server address; {wanted}")  # not shown: may hold a password
+            raise source.bad(f"an entry is not a server address; {format_hint}")  # not shown: may hold a password
     return urls
 
 
@@ -92,21 +91,21 @@ def api_key(environment: Mapping[str, str]) -> str | None:
     return key or None
 
 
-def _parsed(url: str, where: str) -> Address:
-    """Parse `url`. Errors do not show it, because it may contain a password."""
+def _parse_url(url: str, origin: str) -> Address:
+    """Parse `url`. Errors name its `origin` (an option or variable), because the URL may contain a password."""
     try:
         parts = urlsplit(url)
         host, has_port = parts.hostname, parts.port is not None
     except ValueError:
         host, has_port, parts = None, False, urlsplit("")
     if "api-version=" in parts.query:
-        raise ModelError(f"{where}: Azure's dated API; give https://NAME.openai.azure.com/openai/v1#DEPLOYMENT")
+        raise ModelError(f"{origin}: Azure's dated API; give https://NAME.openai.azure.com/openai/v1#DEPLOYMENT")
     if "@" in parts.netloc or parts.query:
-        raise ModelError(f"{where}: leave user, password and query out of the URL; a key goes into {API_KEY}")
+        raise ModelError(f"{origin}: leave user, password and query out of the URL; a key goes into {API_KEY}")
     if not host or (not has_port and parts.netloc.endswith(":")) or " " in parts.netloc:
-        raise ModelError(f"{where}: not a valid server URL; write for example {EXAMPLE}")
+        raise ModelError(f"{origin}: not a valid server URL; write for example {EXAMPLE}")
     path = parts.path.rstrip("/") or "/v1"  # the default path of OpenAI-compatible servers
-    api = next((api for api in _APIS_IN_URL if path.endswith(api.value)), None)
+    api = next((api for api in _SELECTABLE_APIS if path.endswith(api.value)), None)
     if api is not None:
         path = path.removesuffix(api.value)
     return Address(f"{parts.scheme}://{parts.netloc}{path}", parts.fragment or None, host in _LOOPBACK, api)

@@ -1,8 +1,8 @@
 """Orders the samples for a llama-server, so that it computes each prompt once.
 
-llama-server gives a request the idle slot whose cache has the most of its prompt, but no slot can use the cache of a
-busy one. So the samples of a prompt are sent one after another, and as many prompts run side by side as the server has
-slots. Prompts that share a long prefix follow each other in the same way.
+llama-server gives a request the idle slot that has cached the longest prefix of its prompt, but no slot can use the
+cache of a busy one. So the samples of a prompt are sent one after another, and as many prompts run side by side as the
+server has slots. Prompts that share a long prefix follow each other in the same way.
 
 A prompt gets a second slot only where waiting would cost much more than computing the prompt again.
 """
@@ -16,17 +16,17 @@ from dataclasses import dataclass, replace
 from halo_forge.models.messages import NOTHING_YET, Reply, Request
 from halo_forge.types import SampleKey
 
-_SAMPLES_TO_SPLIT = 32  # a prompt gets another slot if this many of its samples are waiting
-_PROMPTS_TO_SPLIT = 6  # a prefix gets another slot if this many prompts with it are waiting
+_SAMPLES_FOR_EXTRA_SLOT = 32  # a prompt gets another slot if this many of its samples are waiting
+_PROMPTS_FOR_EXTRA_SLOT = 6  # a prefix gets another slot if this many prompts with it are waiting
 
 
 @dataclass(eq=False, slots=True)
 class _SlotQueue:
-    """Samples that follow each other in one slot.
+    """The samples of one prompt that are sent one after another, so that they use the same slot.
 
     Attributes:
-        prefix: the text at the start of its prompt that other prompts have too.
-        waiting: the samples of its prompt that are not sent yet.
+        prefix: the start of the prompt that other prompts share.
+        waiting: a request for the samples that have not been sent yet.
         running: the sample that the server is generating.
     """
 
@@ -46,8 +46,8 @@ class SlotAffinity:
         self._slots = slots
         self._queues: list[_SlotQueue] = []
         self._postponed: list[tuple[str, Request]] = []  # (prefix, request) while another slot has that prefix
-        self._prompt_count = 0
-        self._is_drained = False
+        self._prompt_count = 0  # prompts taken from `requests` so far
+        self._no_more_requests = False
 
     def __iter__(self) -> SlotAffinity:
         return self
@@ -62,7 +62,7 @@ class SlotAffinity:
         return request
 
     def finished(self, reply: Reply) -> None:
-        """Note that the slot of a sample is free."""
+        """Mark the slot that generated `reply` as free."""
         for queue in self._queues:
             if queue.running == reply.key:
                 queue.running = None
@@ -90,21 +90,21 @@ class SlotAffinity:
             self._prompt_count += 1
             prefix = request.prompt.shared_start()
             is_in_use = bool(prefix) and any(queue.prefix == prefix for queue in self._queues)
-            if not is_in_use or sum(prefix == other for other, _ in self._postponed) >= _PROMPTS_TO_SPLIT:
+            if not is_in_use or sum(prefix == other for other, _ in self._postponed) >= _PROMPTS_FOR_EXTRA_SLOT:
                 return _SlotQueue(prefix, request)
             self._postponed.append((prefix, request))
-        self._is_drained = request is None
+        self._no_more_requests = request is None
         return None
 
     def _split_longest_queue(self) -> _SlotQueue | None:
         """A queue that takes over half of the waiting samples of another one, once no new prompt is left."""
-        if not self._is_drained or not self._queues:
+        if not self._no_more_requests or not self._queues:
             return None
         longest = max(self._queues, key=lambda queue: queue.waiting.count)
         waiting = longest.waiting
         has_few_prompts = self._prompt_count <= self._slots // 2  # most slots would stay idle for the whole run
-        if waiting.count < (1 if has_few_prompts else _SAMPLES_TO_SPLIT):
+        if waiting.count < (1 if has_few_prompts else _SAMPLES_FOR_EXTRA_SLOT):
             return None
-        taken = math.ceil(waiting.count / 2)
-        longest.waiting = replace(waiting, count=waiting.count - taken)
-        return _SlotQueue(longest.prefix, replace(waiting, first_index=waiting.indices.stop - taken, count=taken))
+        moved = math.ceil(waiting.count / 2)
+        longest.waiting = replace(waiting, count=waiting.count - moved)
+        return _SlotQueue(longest.prefix, replace(waiting, first_index=waiting.indices.stop - moved, count=moved))

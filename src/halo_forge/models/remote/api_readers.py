@@ -21,13 +21,13 @@ from halo_forge.types import JSONObject
 
 # The finish reasons which say that the model tried to call a tool.
 BROKEN_CALLS = ("malformed_function_call", "function_call_filter", "unexpected_tool_call", "schema_enforcement_failed")
-_NATIVE_FAILURE = re.compile("error|abort|cancel|timeout|insufficient", re.IGNORECASE)
-# A server may have the same reasoning in several of these.
+_NATIVE_FAILURE = re.compile("error|abort|cancel|timeout|insufficient", re.IGNORECASE)  # in `native_finish_reason`
+# The message fields that hold reasoning. A server may repeat it in several, so only the first is read.
 _REASONING_FIELDS = ("reasoning_content", "reasoning", "reasoning_text", "thinking", *THINKING_BLOCK_FIELDS)
 _THINKING_PARTS = ("thinking", "reasoning")
 LOOPED = "repetition"  # the finish reason of an answer that was aborted because it repeats one token
 _LOOP_TOKENS = 30  # equal tokens in a row, after which older versions of Ollama end a reply without an error
-# A text that starts with that many spaces or equal tokens, such as "ab ab ab …". It is matched against reversed text.
+# Matches `_LOOP_TOKENS` spaces or equal tokens, as in "ab ab ab …". Applied to reversed text, it finds a final loop.
 _LOOP_AT_START = re.compile(rf"\s{{{_LOOP_TOKENS}}}|\s*(\S{{1,40}}?)(?:\s*\1){{{_LOOP_TOKENS - 1}}}")
 
 _ITEM_EVENT = "response.output_item.done"
@@ -41,13 +41,13 @@ class PartialAnswer:
     text: list[str] = field(default_factory=list)
     reasoning: list[str] = field(default_factory=list)
     token_ids: list[int] | None = None
-    reason: str | None = None
+    reason: str | None = None  # the server's finish reason
     calls: CallReader = field(default_factory=CallReader)
     chat_echo: EchoReader = field(default_factory=EchoReader)
     other_echo: JSONObject | None = None  # the `Message.echo` of the Responses or the Messages API
 
     def add(self, message: dict[str, Any]) -> None:
-        """Add a message or a delta, in the terms of chat completions."""
+        """Add a message or a delta in the format of OpenAI's chat completions."""
         thoughts, text = _split_content(message.get("content") or message.get("text") or message.get("refusal"))
         for name in _REASONING_FIELDS:
             if not thoughts and name in message:
@@ -71,7 +71,7 @@ class PartialReply:
 
     Attributes:
         answers: by their index. Only the completion APIs have more than one.
-        usage, model, provider: as the server has written them.
+        usage, model, provider: the server's raw values, not validated.
     """
 
     answers: dict[int, PartialAnswer] = field(default_factory=lambda: defaultdict(PartialAnswer))
@@ -90,15 +90,15 @@ class ApiReader:
     """Reads the events of one API into `PartialReply`. A whole reply that was not streamed is one event."""
 
     def __init__(self, received: PartialReply, max_tokens: int) -> None:
-        self._received = received
+        self._reply = received
         self._max_tokens = max_tokens
 
     def accepts(self, event: JSONObject) -> bool:
-        """Whether an event is of this API."""
+        """Whether an event belongs to this API."""
         raise NotImplementedError
 
     def read(self, event: JSONObject) -> None:
-        """Read an event that it accepts."""
+        """Read an event for which `accepts` is true."""
         raise NotImplementedError
 
     def finish(self) -> None:
@@ -120,25 +120,25 @@ class MessagesReader(ApiReader):
     def finish(self) -> None:
         if (message := self._message) is None:
             return
-        pieces = self._received.answers[0]
-        pieces.reason = pieces.reason or message.stop_reason
-        if pieces.reason is None:
+        answer = self._reply.answers[0]
+        answer.reason = answer.reason or message.stop_reason
+        if answer.reason is None:
             raise AnswerFailed("the stream ended before the answer did")
-        pieces.add(message.message())
-        pieces.other_echo = message.echo()
-        self._received.model = message.model
-        self._received.usage = message.usage()
+        answer.add(message.message())
+        answer.other_echo = message.echo()
+        self._reply.model = message.model
+        self._reply.usage = message.usage()
 
 
 class LoopReader(ApiReader):
-    """The error with which Ollama aborts an answer that repeats one token, in any of its APIs."""
+    """Reads the error with which Ollama aborts an answer that repeats one token, in any of its APIs."""
 
     def accepts(self, event: JSONObject) -> bool:
-        return reports_loop(_unwrapped(event))
+        return reports_loop(_unwrap_response(event))
 
     def read(self, event: JSONObject) -> None:
-        self._received.add_envelope(_unwrapped(event))
-        self._received.answers[0].reason = LOOPED
+        self._reply.add_envelope(_unwrap_response(event))
+        self._reply.answers[0].reason = LOOPED
 
 
 class CompletionsReader(ApiReader):
@@ -148,23 +148,24 @@ class CompletionsReader(ApiReader):
         return isinstance(event.get("choices"), list)
 
     def read(self, event: JSONObject) -> None:
-        self._received.add_envelope(event)
+        self._reply.add_envelope(event)
         for position, choice in enumerate(event["choices"]):
             if isinstance(choice, dict):
                 index = count_in(choice, "index")
-                self._read_choice(choice, self._received.answers[position if index is None else index])
+                self._read_choice(choice, self._reply.answers[position if index is None else index])
 
     @staticmethod
-    def _read_choice(choice: JSONObject, pieces: PartialAnswer) -> None:
-        pieces.add(as_object(choice.get("delta") or choice.get("message") or choice))
+    def _read_choice(choice: JSONObject, answer: PartialAnswer) -> None:
+        answer.add(as_object(choice.get("delta") or choice.get("message") or choice))
         if isinstance(ids := choice.get("token_ids"), list) and all(type(token) is int for token in ids):
-            pieces.token_ids = [] if pieces.token_ids is None else pieces.token_ids
-            pieces.token_ids += ids
+            answer.token_ids = [] if answer.token_ids is None else answer.token_ids
+            answer.token_ids += ids
         if reason := choice.get("finish_reason"):
-            pieces.reason = str(reason)
-            native = str(choice.get("native_finish_reason"))  # OpenRouter maps some of a provider's failures to "stop"
-            if _NATIVE_FAILURE.search(native) or native.lower() in BROKEN_CALLS:
-                pieces.reason = native
+            answer.reason = str(reason)
+            # OpenRouter maps some of a provider's failures to "stop"
+            raw_reason = str(choice.get("native_finish_reason"))
+            if _NATIVE_FAILURE.search(raw_reason) or raw_reason.lower() in BROKEN_CALLS:
+                answer.reason = raw_reason
 
 
 class ResponsesReader(ApiReader):
@@ -178,23 +179,23 @@ class ResponsesReader(ApiReader):
     def read(self, event: JSONObject) -> None:
         if event.get("type") == _ITEM_EVENT:
             self._streamed_items += (as_object(event.get("item")),)
-        response = _unwrapped(event)
-        self._received.add_envelope(response)
+        response = _unwrap_response(event)
+        self._reply.add_envelope(response)
         if "output" in response:
-            self._read_response(response, self._received.answers[0])
+            self._read_response(response, self._reply.answers[0])
 
-    def _read_response(self, response: JSONObject, pieces: PartialAnswer) -> None:
-        listed = response["output"] if isinstance(response["output"], list) else ()
-        items = tuple(map(as_object, listed)) or self._streamed_items  # some gateways do not repeat them at the end
-        pieces.other_echo = responses.echo_of(items)
+    def _read_response(self, response: JSONObject, answer: PartialAnswer) -> None:
+        output = response["output"] if isinstance(response["output"], list) else ()
+        items = tuple(map(as_object, output)) or self._streamed_items  # some gateways do not repeat them at the end
+        answer.other_echo = responses.echo_of(items)
         for item in items:
             if item.get("type") == "reasoning":
-                pieces.add({"reasoning": item.get("content") or item.get("summary")})
+                answer.add({"reasoning": item.get("content") or item.get("summary")})
             else:
-                pieces.add(item)
-        pieces.reason = as_object(response.get("incomplete_details")).get("reason") or response.get("status")
-        if pieces.reason == "completed" and (read_usage(self._received.usage).completion or 0) >= self._max_tokens:
-            pieces.reason = "max_output_tokens"  # llama-server and Ollama call every response complete
+                answer.add(item)
+        answer.reason = as_object(response.get("incomplete_details")).get("reason") or response.get("status")
+        if answer.reason == "completed" and (read_usage(self._reply.usage).completion or 0) >= self._max_tokens:
+            answer.reason = "max_output_tokens"  # llama-server and Ollama report "completed" even at the limit
 
 
 class OllamaReader(ApiReader):
@@ -204,15 +205,15 @@ class OllamaReader(ApiReader):
         return "done" in event
 
     def read(self, event: JSONObject) -> None:
-        self._received.add_envelope(event)
-        pieces = self._received.answers[0]
-        pieces.add(
+        self._reply.add_envelope(event)
+        answer = self._reply.answers[0]
+        answer.add(
             as_object(event.get("message")) or {"text": event.get("response"), "thinking": event.get("thinking")}
         )
-        pieces.reason = event.get("done_reason") or ("stop" if event["done"] else None)
+        answer.reason = event.get("done_reason") or ("stop" if event["done"] else None)
         if event["done"]:
             counts = {"prompt_tokens": event.get("prompt_eval_count"), "completion_tokens": event.get("eval_count")}
-            self._received.usage = counts
+            self._reply.usage = counts
 
 
 READERS = (MessagesReader, LoopReader, CompletionsReader, ResponsesReader, OllamaReader)
@@ -226,16 +227,16 @@ def delta_of(event: JSONObject) -> JSONObject:
         return {"content": delta}
     if kind == "response.reasoning_text.delta":
         return {"reasoning": delta}
-    if kind == "content_block_delta":  # of Messages, with the field ``text`` or ``thinking``
+    if kind == "content_block_delta":  # Anthropic's Messages API; the delta has the field ``text`` or ``thinking``
         return as_object(delta)
-    if event.get("done") is False:  # Ollama's
+    if event.get("done") is False:  # Ollama's native API
         return as_object(event.get("message"))
     choices = event.get("choices")
     choice = as_object(choices[0]) if isinstance(choices, list) and choices else {}
     return {} if choice.get("finish_reason") else as_object(choice.get("delta"))  # a finished stream is read to its end
 
 
-def _unwrapped(event: JSONObject) -> JSONObject:
+def _unwrap_response(event: JSONObject) -> JSONObject:
     """The response in the last event of a Responses stream, or else the event itself."""
     return as_object(event.get("response")) if event.get("type") in _LAST_RESPONSE_EVENTS else event
 

@@ -18,16 +18,16 @@ from halo_forge.types import Anomaly, FinishReason, thinking
 _log = logging.getLogger(__name__)
 
 _WORD = re.compile(r"[^\W_]+")  # a run of letters and digits
-_TOKENS_PER_WORD = 0.8  # less than any tokenizer needs
+_TOKENS_PER_WORD = 0.8  # a lower bound: every tokenizer needs more tokens per word
 _MIN_TRUNCATED_TOKENS = 200  # a truncated prompt keeps at least this many tokens; a lower count has another cause
-_SLACK = 4  # servers may stop this many tokens before or after the end of their context
-_EMPTY_THINKING = 4  # tokens of the thinking tags with nothing between them
-_WHOLE = (FinishReason.STOP, FinishReason.CODE)  # such an answer has got past any thinking
-_TRIES_TO_THINK = 3  # answers without thinking before an error; a model may skip it on an easy problem
+_SLACK_TOKENS = 4  # servers may stop this many tokens before or after the end of their context
+_THINK_TAG_TOKENS = 4  # tokens of the thinking tags with nothing between them
+_COMPLETE_FINISHES = (FinishReason.STOP, FinishReason.CODE)  # such an answer was not cut off while thinking
+_MAX_WITHOUT_THINKING = 3  # answers without thinking before an error; a model may skip it on an easy problem
 
 
 class AnswerChecks:
-    """Checks the answers of one model. Each finding is logged when it first occurs."""
+    """Checks the answers of one model. Each kind of warning is logged only once."""
 
     def __init__(self, model: ServedModel, settings: SamplingSettings, base: str) -> None:
         self.context = model.context  # some servers report the context length only later
@@ -36,15 +36,15 @@ class AnswerChecks:
         self._settings = settings
         self._base = base
         self._logged: set[Anomaly] = set()
-        self._switch_works = False
+        self._obeys_thinking = False
         self._answers_without_thinking = 0
         if model.answered_as is not None:
-            self._is_other_model(model.answered_as)
+            self._is_other_model(model.answered_as)  # called for its warning
 
     @property
     def missing_thinking_error(self) -> ModelError | None:
         """The error to raise if thinking was requested but no answer so far contains any; otherwise ``None``."""
-        if self._switch_works or not self._answers_without_thinking:
+        if self._obeys_thinking or not self._answers_without_thinking:
             return None
         return self._ignored_option_error(
             "--thinking on" if self._settings.thinking else "--reasoning-effort", "does not think"
@@ -52,12 +52,12 @@ class AnswerChecks:
 
     def trust_switch(self) -> None:
         """Assume that the server obeys the thinking setting, even if its answers show no thinking."""
-        self._switch_works = True
+        self._obeys_thinking = True
 
     def model_of(self, choice: Choice) -> str | None:
         """The name of the model that wrote an answer, as far as the server reveals it."""
-        is_echo = choice.model == self._model.name and self._model.kind is LLAMACPP  # old versions echo the name
-        return (self._model.answered_as if is_echo else None) or choice.model
+        repeats_name = choice.model == self._model.name and self._model.kind is LLAMACPP  # old versions echo the name
+        return (self._model.answered_as if repeats_name else None) or choice.model
 
     def anomalies(self, choice: Choice, prompt: str, max_tokens: int) -> tuple[Anomaly, ...]:
         """The ways in which an answer differs from the request, such as a different model or a truncated prompt.
@@ -90,7 +90,7 @@ class AnswerChecks:
             return False
         is_cut = _MIN_TRUNCATED_TOKENS <= tokens < _TOKENS_PER_WORD * len(_WORD.findall(prompt))
         if self.context is not None:
-            is_cut = is_cut or tokens + (choice.usage.completion or 0) > self.context + _SLACK
+            is_cut = is_cut or tokens + (choice.usage.completion or 0) > self.context + _SLACK_TOKENS
         if is_cut:
             self._warn(Anomaly.PROMPT_CUT, "cuts prompts to fit its context; give it a longer one")
         return is_cut
@@ -100,50 +100,53 @@ class AnswerChecks:
             return True
         if self.context is None or choice.usage.prompt is None or choice.usage.completion is None:
             return False
-        is_at_end = choice.usage.prompt + choice.usage.completion >= self.context - _SLACK
+        is_at_end = choice.usage.prompt + choice.usage.completion >= self.context - _SLACK_TOKENS
         return choice.finish is FinishReason.LENGTH and choice.usage.completion < max_tokens and is_at_end
 
     def _thought_anyway(self, choice: Choice) -> bool:
         """Whether the model thought despite ``--thinking off``, although the server obeyed that setting earlier.
 
-        This is only a caveat. If the server has never obeyed the thinking setting, whether on or off, `ModelError` is
-        raised instead.
+        This only adds a warning to the result. If the server has never obeyed the thinking setting, whether on or off,
+        `ModelError` is raised instead.
         """
         settings = self._settings
         if settings.thinking is False:
-            thought = _has_thought(choice)
-            if thought and not self._switch_works:
+            has_thought = _has_thought(choice)
+            if has_thought and not self._obeys_thinking:
                 raise self._ignored_option_error("--thinking off", "still thinks")
-            self._switch_works = self._switch_works or choice.finish in _WHOLE
-            return thought
+            self._obeys_thinking = self._obeys_thinking or choice.finish in _COMPLETE_FINISHES
+            return has_thought
         # A hosted model may skip thinking at a low effort, and refuses an effort that it does not have.
         has_effort = settings.reasoning_effort not in (None, "none") and self._model.kind is not OTHER
-        if (settings.thinking or has_effort) and not self._switch_works:
+        if (settings.thinking or has_effort) and not self._obeys_thinking:
             # More tokens than the text has bytes: the server hides the thinking.
-            hidden = (choice.usage.completion or 0) > len(choice.text.encode(errors="replace")) + _EMPTY_THINKING
-            self._switch_works = hidden or _has_thought(choice)
+            is_hidden = (choice.usage.completion or 0) > len(choice.text.encode(errors="replace")) + _THINK_TAG_TOKENS
+            self._obeys_thinking = is_hidden or _has_thought(choice)
             # If the chat template opened the thinking, only the closing tag shows that the model thought.
-            would_show_thinking = choice.finish in _WHOLE or self._model.chat_template is not None
+            would_show_thinking = choice.finish in _COMPLETE_FINISHES or self._model.chat_template is not None
             self._answers_without_thinking += would_show_thinking
-            if self._answers_without_thinking >= _TRIES_TO_THINK and (error := self.missing_thinking_error) is not None:
+            if (
+                self._answers_without_thinking >= _MAX_WITHOUT_THINKING
+                and (error := self.missing_thinking_error) is not None
+            ):
                 raise error
         return False
 
-    def _ignored_option_error(self, option: str, seen: str) -> ModelError:
+    def _ignored_option_error(self, option: str, effect: str) -> ModelError:
         refusal = "" if self.switch_refusal is None else f" (it refused the field 'thinking': {self.switch_refusal})"
         return ModelError(
-            f"the server at {self._base} ignores {option}: {self._model.name} {seen}{refusal}; leave it out, or send "
+            f"the server at {self._base} ignores {option}: {self._model.name} {effect}{refusal}; leave it out, or send "
             "the server's own switch with --request-field"
         )
 
-    def _warn(self, anomaly: Anomaly, what: str) -> None:
+    def _warn(self, anomaly: Anomaly, message: str) -> None:
         if anomaly not in self._logged:
             self._logged.add(anomaly)
-            _log.warning("the server at %s %s", self._base, what)
+            _log.warning("the server at %s %s", self._base, message)
 
 
 def _has_thought(choice: Choice) -> bool:
-    if choice.reasoning or (choice.usage.thinking or 0) > _EMPTY_THINKING:
+    if choice.reasoning or (choice.usage.thinking or 0) > _THINK_TAG_TOKENS:
         return True
     if (marks := thinking.marks_of(choice.text)) is not None:
         return bool(choice.text.partition(marks.start)[2].partition(marks.end)[0].strip())

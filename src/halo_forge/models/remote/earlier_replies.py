@@ -1,8 +1,8 @@
 """Rewrites the thinking in the model's earlier replies, for servers that reject their own format.
 
 In a conversation, the model's thinking is sent back with its messages (`Message.echo`). One server refuses the field in
-which it sent the thinking itself, and another requires that field in every message. This module only proposes other
-rules: `halo_forge.models.remote.requesting` tries them, and keeps the first ones that the server accepts.
+which it sent the thinking itself, and another requires that field in every message. This module only proposes
+`EchoRules` for what to send: `halo_forge.models.remote.requesting` tries them until one works.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ class EchoRules:
 
     Attributes:
         left_out: the fields that the server refuses.
-        fills_reasoning: whether every message of the model needs the key ``reasoning_content``.
+        fills_reasoning: whether every assistant message needs the key ``reasoning_content``.
     """
 
     left_out: frozenset[str] = frozenset()

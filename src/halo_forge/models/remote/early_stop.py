@@ -1,8 +1,9 @@
 """Ends a server's answer after its program, by closing the stream (``--stop-after-code``).
 
-A code block in the thinking must not end the answer. But if the chat template writes ``<think>``, the text shows that
-only when ``</think>`` arrives. So until that is known, answers are read whole and cut afterwards. The streams of a
-service that hides the thinking are never closed, because only their last event counts the hidden tokens.
+A code block in the thinking must not end the answer. But if the chat template itself writes ``<think>``, the answer
+looks like normal text until ``</think>`` arrives. So until we know whether the template does that, answers are read
+whole and cut afterwards. The streams of a service that hides the thinking are never closed, because only their last
+event counts the hidden tokens.
 
 Limits: a server that is not told of the closed connection, such as one behind a proxy, keeps generating.
 """
@@ -20,7 +21,7 @@ from halo_forge.types import FinishReason, JSONObject, PromptStyle, thinking
 
 
 class EarlyStop:
-    """Knows where the answers of one served model can be cut."""
+    """Decides where to cut one model's answers, and learns from complete answers how its server shows thinking."""
 
     def __init__(self, model: ServedModel, template_variables: JSONObject) -> None:
         self._opens_thinking: bool | None = None  # whether a text starts inside the thinking; `None` if not known yet
@@ -40,12 +41,12 @@ class EarlyStop:
     def applied(self, prompt: Prompt, choice: Choice) -> Choice:
         """An answer without the text after its program, whether its stream was closed or read whole."""
         if choice.finish is not FinishReason.CODE:
-            self._learn(prompt, choice)
+            self._learn_from_answer(prompt, choice)
         elif choice.usage.prompt is None:
             estimate = math.ceil(_prompt_bytes(prompt) * self._tokens_per_byte)
             choice = replace(choice, usage=replace(choice.usage, prompt=estimate), is_estimated=True)
-        cut = self._cut(prompt, choice.text, bool(choice.reasoning))
-        return choice if cut is None else replace(choice, text=cut, finish=FinishReason.CODE)
+        cut_text = self._cut(prompt, choice.text, bool(choice.reasoning))
+        return choice if cut_text is None else replace(choice, text=cut_text, finish=FinishReason.CODE)
 
     def _cut(self, prompt: Prompt, text: str, has_reasoning: bool) -> str | None:
         program_end = prompt.program_end_for(PromptStyle.CHAT)
@@ -54,15 +55,14 @@ class EarlyStop:
             return None
         return program_end.cut(text)
 
-    def _learn(self, prompt: Prompt, choice: Choice) -> None:
-        """Learn from a complete answer how the server shows the thinking, and how many tokens a prompt has."""
+    def _learn_from_answer(self, prompt: Prompt, choice: Choice) -> None:
         has_tags = thinking.thinks(choice.text)
         if not has_tags and thinking.THINK.end in choice.text:
             self._opens_thinking = True
         elif self._opens_thinking is None and choice.finish is FinishReason.STOP:
             self._opens_thinking = False
         if choice.usage.thinking and len(choice.reasoning or "") < choice.usage.thinking and not has_tags:
-            self._hides_thinking = True  # also if only a summary is shown
+            self._hides_thinking = True  # fewer characters than thinking tokens: at most a summary is shown
         if choice.usage.prompt:
             self._tokens_per_byte = choice.usage.prompt / max(1, _prompt_bytes(prompt))
 

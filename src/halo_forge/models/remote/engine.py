@@ -2,15 +2,15 @@
 
 Each sample is a separate request with its own seed, so that a finished sample is delivered even if others fail. Only
 vLLM returns several samples of a prompt for one request: its choice i gets the seed plus i, as in `Prompt.seed_of`, and
-it reports the token ids of each choice. For a llama-server, `affinity` orders the samples so that its cache is of use.
+it reports the token ids of each choice. For a llama-server, `affinity` orders the samples to get prompt cache hits.
 
-`requesting` gets the samples of one request, `form` and `reply` write and read it in the server's API, and
-`http` retries it. This module decides whether failures concern single samples or the whole run.
+In this package, `requesting` gets the samples of one request, `request_format` builds its body, `reply` parses the
+response, and `http` retries it. This module decides whether failures concern single samples or the whole run.
 
 Limits: no server guarantees that a sample is independent of the other requests that it processes, so
 `ModelInfo.deterministic` is false. ``Sample.seed`` is ``None`` if the server accepts no seed. Servers other than
-llama-server, vLLM and SGLang apply their own top-k and penalties. `prompts` says what is known of whether a model is a
-chat model.
+llama-server, vLLM and SGLang apply their own top-k and penalties. The module `prompts` chooses between chat and
+completion prompts.
 """
 
 from __future__ import annotations
@@ -46,14 +46,15 @@ from halo_forge.types import JSONObject, PromptStyle
 
 T = TypeVar("T")
 
-_GREEDY = 1e-5  # below this temperature vLLM decodes greedily, and then refuses several samples in one request
+# below this temperature vLLM decodes greedily, and then refuses several samples in one request
+_GREEDY_TEMPERATURE = 1e-5
 _BASE_TIMEOUT_S = 300.0  # a request times out after this many seconds without data …
 _TIMEOUT_PER_TOKEN_S = 0.2  # … plus this many for each token, since a server may not stream them
-_OUTAGE_WITH_OTHERS_S = 30.0  # a server that is down is given up this soon if other servers can take over
-_STARTUP_OUTAGE_S, _STARTUP_ATTEMPTS = 2.0, 3
+_FAILOVER_OUTAGE_S = 30.0  # give up on a server after this long an outage, if others can take over
+_STARTUP_OUTAGE_S, _STARTUP_ATTEMPTS = 2.0, 3  # the retry limits for the first queries to a server
 # If this many problems in a row get no answer, the server is at fault and not the prompts. Failures arrive sooner than
 # answers, so this many rounds of concurrent requests have to fail too.
-_FAILED_PROBLEMS, _FAILED_ROUNDS = 10, 3
+_MAX_FAILED_PROBLEMS, _MAX_FAILED_ROUNDS = 10, 3
 
 
 class OpenAIEngine:
@@ -77,15 +78,15 @@ class OpenAIEngine:
         Args:
             concurrency: number of concurrent samples; the default depends on the kind of server.
             longest_answer: tokens of the longest answer, if problems override `settings`; by default from `settings`.
-            chosen: see `halo_forge.models.registry.EngineRequest.chosen`.
+            chosen: each sampling setting that the user set explicitly -> its command-line option.
             has_others: whether the run has other servers. If so, the engine gives up on this one sooner.
-            dry_run: whether no request for text may be sent, not even to test the model's name.
+            dry_run: if true, nothing is generated, not even to test the model's name.
         """
         style = style_of(settings, PromptStyle.CHAT)
-        answer = settings.max_total_tokens if longest_answer is None else longest_answer
+        answer_tokens = settings.max_total_tokens if longest_answer is None else longest_answer
         if retry is None:
-            retry = RetryPolicy(_BASE_TIMEOUT_S + _TIMEOUT_PER_TOKEN_S * answer)
-            retry = replace(retry, max_outage_s=_OUTAGE_WITH_OTHERS_S) if has_others else retry
+            retry = RetryPolicy(_BASE_TIMEOUT_S + _TIMEOUT_PER_TOKEN_S * answer_tokens)
+            retry = replace(retry, max_outage_s=_FAILOVER_OUTAGE_S) if has_others else retry
 
         async def find(client: ServerClient) -> tuple[ServedModel, ServedPrompts]:
             served = await servers.find_served_model(client, address, style, dry_run=dry_run)
@@ -93,19 +94,21 @@ class OpenAIEngine:
 
         model, prompts = _ask_with_short_retries(address, key, find)
         model = replace(model, template_defaults=prompts.template_defaults)
-        self._choice, style = prompts.choice, prompts.choice.style
+        self._prompt_choice, style = prompts.choice, prompts.choice.style
         self._dry_run = dry_run
         self.settings = servers.accepted_settings(settings, style, model)
-        form = _first_format(model, style, address, settings)
-        form.chosen(self.settings)  # raises for settings that the server is known to ignore
+        request_format = _initial_format(model, style, address, settings)
+        request_format.chosen(self.settings)  # raises for settings that the server is known to ignore
         self._has_others = has_others
-        self._lanes = _lanes(model, address) if concurrency is None else concurrency
+        self._max_conversations = _parallel_conversations(model, address) if concurrency is None else concurrency
         # A request that waits in the server's queue would get any slot, and not the one that has its prompt.
-        self._uses_affinity = model.slots is not None and self._lanes <= model.slots and not settings.reuses_prompts
-        self._concurrency = self._lanes if self._uses_affinity else concurrency or model.kind.concurrency
+        self._uses_affinity = (
+            model.slots is not None and self._max_conversations <= model.slots and not settings.reuses_prompts
+        )
+        self._concurrency = self._max_conversations if self._uses_affinity else concurrency or model.kind.concurrency
         self._is_hosted = model.kind is OTHER and not address.is_local and key is not None
         self._client = ServerClient(address, key, retry)
-        self._requester = Requester(self._client, form, self.settings, chosen or {}, self._concurrency)
+        self._requester = Requester(self._client, request_format, self.settings, chosen or {}, self._concurrency)
         self.info = ModelInfo(
             # llama-server names a model by its path
             name=PurePath(model.name).stem if model.name.endswith(".gguf") else model.name,
@@ -118,7 +121,7 @@ class OpenAIEngine:
 
     def reply(self, requests: Iterable[Request], cancel: threading.Event) -> Iterator[Reply]:
         with closing(self._replies(requests, cancel)) as samples:
-            yield from self._unless_all_fail(self._held_until_thinking_works(samples, cancel), cancel)
+            yield from self._raise_if_all_fail(self._hold_until_thinking_verified(samples, cancel), cancel)
 
     def _replies(self, requests: Iterable[Request], cancel: threading.Event) -> Generator[Reply, None, None]:
         affinity = SlotAffinity(requests, self._concurrency) if self._uses_affinity else None
@@ -139,14 +142,14 @@ class OpenAIEngine:
     @property
     def prompt_choice(self) -> PromptChoice:
         """The prompts in use. A server may say only in reply to the first request that it has no chat template."""
-        return self._choice if self._requester.format.style is self._choice.style else WITHOUT_TEMPLATE
+        return self._prompt_choice if self._requester.format.style is self._prompt_choice.style else WITHOUT_TEMPLATE
 
     def known_tokens(self, texts: Sequence[str]) -> list[str] | None:
         return self._loop.start(known_tokens(self._client, self._requester.format.model, texts)).result()
 
     def fingerprint(self) -> JSONObject:
-        taken = take_fingerprint(self._client, self._requester.format.model, may_generate=not self._dry_run)
-        return self._loop.start(taken).result()
+        coroutine = take_fingerprint(self._client, self._requester.format.model, may_generate=not self._dry_run)
+        return self._loop.start(coroutine).result()
 
     @property
     def omitted_settings(self) -> tuple[str, ...]:
@@ -159,7 +162,7 @@ class OpenAIEngine:
     @property
     def capabilities(self) -> Capabilities:
         return Capabilities(
-            lanes=self._lanes,
+            lanes=self._max_conversations,
             context=self._requester.checks.context,
             tool_advice=self._requester.format.model.kind.tool_advice,
             polls=True,
@@ -169,11 +172,11 @@ class OpenAIEngine:
 
     def _group_size(self, prompt: Prompt) -> int:
         settings = self.settings.of(prompt)
-        may_be_greedy = settings.temperature < _GREEDY or "temperature" in (settings.left_to_server or ())
+        may_be_greedy = settings.temperature < _GREEDY_TEMPERATURE or "temperature" in (settings.left_to_server or ())
         may_end_early = prompt.program_end is not None  # closing a stream ends all its samples
         return 1 if may_be_greedy or may_end_early else min(self._requester.format.group, self._concurrency)
 
-    def _held_until_thinking_works(self, samples: Iterable[Reply], cancel: threading.Event) -> Iterator[Reply]:
+    def _hold_until_thinking_verified(self, samples: Iterable[Reply], cancel: threading.Event) -> Iterator[Reply]:
         """Yield the samples, but delay them while the server may be ignoring the thinking setting.
 
         If the server does ignore it, an error is raised and none of these samples is stored.
@@ -187,29 +190,29 @@ class OpenAIEngine:
         if held and not cancel.is_set() and (error := self._requester.checks.missing_thinking_error) is not None:
             raise error
 
-    def _unless_all_fail(self, samples: Iterable[Reply], cancel: threading.Event) -> Iterator[Reply]:
+    def _raise_if_all_fail(self, samples: Iterable[Reply], cancel: threading.Event) -> Iterator[Reply]:
         """Yield the samples, and raise an error if the server fails on too many problems in a row.
 
         Failed samples are delayed until the server answers another prompt.
         """
-        failed: list[Reply] = []
-        problems: set[str] = set()
+        failures: list[Reply] = []
+        problem_ids: set[str] = set()
         for sample in samples:
             if sample.error is None:
-                yield from (*failed, sample)
-                failed, problems = [], set()
+                yield from (*failures, sample)
+                failures, problem_ids = [], set()
             elif sample.prompt_id in self._requester.moderated:
                 yield sample
             else:
-                failed.append(sample)
-                problems.add(sample.prompt_id)
-                if len(problems) >= _FAILED_PROBLEMS and len(failed) >= _FAILED_ROUNDS * self._concurrency:
-                    raise self._final_error(failed)
+                failures.append(sample)
+                problem_ids.add(sample.prompt_id)
+                if len(problem_ids) >= _MAX_FAILED_PROBLEMS and len(failures) >= _MAX_FAILED_ROUNDS * self._concurrency:
+                    raise self._final_error(failures)
         if cancel.is_set():
             return
-        if failed and not self._requester.has_answered and (self._requester.refusal is not None or self._has_others):
-            raise self._final_error(failed)
-        yield from failed
+        if failures and not self._requester.has_answered and (self._requester.refusal is not None or self._has_others):
+            raise self._final_error(failures)
+        yield from failures
 
     def _final_error(self, failed: list[Reply]) -> Exception:
         if self._requester.refusal is not None and not self._requester.has_answered:
@@ -221,7 +224,7 @@ class OpenAIEngine:
         )
 
 
-def _first_format(
+def _initial_format(
     model: ServedModel, style: PromptStyle, address: Address, settings: SamplingSettings
 ) -> RequestFormat:
     if address.api is None and model.is_anthropic and settings.reuses_prompts:
@@ -230,7 +233,7 @@ def _first_format(
     return RequestFormat.of(model, style, address.api)
 
 
-def _lanes(model: ServedModel, address: Address) -> int:
+def _parallel_conversations(model: ServedModel, address: Address) -> int:
     """How many conversations can run in parallel without evicting each other from the server's cache."""
     if model.kind is not OLLAMA:
         return min(model.kind.concurrency, model.slots or model.kind.concurrency)
@@ -249,7 +252,7 @@ def _ask_with_short_retries(address: Address, key: str | None, ask: Callable[[Se
 
     async def ask_and_close() -> T:
         client = ServerClient(
-            address, key, RetryPolicy(30.0, max_outage_s=_STARTUP_OUTAGE_S, max_attempts=_STARTUP_ATTEMPTS)
+            address, key, RetryPolicy(timeout_s=30.0, max_outage_s=_STARTUP_OUTAGE_S, max_attempts=_STARTUP_ATTEMPTS)
         )
         try:
             return await ask(client)

@@ -18,14 +18,14 @@ from halo_forge.errors import EngineError
 from halo_forge.models.messages import as_object, as_objects
 from halo_forge.types import JSONObject
 
-_MAX_MESSAGE_CHARS = 300  # characters of a server's message
-_MAX_PAGE_BYTES = 10_000
-_TAGS = re.compile(r"<(style|script)\b.*?</\1>|<[^>]*>", re.DOTALL | re.IGNORECASE)
-_RETRIED = frozenset({408, 409, 425, 429})  # HTTP statuses that are retried, besides 5xx
-_NO_QUOTA = "insufficient_quota"  # an HTTP 429 that waiting does not resolve
-_RATE_LIMITS = ("rate_limit_exceeded", "rate_limit_error", "too_many_requests")  # in a reply with HTTP status 200
-_LOOP = "token repeat limit reached"  # Ollama
-_CONTEXT = re.compile(
+_MAX_MESSAGE_CHARS = 300  # a server's message is truncated to this length
+_MAX_PAGE_BYTES = 10_000  # how much of a non-JSON reply, such as an HTML error page, is read
+_HTML_TAGS = re.compile(r"<(style|script)\b.*?</\1>|<[^>]*>", re.DOTALL | re.IGNORECASE)
+_RETRIED_STATUSES = frozenset({408, 409, 425, 429})  # HTTP statuses that are retried, besides 5xx
+_NO_QUOTA_CODE = "insufficient_quota"  # an HTTP 429 that waiting does not resolve
+_RATE_LIMIT_CODES = ("rate_limit_exceeded", "rate_limit_error", "too_many_requests")  # in a reply with HTTP status 200
+_REPETITION_ERROR = "token repeat limit reached"  # Ollama
+_CONTEXT_ERROR = re.compile(
     r"context_length_exceeded|exceed_context_size|context (length|size|window)|prompt is too long|reduce the length"
     r"|max_model_len|maximum model length|kv cache is full|space in the kv cache"
     r"|input token count .{0,20}exceeds|`inputs` must have less than|input is too long|range of input length"
@@ -34,9 +34,9 @@ _CONTEXT = re.compile(
     r"|prompt token count .{0,20}exceeds|input tokens exceed"
 )
 # Signs that a context error is about this request's own length: it mentions the prompt, or a number of tokens.
-_NAMES_A_LENGTH = re.compile(r"prompt|input|messages|context_length_exceeded|request_too_large|\d\d")
+_MENTIONS_LENGTH = re.compile(r"prompt|input|messages|context_length_exceeded|request_too_large|\d\d")
 _CONTEXT_LENGTH = re.compile(r"(?:max_model_len=(?:max_total_tokens=)?|maximum context length is )(\d+)")
-_POLICY = re.compile(
+_MODERATION_ERROR = re.compile(
     r"invalid_prompt|flagged|moderation|content.policy|usage polic|data_?inspection|content exists risk"
 )
 # A model's tool call that the server could not parse.
@@ -53,9 +53,9 @@ _SERVER_FAULT = re.compile(
     r"|cuda error|engine.?(dead|core)|compute error"
     r"|unavailable|bad gateway|gateway time|timed out|no healthy upstream"  # down
     r"|connection (refused|reset|closed|error)|network.error|shutting down|loading model"
-    r"|overloaded|\bbusy\b|at capacity|over capacity|rate.?limit|too many requests|throttl"  # too much work
+    r"|overloaded|\bbusy\b|at capacity|over capacity|rate.?limit|too many requests|throttl"  # overloaded
     r"|resource.?exhausted|insufficient.system"
-    r"|\bcredits?\b|quota|\bbalance\b|billing"  # no money
+    r"|\bcredits?\b|quota|\bbalance\b|billing"  # out of credit
 )
 _QUOTED_INPUT = re.compile(r"""input_value=|["']input["']:|\braw=""")  # starts a copy of the request in an error
 _STARTS_QUOTATION = re.compile(r"""(?=: | ['"`])""")  # the position before a colon or an opening quotation mark
@@ -77,7 +77,7 @@ class RequestRejected(Exception):
     """
 
     def __init__(self, status: int, message: str, details: JSONObject, request: str = "") -> None:
-        """`request` is the text that was sent. What the message quotes from it says nothing about the server."""
+        """`request` is the text that was sent. Quotes from it are ignored when the error is classified."""
         super().__init__(message)
         self.status = status
         self.message = message
@@ -86,8 +86,8 @@ class RequestRejected(Exception):
         self.param = details.get("param")
         self.prompt_tokens = count_in(details, "n_prompt_tokens")
         self._unquoted_message = _without_quotations(message, request)
-        stated = _CONTEXT_LENGTH.search(self._unquoted_message)
-        self.context = int(stated[1]) if stated else count_in(details, "n_ctx")
+        length_match = _CONTEXT_LENGTH.search(self._unquoted_message)
+        self.context = int(length_match[1]) if length_match else count_in(details, "n_ctx")
         self._searched_text = f"{self.code} {self._unquoted_message.partition(': ')[2]}".lower()
 
     def names(self, field: str) -> bool:
@@ -102,7 +102,7 @@ class RequestRejected(Exception):
     @property
     def is_about_context(self) -> bool:
         """Whether the server's context was too small, either for this request or for all concurrent ones together."""
-        return self.status in (400, 413, 422, 500, 502) and _CONTEXT.search(self._searched_text) is not None
+        return self.status in (400, 413, 422, 500, 502) and _CONTEXT_ERROR.search(self._searched_text) is not None
 
     @property
     def is_shared_context_full(self) -> bool:
@@ -117,7 +117,7 @@ class RequestRejected(Exception):
         # llama.cpp's message, which LM Studio or a gateway may quote
         if "context size has been exceeded" in self._searched_text:
             return True
-        return _NAMES_A_LENGTH.search(self._searched_text) is None
+        return _MENTIONS_LENGTH.search(self._searched_text) is None
 
     @property
     def is_cut_in_thought(self) -> bool:
@@ -126,8 +126,8 @@ class RequestRejected(Exception):
 
     @property
     def is_about_policy(self) -> bool:
-        """Whether a service's moderation refused the prompt. That happens to harmless prompts, and not every time."""
-        return self.status in (400, 403, 422, 451) and _POLICY.search(self._searched_text) is not None
+        """Whether a service's moderation refused the prompt. Harmless prompts are sometimes refused too."""
+        return self.status in (400, 403, 422, 451) and _MODERATION_ERROR.search(self._searched_text) is not None
 
     @property
     def is_about_a_call(self) -> bool:
@@ -136,7 +136,7 @@ class RequestRejected(Exception):
 
     @property
     def may_be_refusal(self) -> bool:
-        """Whether this request may be the cause. It is not if the server is down, busy or out of credit."""
+        """Whether this request may have caused the error. False if the server is down, busy or out of credit."""
         return self.status not in _SERVER_FAULT_STATUSES and not reports_server_fault(self._searched_text)
 
     @property
@@ -168,7 +168,7 @@ class AnswerFailed(TransientError):
 
 
 class EmptyAnswer(AnswerFailed):
-    """The server ended the answer in the usual way, but it has neither a text nor a token."""
+    """The server ended the answer in the usual way, but generated no text and no tokens."""
 
 
 class NoAnswer(EngineError):
@@ -186,7 +186,7 @@ def reported_error(event: JSONObject) -> JSONObject | None:
 def reports_loop(event: JSONObject | None) -> bool:
     """Whether the server reports that it aborted an answer for repeating one token. That counts against the model."""
     error = None if event is None else reported_error(event)
-    return error is not None and _LOOP in str(error["error"])
+    return error is not None and _REPETITION_ERROR in str(error["error"])
 
 
 def reports_broken_call(message: str) -> bool:
@@ -201,22 +201,21 @@ def reports_server_fault(message: str) -> bool:
 
 
 def failure(response: httpx.Response, content: JSONObject | None, key: str | None) -> Exception:
-    """Build the exception for a server's error response. Its message is one line, without the API key.
+    """Build the exception for an error response, with a one-line message in which the API key is masked.
 
-    Args:
-        content: the body; for HTTP status 200, its `reported_error`.
+    `content` is the parsed body, or its `reported_error` if the HTTP status is 200.
     """
     details = as_object(as_object(content).get("error"))
     status = response.status_code
     if response.is_success:  # gateways and streams report an error this way, with the HTTP status as its code
         status = details["code"] if type(details.get("code")) is int else httpx.codes.BAD_GATEWAY
         status = status if 400 <= status < 600 else httpx.codes.BAD_GATEWAY
-        if (details.get("code") or details.get("type")) in _RATE_LIMITS:
+        if (details.get("code") or details.get("type")) in _RATE_LIMIT_CODES:
             status = httpx.codes.TOO_MANY_REQUESTS
-    message = without_key(f"HTTP {response.status_code}: {_message(response, content)}", key)[:_MAX_MESSAGE_CHARS]
+    message = without_key(f"HTTP {response.status_code}: {_error_message(response, content)}", key)[:_MAX_MESSAGE_CHARS]
     rejected = RequestRejected(status, message, details, response.request.content.decode(errors="replace"))
-    may_be_temporary = (status in _RETRIED or status >= 500) and status != httpx.codes.NOT_IMPLEMENTED
-    if not may_be_temporary or rejected.code == _NO_QUOTA or rejected.is_about_context or rejected.is_about_a_call:
+    may_be_temporary = (status in _RETRIED_STATUSES or status >= 500) and status != httpx.codes.NOT_IMPLEMENTED
+    if not may_be_temporary or rejected.code == _NO_QUOTA_CODE or rejected.is_about_context or rejected.is_about_a_call:
         return rejected
     busy = status == httpx.codes.TOO_MANY_REQUESTS
     kind = AnswerFailed if response.is_success and not busy else TransientError
@@ -226,7 +225,7 @@ def failure(response: httpx.Response, content: JSONObject | None, key: str | Non
 
 def unreadable(body: bytes, key: str | None, kind: type[TransientError]) -> TransientError:
     """The exception for a reply that has a status of success, but is not JSON, such as the page of a firewall."""
-    text = without_key(one_line(_TAGS.sub(" ", body[:_MAX_PAGE_BYTES].decode(errors="replace"))), key)
+    text = without_key(one_line(_HTML_TAGS.sub(" ", body[:_MAX_PAGE_BYTES].decode(errors="replace"))), key)
     message = f"the reply is not JSON: {text or 'it is empty'}"[:_MAX_MESSAGE_CHARS]
     return kind(message, may_be_refusal=not reports_server_fault(text))
 
@@ -237,12 +236,14 @@ def _without_quotations(message: str, request: str) -> str:
     first, *quoted_parts = _STARTS_QUOTATION.split(text)
     if not quoted_parts:
         return message
-    sent = _normalized(_ESCAPED_SPACE.sub(" ", request))
-    kept = (part for part in quoted_parts if " " not in _normalized(part) or _normalized(part) not in sent)
-    return status + separator + first + "".join(kept)
+    request_words = _words_only(_ESCAPED_SPACE.sub(" ", request))
+    own_parts = (
+        part for part in quoted_parts if " " not in _words_only(part) or _words_only(part) not in request_words
+    )
+    return status + separator + first + "".join(own_parts)
 
 
-def _normalized(text: str) -> str:
+def _words_only(text: str) -> str:
     return " ".join(re.findall(r"\w+", text.lower()))
 
 
@@ -262,7 +263,7 @@ def count_in(counts: object, *keys: str) -> int | None:
     return next((value for value in values if type(value) is int and value >= 0), None)
 
 
-def _message(response: httpx.Response, content: JSONObject | None) -> str:
+def _error_message(response: httpx.Response, content: JSONObject | None) -> str:
     if response.is_redirect:
         location = response.headers.get("location")
         return "a redirect without a location" if location is None else one_line(f"it has moved to {location}")
@@ -274,7 +275,7 @@ def _message(response: httpx.Response, content: JSONObject | None) -> str:
         error = next((error[key] for key in ("error", "message", "detail") if error.get(key)), None)
     if error is not None:
         return one_line(" ".join(map(str, [error, *provider_messages])))
-    text = str((content or {}).get("error")) if response.is_success else _TAGS.sub(" ", response.text)
+    text = str((content or {}).get("error")) if response.is_success else _HTML_TAGS.sub(" ", response.text)
     return one_line(text) or response.reason_phrase
 
 

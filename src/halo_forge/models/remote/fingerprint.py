@@ -3,8 +3,8 @@
 A fingerprint consists of the following, as far as the server provides them:
 
 - facts that change only with the weights: Ollama's digest, llama-server's sizes, a hash of its file on this machine;
-- the log-probabilities with which the model continues a fixed text. Another GPU, build or cache type moves them a
-  little, and training moves them more. The ranges overlap, so only a large difference is taken as proof.
+- the log-probabilities with which the model continues a fixed text. Another GPU, build or cache type changes them a
+little, and training changes them more. The ranges overlap, so only a large difference is taken as proof.
 """
 
 from __future__ import annotations
@@ -22,12 +22,12 @@ from halo_forge.models.remote.http import ServerClient
 from halo_forge.models.remote.server_kinds import LLAMACPP, SGLANG, VLLM, ServedModel
 from halo_forge.types import JSONObject
 
-# Never change the text or the way of hashing: stored runs have their results.
+# Never change the text or the way of hashing: stored runs hold fingerprints that were made with them.
 _TEST_PROMPT = "Write a function that returns the largest of some numbers.\n\n```python\ndef"
 _TOKENS, _CANDIDATES = 8, 5  # tokens to generate, and log-probabilities to request for each
 _BLOCKS, _BLOCK_BYTES = 256, 16 * 1024  # only these blocks are hashed, because a file may have hundreds of gigabytes
-_UNLIKELY = -4.0  # a candidate with a lower log-probability is too noisy to compare
-_SAME_UP_TO, _DIFFERENT_FROM = 0.002, 1.0  # mean differences of log-probabilities
+_MIN_LOGPROB = -4.0  # a candidate with a lower log-probability is too noisy to compare
+_MAX_SAME_DISTANCE, _MIN_OTHER_DISTANCE = 0.002, 1.0  # mean differences of log-probabilities
 _FACT_NAMES = {
     "digest": "Ollama's digest of the model",
     "n_params": "the number of parameters",
@@ -35,7 +35,7 @@ _FACT_NAMES = {
     "size": "the size of the weights",
     "file": "the content of its file",
 }
-_CONCLUSIVE = ("digest", "file")  # the facts whose equality proves that the weights are the same
+_CONCLUSIVE_FACTS = ("digest", "file")  # the facts whose equality proves that the weights are the same
 
 _Logprobs = list[dict[str, float]]
 """For each generated token, the log-probabilities of the likeliest candidates."""
@@ -46,8 +46,8 @@ class Match(Enum):
 
     SAME = auto()
     OTHER = auto()
-    UNSURE = auto()  # they differ, but other hardware would explain that
-    UNKNOWN = auto()  # they have nothing to compare
+    UNSURE = auto()  # the log-probabilities differ, but different hardware could explain that
+    UNKNOWN = auto()  # the fingerprints share nothing that could prove a match
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,8 +61,8 @@ class Finding:
 async def take_fingerprint(client: ServerClient, model: ServedModel, *, may_generate: bool) -> JSONObject:
     """The fingerprint of a server's model; empty if the server shows nothing. Hosted models are not asked."""
     fingerprint: JSONObject = dict(model.facts)
-    if model.file is not None and (sampled := _sampled_hash(model.file)) is not None:
-        fingerprint["file"] = sampled
+    if model.file is not None and (file_hash := _sampled_hash(model.file)) is not None:
+        fingerprint["file"] = file_hash
     if model.has_ollama_api and (digest := await _ollama_digest(client, model.name)) is not None:
         fingerprint["digest"] = digest
     if may_generate and (logprobs := await _test_logprobs(client, model)):
@@ -72,22 +72,22 @@ async def take_fingerprint(client: ServerClient, model: ServedModel, *, may_gene
 
 def compare_fingerprints(before: JSONObject, now: JSONObject) -> Finding:
     """Whether a server still has the weights of an earlier fingerprint."""
-    shared = before.keys() & now.keys()
-    if changed := [label for name, label in _FACT_NAMES.items() if name in shared and before[name] != now[name]]:
-        return Finding(Match.OTHER, f"{changed[0]} differs")
-    has_same_weights = not shared.isdisjoint(_CONCLUSIVE)
-    if "logprobs" not in shared:
+    keys = before.keys() & now.keys()
+    if changes := [label for name, label in _FACT_NAMES.items() if name in keys and before[name] != now[name]]:
+        return Finding(Match.OTHER, f"{changes[0]} differs")
+    has_same_weights = not keys.isdisjoint(_CONCLUSIVE_FACTS)
+    if "logprobs" not in keys:
         return Finding(Match.SAME if has_same_weights else Match.UNKNOWN)
-    distance = _distance(before["logprobs"], now["logprobs"])
-    if distance <= _SAME_UP_TO:
+    distance = _mean_difference(before["logprobs"], now["logprobs"])
+    if distance <= _MAX_SAME_DISTANCE:
         return Finding(Match.SAME)
     observed = f"its log-probabilities for a test prompt differ by {distance:.2g} on average"
     if has_same_weights:
         observed = f"its file is the same, but {observed}"
-    return Finding(Match.OTHER if distance >= _DIFFERENT_FROM else Match.UNSURE, observed)
+    return Finding(Match.OTHER if distance >= _MIN_OTHER_DISTANCE else Match.UNSURE, observed)
 
 
-def _distance(before: _Logprobs, now: _Logprobs) -> float:
+def _mean_difference(before: _Logprobs, now: _Logprobs) -> float:
     differences = list(_differences(before, now))
     return sum(differences) / len(differences) if differences else 0.0
 
@@ -96,7 +96,7 @@ def _differences(before: _Logprobs, now: _Logprobs) -> Iterator[float]:
     """The difference for each likely candidate, up to the token at which the two texts diverge."""
     for old, new in zip(before, now, strict=False):
         for token in old.keys() | new.keys():
-            if max(old.get(token, _UNLIKELY), new.get(token, _UNLIKELY)) > _UNLIKELY:
+            if max(old.get(token, _MIN_LOGPROB), new.get(token, _MIN_LOGPROB)) > _MIN_LOGPROB:
                 # A candidate that is not listed is at most as likely as the last one that is.
                 yield abs(old.get(token, min(old.values())) - new.get(token, min(new.values())))
         if max(old, key=old.__getitem__) != max(new, key=new.__getitem__):
@@ -111,15 +111,15 @@ async def _test_logprobs(client: ServerClient, model: ServedModel) -> _Logprobs:
         if model.kind is LLAMACPP:
             fields = {"n_predict": _TOKENS, "n_probs": _CANDIDATES, "cache_prompt": False, "samplers": ["temperature"]}
             reply = await client.try_json(f"{client.root}/completion", body | fields)
-            listed = (step["top_logprobs"] for step in reply["completion_probabilities"])
-            steps = [{token["id"]: token["logprob"] for token in candidates} for candidates in listed]
+            candidate_lists = (step["top_logprobs"] for step in reply["completion_probabilities"])
+            steps = [{token["id"]: token["logprob"] for token in candidates} for candidates in candidate_lists]
         elif model.kind in (VLLM, SGLANG):
             fields = {"max_tokens": _TOKENS, "logprobs": _CANDIDATES}
             reply = await client.try_json(f"{client.base}/completions", body | fields)
             steps = reply["choices"][0]["logprobs"]["top_logprobs"]
         # JSON cannot store minus infinity, so -99 is the lowest value.
         return [{str(token): round(max(float(p), -99), 4) for token, p in step.items()} for step in steps if step]
-    except (LookupError, TypeError, ValueError, AttributeError):  # a reply without log-probabilities, or none
+    except (LookupError, TypeError, ValueError, AttributeError):  # the request failed, or has no log-probabilities
         return []
 
 

@@ -2,11 +2,11 @@
 
 Errors that may be temporary are retried: no connection, a reset, a timeout, HTTP 429 and 5xx, and a broken answer. The
 pauses between attempts grow and are randomised, so that a server that comes back is not flooded. The client gives up on
-the server when it has answered no request for a long time. It gives up on one request when that keeps failing although
+the server when it has answered no request for a long time. It gives up on a single request that keeps failing although
 the server is up. Errors that the user has to fix are never retried.
 
-A request only times out if no data arrives. One whose answer has not started may be in the server's queue, so it keeps
-waiting while any other request receives tokens.
+A request only times out if no data arrives. A request whose answer has not started may be in the server's queue, so it
+keeps waiting while any other request receives tokens.
 """
 
 from __future__ import annotations
@@ -46,11 +46,11 @@ T_co = TypeVar("T_co", covariant=True)
 
 _log = logging.getLogger(__name__)
 
-_CONNECT_S = 10.0
+_CONNECT_TIMEOUT_S = 10.0
 _FAILURES_BEFORE_WARNING = 3  # failures of one request before a warning is logged
 ANTHROPIC_HOST = "api.anthropic.com"
 _ANTHROPIC_VERSION = "2023-06-01"
-_STREAMS = ("text/event-stream", "application/x-ndjson")  # OpenAI's and Ollama's
+_STREAM_CONTENT_TYPES = ("text/event-stream", "application/x-ndjson")  # OpenAI's and Ollama's
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,8 +83,6 @@ class Reader(Protocol[T_co]):
 
 
 class _ObjectReader:
-    """Reads a reply that is a single JSON object."""
-
     is_done = False
 
     def __init__(self) -> None:
@@ -113,21 +111,21 @@ class ServerClient:
         self.root = address.base.removesuffix("/v1")  # the base URL of a server's native API
         self.host = urlsplit(address.base).hostname
         self.retry = retry
-        self._last_answer = self._last_event = time.monotonic()
-        self._open_streams = 0  # answers that are arriving
+        self._last_answer_at = self._last_event_at = time.monotonic()  # the last whole answer; the last data at all
+        self._open_streams = 0  # the number of answers that are being streamed
         self._failing_since = -math.inf  # the first failure after the server last sent anything
         self._key = key
         self._warned_at = -math.inf
         self.is_local = address.is_local
         self._tls = _tls_context(trust_env=not address.is_local)
         # One client for each concurrent request: a shared connection pool checks every connection on each request.
-        # With 128 open connections that took 7 ms of CPU time a request, against 1.5 ms this way.
-        self._idle: list[httpx.AsyncClient] = []
+        # With 128 open connections that took 7 ms of CPU time per request, against 1.5 ms this way.
+        self._idle_clients: list[httpx.AsyncClient] = []
 
     @property
     def outage_s(self) -> float | None:
         """For how long every request has failed; ``None`` while the server works. Any thread may read it."""
-        return time.monotonic() - self._failing_since if self._failing_since > self._last_event else None
+        return time.monotonic() - self._failing_since if self._failing_since > self._last_event_at else None
 
     async def request(
         self,
@@ -167,22 +165,22 @@ class ServerClient:
                 first_failure = now if first_failure is None else first_failure
                 failures += 1
                 failed_answers += isinstance(error, AnswerFailed)
-                failures_while_up += self._last_answer > last_attempt and not error.busy
+                failures_while_up += self._last_answer_at > last_attempt and not error.busy
                 last_attempt = now
                 if failures_while_up >= retry.max_attempts or failed_answers >= retry.max_failed_answers:
                     raise NoAnswer(f"the server failed each time it was asked: {error}") from error
                 is_up = self._open_streams or isinstance(error, AnswerFailed)
                 if not is_up and self.outage_s is None:
                     self._failing_since = now
-                outage_s = 0.0 if is_up else now - max(first_failure, self._last_answer)
-                duration = None
+                outage_s = 0.0 if is_up else now - max(first_failure, self._last_answer_at)
+                detail = None
                 if outage_s >= retry.max_outage_s:
-                    duration = f"for {outage_s:.0f} s"
+                    detail = f"for {outage_s:.0f} s"
                 elif error.retry_after_s > retry.max_outage_s:
-                    duration = f"and asks for a pause of {error.retry_after_s:.0f} s"
-                if duration is not None:
-                    raise EngineError(f"the server at {self.base} failed {duration} on {about}: {error}") from error
-                if failures == _FAILURES_BEFORE_WARNING and self._warned_at <= self._last_answer:
+                    detail = f"and asks for a pause of {error.retry_after_s:.0f} s"
+                if detail is not None:
+                    raise EngineError(f"the server at {self.base} failed {detail} on {about}: {error}") from error
+                if failures == _FAILURES_BEFORE_WARNING and self._warned_at <= self._last_answer_at:
                     self._warned_at = time.monotonic()  # no further warning until the server answers again
                     _log.warning("the server at %s fails (%s); trying again", self.base, error)
                 await asyncio.sleep(error.retry_after_s + retry.delay_s(failures))
@@ -192,7 +190,7 @@ class ServerClient:
     ) -> T:
         """Like `request`, but with one attempt. Raises `RequestRejected` or `TransientError`."""
         answer = await self._send(url, body, self._headers(as_anthropic=as_anthropic), reader)
-        self._last_answer = self._last_event = time.monotonic()
+        self._last_answer_at = self._last_event_at = time.monotonic()
         return answer
 
     async def get(self, url: str, about: str, *, as_anthropic: bool = False) -> JSONObject:
@@ -212,29 +210,29 @@ class ServerClient:
             return {}
 
     async def close(self) -> None:
-        while self._idle:
-            await self._idle.pop().aclose()
+        while self._idle_clients:
+            await self._idle_clients.pop().aclose()
 
     def _headers(self, *, as_anthropic: bool = False) -> dict[str, str]:
         bearer = {} if self._key is None else {"Authorization": f"Bearer {self._key}"}
         if not as_anthropic:
             return bearer
-        own = {"anthropic-version": _ANTHROPIC_VERSION, "x-api-key": self._key or ""}
-        return own if self.host == ANTHROPIC_HOST else bearer | own  # other servers may read only the usual header
+        headers = {"anthropic-version": _ANTHROPIC_VERSION, "x-api-key": self._key or ""}
+        # other servers may read only `Authorization`
+        return headers if self.host == ANTHROPIC_HOST else bearer | headers
 
     async def _send(self, url: str, body: JSONObject | None, headers: dict[str, str], reader: Reader[T]) -> T:
-        """Send a request once, without retries, and parse the reply with `reader`."""
-        client = self._idle.pop() if self._idle else self._new_client()
+        client = self._idle_clients.pop() if self._idle_clients else self._new_client()
         attempt = _Attempt(time.monotonic())
         try:
             async with asyncio.timeout(None) as timeout:
-                watch = asyncio.create_task(self._time_out_when_silent(attempt, timeout))
+                watchdog = asyncio.create_task(self._time_out_when_silent(attempt, timeout))
                 try:
                     method = "GET" if body is None else "POST"
                     async with client.stream(method, url, json=body, headers=headers) as response:
                         return await self._read(response, reader, attempt)
                 finally:
-                    watch.cancel()
+                    watchdog.cancel()
         except (TimeoutError, httpx.RequestError) as error:
             text = without_key(str(error) or type(error).__name__, self._key)  # some errors of httpx have no text
             if isinstance(error, TimeoutError):
@@ -242,11 +240,11 @@ class ServerClient:
             raise (AnswerFailed if attempt.is_streaming else TransientError)(text) from error
         finally:
             self._open_streams -= attempt.is_streaming
-            self._idle.append(client)
+            self._idle_clients.append(client)
 
     async def _time_out_when_silent(self, attempt: _Attempt, timeout: asyncio.Timeout) -> None:
         while True:
-            active_at = attempt.active_at if attempt.is_streaming else max(attempt.active_at, self._last_event)
+            active_at = attempt.active_at if attempt.is_streaming else max(attempt.active_at, self._last_event_at)
             left_s = active_at + self.retry.timeout_s - time.monotonic()
             if left_s <= 0:
                 timeout.reschedule(0)
@@ -254,7 +252,7 @@ class ServerClient:
             await asyncio.sleep(left_s)
 
     async def _read(self, response: httpx.Response, reader: Reader[T], attempt: _Attempt) -> T:
-        streamed = response.is_success and response.headers.get("content-type", "").startswith(_STREAMS)
+        streamed = response.is_success and response.headers.get("content-type", "").startswith(_STREAM_CONTENT_TYPES)
         if not streamed:
             raw = await response.aread()
             if not response.is_success and not reports_loop(_json_object(raw)):
@@ -266,7 +264,7 @@ class ServerClient:
         async for raw in _events(response):
             self._open_streams += not attempt.is_streaming
             attempt.is_streaming = True
-            attempt.active_at = self._last_event = time.monotonic()
+            attempt.active_at = self._last_event_at = time.monotonic()
             self._feed(response, reader, raw, broken=AnswerFailed)
             if reader.is_done:  # the connection is closed with the response, which makes the server stop
                 break
@@ -283,7 +281,7 @@ class ServerClient:
 
     def _new_client(self) -> httpx.AsyncClient:
         return httpx.AsyncClient(
-            timeout=httpx.Timeout(None, connect=_CONNECT_S),
+            timeout=httpx.Timeout(None, connect=_CONNECT_TIMEOUT_S),
             verify=self._tls,
             trust_env=not self.is_local,  # proxies are not meant for servers on this machine
         )
@@ -298,7 +296,7 @@ async def _events(response: httpx.Response) -> AsyncIterator[bytes]:
     """Yield the JSON texts of a streamed response, one for each line. Keep-alive comments are skipped."""
     is_error = False  # whether the server has announced the next data as an error
     async for line in _lines(response):
-        if (event := _event(line)) is not None:
+        if (event := _event_data(line)) is not None:
             yield event
         elif is_error and line.startswith(b"data:"):
             yield json.dumps({"error": line.removeprefix(b"data:").decode(errors="replace").strip()}).encode()
@@ -314,7 +312,7 @@ async def _lines(response: httpx.Response) -> AsyncIterator[bytes]:
     yield rest
 
 
-def _event(line: bytes) -> bytes | None:
+def _event_data(line: bytes) -> bytes | None:
     if line.startswith(b"error:"):  # older llama-server
         return b'{"error":%s}' % line.removeprefix(b"error:")
     data = line.removeprefix(b"data:").lstrip()

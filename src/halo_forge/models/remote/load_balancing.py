@@ -37,7 +37,7 @@ _log = logging.getLogger(__name__)
 _SAMPLES_PER_REQUEST = 16  # samples of a problem that go to the same server, which then processes the prompt once
 _QUEUE_SIZE = 256  # samples that may wait for the consumer
 _POLL_S = 0.1
-_OTHERS_ANSWER_S = 30.0  # if no server has delivered a sample for this long, all are assumed to be failing
+_ALL_SILENT_S = 30.0  # if no server has delivered a sample for this long, all are assumed to be failing
 _MAX_OUTAGE_S = 300.0  # the run fails when no server has answered for this long
 _MAX_PARALLEL_CONNECTS = 32  # servers that are connected to at the same time
 
@@ -107,15 +107,15 @@ def open_load_balancer(open_one: Callable[[Address], Engine], addresses: Sequenc
     engines: list[Engine] = []
     errors: list[ModelError] = []
     with ThreadPoolExecutor(min(_MAX_PARALLEL_CONNECTS, len(addresses))) as threads:
-        for opening in [threads.submit(open_one, address) for address in addresses]:
+        for future in [threads.submit(open_one, address) for address in addresses]:
             try:
-                engines.append(opening.result())
+                engines.append(future.result())
             except ModelError as error:
                 errors.append(error)
     if not engines:
         raise errors[0]
-    for left_out in errors:
-        _log.warning("left out: %s", left_out)
+    for failure in errors:
+        _log.warning("left out: %s", failure)
     try:
         return LoadBalancer(engines)
     except ModelError:
@@ -132,22 +132,22 @@ class _Dispatcher:
         self._requests = split_requests(requests, lambda: _SAMPLES_PER_REQUEST)
         self._stopped = _LinkedEvent(cancel)
         self._unassigned: list[Request] = []  # requeued after a failure, or waiting for a particular server
-        self._healthy = list(engines)  # the servers that have not failed
-        self._is_drained = False
-        self._all_pending: dict[SampleKey, Request] = {}
-        self._changed = threading.Condition()
-        self._last_sample = time.monotonic()  # of any server
-        self._done: queue.Queue[Reply | BaseException | None] = queue.Queue(_QUEUE_SIZE)
+        self._healthy_engines = list(engines)  # the servers that have not failed
+        self._is_finished = False
+        self._all_pending: dict[SampleKey, Request] = {}  # samples that any server is working on
+        self._condition = threading.Condition()
+        self._last_sample = time.monotonic()  # when any server last delivered a sample
+        self._results: queue.Queue[Reply | BaseException | None] = queue.Queue(_QUEUE_SIZE)
 
     def samples(self) -> Iterator[Reply]:
         for engine in self._engines:
             threading.Thread(target=self._serve, args=(engine,), name="halo-forge-server", daemon=True).start()
-        running = len(self._engines)
+        active_threads = len(self._engines)
         failure: EngineError | None = None
         try:
-            while running:
+            while active_threads:
                 try:
-                    item = self._done.get(timeout=_POLL_S)
+                    item = self._results.get(timeout=_POLL_S)
                 except queue.Empty:
                     if self._stopped.is_set():
                         return
@@ -155,10 +155,10 @@ class _Dispatcher:
                 if isinstance(item, Reply):
                     yield item
                     continue
-                running -= 1
+                active_threads -= 1
                 if isinstance(item, EngineError):
                     failure = item
-                    if running:
+                    if active_threads:
                         _log.warning("%s; the other servers continue without it", first_line(item))
                 elif item is not None:
                     raise item
@@ -174,79 +174,78 @@ class _Dispatcher:
         try:
             while self._wait_for_request(engine):
                 try:
-                    self._ask(engine, pending)
+                    self._generate_on(engine, pending)
                 except EngineError:
                     # Drop this server if others answer. If none does, retry until the outage has lasted too long.
                     silent_s = time.monotonic() - self._last_sample
-                    if not _OTHERS_ANSWER_S < silent_s < _MAX_OUTAGE_S:
+                    if not _ALL_SILENT_S < silent_s < _MAX_OUTAGE_S:
                         raise
                 finally:
                     self._requeue(pending)
         except BaseException as error:
             result = error
-        with self._changed:
-            self._healthy.remove(engine)
-            self._changed.notify_all()
+        with self._condition:
+            self._healthy_engines.remove(engine)
+            self._condition.notify_all()
         self._put(result)
 
-    def _ask(self, engine: Engine, pending: dict[SampleKey, Request]) -> None:
+    def _generate_on(self, engine: Engine, pending: dict[SampleKey, Request]) -> None:
         for sample in engine.reply(self._assigned_requests(engine, pending), self._stopped):
             self._last_sample = time.monotonic()
             self._put(sample)
-            with self._changed:
+            with self._condition:
                 del pending[sample.key], self._all_pending[sample.key]
-                self._changed.notify_all()
+                self._condition.notify_all()
 
     def _requeue(self, pending: dict[SampleKey, Request]) -> None:
-        """Make the requests that one server has not answered available to all servers again."""
-        with self._changed:
+        with self._condition:
             self._unassigned += pending.values()
             for key in pending:
                 del self._all_pending[key]
             pending.clear()
-            self._changed.notify_all()
+            self._condition.notify_all()
 
     def _wait_for_request(self, engine: Engine) -> bool:
         """Wait for an unassigned request, and return False if there will be none.
 
         This waits as long as other servers have pending samples, because those servers may fail.
         """
-        with self._changed:
-            while not (self._stopped.is_set() or self._is_drained):
-                if (request := self._take(engine)) is not None and request is not NOTHING_YET:
+        with self._condition:
+            while not (self._stopped.is_set() or self._is_finished):
+                if (request := self._take_request(engine)) is not None and request is not NOTHING_YET:
                     self._unassigned.append(request)
                     return True
                 # All servers stop together, because a conversation's next request may be for any of them.
-                self._is_drained = not (self._unassigned or self._all_pending)
-                if self._is_drained:
-                    self._changed.notify_all()
+                self._is_finished = not (self._unassigned or self._all_pending)
+                if self._is_finished:
+                    self._condition.notify_all()
                 else:
-                    self._changed.wait(_POLL_S)
+                    self._condition.wait(_POLL_S)
         return False
 
-    def _take(self, engine: Engine) -> Request | None:
+    def _take_request(self, engine: Engine) -> Request | None:
         """The next request for one server; `NOTHING_YET` or ``None`` if there is none. The caller holds the lock."""
-        for at in reversed(range(len(self._unassigned))):
-            if self._may_answer(engine, self._unassigned[at]):
-                return self._unassigned.pop(at)
+        for index in reversed(range(len(self._unassigned))):
+            if self._may_answer(engine, self._unassigned[index]):
+                return self._unassigned.pop(index)
         for request in self._requests:
             if self._may_answer(engine, request):
                 return request
             self._unassigned.append(request)
-            self._changed.notify_all()
+            self._condition.notify_all()
         return None
 
     def _may_answer(self, engine: Engine, request: Request) -> bool:
-        """A conversation stays with the server that has its earlier turns in its cache, unless that has failed."""
-        lane = request.prompt.lane
-        assigned = engine if lane is None else self._engines[lane % len(self._engines)]
-        return assigned is engine or assigned not in self._healthy
+        """A conversation stays with the server that has its earlier turns in its cache, unless that server failed."""
+        lane = request.prompt.lane  # the index of the prompt's conversation, if it is part of one
+        home_engine = engine if lane is None else self._engines[lane % len(self._engines)]
+        return home_engine is engine or home_engine not in self._healthy_engines
 
     def _assigned_requests(self, engine: Engine, pending: dict[SampleKey, Request]) -> Iterator[Request]:
         """Yield requests for one server, and record each of their samples as pending."""
         while True:
-            with self._changed:
-                request = self._take(engine)
+            with self._condition:
+                request = self._take_request(engine)
                 if request is None:
                     return
                 for index in request.indices:
@@ -257,7 +256,7 @@ class _Dispatcher:
     def _put(self, item: Reply | BaseException | None) -> None:
         while not self._stopped.is_set():
             with suppress(queue.Full):
-                self._done.put(item, timeout=_POLL_S)
+                self._results.put(item, timeout=_POLL_S)
                 return
 
 

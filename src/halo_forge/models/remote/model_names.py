@@ -10,11 +10,11 @@ from __future__ import annotations
 import re
 
 _FAMILIES = r"gpt|claude|gemini|gemma|grok|qwen|llama|deepseek|[a-z]+tral|phi|smollm|glm|kimi|minimax|granite|starcoder"
-_TIERS = r"mini|nano|flash|lite|pro|haiku|sonnet|opus"
+_VARIANTS = r"mini|nano|flash|lite|pro|haiku|sonnet|opus"
 _FAMILY = re.compile(rf"(?<![a-z])(?:{_FAMILIES})(?![a-z])")  # "qwen" in qwen2.5-coder-7b
-_TIER = re.compile(rf"(?<![a-z])(?:{_TIERS})(?![a-z])")  # "mini" in gpt-4o-mini
+_VARIANT = re.compile(rf"(?<![a-z])(?:{_VARIANTS})(?![a-z])")  # "mini" in gpt-4o-mini
 # "2.5" in qwen2.5-coder, but not the size in qwen-7b
-_VERSION = re.compile(rf"(?<![a-z])(?:{_FAMILIES}|{_TIERS})-?v?(\d(?:[.p-]?\d)?)(?!\d|[\d.]*[bm]\b)")
+_VERSION = re.compile(rf"(?<![a-z])(?:{_FAMILIES}|{_VARIANTS})-?v?(\d(?:[.p-]?\d)?)(?!\d|[\d.]*[bm]\b)")
 _SIZE = re.compile(r"(?<![a-z\d.])(?:(\d+)\.)?(\d+b|\d\d+m)\b")  # 7b, 1.5b, 135m
 _DATE = re.compile(r"(?<!\d)(?:20\d\d-?\d\d-?\d\d|\d{4})(?![\d])")  # 2024-08-06, 20240806, 0613
 _WORD = re.compile(r"[a-z]+|\d+")
@@ -24,18 +24,18 @@ _UNNAMED_FILE = re.compile(r"(ggml-)?model([-.](b?f\d\d|i?q\d[-\w]*))?(\.gguf)?|
 
 def is_other_model(requested: str, answered: str, *, answers_any_name: bool) -> bool:
     """Whether the model name in a reply (`answered`) clearly means a different model from the requested one."""
-    first, second = _base_name(requested), _base_name(answered)
-    if first == second:
+    requested_name, answered_name = _base_name(requested), _base_name(answered)
+    if requested_name == answered_name:
         return False
-    if _contradict(first, second):
+    if _contradict(requested_name, answered_name):
         return True
-    if not answers_any_name or _UNNAMED_FILE.fullmatch(second):
+    if not answers_any_name or _UNNAMED_FILE.fullmatch(answered_name):
         return False
-    return not _words(_DATE.sub("", first)) <= _words(answered.lower())
+    # The names differ if the requested one, without its date, has a word that the answered one lacks.
+    return not _words(_DATE.sub("", requested_name)) <= _words(answered.lower())
 
 
 def _base_name(name: str) -> str:
-    """The name without its owner or directory."""
     return re.split(r"[/\\]", name.rstrip("/"))[-1].lower().replace("_", "-").replace(" ", "-")
 
 
@@ -44,14 +44,15 @@ def _words(name: str) -> set[str]:
 
 
 def _contradict(first: str, second: str) -> bool:
-    """Whether two model names state different families, versions or sizes, or different tiers such as mini and pro."""
+    """Whether two model names state different families, versions or sizes, or variants such as mini and pro."""
     for extract in (_families, _versions, _sizes):
         if extract(first) and extract(second) and extract(first).isdisjoint(extract(second)):
             return True
-    tiers, other_tiers = set(_TIER.findall(first)), set(_TIER.findall(second))
-    are_exact = _versions(first) and _versions(second)  # gpt-4o is not gpt-4o-mini, but deepseek-chat may be any tier
-    are_related = _families(first) & _families(second)
-    return tiers != other_tiers and bool(are_exact or (are_related and tiers and other_tiers))
+    variants, other_variants = set(_VARIANT.findall(first)), set(_VARIANT.findall(second))
+    # gpt-4o is not gpt-4o-mini, but deepseek-chat may be any variant
+    have_versions = _versions(first) and _versions(second)
+    share_family = _families(first) & _families(second)
+    return variants != other_variants and bool(have_versions or (share_family and variants and other_variants))
 
 
 def _families(name: str) -> set[str]:

@@ -1,8 +1,8 @@
 """Chooses chat or completion prompts for a server's model, from what the server reveals about it.
 
-llama-server shows its chat template, and on this machine also its file, so it gets the prompts of engine ``llamacpp``.
-Ollama shows its template and the file's metadata, and vLLM whether it has a template. Any other model counts as a chat
-model until its server says that it has no chat template.
+llama-server reports its chat template, and a local one also its GGUF file, so the choice is that of ``llamacpp``.
+Ollama reports its template and the file's metadata. vLLM only reveals whether it has a template. Any other model counts
+as a chat model until its server says that it has no chat template.
 """
 
 from __future__ import annotations
@@ -34,9 +34,9 @@ from halo_forge.types import JSONObject, PromptStyle
 
 _log = logging.getLogger(__name__)
 
-_UNKNOWN = PromptChoice(PromptStyle.CHAT, "the server does not show whether this is a base model")
-# Ollama's Go template is for chats if anything is left without these: white space, actions without a string such as {{
-# .Prompt }}, and tokens such as <|fim_prefix|>.
+_ASSUMED_CHAT = PromptChoice(PromptStyle.CHAT, "the server does not show whether this is a base model")
+# The parts of an Ollama template that base models have too: actions without a string such as {{ .Prompt }}, tokens such
+# as <|fim_prefix|>, and white space. If anything remains without them, it is a chat template.
 _NOT_CHAT_MARKUP = re.compile(r'\{\{[^"`]*?\}\}|<[^<>]*fim[^<>]*>|<(?:PRE|SUF|MID)>|\s')
 _BUILT_IN_TEMPLATE = re.compile(r"^(?:RENDERER|PARSER) ", re.MULTILINE)  # a line of a Modelfile
 _CHAT_CAPABILITIES = ("tools", "thinking", "vision")  # among Ollama's capabilities
@@ -47,7 +47,7 @@ class ServedPrompts:
     """How a server's model is prompted.
 
     Attributes:
-        template_defaults: variables that requests have to set, because the server would not follow the template.
+        template_defaults: template variables that requests must set, because the server overrides their defaults.
     """
 
     choice: PromptChoice
@@ -60,77 +60,77 @@ async def find_prompts(client: ServerClient, model: ServedModel, settings: Sampl
         return await _llama_server_prompts(client, model, model.template, settings)
     if model.kind is OLLAMA and model.has_ollama_api:
         return ServedPrompts(await _ollama_choice(client, model, settings))
-    by_template = await _vllm_choice(client, model) if model.kind is VLLM else _UNKNOWN
+    by_template = await _vllm_choice(client, model) if model.kind is VLLM else _ASSUMED_CHAT
     if by_template.style is PromptStyle.COMPLETION and settings.prompt_style is PromptStyle.CHAT:
-        by_template = _UNKNOWN  # the server will refuse the first request with its own message
+        by_template = _ASSUMED_CHAT  # the server will refuse the first request with its own message
     return ServedPrompts(replace(choose(settings, by_template), thinking=settings.thinking))
 
 
 async def _llama_server_prompts(
     client: ServerClient, model: ServedModel, template: ChatTemplate, settings: SamplingSettings
 ) -> ServedPrompts:
-    by_template = _UNKNOWN if model.file is None else WITH_TEMPLATE
+    by_template = _ASSUMED_CHAT if model.file is None else WITH_TEMPLATE
     choice = choose(settings, by_template, partial(_choice_by_file, model, template, by_template))
     if choice.style is not PromptStyle.CHAT:
         return ServedPrompts(choice)
 
     # llama.cpp switches thinking on by default, so requests switch it off if the template's own default is off. If the
     # server has it off, its owner has chosen that, and it stays off.
-    by_default = thinking_in_effect(settings, template.question)
-    switches_off = settings.thinking is None and by_default is False and not settings.uses_prompt_revision_1
+    thinks_by_default = thinking_in_effect(settings, template.question)
+    switches_off = settings.thinking is None and thinks_by_default is False and not settings.uses_prompt_revision_1
     defaults = {} if settings.uses_prompt_revision_1 else template.fixed_date
     if switches_off:
         defaults |= SamplingSettings(thinking=False).template_arguments
 
-    async def rendered(thinking: bool | None) -> str | None:
+    async def render_on_server(thinking: bool | None) -> str | None:
         variables = defaults | replace(settings, thinking=thinking).template_arguments
         body = {"model": model.name, "messages": QUESTION, "chat_template_kwargs": variables}
         prompt = (await client.try_json(f"{client.root}/apply-template", body)).get("prompt")
         return prompt if isinstance(prompt, str) else None
 
     thinking = False if switches_off else settings.thinking
-    prompt = await rendered(thinking)
-    if thinking is None and by_default is not None and prompt is not None:
-        thinking = prompt == await rendered(True)
+    prompt = await render_on_server(thinking)
+    if thinking is None and thinks_by_default is not None and prompt is not None:
+        thinking = prompt == await render_on_server(thinking=True)
     reference = replace(settings, thinking=thinking).template_arguments
     if prompt is not None and (difference := template.difference(reference, prompt)) is not None:
         _log.warning(RENDERING_WARNING, f"the server at {client.base}", difference)
     return ServedPrompts(replace(choice, thinking=thinking), defaults)
 
 
-def _choice_by_file(model: ServedModel, template: ChatTemplate, otherwise: PromptChoice) -> PromptChoice:
+def _choice_by_file(model: ServedModel, template: ChatTemplate, default: PromptChoice) -> PromptChoice:
     if model.file is None:
-        return otherwise
+        return default
     try:
         header = read_header(model.file)
-        if not header.has_chat_template and _is_fallback(template):
+        if not header.has_chat_template and _is_default_chatml(template):
             return WITHOUT_TEMPLATE
         return gguf_evidence(model.file, header, template)
     except ModelError:  # the file is being replaced, for example
-        return otherwise
+        return default
 
 
-def _is_fallback(template: ChatTemplate) -> bool:
-    """Whether a template is the plain ChatML that llama-server takes for a file without one."""
+def _is_default_chatml(template: ChatTemplate) -> bool:
+    """Whether a template is the plain ChatML that llama-server uses if the GGUF file has no template."""
     return template.question({}) == f"<|im_start|>user\n{QUESTION[0]['content']}<|im_end|>\n<|im_start|>assistant\n"
 
 
 async def _ollama_choice(client: ServerClient, model: ServedModel, settings: SamplingSettings) -> PromptChoice:
-    shown = await client.try_json(f"{client.root}/api/show", {"model": model.name})
-    template, capabilities = shown.get("template"), shown.get("capabilities")
+    details = await client.try_json(f"{client.root}/api/show", {"model": model.name})
+    template, capabilities = details.get("template"), details.get("capabilities")
     if not isinstance(template, str) or not isinstance(capabilities, list):
-        return replace(choose(settings, _UNKNOWN), thinking=settings.thinking)
-    chats = (
+        return replace(choose(settings, _ASSUMED_CHAT), thinking=settings.thinking)
+    is_chat_model = (
         bool(_NOT_CHAT_MARKUP.sub("", template))
-        or _BUILT_IN_TEMPLATE.search(str(shown.get("modelfile"))) is not None
+        or _BUILT_IN_TEMPLATE.search(str(details.get("modelfile"))) is not None
         or any(name in capabilities for name in _CHAT_CAPABILITIES)
     )
-    bare = PromptChoice(PromptStyle.COMPLETION, "Ollama has no chat template for it")
-    trained = choice_from_metadata(as_object(shown.get("model_info")))
-    choice = choose(settings, WITH_TEMPLATE, lambda: (trained or WITH_TEMPLATE) if chats else bare)
-    # Ollama lets every model think that can, whatever the model's own template does by default.
-    by_default = True if "thinking" in capabilities and settings.reasoning_effort is None else None
-    thinking = by_default if settings.thinking is None else settings.thinking
+    no_template = PromptChoice(PromptStyle.COMPLETION, "Ollama has no chat template for it")
+    stored_choice = choice_from_metadata(as_object(details.get("model_info")))
+    choice = choose(settings, WITH_TEMPLATE, lambda: (stored_choice or WITH_TEMPLATE) if is_chat_model else no_template)
+    # Ollama enables thinking for every model that supports it, whatever the default of the model's template is.
+    thinks_by_default = True if "thinking" in capabilities and settings.reasoning_effort is None else None
+    thinking = thinks_by_default if settings.thinking is None else settings.thinking
     return replace(choice, thinking=thinking if choice.style is PromptStyle.CHAT else None)
 
 
@@ -141,14 +141,14 @@ async def _vllm_choice(client: ServerClient, model: ServedModel) -> PromptChoice
     except RequestRejected as rejected:
         if rejected.lacks_chat_template:
             return WITHOUT_TEMPLATE
-    return _UNKNOWN
+    return _ASSUMED_CHAT
 
 
 async def known_tokens(client: ServerClient, model: ServedModel, texts: Sequence[str]) -> list[str] | None:
     """Those of `texts` that are single tokens of a server's model; ``None`` if the server does not show its tokens."""
     if model.kind is OLLAMA:
-        shown = await client.try_json(f"{client.root}/api/show", {"model": model.name, "verbose": True})
-        tokens = as_object(shown.get("model_info")).get("tokenizer.ggml.tokens")
+        details = await client.try_json(f"{client.root}/api/show", {"model": model.name, "verbose": True})
+        tokens = as_object(details.get("model_info")).get("tokenizer.ggml.tokens")
         return fim.in_vocabulary(texts, set(map(str, tokens))) if isinstance(tokens, list) and tokens else None
     if model.kind not in (LLAMACPP, VLLM):
         return None

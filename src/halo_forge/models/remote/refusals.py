@@ -1,7 +1,7 @@
 """Finds out by experiment whether a server refuses one particular request, or fails in general.
 
-A request that keeps failing is sent in turns with a harmless control request. If the server answers every control and
-fails every time in between, the request is the cause, whatever the error's status and message say.
+A request that keeps failing is alternated with a harmless control request. If the server answers each control request
+but keeps failing the original, the original is the cause, whatever the error's status and message say.
 """
 
 from __future__ import annotations
@@ -10,8 +10,8 @@ from collections.abc import Awaitable, Callable
 
 from halo_forge.models.remote.failures import RequestRejected, TransientError
 
-_FAILURES_BEFORE_CONTROL = 3  # most failures pass by themselves, and need no further request
-_CONTROLS = 2  # control requests in a row that have to be answered
+_FAILURES_BEFORE_CONTROL = 3  # most failures are temporary, and need no control request
+_REQUIRED_CONTROLS = 2  # control requests in a row that have to be answered
 
 
 class Refused(Exception):
@@ -19,14 +19,14 @@ class Refused(Exception):
 
     def __init__(self, last: RequestRejected | TransientError) -> None:
         super().__init__(str(last))
-        self.last = last
+        self.last = last  # the most recent failure
 
 
 class RefusalTest:
     """Tracks the failures of one request. `control` sends a control request, and returns whether it was answered."""
 
     def __init__(self, control: Callable[[], Awaitable[bool]]) -> None:
-        self._control = control
+        self._send_control = control
         self._failures = 0
         self._answered_controls = 0  # in a row
 
@@ -35,8 +35,8 @@ class RefusalTest:
         if not failure.may_be_refusal:
             self._answered_controls = 0
             return
-        if self._answered_controls >= _CONTROLS:
+        if self._answered_controls >= _REQUIRED_CONTROLS:
             raise Refused(failure)
         self._failures += 1
         if self._failures >= _FAILURES_BEFORE_CONTROL:
-            self._answered_controls = self._answered_controls + 1 if await self._control() else 0
+            self._answered_controls = self._answered_controls + 1 if await self._send_control() else 0

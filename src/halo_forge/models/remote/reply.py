@@ -1,8 +1,8 @@
 """Turns a server's reply, streamed or whole, into its answers. `api_readers` knows the form of each API.
 
 A reply that does not hold the model's whole answer raises `AnswerFailed`, whatever its HTTP status. A model's reasoning
-is kept apart from its answer, and counted in its tokens. If there is nothing but reasoning, the text is the reasoning
-after an opening tag that is never closed, so that a draft in it is not judged as the answer.
+is kept apart from its answer, and counted in its tokens. If there is only reasoning, it becomes the text, after a
+``<think>`` that is never closed, so that draft code in it is not judged as the answer.
 
 Ollama aborts an answer that repeats one token. The text up to there is the model's whole answer.
 """
@@ -37,7 +37,7 @@ _FINISH_REASONS = {
 }
 _END_OF_CONTEXT = ("model_length", "model_context_window_exceeded")  # Mistral, Anthropic
 _INTERRUPTED = re.compile("abort|cancel|timeout")  # finish reasons for which the request is not at fault
-_LONGEST_NAME = 200
+_MAX_NAME_CHARS = 200
 _MAX_BYTES_PER_TOKEN = 4  # on average, in an answer with code
 
 
@@ -78,7 +78,7 @@ class ReplyReader:
     ) -> None:
         """`ends_here` gets the text pieces so far and whether there is reasoning. True ends the stream."""
         self._ends_here = ends_here
-        self._streamed = PartialAnswer()  # the deltas so far, for `ends_here`
+        self._deltas = PartialAnswer()  # the deltas so far, for `ends_here`
         self._timings: object = None  # llama-server's counts so far
         self.is_done = False
         self._has_tools = has_tools
@@ -91,9 +91,9 @@ class ReplyReader:
 
     def feed(self, event: JSONObject) -> None:
         if self._ends_here is not None and (delta := delta_of(event)):
-            self._streamed.add(delta)
+            self._deltas.add(delta)
             self._timings = event.get("timings")
-            self.is_done = self._ends_here(self._streamed.text, any(self._streamed.reasoning))
+            self.is_done = self._ends_here(self._deltas.text, any(self._deltas.reasoning))
         for reader in self._readers:
             if reader.accepts(event):
                 reader.read(event)
@@ -103,56 +103,55 @@ class ReplyReader:
     def finish(self, *, streamed: bool) -> list[Choice]:
         """The answers in the order of their index, once the whole reply has been fed."""
         if self.is_done:
-            return [self._ended_early()]
+            return [self._early_stop_choice()]
         for reader in self._readers:
             reader.finish()
         usage = read_usage(self._received.usage)
-        answers = [pieces for _, pieces in sorted(self._received.answers.items())]
+        answers = [answer for _, answer in sorted(self._received.answers.items())]
         if not answers and usage.completion:
-            answers = [PartialAnswer() for _ in range(self._count)]  # Gemini, if the model only thought
+            answers = [PartialAnswer() for _ in range(self._count)]  # Gemini sends no choices after only thinking
         if len(answers) < self._count:
-            why = f"the reply has {len(answers)} of {self._count} answers" if answers else "the reply has no answer"
-            raise AnswerFailed(why, may_be_refusal=not answers)
+            message = f"the reply has {len(answers)} of {self._count} answers" if answers else "the reply has no answer"
+            raise AnswerFailed(message, may_be_refusal=not answers)
         if self._is_ollama and answers[0].reason is None and answers[0].ends_in_loop(streamed=streamed):
             answers[0].reason = LOOPED
-        if streamed and not self._received.usage and any(pieces.reason is None for pieces in answers):
+        if streamed and not self._received.usage and any(answer.reason is None for answer in answers):
             raise AnswerFailed("the stream ended before the answer did")
-        return [self._choice(pieces, usage) for pieces in answers[: self._count]]
+        return [self._build_choice(answer, usage) for answer in answers[: self._count]]
 
-    def _ended_early(self) -> Choice:
+    def _early_stop_choice(self) -> Choice:
         """The answer of a stream that was closed. Its tokens are estimated unless the server has counted them."""
-        pieces, received = self._streamed, self._received
-        text, reasoning = "".join(pieces.text), "".join(pieces.reasoning)
+        answer, received = self._deltas, self._received
+        text, reasoning = "".join(answer.text), "".join(answer.reasoning)
         ids = received.answers[0].token_ids
         usage = read_usage(received.usage) if received.usage else read_timings(self._timings)
         is_estimated = usage.completion is None and ids is None
         if usage.completion is None:
-            # Most servers send an event for each token, and hosted ones an event for several.
-            at_least = len((reasoning + text).encode(errors="replace")) // _MAX_BYTES_PER_TOKEN
-            usage = replace(usage, completion=max(len(pieces.text), at_least) if ids is None else len(ids))
+            # Most servers send an event for each token, but hosted services put several tokens in one event.
+            min_tokens = len((reasoning + text).encode(errors="replace")) // _MAX_BYTES_PER_TOKEN
+            usage = replace(usage, completion=max(len(answer.text), min_tokens) if ids is None else len(ids))
         return Choice(
             text,
             FinishReason.CODE,
             usage,
             None if ids is None else tuple(ids),
             reasoning=reasoning if reasoning.strip() else None,
-            model=_name(received.model),
-            provider=_name(received.provider),
+            model=_clean_name(received.model),
+            provider=_clean_name(received.provider),
             is_estimated=is_estimated,
         )
 
-    def _choice(self, pieces: PartialAnswer, usage: Usage) -> Choice:
-        """One answer, given the `usage` of the whole reply."""
-        finish = _parse_finish_reason(pieces.reason)
-        token_ids = None if pieces.token_ids is None else tuple(pieces.token_ids)
+    def _build_choice(self, answer: PartialAnswer, usage: Usage) -> Choice:
+        finish = _parse_finish_reason(answer.reason)
+        token_ids = None if answer.token_ids is None else tuple(answer.token_ids)
         if self._count > 1:  # the usage is that of all answers together
             usage = replace(usage, completion=None if token_ids is None else len(token_ids), thinking=None)
-        text, reasoning = "".join(pieces.text), "".join(pieces.reasoning)
+        text, reasoning = "".join(answer.text), "".join(answer.reasoning)
         reasoning = reasoning if reasoning.strip() else ""  # templates write empty thinking if it is switched off
-        calls, broken_call = pieces.calls.finish()
-        if not pieces.calls and _normalized_reason(pieces.reason) in _TOOL_CALL_REASONS:
+        calls, broken_call = answer.calls.finish()
+        if not answer.calls and _normalized_reason(answer.reason) in _TOOL_CALL_REASONS:
             broken_call = UNPARSED_CALL
-        if pieces.reason is None and self._is_chat and not calls:
+        if answer.reason is None and self._is_chat and not calls:
             finish = self._inferred_finish(text, usage.completion, has_thought=bool(reasoning or usage.thinking))
 
         choice = Choice(
@@ -161,33 +160,33 @@ class ReplyReader:
             usage,
             token_ids,
             reasoning=reasoning if reasoning and not thinks(text) else None,
-            model=_name(self._received.model),
-            provider=_name(self._received.provider),
-            at_end_of_context=pieces.reason in _END_OF_CONTEXT,
+            model=_clean_name(self._received.model),
+            provider=_clean_name(self._received.provider),
+            at_end_of_context=answer.reason in _END_OF_CONTEXT,
         )
         if self._has_tools:
-            echo = pieces.other_echo or pieces.chat_echo.finish(text, reasoning)
-            call_text = broken_call and pieces.calls.as_text()
+            echo = answer.other_echo or answer.chat_echo.finish(text, reasoning)
+            call_text = broken_call and answer.calls.as_text()
             choice = replace(
                 choice, tool_calls=calls, broken_call=broken_call, broken_call_text=call_text, echo=echo or None
             )
         if text.strip() or choice.tool_calls or choice.broken_call or finish is FinishReason.FILTERED:
             return choice
-        return self._without_answer(choice, has_looped=pieces.reason == LOOPED)
+        return self._handle_empty_answer(choice, has_looped=answer.reason == LOOPED)
 
-    def _without_answer(self, choice: Choice, *, has_looped: bool) -> Choice:
-        """A choice that has neither a text nor a call. Raises `EmptyAnswer` if the server seems to have lost them."""
+    def _handle_empty_answer(self, choice: Choice, *, has_looped: bool) -> Choice:
+        """Complete a choice without text or tool call. Raises `EmptyAnswer` if the server seems to have lost them."""
         text, usage = choice.text, choice.usage
-        is_cut = choice.finish is FinishReason.LENGTH
+        hit_limit = choice.finish is FinishReason.LENGTH
         # A completion may end at once, or after a line break. A chat model always writes something.
-        is_lost = self._is_chat and not is_cut
+        is_lost = self._is_chat and not hit_limit
         is_lost = is_lost or (not text and (usage.completion == 0 or choice.finish is FinishReason.UNKNOWN))
         if is_lost and not (choice.reasoning or usage.completion or has_looped):
             raise EmptyAnswer("the answer is empty, and no token was generated", may_be_refusal=True)
-        has_only_thought = choice.reasoning or usage.thinking or (is_cut and self._is_chat and not text)
+        has_only_thought = choice.reasoning or usage.thinking or (hit_limit and self._is_chat and not text)
         if not has_only_thought:
             return choice
-        thinking = f"{THINK.start}\n{choice.reasoning or ''}"  # the server may hide it
+        thinking = f"{THINK.start}\n{choice.reasoning or ''}"  # the server may hide the reasoning
         return replace(choice, text=thinking, reasoning=None, usage=replace(usage, thinking=usage.completion))
 
     def _inferred_finish(self, text: str, n_tokens: int | None, *, has_thought: bool) -> FinishReason:
@@ -211,8 +210,8 @@ def _parse_finish_reason(reason: str | None) -> FinishReason:
         return FinishReason.UNKNOWN
     word = _normalized_reason(reason)
     if word not in _FINISH_REASONS:
-        why = f"the server aborted the reply (finish reason {_name(str(reason))})"
-        raise AnswerFailed(why, may_be_refusal=not (reports_server_fault(word) or _INTERRUPTED.search(word)))
+        message = f"the server aborted the reply (finish reason {_clean_name(str(reason))})"
+        raise AnswerFailed(message, may_be_refusal=not (reports_server_fault(word) or _INTERRUPTED.search(word)))
     return _FINISH_REASONS[word]
 
 
@@ -220,5 +219,5 @@ def _normalized_reason(reason: str | None) -> str:
     return str(reason).lower().partition(":")[0]  # Gemini has "content_filter: RECITATION"
 
 
-def _name(value: object) -> str | None:
-    return (one_line(value[:_LONGEST_NAME]) or None) if isinstance(value, str) else None
+def _clean_name(value: object) -> str | None:
+    return (one_line(value[:_MAX_NAME_CHARS]) or None) if isinstance(value, str) else None

@@ -22,12 +22,12 @@ from halo_forge.models.wire import anthropic, chat, responses
 from halo_forge.types import JSONObject, PromptStyle
 
 _OPENAI_MAX_STOPS = 4  # stop sequences that OpenAI's API accepts
-_UNSUPPORTED = ("not support", "unsupported", "instead", "extra", "unrecognized", "unknown", "not permitted")
-_SETTINGS = ("top_p", "temperature", "seed", "max_tokens")  # in the order in which they are dropped
-_OTHER_NAMES = {"max_tokens": "max_completion_tokens", "seed": "random_seed"}  # OpenAI's and Mistral's
+_UNSUPPORTED_PHRASES = ("not support", "unsupported", "instead", "extra", "unrecognized", "unknown", "not permitted")
+_CORE_SETTINGS = ("top_p", "temperature", "seed", "max_tokens")  # in the order in which they are dropped
+_ALTERNATIVE_NAMES = {"max_tokens": "max_completion_tokens", "seed": "random_seed"}  # OpenAI's and Mistral's
 _LIMIT_NAMES = {Api.RESPONSES: "max_output_tokens"}
-_NO_SUCH_API = (404, 405)
-# A refusal of another setting, such as "`temperature` may only be set to 1 when thinking is enabled".
+_NO_SUCH_API_STATUSES = (404, 405)
+# Errors about another field, such as "`temperature` may only be set to 1 when thinking is enabled".
 _BECAUSE_OF_THINKING = re.compile(r"when (extended )?thinking|greater than .?thinking")
 _STREAMING = {"stream": True, "stream_options": {"include_usage": True}}
 
@@ -41,11 +41,11 @@ class RequestFormat:
     dropped: frozenset[str] = frozenset()  # optional fields that the server refuses
     group: int = 1  # number of samples that one request may ask for
     # sampling setting -> the server's name for it. Settings that the server refuses are absent
-    names: Mapping[str, str] = field(default_factory=lambda: {setting: setting for setting in _SETTINGS})
+    names: Mapping[str, str] = field(default_factory=lambda: {setting: setting for setting in _CORE_SETTINGS})
     stops: int | None = None  # how many stop sequences the server accepts; `None` means any number
-    thinks: bool = False  # whether the model was seen to think, so that a server's stop would cut its thinking
+    thinks: bool = False  # whether the model was seen to think; stop sequences are then not sent
     thinking: ThinkingField = ThinkingField.PLAIN
-    echo: EchoRules = field(default_factory=EchoRules)
+    echo: EchoRules = field(default_factory=EchoRules)  # how the model's earlier thinking is sent back
     may_fall_back: bool = False  # whether chat completions are used if the server does not have `api`
 
     @classmethod
@@ -55,7 +55,7 @@ class RequestFormat:
             api = Api.OLLAMA_GENERATE if model.kind is OLLAMA else Api.COMPLETIONS
         elif api is None:
             api = Api.OLLAMA_CHAT if model.has_ollama_api else Api.CHAT
-        names = {setting: setting for setting in _SETTINGS}
+        names = {setting: setting for setting in _CORE_SETTINGS}
         if api in (Api.RESPONSES, Api.MESSAGES):
             del names["seed"]
         names["max_tokens"] = "num_predict" if api.is_ollamas else _LIMIT_NAMES.get(api, "max_tokens")
@@ -68,7 +68,7 @@ class RequestFormat:
     @property
     def omitted(self) -> tuple[str, ...]:
         """The sampling settings that the server refuses."""
-        refused = tuple(setting for setting in _SETTINGS if setting not in self.names)
+        refused = tuple(setting for setting in _CORE_SETTINGS if setting not in self.names)
         return (*refused, "stop") if self.stops == 0 else refused
 
     @property
@@ -87,7 +87,7 @@ class RequestFormat:
     def optional(self, settings: SamplingSettings) -> JSONObject:
         """The fields that are left out if the server refuses them."""
         fields = optional_fields(self.model, self.api, settings, self.thinking)
-        # Ollama's own endpoints stream by default. In the streams of its others, the error for a broken call is lost.
+        # Ollama's native API streams by default. Streams from its /v1 API lose the error for a malformed tool call.
         if not self.api.is_ollamas and not (self.model.kind is OLLAMA and settings.offers_tools):
             fields |= {"stream": True} if self.api in (Api.RESPONSES, Api.MESSAGES) else _STREAMING
         dropped = self.dropped | ({"stream_options"} if "stream" in self.dropped else set())
@@ -98,7 +98,7 @@ class RequestFormat:
         return chosen_fields(self.model, self.api, settings)
 
 
-def request_body(request: Request, settings: SamplingSettings, form: RequestFormat, max_tokens: int) -> JSONObject:
+def request_body(request: Request, settings: SamplingSettings, fmt: RequestFormat, max_tokens: int) -> JSONObject:
     """The JSON body to send to the server for `request`."""
     prompt = request.prompt
     settings = settings.of(prompt)
@@ -110,55 +110,55 @@ def request_body(request: Request, settings: SamplingSettings, form: RequestForm
     }
     left_to_server = {name for name in settings.left_to_server or () if getattr(prompt.sampling, name, None) is None}
     sampling: JSONObject = {
-        form.names[name]: values[name] for name in values if name in form.names and name not in left_to_server
+        fmt.names[name]: values[name] for name in values if name in fmt.names and name not in left_to_server
     }
-    if stops := form.sent_stops(prompt):
-        sampling["stop_sequences" if form.api is Api.MESSAGES else "stop"] = list(stops)
+    if stops := fmt.sent_stops(prompt):
+        sampling["stop_sequences" if fmt.api is Api.MESSAGES else "stop"] = list(stops)
     if request.count > 1:
         sampling["n"] = request.count
-    optional = form.optional(settings)
-    if form.api.is_ollamas:
+    optional = fmt.optional(settings)
+    if fmt.api.is_ollamas:
         sampling = {"options": sampling | optional.pop("options", {}), "truncate": False, "shift": False}
-    body = {"model": form.model.name, **sampling, **optional, **_prompt_fields(prompt, form)}
+    body = {"model": fmt.model.name, **sampling, **optional, **_prompt_fields(prompt, fmt)}
     is_shortened = max_tokens < settings.max_total_tokens
     if is_shortened and (count_in(body.get("thinking"), "budget_tokens") or 0) >= max_tokens:
         del body["thinking"]  # Anthropic would refuse the budget, and not say whether the prompt fits
-    for fields in form.chosen(settings).values():
-        body = _merged(body, fields)
+    for fields in fmt.chosen(settings).values():
+        body = _deep_merge(body, fields)
     if body.get("stream") is not True:
         body.pop("stream_options", None)
     return body
 
 
-def _prompt_fields(prompt: Prompt, form: RequestFormat) -> JSONObject:
-    if form.style is PromptStyle.COMPLETION:
-        raw = {"raw": True} if form.api.is_ollamas else {}
+def _prompt_fields(prompt: Prompt, fmt: RequestFormat) -> JSONObject:
+    if fmt.style is PromptStyle.COMPLETION:
+        raw = {"raw": True} if fmt.api.is_ollamas else {}
         return {"prompt": prompt.text, **raw}
-    prompt = form.echo.applied_to(prompt)
-    if form.api is Api.RESPONSES:
+    prompt = fmt.echo.applied_to(prompt)
+    if fmt.api is Api.RESPONSES:
         return responses.request_fields(prompt)
-    if form.api is Api.MESSAGES:
+    if fmt.api is Api.MESSAGES:
         return anthropic.request_fields(prompt)
-    fields = chat.request_fields(prompt, is_ollamas=form.api.is_ollamas, fills_reasoning=form.echo.fills_reasoning)
-    continuing = form.model.kind.prefill_fields if prompt.answer_start else None
-    return {**fields, **(continuing or {})}
+    fields = chat.request_fields(prompt, is_ollamas=fmt.api.is_ollamas, fills_reasoning=fmt.echo.fills_reasoning)
+    prefill_fields = fmt.model.kind.prefill_fields if prompt.answer_start else None
+    return {**fields, **(prefill_fields or {})}
 
 
-def _merged(body: JSONObject, fields: Mapping[str, object]) -> JSONObject:
+def _deep_merge(body: JSONObject, fields: Mapping[str, object]) -> JSONObject:
     """A copy of `body` updated with `fields`. Nested objects are merged, and ``None`` removes a field."""
     merged = dict(body)
     for name, value in fields.items():
         if value is None:
             merged.pop(name, None)
         elif isinstance(value, dict) and isinstance(body.get(name), dict):
-            merged[name] = _merged(body[name], value)
+            merged[name] = _deep_merge(body[name], value)
         else:
             merged[name] = value
     return merged
 
 
 def without_rejected(
-    form: RequestFormat,
+    fmt: RequestFormat,
     rejected: RequestRejected,
     settings: SamplingSettings,
     chosen: Container[str],
@@ -172,45 +172,45 @@ def without_rejected(
         is_chat: whether the request has to stay a chat, whatever the server says of its template.
     """
     message = rejected.message.lower()
-    if form.api is Api.CHAT and rejected.asks_for_responses_api:
-        other_form = RequestFormat.of(form.model, PromptStyle.CHAT, Api.RESPONSES)
+    if fmt.api is Api.CHAT and rejected.asks_for_responses_api:
+        responses_format = RequestFormat.of(fmt.model, PromptStyle.CHAT, Api.RESPONSES)
         if "seed" in chosen:  # the Responses API has no seed, and its rejection tells the user so
-            return replace(other_form, names={**other_form.names, "seed": "seed"})
-        return other_form
-    if form.may_fall_back and rejected.status in _NO_SUCH_API:  # a proxy may pass on only OpenAI's paths
-        return RequestFormat.of(form.model, PromptStyle.CHAT)
+            return replace(responses_format, names={**responses_format.names, "seed": "seed"})
+        return responses_format
+    if fmt.may_fall_back and rejected.status in _NO_SUCH_API_STATUSES:  # a proxy may pass on only OpenAI's paths
+        return RequestFormat.of(fmt.model, PromptStyle.CHAT)
     if rejected.status not in (400, 422):
         return None
     may_be_base_model = settings.prompt_style is PromptStyle.AUTO and not is_chat
-    if rejected.lacks_chat_template and form.api is Api.CHAT and may_be_base_model:
-        # a base model, so no chat request has succeeded and no sample exists yet
-        return RequestFormat.of(form.model, prompting.style_of(settings, PromptStyle.COMPLETION))
+    if rejected.lacks_chat_template and fmt.api is Api.CHAT and may_be_base_model:
+        # Switching to completions is safe: with a base model, no chat request can have succeeded yet.
+        return RequestFormat.of(fmt.model, prompting.style_of(settings, PromptStyle.COMPLETION))
     if rejected.is_about_context or rejected.is_cut_in_thought or rejected.is_about_policy:
         return None
-    refused = {name for name in form.optional(settings) if rejected.names(name)}
+    refused_fields = {name for name in fmt.optional(settings) if rejected.names(name)}
     if _BECAUSE_OF_THINKING.search(message):
-        refused.discard("thinking")
-    elif (required := _thinking_field(form.thinking, message, settings.thinking)) is not form.thinking:
-        return replace(form, thinking=required)
-    if refused:
-        return replace(form, dropped=form.dropped | refused, group=1)
-    is_unsupported = any(word in message for word in _UNSUPPORTED)
-    for setting in rejected_settings(form, rejected):
+        refused_fields.discard("thinking")
+    elif (thinking_field := _required_thinking_field(fmt.thinking, message, settings.thinking)) is not fmt.thinking:
+        return replace(fmt, thinking=thinking_field)
+    if refused_fields:
+        return replace(fmt, dropped=fmt.dropped | refused_fields, group=1)
+    is_unsupported = any(word in message for word in _UNSUPPORTED_PHRASES)
+    for setting in rejected_settings(fmt, rejected):
         if setting == "max_tokens" and not is_unsupported:
             continue  # only the value is wrong, and without a limit an answer may be long and expensive
         # A server that ignores unknown fields would ignore the other name of the seed too.
-        other = None if setting == "seed" and "extra" not in message else _OTHER_NAMES.get(setting)
-        if other is not None and form.names[setting] != other and form.api is Api.CHAT:
-            return replace(form, names={**form.names, setting: other})
+        alternative = None if setting == "seed" and "extra" not in message else _ALTERNATIVE_NAMES.get(setting)
+        if alternative is not None and fmt.names[setting] != alternative and fmt.api is Api.CHAT:
+            return replace(fmt, names={**fmt.names, setting: alternative})
         if setting not in chosen:
-            names = {known: name for known, name in form.names.items() if known != setting}
-            return replace(form, names=names, group=1 if setting == "seed" else form.group)
-    if form.stops != 0 and rejected.names("stop"):
-        return replace(form, stops=_OPENAI_MAX_STOPS if form.stops is None else 0)  # the client applies the stops too
+            names = {key: name for key, name in fmt.names.items() if key != setting}
+            return replace(fmt, names=names, group=1 if setting == "seed" else fmt.group)
+    if fmt.stops != 0 and rejected.names("stop"):
+        return replace(fmt, stops=_OPENAI_MAX_STOPS if fmt.stops is None else 0)  # the client applies the stops too
     return None
 
 
-def _thinking_field(sent: ThinkingField, message: str, is_on: bool | None) -> ThinkingField:
+def _required_thinking_field(sent: ThinkingField, message: str, is_on: bool | None) -> ThinkingField:
     """The format of the field ``thinking`` that the server's error message asks for. No format is tried twice."""
     if not is_on:
         return ThinkingField.BETWEEN_TOOLS if is_on is False and "between_tools" in message else sent
@@ -219,6 +219,6 @@ def _thinking_field(sent: ThinkingField, message: str, is_on: bool | None) -> Th
     return ThinkingField.ADAPTIVE if "adaptive" in message else sent
 
 
-def rejected_settings(form: RequestFormat, rejected: RequestRejected) -> list[str]:
+def rejected_settings(fmt: RequestFormat, rejected: RequestRejected) -> list[str]:
     """The sampling settings that a refusal names, in the order in which they are dropped."""
-    return [setting for setting in _SETTINGS if setting in form.names and rejected.names(form.names[setting])]
+    return [setting for setting in _CORE_SETTINGS if setting in fmt.names and rejected.names(fmt.names[setting])]

@@ -1,8 +1,8 @@
 """Get the samples of one request from a server, retrying until there are answers or a reason for giving up.
 
-A server's failure is never the model's: a sample without an answer has `FinishReason.ERROR`. Only a prompt that is
-longer than the context, an answer that a content filter withheld, one that was aborted in a loop, and a refusal of what
-the model wrote (`halo_forge.models.remote.refusals`) count against the model.
+A server's failure never counts against the model: a sample without an answer has `FinishReason.ERROR`. Only a prompt
+that is longer than the context, an answer that a content filter withheld, one that was aborted in a loop, and a refusal
+of what the model wrote (`halo_forge.models.remote.refusals`) count against the model.
 """
 
 from __future__ import annotations
@@ -35,10 +35,10 @@ from halo_forge.types.usage import NO_TOKENS, Usage
 
 _log = logging.getLogger(__name__)
 
-_SAMPLES_PER_REQUEST = 4  # if the server reports the token ids of each
+_SAMPLES_PER_REQUEST = 4  # only for servers that report the token ids of each sample
 _PROMPT_SPECIFIC_STATUSES = (400, 413, 422, 451)  # HTTP statuses of rejections that a single prompt may cause
-_REJECTIONS_BEFORE_OTHER_ECHO = 2  # then `earlier_replies` is tried; a single rejection may be chance
-_CONTROL = "Reply with OK."
+_REJECTIONS_BEFORE_OTHER_ECHO = 2  # one rejection may be chance; see `_retry_with_other_echo`
+_CONTROL_PROMPT = "Reply with OK."  # a harmless request that shows whether the server works at all
 
 
 class Requester:
@@ -57,25 +57,25 @@ class Requester:
     def __init__(
         self,
         client: ServerClient,
-        form: RequestFormat,
+        fmt: RequestFormat,
         settings: SamplingSettings,
         chosen: Mapping[str, str],
         concurrency: int,
     ) -> None:
-        self.format = form
+        self.format = fmt
         self.has_answered = False
         self.moderated: set[str] = set()
         self.refusal: ModelError | None = None
         self._client = client
         self._settings = settings
         self._chosen = chosen
-        self._accepted_echo: set[str] = set()
-        self.checks = AnswerChecks(form.model, settings, client.base)
+        self._accepted_echo_fields: set[str] = set()
+        self.checks = AnswerChecks(fmt.model, settings, client.base)
         self._throttle = Throttle(concurrency)
-        self.needs_context = form.model.kind is OLLAMA
+        self.needs_context = fmt.model.kind is OLLAMA
         self._joins_indentation: bool | None = None
-        self._testing_tokenizer = asyncio.Lock()
-        self._early_stop = EarlyStop(form.model, {**form.model.template_defaults, **settings.template_arguments})
+        self._tokenizer_test_lock = asyncio.Lock()
+        self._early_stop = EarlyStop(fmt.model, {**fmt.model.template_defaults, **settings.template_arguments})
 
     async def answer(self, request: Request) -> list[Reply]:
         """Get all samples of one request from the server, with retries.
@@ -85,43 +85,43 @@ class Requester:
             EngineError: the server is down.
         """
         try:
-            form, choices = await self._until_answered(request)
+            fmt, choices = await self._send_until_answered(request)
         except NoAnswer as error:
             return self._error_replies(request, str(error))
         except Refused as refused:
             if (choice := _choice_for_refusal(refused, request.prompt)) is None:
                 return request.refused(str(refused))
-            form, choices = self.format, [choice] * request.count
+            fmt, choices = self.format, [choice] * request.count
         else:
-            await self._learn(request.prompt, form, choices[0])
-        sent = self._as_sent(request, form)
-        replies = (self._reply(sent, offset, choice, form) for offset, choice in enumerate(choices))
+            await self._learn_from_answer(request.prompt, fmt, choices[0])
+        sent = self._with_token_healing(request, fmt)
+        replies = (self._reply(sent, offset, choice, fmt) for offset, choice in enumerate(choices))
         return [token_healing.restored(reply, request.prompt, sent.prompt) for reply in replies]
 
-    def _as_sent(self, request: Request, form: RequestFormat) -> Request:
-        if form.style is PromptStyle.CHAT:
+    def _with_token_healing(self, request: Request, fmt: RequestFormat) -> Request:
+        if fmt.style is PromptStyle.CHAT:
             return request
         return replace(request, prompt=token_healing.healed(request.prompt, joins=bool(self._joins_indentation)))
 
-    async def _test_tokenizer(self, request: Request, form: RequestFormat, test: RefusalTest) -> None:
+    async def _test_tokenizer(self, request: Request, fmt: RequestFormat, test: RefusalTest) -> None:
         """Find out once whether the model's tokenizer joins a line break with the indentation after it.
 
         Few servers have a route to their tokenizer, but nearly all count the tokens of a prompt.
         """
-        if form.style is PromptStyle.CHAT or not token_healing.depends_on_tokenizer(request.prompt):
+        if fmt.style is PromptStyle.CHAT or not token_healing.depends_on_tokenizer(request.prompt):
             return
-        async with self._testing_tokenizer:
+        async with self._tokenizer_test_lock:
             if self._joins_indentation is not None:
                 return
             counts = []
             for text in token_healing.PROBES:
                 probe = Request(replace(request.prompt, text=text, ends_before_code=False), request.first_index)
-                (choice,) = await self._send(probe, form, form.min_token_limit, test)
+                (choice,) = await self._send(probe, fmt, fmt.min_token_limit, test)
                 counts.append(choice.usage.prompt)
-            # A count outside that range is made up, or includes a template.
+            # A count outside `PROBE_TOKENS` is a dummy value, or includes a chat template.
             self._joins_indentation = counts[0] == counts[1] and counts[0] in token_healing.PROBE_TOKENS
 
-    async def _until_answered(self, request: Request) -> tuple[RequestFormat, list[Choice]]:
+    async def _send_until_answered(self, request: Request) -> tuple[RequestFormat, list[Choice]]:
         """The format that the server accepted, and its answers. Raises `NoAnswer` or `Refused` if it gave none."""
         prompt = request.prompt
         test = RefusalTest(partial(self._passes_control, request))
@@ -129,35 +129,35 @@ class Requester:
         while True:
             try:
                 async with self._throttle.slot() as limit:
-                    form = self.format
-                    await self._test_tokenizer(request, form, test)
-                    choices = await self._within_context(self._as_sent(request, form), form, test)
+                    fmt = self.format
+                    await self._test_tokenizer(request, fmt, test)
+                    choices = await self._send_within_context(self._with_token_healing(request, fmt), fmt, test)
             except RequestRejected as rejected:
-                if self._adapt(prompt, form, rejected):
+                if self._adapt_format(prompt, fmt, rejected):
                     continue
                 if rejected.is_shared_context_full and self._throttle.halve(limit):
                     continue
                 rejections += 1
                 if rejections == _REJECTIONS_BEFORE_OTHER_ECHO:
-                    answered = await self._with_other_echo(request, form, rejected)
-                    if answered is not None:
-                        return answered
-                await self._pause_or_give_up(prompt, form, rejected, rejections, test)
+                    result = await self._retry_with_other_echo(request, fmt, rejected)
+                    if result is not None:
+                        return result
+                await self._pause_or_give_up(prompt, fmt, rejected, rejections, test)
                 continue
-            if not (form.sent_stops(prompt) and any(map(_stopped_in_thinking, choices))):
-                return form, choices
+            if not (fmt.sent_stops(prompt) and any(map(_stopped_in_thinking, choices))):
+                return fmt, choices
             self.format = replace(self.format, thinks=True)
 
     async def _pause_or_give_up(
-        self, prompt: Prompt, form: RequestFormat, rejected: RequestRejected, rejections: int, test: RefusalTest
+        self, prompt: Prompt, fmt: RequestFormat, rejected: RequestRejected, rejections: int, test: RefusalTest
     ) -> None:
-        is_last = rejections >= self._client.retry.max_failed_answers
-        is_tested = prompt.in_conversation and rejected.may_be_refusal
-        if is_tested:
+        is_last_attempt = rejections >= self._client.retry.max_failed_answers
+        uses_control = prompt.in_conversation and rejected.may_be_refusal
+        if uses_control:
             await test.note(rejected)
-        if is_last or not is_tested:
-            is_worth_asking_again, why = self._classify(prompt, form, rejected)
-            if is_last or not is_worth_asking_again:
+        if is_last_attempt or not uses_control:
+            may_retry, why = self._classify_rejection(prompt, fmt, rejected)
+            if is_last_attempt or not may_retry:
                 raise NoAnswer(why)
         await asyncio.sleep(self._client.retry.delay_s(rejections))
 
@@ -167,69 +167,68 @@ class Requester:
         Outside a conversation, that text can only be the new answer. So the prompt first has to pass with the lowest
         token limit. If it does not, the prompt is at fault, and not the model.
         """
-        form, single = self.format, replace(request, count=1)
-        if not request.prompt.in_conversation and not await self._gets_answer(single, form, form.min_token_limit):
+        fmt, single = self.format, replace(request, count=1)
+        if not request.prompt.in_conversation and not await self._gets_answer(single, fmt, fmt.min_token_limit):
             return False
-        is_answered = await self._gets_answer(_control_question(request), form)
+        is_answered = await self._gets_answer(_control_question(request), fmt)
         self.has_answered = self.has_answered or is_answered
         return is_answered
 
-    async def _gets_answer(self, request: Request, form: RequestFormat, max_tokens: int | None = None) -> bool:
-        """Whether one attempt at a request gets any answer."""
+    async def _gets_answer(self, request: Request, fmt: RequestFormat, max_tokens: int | None = None) -> bool:
         max_tokens = max_tokens or self._settings.of(request.prompt).max_total_tokens
-        body = request_body(request, self._settings, form, max_tokens)
-        reader = _reader(request, form, max_tokens)
+        body = request_body(request, self._settings, fmt, max_tokens)
+        reader = _reply_reader(request, fmt, max_tokens)
         try:
-            await self._client.request_once(self._url(form), body, reader, as_anthropic=form.api is Api.MESSAGES)
+            await self._client.request_once(self._url(fmt), body, reader, as_anthropic=fmt.api is Api.MESSAGES)
         except TransientError:
             return False
         except RequestRejected as rejected:
             return rejected.is_cut_in_thought
         return True
 
-    async def _with_other_echo(
-        self, request: Request, form: RequestFormat, rejected: RequestRejected
+    async def _retry_with_other_echo(
+        self, request: Request, fmt: RequestFormat, rejected: RequestRejected
     ) -> tuple[RequestFormat, list[Choice]] | None:
-        """Send the model's earlier thinking in other ways, and keep the first way that is answered."""
-        while (echo := form.echo.after_rejection(rejected, request.prompt, self._accepted_echo)) is not None:
-            form = replace(form, echo=echo)
+        """Retry with other rules for sending back (echoing) earlier thinking, and keep the first rules that work."""
+        while (echo := fmt.echo.after_rejection(rejected, request.prompt, self._accepted_echo_fields)) is not None:
+            fmt = replace(fmt, echo=echo)
             try:
                 test = RefusalTest(partial(self._passes_control, request))
-                choices = await self._within_context(request, form, test)
-            except RequestRejected as again:
-                rejected = again
+                choices = await self._send_within_context(request, fmt, test)
+            except RequestRejected as rejection:
+                rejected = rejection
                 continue
             if refused := sorted(echo.left_out - self.format.echo.left_out):
                 message = "the server at %s refuses its own field %s, so the model does not see its earlier thinking"
                 _log.warning(message, self._client.base, " and ".join(refused))
             self.format = replace(self.format, echo=echo)
-            return form, choices
+            return fmt, choices
         return None
 
-    def _url(self, form: RequestFormat) -> str:
-        return f"{self._client.root if form.api.is_ollamas else self._client.base}{form.api.value}"
+    def _url(self, fmt: RequestFormat) -> str:
+        return f"{self._client.root if fmt.api.is_ollamas else self._client.base}{fmt.api.value}"
 
-    async def _send(self, request: Request, form: RequestFormat, max_tokens: int, test: RefusalTest) -> list[Choice]:
+    async def _send(self, request: Request, fmt: RequestFormat, max_tokens: int, test: RefusalTest) -> list[Choice]:
         async def on_failure(failure: TransientError) -> None:
             if failure.may_be_refusal:
-                await servers.free_ollama_slot(self._client, form.model)
+                await servers.free_ollama_slot(self._client, fmt.model)
             await test.note(failure)
 
         try:
             return await self._client.request(
-                self._url(form),
-                request_body(request, self._settings, form, max_tokens),
+                self._url(fmt),
+                request_body(request, self._settings, fmt, max_tokens),
                 f"problem '{request.prompt.id}'",
-                partial(_reader, request, form, max_tokens, self._early_stop),
-                as_anthropic=form.api is Api.MESSAGES,
+                partial(_reply_reader, request, fmt, max_tokens, self._early_stop),
+                as_anthropic=fmt.api is Api.MESSAGES,
                 on_failure=on_failure,
             )
         except RequestRejected as rejected:
             if rejected.is_about_a_call:
-                await servers.free_ollama_slot(self._client, form.model)
+                await servers.free_ollama_slot(self._client, fmt.model)
             raise
 
-    async def _within_context(self, request: Request, form: RequestFormat, test: RefusalTest) -> list[Choice]:
+    async def _send_within_context(self, request: Request, fmt: RequestFormat, test: RefusalTest) -> list[Choice]:
         """Send a request and return its choices, with a lower token limit if the server's context requires it.
 
         A rejection that counts against the model (content filter, unfinished thinking, too long a prompt) is returned
@@ -237,14 +236,14 @@ class Requester:
         """
         max_tokens = self._settings.of(request.prompt).max_total_tokens
         try:
-            return await self._send(request, form, max_tokens, test)
+            return await self._send(request, fmt, max_tokens, test)
         except RequestRejected as rejected:
             if rejected.code == "content_filter":  # of a hosted server
                 return [Choice("", FinishReason.FILTERED, Usage(completion=0))] * request.count
             if rejected.is_about_a_call and request.prompt.tools:
                 return [Choice("", FinishReason.UNKNOWN, broken_call=UNPARSED_CALL)] * request.count
-            # Without tools, it is the answer itself that the server could not parse, unless it parses nothing at all.
-            if rejected.is_about_a_call and await self._gets_answer(_control_question(request), form):
+            # Without tools, the server failed to parse the answer. Blame the model only if a control request works.
+            if rejected.is_about_a_call and await self._gets_answer(_control_question(request), fmt):
                 raise Refused(rejected) from rejected
             if rejected.is_cut_in_thought:
                 return [Choice(f"{thinking.THINK.start}\n", FinishReason.LENGTH)] * request.count
@@ -253,39 +252,35 @@ class Requester:
             too_long = rejected
         self.checks.context = context = too_long.context or self.checks.context
         try:
-            (probe,) = await self._send(replace(request, count=1), form, form.min_token_limit, test)
-        except RequestRejected as again:
-            if not again.is_about_context or again.is_shared_context_full:
+            (probe,) = await self._send(replace(request, count=1), fmt, fmt.min_token_limit, test)
+        except RequestRejected as rejection:
+            if not rejection.is_about_context or rejection.is_shared_context_full:
                 raise
-            return [Choice("", FinishReason.CONTEXT, Usage(again.prompt_tokens, completion=0))] * request.count
+            return [Choice("", FinishReason.CONTEXT, Usage(rejection.prompt_tokens, completion=0))] * request.count
         # The prompt fits, so the answer may fill the rest of the context.
         if context is None or probe.usage.prompt is None:
-            if request.prompt.has_replies:  # the conversation has filled it
+            if request.prompt.has_replies:  # the conversation has filled the context
                 return [Choice("", FinishReason.CONTEXT, Usage(probe.usage.prompt, completion=0))]
             raise too_long
-        return await self._send(request, form, max(1, min(max_tokens, context - probe.usage.prompt)), test)
+        return await self._send(request, fmt, max(1, min(max_tokens, context - probe.usage.prompt)), test)
 
-    def _adapt(self, prompt: Prompt, form: RequestFormat, rejected: RequestRejected) -> bool:
+    def _adapt_format(self, prompt: Prompt, fmt: RequestFormat, rejected: RequestRejected) -> bool:
         """Adapt the request format to a rejection, and return whether there is a new format to try.
 
         A concurrent request may have adapted the format already.
         """
         # Once the format has worked, an error that names one of its fields is more likely about the conversation.
-        is_proven = prompt.in_conversation and self.has_answered and not rejected_settings(form, rejected)
-        if self.format is form and not is_proven:
-            adapted = without_rejected(form, rejected, self._settings, self._chosen, is_chat=prompt.in_conversation)
-            self.format = adapted or form
-            if "thinking" in self.format.dropped - form.dropped:
+        has_worked = prompt.in_conversation and self.has_answered and not rejected_settings(fmt, rejected)
+        if self.format is fmt and not has_worked:
+            adapted = without_rejected(fmt, rejected, self._settings, self._chosen, is_chat=prompt.in_conversation)
+            self.format = adapted or fmt
+            if "thinking" in self.format.dropped - fmt.dropped:
                 self.checks.switch_refusal = rejected.message
-        return self.format is not form
+        return self.format is not fmt
 
-    def _classify(self, prompt: Prompt, form: RequestFormat, rejected: RequestRejected) -> tuple[bool, str]:
-        """Whether a rejected request may succeed if it is repeated, and the error text for its samples otherwise.
-
-        Raises:
-            ModelError: no request can succeed.
-        """
-        base, model = self._client.base, form.model.name
+    def _classify_rejection(self, prompt: Prompt, fmt: RequestFormat, rejected: RequestRejected) -> tuple[bool, str]:
+        """(Whether a retry may help, the error text for the samples). Raises `ModelError` if no request can work."""
+        base, model = self._client.base, fmt.model.name
         if rejected.is_shared_context_full:
             return True, f"the server's context was full each time ({rejected.message}); give it a longer one"
         why = f"the server refused the prompt: {rejected.message}"
@@ -300,57 +295,58 @@ class Requester:
             )
             self.refusal = ModelError(f"problem '{prompt.id}' {why}")
             return self.has_answered, f"the prompt {why}"
-        settings = rejected_settings(form, rejected)
+        settings = rejected_settings(fmt, rejected)
         options = [self._chosen[name] for name in settings if name in self._chosen]
-        for option, fields in form.chosen(self._settings).items():
+        for option, fields in fmt.chosen(self._settings).items():
             if any(map(rejected.names, fields)):
                 options.append(option)
         if prompt.tools and not self.has_answered and "tool" in rejected.message.lower():
             raise NoToolCalls(f"the server at {base} refuses tools: {rejected.message}") from rejected
-        if form.api is Api.OLLAMA_GENERATE and rejected.status in servers.NOT_FOUND:
+        if fmt.api is Api.OLLAMA_GENERATE and rejected.status in servers.NOT_FOUND:
             raise ModelError(
                 f"Ollama puts every prompt to /v1/completions into the chat template, and {self._client.root}"
-                f"{form.api.value} refuses ({rejected.message}); give the address of Ollama itself, or use chat prompts"
+                f"{fmt.api.value} refuses ({rejected.message}); give the address of Ollama itself, or use chat prompts"
             )
         self.refusal = servers.rejection_error(rejected, base, model, options)
         if rejected.status not in _PROMPT_SPECIFIC_STATUSES or ((options or settings) and not self.has_answered):
             raise self.refusal from rejected
         return self.has_answered, why
 
-    async def _learn(self, prompt: Prompt, form: RequestFormat, choice: Choice) -> None:
-        """Update the request format and the checks with what a successful answer shows about the server."""
+    async def _learn_from_answer(self, prompt: Prompt, fmt: RequestFormat, choice: Choice) -> None:
         if choice.finish is FinishReason.CONTEXT:
             return
         self.has_answered = True
-        self._accepted_echo |= form.echo.sent_fields(prompt)
+        self._accepted_echo_fields |= fmt.echo.sent_fields(prompt)
         self._throttle.note_answer()
-        if form.thinking is not ThinkingField.PLAIN and "thinking" not in form.dropped:
+        if fmt.thinking is not ThinkingField.PLAIN and "thinking" not in fmt.dropped:
             self.checks.trust_switch()  # the server asked for this format, and Anthropic hides the thinking
         # Token ids give the length of each sample, so later requests may ask for several.
-        has_lengths = form.model.kind.returns_token_ids and choice.token_ids is not None
-        if has_lengths and form.group == 1 and self.format is form and "seed" in form.names:
-            self.format = replace(form, group=_SAMPLES_PER_REQUEST)
+        has_lengths = fmt.model.kind.returns_token_ids and choice.token_ids is not None
+        if has_lengths and fmt.group == 1 and self.format is fmt and "seed" in fmt.names:
+            self.format = replace(fmt, group=_SAMPLES_PER_REQUEST)
         if self.needs_context:  # Ollama reports the context length only once the model is loaded
-            self.checks.context = await servers.ollama_context(self._client, form.model.name)
+            self.checks.context = await servers.ollama_context(self._client, fmt.model.name)
             self.needs_context = False
 
     def _error_replies(self, request: Request, why: str) -> list[Reply]:
         empty = Choice("", FinishReason.ERROR, NO_TOKENS)
         return [replace(self._reply(request, offset, empty, self.format), error=why) for offset in range(request.count)]
 
-    def _reply(self, request: Request, offset: int, choice: Choice, form: RequestFormat) -> Reply:
+    def _reply(self, request: Request, offset: int, choice: Choice, fmt: RequestFormat) -> Reply:
         prompt, index, settings = request.prompt, request.first_index + offset, self._settings
-        if prompt.program_end_for(form.style) is not None:
+        if prompt.program_end_for(fmt.style) is not None:
             choice = self._early_stop.applied(prompt, choice)
         text, finish = choice.text, choice.finish
-        if form.style is PromptStyle.CHAT:
-            asked = "\n".join(message.content for message in prompt.messages)
+        if fmt.style is PromptStyle.CHAT:
+            sent_text = "\n".join(message.content for message in prompt.messages)
             text = text.removeprefix(prompt.answer_start)  # some servers repeat the prefilled start of the answer
         else:
-            asked = prompt.text
-        if (cut := _before_stop(text, prompt.stop(form.style))) is not None:
+            sent_text = prompt.text
+        if (cut := _before_stop(text, prompt.stop(fmt.style))) is not None:
             text, finish = cut, FinishReason.STOP
-        anomalies = self.checks.anomalies(replace(choice, finish=finish), asked, settings.of(prompt).max_total_tokens)
+        anomalies = self.checks.anomalies(
+            replace(choice, finish=finish), sent_text, settings.of(prompt).max_total_tokens
+        )
         model = None if finish in (FinishReason.CONTEXT, FinishReason.ERROR) else self.checks.model_of(choice)
         if model is not None and model.endswith(".gguf"):
             model = PurePath(model).name  # its directory may differ between servers
@@ -358,10 +354,10 @@ class Requester:
             prompt.id,
             index,
             text,
-            form.style,
+            fmt.style,
             finish,
             token_ids=choice.token_ids,
-            seed=prompt.seed_of(index) if "seed" in form.names else None,
+            seed=prompt.seed_of(index) if "seed" in fmt.names else None,
             reasoning=choice.reasoning,
             model=f"{model} at {choice.provider}" if model and choice.provider else model,
             anomalies=anomalies or None,
@@ -373,26 +369,25 @@ class Requester:
         )
 
 
-def _reader(request: Request, form: RequestFormat, max_tokens: int, stop: EarlyStop | None = None) -> ReplyReader:
-    may_end_early = request.prompt.program_end_for(form.style) is not None
+def _reply_reader(request: Request, fmt: RequestFormat, max_tokens: int, stop: EarlyStop | None = None) -> ReplyReader:
+    may_end_early = request.prompt.program_end_for(fmt.style) is not None
     return ReplyReader(
         request.count,
         max_tokens,
-        is_chat=form.style is PromptStyle.CHAT,
-        is_ollama=form.model.kind is OLLAMA,
+        is_chat=fmt.style is PromptStyle.CHAT,
+        is_ollama=fmt.model.kind is OLLAMA,
         has_tools=bool(request.prompt.tools),
         ends_here=partial(stop.ends_here, request.prompt) if stop is not None and may_end_early else None,
     )
 
 
 def _control_question(request: Request) -> Request:
-    """A short question with the settings of `request`."""
-    question = replace(request.prompt, messages=(Message("user", _CONTROL),), text=_CONTROL, tools=())
+    question = replace(request.prompt, messages=(Message("user", _CONTROL_PROMPT),), text=_CONTROL_PROMPT, tools=())
     return Request(question, request.first_index)
 
 
 def _choice_for_refusal(refused: Refused, prompt: Prompt) -> Choice | None:
-    """The answer that a refusal stands for, if its kind is known."""
+    """The `Choice` to record for a refusal of a known kind (empty answer, full context); otherwise ``None``."""
     if isinstance(refused.last, EmptyAnswer):
         return Choice("", FinishReason.STOP)
     if isinstance(refused.last, RequestRejected) and refused.last.is_about_context and prompt.has_replies:

@@ -10,7 +10,7 @@ from halo_forge.models.base import LLAMACPP_NAMES, LLAMACPP_SAMPLER_ORDER, OFF, 
 from halo_forge.models.remote.server_kinds import LLAMACPP, OLLAMA, SGLANG, VLLM, Api, ServedModel
 from halo_forge.types import JSONObject
 
-_LONG_CONTEXT = 131_072  # the window for penalties if the server does not report its context length
+_DEFAULT_PENALTY_WINDOW = 131_072  # tokens; used if the server does not report its context length
 _MIN_THINK_BUDGET = 1024  # tokens of thinking; Anthropic takes no fewer
 
 
@@ -32,35 +32,41 @@ class ThinkingField(Enum):
             return {"type": "between_tools" if self is ThinkingField.BETWEEN_TOOLS else "disabled"}
         if self is not ThinkingField.BUDGET:
             return {"type": "adaptive" if self is ThinkingField.ADAPTIVE else "enabled"}
-        by_default = max(_MIN_THINK_BUDGET, settings.max_total_tokens // 2)
-        return {"type": "enabled", "budget_tokens": settings.think_budget or by_default}
+        default_budget = max(_MIN_THINK_BUDGET, settings.max_total_tokens // 2)
+        return {"type": "enabled", "budget_tokens": settings.think_budget or default_budget}
 
 
 def optional_fields(model: ServedModel, api: Api, settings: SamplingSettings, thinking: ThinkingField) -> JSONObject:
     """The request fields that may be dropped if the server rejects them."""
-    kind, left = model.kind, settings.left_to_server or ()
-    unsent = {*left, *(LLAMACPP_NAMES.get(name) for name in left)}
-    if left:
-        unsent.add("samplers")  # that list would switch off the server's own samplers
+    kind, left_to_server = model.kind, settings.left_to_server or ()
+    omitted_names = {*left_to_server, *(LLAMACPP_NAMES.get(name) for name in left_to_server)}
+    if left_to_server:
+        omitted_names.add("samplers")  # that list would switch off the server's own samplers
     fields = {
         name: value
         for name, value in kind.extra_fields.items()
-        if name not in unsent and name not in settings.in_use(OFF)
+        if name not in omitted_names and name not in settings.in_use(OFF)
     }
-    # Any other setting could change the order of the samplers, or the temperature that the limit is computed for.
-    if kind is LLAMACPP and settings.temperature > 0 and not (left or settings.in_use(OFF) or settings.request_fields):
+    # Any other setting could change the order of the samplers, or the temperature that the prefilter assumes.
+    if (
+        kind is LLAMACPP
+        and settings.temperature > 0
+        and not (left_to_server or settings.in_use(OFF) or settings.request_fields)
+    ):
         # The server's own penalties must stay off, so their sampler is not listed.
         fields |= negligible_tokens.prefilter_fields(settings, penalties=False)
-    # Servers leave special tokens out of the text, where the stop sequences have to find them.
+    # Fill-in-the-middle stops at special tokens, so the server must not strip them from the text.
     if settings.fim_template is not None and kind is LLAMACPP:
         fields["preserved_tokens"] = list(fim.end_tokens(settings.fim_template))
     if settings.fim_template is not None and kind in (VLLM, SGLANG):
         fields["skip_special_tokens"] = False
     if settings.fim_template is not None and api.is_ollamas:
-        # Ollama 0.24 penalises repeated tokens by default, and the code in a gap repeats the names around it.
-        fields["options"] = {LLAMACPP_NAMES.get(name, name): off for name, off in OFF.items() if name not in left}
+        # Ollama 0.24 penalises repeated tokens by default, and infilled code repeats the names around it.
+        fields["options"] = {
+            LLAMACPP_NAMES.get(name, name): off for name, off in OFF.items() if name not in left_to_server
+        }
     if settings.stop_after_code and kind is LLAMACPP:
-        fields["timings_per_token"] = True  # a stream that is closed never gets the counts at its end
+        fields["timings_per_token"] = True  # token counts usually come last, and we close the stream early
     if settings.reuses_prompts and (api is Api.MESSAGES or model.is_openrouter):
         fields["cache_control"] = {"type": "ephemeral"}  # Claude's prompts are cached only on request
     if settings.offers_tools and api is Api.RESPONSES:
@@ -80,29 +86,25 @@ def optional_fields(model: ServedModel, api: Api, settings: SamplingSettings, th
     fields["thinking"] = thinking.value_for(settings)
     if not settings.thinking:
         return {**fields, "reasoning_effort": "none"}
-    if settings.reasoning_effort is None:  # OpenRouter's switch, which an effort implies
+    if settings.reasoning_effort is None:  # OpenRouter's switch; a reasoning effort implies it
         fields["reasoning"] = {"enabled": True}
     return fields
 
 
 def chosen_fields(model: ServedModel, api: Api, settings: SamplingSettings) -> dict[str, JSONObject]:
-    """The request fields that the user asked for, by command-line option. Later entries override earlier ones.
-
-    Raises:
-        ModelError: the server is known to ignore one of the options.
-    """
-    chosen: dict[str, JSONObject] = {}
+    """Each user option's request fields; later entries win. Raises `ModelError` if the server ignores an option."""
+    fields_by_option: dict[str, JSONObject] = {}
     for name, value in settings.in_use(OFF).items():
-        chosen[option_of(name)] = _sampler_fields(model, api, name, value)
+        fields_by_option[option_of(name)] = _sampler_fields(model, api, name, value)
     if settings.thinking is not None and model.kind.renders_template:
-        chosen["--thinking"] = {"chat_template_kwargs": settings.template_arguments}
+        fields_by_option["--thinking"] = {"chat_template_kwargs": settings.template_arguments}
     elif settings.thinking is not None and api.is_ollamas:
-        chosen["--thinking"] = {"think": settings.thinking}
+        fields_by_option["--thinking"] = {"think": settings.thinking}
     if settings.reasoning_effort is not None:
-        chosen["--reasoning-effort"] = _effort_fields(model, api, settings.reasoning_effort)
+        fields_by_option["--reasoning-effort"] = _effort_fields(model, api, settings.reasoning_effort)
     for name, value in (settings.request_fields or {}).items():
-        chosen[f"--request-field {name}"] = {name: value}
-    return chosen
+        fields_by_option[f"--request-field {name}"] = {name: value}
+    return fields_by_option
 
 
 def _sampler_fields(model: ServedModel, api: Api, name: str, value: float) -> JSONObject:
@@ -119,7 +121,7 @@ def _sampler_fields(model: ServedModel, api: Api, name: str, value: float) -> JS
         return {name: value}
     fields: JSONObject = {LLAMACPP_NAMES.get(name, name): value}
     if name.endswith("_penalty"):
-        fields["repeat_last_n"] = model.context or _LONG_CONTEXT  # by default only the last 64 tokens
+        fields["repeat_last_n"] = model.context or _DEFAULT_PENALTY_WINDOW  # by default only the last 64 tokens
     return {"options": fields} if api.is_ollamas else {**fields, "samplers": list(LLAMACPP_SAMPLER_ORDER)}
 
 
@@ -137,5 +139,5 @@ def _effort_fields(model: ServedModel, api: Api, effort: str) -> JSONObject:
         return {"think": False if effort == "none" else effort}
     if api is Api.RESPONSES:
         return {"reasoning": {"effort": effort}}
-    to_template = {"chat_template_kwargs": {"reasoning_effort": effort}} if model.kind.renders_template else {}
-    return to_template if model.kind is LLAMACPP else {"reasoning_effort": effort, **to_template}
+    template_fields = {"chat_template_kwargs": {"reasoning_effort": effort}} if model.kind.renders_template else {}
+    return template_fields if model.kind is LLAMACPP else {"reasoning_effort": effort, **template_fields}

@@ -45,14 +45,14 @@ class ServerKind:
     prefill_fields: Mapping[str, object] | None = None
     # whether it passes ``chat_template_kwargs`` to the model's chat template
     renders_template: bool = False
-    tool_advice: str = "choose a model that can call tools"  # what makes tool calls work
+    tool_advice: str = "choose a model that can call tools"  # shown to the user if tool calls fail
 
 
 LLAMACPP = ServerKind(
-    "llama-server",
-    "llamacpp",
-    8,
-    {
+    name="llama-server",
+    owned_by="llamacpp",
+    concurrency=8,
+    extra_fields={
         "samplers": ["temperature", "top_p"],  # only these are applied, in this order
         "top_k": 0,
         "min_p": 0.0,
@@ -65,27 +65,27 @@ LLAMACPP = ServerKind(
     tool_advice="start it with --jinja, and with --chat-template-file if the model's own template ignores tools",
 )
 VLLM = ServerKind(
-    "vLLM",
-    "vllm",
-    256,
-    # by default it applies the model's generation_config.json
-    {"top_k": -1, "min_p": 0.0, "repetition_penalty": 1.0, "return_token_ids": True},
+    name="vLLM",
+    owned_by="vllm",
+    concurrency=256,
+    # These override vLLM's defaults, which come from the model's generation_config.json
+    extra_fields={"top_k": -1, "min_p": 0.0, "repetition_penalty": 1.0, "return_token_ids": True},
     returns_token_ids=True,
     prefill_fields={"add_generation_prompt": False, "continue_final_message": True},
     renders_template=True,
     tool_advice="start it with --enable-auto-tool-choice and the --tool-call-parser that fits the model",
 )
 SGLANG = ServerKind(
-    "SGLang",
-    "sglang",
-    128,
-    {"top_k": -1, "min_p": 0.0, "repetition_penalty": 1.0},
+    name="SGLang",
+    owned_by="sglang",
+    concurrency=128,
+    extra_fields={"top_k": -1, "min_p": 0.0, "repetition_penalty": 1.0},
     prefill_fields={"continue_final_message": True},
     renders_template=True,
     tool_advice="start it with the --tool-call-parser that fits the model",
 )
-OLLAMA = ServerKind("Ollama", "library", 4)
-OTHER = ServerKind("unknown", "", 16)
+OLLAMA = ServerKind("Ollama", owned_by="library", concurrency=4)
+OTHER = ServerKind("unknown", owned_by="", concurrency=16)
 KINDS = (LLAMACPP, VLLM, SGLANG, OLLAMA)
 
 
@@ -93,7 +93,7 @@ KINDS = (LLAMACPP, VLLM, SGLANG, OLLAMA)
 class ServedModel:
     """A model as its server describes it."""
 
-    name: str  # what requests call it
+    name: str  # the value of "model" in requests
     kind: ServerKind
     context: int | None = None  # the limit on tokens of prompt and answer together, if the server reports it
     aliases: frozenset[str] = frozenset()  # other names that the server lists for the same weights
@@ -107,5 +107,5 @@ class ServedModel:
     slots: int | None = None  # how many conversations the server keeps in its cache, if it says so
     template: ChatTemplate | None = None  # `chat_template`, with the special tokens that it may print
     file: Path | None = None  # the GGUF file of a llama-server on this machine
-    facts: Mapping[str, object] = field(default_factory=dict)  # what the server lists about the weights themselves
+    facts: Mapping[str, object] = field(default_factory=dict)  # parameter count, vocabulary and size, for `fingerprint`
     template_defaults: Mapping[str, object] = field(default_factory=dict)  # see `prompts.ServedPrompts`

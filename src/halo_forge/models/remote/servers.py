@@ -32,22 +32,22 @@ from halo_forge.types import JSONObject, PromptStyle
 
 _log = logging.getLogger(__name__)
 
-_SHOWN_MODELS = 20
+_MAX_SHOWN_MODELS = 20
 NOT_FOUND = (404, 405, 501)
-_UNAUTHORIZED = (401, 403)
+_UNAUTHORIZED_STATUSES = (401, 403)
 _NO_VALID_KEY, _PAYMENT_REQUIRED = 401, 402
-_IGNORE_MODEL_NAME = (LLAMACPP.owned_by, "organization_owner", "koboldcpp")  # the second is LM Studio
+_OWNERS_IGNORING_NAME = (LLAMACPP.owned_by, "organization_owner", "koboldcpp")  # the second is LM Studio
 # The keys of a listed model that show the kind of server.
 _SERVER_KEYS = ("id", "owned_by", "type", "display_name", "top_provider")
 _WEIGHT_FACTS = ("n_params", "n_vocab", "size")  # the keys of a llama-server's card that describe the weights
-_MAX_HEADER_BYTES = 32 * 2**20  # of a GGUF file, with its vocabulary
+_MAX_HEADER_BYTES = 32 * 2**20  # the largest plausible GGUF header, including the vocabulary
 _OPENROUTER_HOST = "openrouter.ai"
-_OLLAMA_SLOT_FIX = (0, 33)  # the first version that frees a slot after an error of its parser
+_OLLAMA_SLOT_FIX = (0, 33)  # the first Ollama version that frees a slot after a parser error
 _UNLOAD_POLLS, _UNLOAD_POLL_S = 100, 0.1
 
 
 def accepted_settings(settings: SamplingSettings, style: PromptStyle, model: ServedModel) -> SamplingSettings:
-    """The settings, with their protocol adapted to this kind of server as the protocol's original harness does."""
+    """Adapt ``--protocol`` (another harness's prompts and stops) to this kind of server, as that harness would."""
     protocol = settings.protocol
     if protocol is not None and not protocol.stops_hosted_models and model.kind is OTHER:
         protocol = replace(protocol, chat_stop=())
@@ -71,21 +71,21 @@ async def find_served_model(
 ) -> ServedModel:
     """Find the requested model and the kind of server. A dry run does not test a model that is not listed."""
     cards: list[dict[str, Any]] = []
-    unreachable: ModelError | None = None
+    connection_error: ModelError | None = None
     try:
         cards = await _list_models(client)
     except RequestRejected as rejected:
         if address.model is None or (dry_run and rejected.status == _NO_VALID_KEY):
             raise rejection_error(rejected, address.base, None) from rejected
     except EngineError as error:
-        unreachable = ModelError(f"{error}; start the server, or correct its address")
+        connection_error = ModelError(f"{error}; start the server, or correct its address")
         if address.model is None or dry_run:
-            raise unreachable from error
+            raise connection_error from error
     answered_as = None
     if address.model is None:
         card = _only_model(cards, address.base)
-    elif (listed := next((card for card in cards if _is_named(card, address.model)), None)) is not None:
-        card = listed
+    elif (matching_card := next((card for card in cards if _is_named(card, address.model)), None)) is not None:
+        card = matching_card
     else:
         try:
             if dry_run:
@@ -96,24 +96,24 @@ async def find_served_model(
         except RequestRejected as rejected:
             is_wrong_name = rejected.status not in (400, 422) or address.model in rejected.message
             if is_wrong_name and not rejected.asks_for_responses_api:
-                raise _no_model(rejected, address.base, address.model, cards) from rejected
+                raise _no_model_error(rejected, address.base, address.model, cards) from rejected
         except EngineError as error:
-            if unreachable is not None:
-                raise unreachable from error
+            if connection_error is not None:
+                raise connection_error from error
         card = cards[0] if cards else {"id": address.model}  # any listed model shows the kind of server
         if len(cards) != 1 or card.get("owned_by") != LLAMACPP.owned_by:
-            model = await _described(client, {key: card[key] for key in _SERVER_KEYS if key in card}, ())
+            model = await _from_card(client, {key: card[key] for key in _SERVER_KEYS if key in card}, ())
             return replace(model, name=address.model, aliases=frozenset(), answered_as=answered_as)
-        model = await _described(client, card, cards)  # llama-server has only this one
+        model = await _from_card(client, card, cards)  # llama-server answers any name with its only model
         if address.model in model.aliases:
             return replace(model, name=address.model)
         return replace(model, name=address.model, aliases=frozenset(), answered_as=card["id"])
-    return await _described(client, card, cards)
+    return await _from_card(client, card, cards)
 
 
 async def default_sampling(client: ServerClient, address: Address) -> dict[str, float] | None:
     """The sampling settings that llama-server applies by default; ``None`` for other servers."""
-    defaults = as_object((await _props(client, address.model)).get("default_generation_settings"))
+    defaults = as_object((await _get_props(client, address.model)).get("default_generation_settings"))
     params = as_object(defaults.get("params", defaults))
     values = {name: params.get(LLAMACPP_NAMES.get(name, name)) for name in ("temperature", "top_p", *OFF)}
     # llama-server stores them as 32-bit floats, and shows 0.8 as 0.800000011920929.
@@ -147,7 +147,7 @@ async def _loaded_model(client: ServerClient, name: str) -> JSONObject | None:
     return None
 
 
-async def _described(client: ServerClient, card: Mapping[str, Any], cards: Sequence[Mapping[str, Any]]) -> ServedModel:
+async def _from_card(client: ServerClient, card: Mapping[str, Any], cards: Sequence[Mapping[str, Any]]) -> ServedModel:
     """Build a `ServedModel` from `card`. The other `cards` may list aliases of it."""
     name, owner = card["id"], card.get("owned_by")
     kind = next((kind for kind in KINDS if kind.owned_by == owner), OTHER)
@@ -157,7 +157,7 @@ async def _described(client: ServerClient, card: Mapping[str, Any], cards: Seque
         kind = OLLAMA if version is not None or name.startswith(("hf.co/", "huggingface.co/")) else kind
     aliases = {name, *(map(str, card["aliases"]) if isinstance(card.get("aliases"), list) else ())}
     aliases |= {other["id"] for other in cards if card.get("root") and other.get("root") == card["root"]}
-    props = await _props(client, name) if kind is LLAMACPP else {}
+    props = await _get_props(client, name) if kind is LLAMACPP else {}
     template = props.get("chat_template")
     tokens = {name: str(props.get(name) or "") for name in ("bos_token", "eos_token")}
     facts = {name: count for name in _WEIGHT_FACTS if (count := count_in(card.get("meta"), name))}
@@ -167,7 +167,7 @@ async def _described(client: ServerClient, card: Mapping[str, Any], cards: Seque
         kind,
         context=count_in(card, "max_model_len", "max_input_tokens") or count_in(card.get("meta"), "n_ctx"),
         aliases=frozenset(aliases),
-        answers_any_name=owner in _IGNORE_MODEL_NAME,
+        answers_any_name=owner in _OWNERS_IGNORING_NAME,
         has_ollama_api=version is not None,
         ollama_version=None if version is None else tuple(map(int, re.findall(r"\d{1,9}", str(version)))),
         chat_template=template if isinstance(template, str) else None,
@@ -181,7 +181,7 @@ async def _described(client: ServerClient, card: Mapping[str, Any], cards: Seque
 
 
 def _local_file(path: object, tensor_bytes: int | None) -> Path | None:
-    """The file that a llama-server on this machine names, if this process sees one of the right size there.
+    """The file that a llama-server on this machine names, if a file of the right size exists at that path.
 
     The server may have another working directory, or run in a container.
     """
@@ -194,7 +194,7 @@ def _local_file(path: object, tensor_bytes: int | None) -> Path | None:
     return Path(path) if 0 <= header_bytes <= _MAX_HEADER_BYTES else None
 
 
-async def _props(client: ServerClient, model: str | None) -> JSONObject:
+async def _get_props(client: ServerClient, model: str | None) -> JSONObject:
     """The reply of llama-server's ``/props`` endpoint. A server with several models needs the name of one."""
     props = await client.try_json(f"{client.root}/props")
     if props.get("role") == "router" and model is not None:
@@ -203,14 +203,10 @@ async def _props(client: ServerClient, model: str | None) -> JSONObject:
 
 
 def rejection_error(rejected: RequestRejected, base: str, model: str | None, options: Sequence[str] = ()) -> ModelError:
-    """The error for a request that the server rejected, with advice for the user.
-
-    Args:
-        options: options of the command line that the server does not accept.
-    """
+    """The error for a rejected request, with advice. `options` are the command-line options that caused it."""
     if options:
         advice = f"leave out {' or '.join(options)}"
-    elif rejected.status in _UNAUTHORIZED:
+    elif rejected.status in _UNAUTHORIZED_STATUSES:
         advice = f"set {API_KEY} to a valid key for it"
     elif rejected.status in NOT_FOUND:
         advice = f"is {base} right, and its model '{model}'?" if model else f"is {base} right? It usually ends in /v1"
@@ -256,14 +252,13 @@ def _only_model(cards: Sequence[Mapping[str, Any]], base: str) -> Mapping[str, A
     raise ModelError(f"the server at {base} has {_names(cards)}; name one: --model {base}#{cards[0]['id']}")
 
 
-def _no_model(rejected: RequestRejected, base: str, model: str, cards: Sequence[Mapping[str, Any]]) -> ModelError:
-    """The error for a named model that the server refuses."""
-    if not cards or rejected.status in (*_UNAUTHORIZED, _PAYMENT_REQUIRED):
+def _no_model_error(rejected: RequestRejected, base: str, model: str, cards: Sequence[Mapping[str, Any]]) -> ModelError:
+    if not cards or rejected.status in (*_UNAUTHORIZED_STATUSES, _PAYMENT_REQUIRED):
         return rejection_error(rejected, base, model)
     hint = did_you_mean(model, [card["id"] for card in cards])
     return ModelError(f"the server at {base} has no model '{model}'{hint}; it has {_names(cards)} ({rejected.message})")
 
 
 def _names(cards: Sequence[Mapping[str, Any]]) -> str:
-    more = f" and {len(cards) - _SHOWN_MODELS} more" if len(cards) > _SHOWN_MODELS else ""
-    return ", ".join(card["id"] for card in cards[:_SHOWN_MODELS]) + more
+    more = f" and {len(cards) - _MAX_SHOWN_MODELS} more" if len(cards) > _MAX_SHOWN_MODELS else ""
+    return ", ".join(card["id"] for card in cards[:_MAX_SHOWN_MODELS]) + more

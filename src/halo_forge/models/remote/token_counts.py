@@ -13,20 +13,20 @@ def read_usage(usage: JSONObject) -> Usage:
     if cached is None:
         cached = count_in(usage, "prompt_cache_hit_tokens", "cache_read_input_tokens")  # DeepSeek, Anthropic
     # OpenRouter and Anthropic also count the tokens that were written to the cache.
-    written = count_in(details, "cache_write_tokens") or count_in(usage, "cache_creation_input_tokens")
-    return Usage(*_tokens(usage), cached=cached, cache_write=written or None)
+    cache_writes = count_in(details, "cache_write_tokens") or count_in(usage, "cache_creation_input_tokens")
+    return Usage(*_token_counts(usage), cached=cached, cache_write=cache_writes or None)
 
 
 def read_timings(timings: object) -> Usage:
     """The token counts in llama-server's ``timings``, which it can send with each token."""
-    computed, cached = count_in(timings, "prompt_n"), count_in(timings, "cache_n")
+    uncached, cached = count_in(timings, "prompt_n"), count_in(timings, "cache_n")
     return Usage(
-        None if computed is None else computed + (cached or 0), count_in(timings, "predicted_n"), cached=cached
+        None if uncached is None else uncached + (cached or 0), count_in(timings, "predicted_n"), cached=cached
     )
 
 
-def _tokens(usage: JSONObject) -> tuple[int | None, int | None, int | None]:
-    """The tokens of the prompt, the generated ones including the reasoning, and those of the reasoning alone."""
+def _token_counts(usage: JSONObject) -> tuple[int | None, int | None, int | None]:
+    """(Prompt tokens, generated tokens including reasoning, reasoning tokens)."""
     prompt = count_in(usage, "prompt_tokens", "input_tokens")
     generated = count_in(usage, "completion_tokens", "output_tokens")
     total = count_in(usage, "total_tokens")
@@ -37,9 +37,9 @@ def _tokens(usage: JSONObject) -> tuple[int | None, int | None, int | None]:
         uncounted = total - prompt - (generated or 0)
         cached = sum(count_in(usage, f"cache_{use}_input_tokens") or 0 for use in ("read", "creation"))
         if uncounted > 0 and uncounted == cached:
-            return prompt + uncounted, generated, reasoning  # Anthropic's way to count a cached prompt
+            return prompt + uncounted, generated, reasoning  # Anthropic's prompt count excludes cached tokens
         if uncounted > 0:  # Gemini and xAI count reasoning only in the total
             return prompt, total - prompt, reasoning if reasoning or generated is None else uncounted
     if generated is not None and reasoning is not None and reasoning > generated:
-        generated += reasoning
+        generated += reasoning  # this service evidently counts reasoning separately
     return prompt, generated, reasoning

@@ -24,8 +24,6 @@ _BAD_JSON = "The arguments of the tool call are not a valid JSON object."
 
 @dataclass(slots=True)
 class _PartialCall:
-    """What has arrived of one call."""
-
     index: int | None
     id: str = ""
     names: list[str] = field(default_factory=list)
@@ -34,13 +32,13 @@ class _PartialCall:
 
     @property
     def name(self) -> str:
-        """A name may be repeated, or come in pieces."""
+        """The tool's name, which a server may repeat or send in pieces."""
         return "".join(name for name, _ in groupby(self.names))
 
-    def objects(self) -> list[JSONObject] | None:
+    def argument_objects(self) -> list[JSONObject] | None:
         """The arguments of the call; ``None`` if they are broken.
 
-        There are several if the server gave several calls one index and no ids.
+        The list has several objects if the server gave several calls one index and no ids.
         """
         pieces = self.arguments
         parsed = _parse_objects("".join(pieces))
@@ -48,8 +46,8 @@ class _PartialCall:
             parsed = _parse_objects(pieces[-1])  # each chunk has all the arguments so far
         if parsed is None:
             return None
-        distinct = [value for value, _ in groupby(filter(None, parsed))]  # without repeats, or `{}` as a placeholder
-        return None if len(distinct) > max(1, len(self.names)) else distinct or [{}]
+        objects = [value for value, _ in groupby(filter(None, parsed))]  # without repeats, or `{}` as a placeholder
+        return None if len(objects) > max(1, len(self.names)) else objects or [{}]
 
 
 @dataclass(slots=True)
@@ -65,7 +63,7 @@ class CallReader:
         """Read a message, a delta, or an item of the Responses API."""
         if message.get("type") == "function_call":
             self._add_chunk({"index": len(self._calls), "id": message.get("call_id"), "function": message})
-        if isinstance(message.get("function_call"), dict):  # the form before ``tool_calls``
+        if isinstance(message.get("function_call"), dict):  # OpenAI's legacy field, replaced by ``tool_calls``
             self._add_chunk({"index": 0, "function": message["function_call"]})
         for call in as_objects(message.get("tool_calls")):
             self._add_chunk(call)
@@ -88,13 +86,13 @@ class CallReader:
 
     def _continued_call(self, index: int | None, call_id: str, *, has_name: bool) -> _PartialCall | None:
         """The call that a chunk belongs to; ``None`` if it starts a new one."""
-        at_index = [call for call in self._calls if index is None or call.index == index]
-        if with_id := [call for call in at_index if call_id and call.id == call_id]:
-            return with_id[-1]
-        if not at_index:
+        same_index = [call for call in self._calls if index is None or call.index == index]
+        if same_id := [call for call in same_index if call_id and call.id == call_id]:
+            return same_id[-1]
+        if not same_index:
             is_only_arguments = self._calls and not (has_name or call_id)
             return self._calls[-1] if is_only_arguments else None
-        call = at_index[-1]
+        call = same_index[-1]
         if not has_name:
             return call
         if index is None:
@@ -106,11 +104,11 @@ class CallReader:
         """Returns ``(calls, None)``, or ``((), what is wrong)`` if one of the calls is broken."""
         calls = []
         for call in self._without_repeats():
-            if (objects := call.objects()) is None:
+            if (argument_objects := call.argument_objects()) is None:
                 return (), _BAD_JSON
-            first, *further = objects
+            first, *others = argument_objects
             calls.append(ToolCall(call.id, call.name, first, call.echo))
-            calls += [ToolCall("", call.name, arguments) for arguments in further]
+            calls += [ToolCall("", call.name, arguments) for arguments in others]
         return tuple(calls), None
 
     def as_text(self) -> str | None:
@@ -121,13 +119,13 @@ class CallReader:
         """The calls, without the closing chunks that repeat a streamed call under a new id."""
         for earlier, call in zip([None, *self._calls], self._calls, strict=False):
             was_streamed = earlier is not None and earlier.index == call.index and len(earlier.arguments) > 1
-            if earlier is None or not was_streamed or call.objects() not in (earlier.objects(), [{}]):
+            if earlier is None or not was_streamed or call.argument_objects() not in (earlier.argument_objects(), [{}]):
                 yield call
 
 
 def _parse_objects(text: str) -> list[JSONObject] | None:
     """The JSON objects that follow each other in a text; ``None`` if it has anything else."""
-    objects = []
+    argument_objects = []
     while text := text.lstrip():
         try:
             value, end = json.JSONDecoder().raw_decode(text)
@@ -135,6 +133,6 @@ def _parse_objects(text: str) -> list[JSONObject] | None:
             return None
         if not isinstance(value, dict):
             return None
-        objects.append(value)
+        argument_objects.append(value)
         text = text[end:]
-    return objects
+    return argument_objects

@@ -4,7 +4,7 @@ The sampling loop is in `halo_forge.models.generation_loop`. Nothing is padded: 
 in a step each sequence has its own position. The `generate` method of transformers can do neither, and draws all
 samples from one random stream.
 
-Each sample has its own random numbers, and its place in the batch affects its sums as little as possible (see `slots`).
+Each sample has its own random numbers, and its row in the batch affects rounding as little as possible (see `slots`).
 The last bits may still depend on it: on CPUs, Intel's MKL rounds differently depending on the memory address of its
 input. So `ModelInfo.deterministic` is false.
 
@@ -39,9 +39,9 @@ from halo_forge.models.transformers.load import (
 )
 from halo_forge.models.transformers.slots import ROWS, PrefilledCache, TorchSlots, prefill, unsupported_reason
 
-_SLOTS = {"cpu": 64, "cuda": 256}
-_MIN_SHARED_TOKENS = 256  # tokens; a prompt that shares fewer with the last one is computed whole
-_CACHE_SHARE = 0.25  # of `free_memory` once the weights are loaded, for the keys and values of all slots
+_MAX_SLOTS = {"cpu": 64, "cuda": 256}
+_MIN_SHARED_TOKENS = 256  # a shorter prefix that is shared with the previous prompt is not reused
+_KV_FRACTION = 0.25  # of `free_memory` once the weights are loaded, for the keys and values of all slots
 
 
 class TransformersEngine(DecoderEngine):
@@ -64,27 +64,27 @@ class TransformersEngine(DecoderEngine):
             dtype: name of a torch data type; by default chosen by device and weights.
             slots: number of concurrent samples; by default as many as are fast and fit into memory.
 
-        The others are those of `halo_forge.models.registry.EngineRequest`.
+        The other arguments are fields of `halo_forge.models.registry.EngineRequest`.
         """
         weights = resolve(path, fetch)
         config = read_config(weights)
-        if (why := unsupported_reason(config, linear=True)) is not None:
-            raise ModelError(f"engine transformers cannot run {path}: {why}; export it to GGUF for llamacpp")
+        if (reason := unsupported_reason(config, linear=True)) is not None:
+            raise ModelError(f"engine transformers cannot run {path}: {reason}; export it to GGUF for llamacpp")
         device = choose_device()
-        chosen = choose_dtype(config, weights, device) if dtype is None else dtype
+        dtype_name = choose_dtype(config, weights, device) if dtype is None else dtype
         tokenizer = read_prompt_tokenizer(weights, settings, path)
-        version = f"{transformers.__version__}, torch {torch.__version__}, {device} {chosen}"
+        version = f"{transformers.__version__}, torch {torch.__version__}, {device} {dtype_name}"
         info = weights.info(path, name, source, "transformers", version)
         self.on_processors = device == "cpu"
         self.device, self.context_length = device, context_of(config)
         self.placement = placement_on(device)
-        longest = max_sequence_length(longest_prompt // 2, settings, longest_answer)  # assumes two bytes per token
+        max_length = max_sequence_length(longest_prompt // 2, settings, longest_answer)  # assumes two bytes per token
         super().__init__(
             info,
             tokenizer,
             settings,
             lambda: _TorchDecoder(
-                load(weights, device, chosen, keep_quantized=True), context_of(config), longest, slots
+                load(weights, device, dtype_name, keep_quantized=True), context_of(config), max_length, slots
             ),
         )
 
@@ -93,35 +93,35 @@ class TransformersEngine(DecoderEngine):
 class _TorchDecoder:
     _model: Any
     context: int
-    _longest: int  # tokens of the longest sequence
-    _count: int | None  # number of slots; `None` means as many as are fast and fit into memory
-    _last: tuple[list[int], PrefilledCache] | None = None  # the last prompt's tokens and KV cache
+    _max_length: int  # tokens of the longest sequence
+    _slot_count: int | None  # number of slots; `None` means as many as are fast and fit into memory
+    _last_prompt: tuple[list[int], PrefilledCache] | None = None  # the last prompt's tokens and KV cache
 
     def prefill(self, tokens: list[int]) -> PrefilledCache:
         start = self._take_shared_prefix(tokens)
         prompt: PrefilledCache = prefill(self._model, tokens, start)
-        self._last = tokens, prompt
+        self._last_prompt = tokens, prompt
         return prompt
 
     def _take_shared_prefix(self, tokens: list[int]) -> PrefilledCache | None:
-        """The KV cache of the prefix that `tokens` share with the last prompt. If it is short, that cache is freed."""
-        last, self._last = self._last, None
+        """The KV cache of the prefix that `tokens` share with the last prompt. Returns ``None`` if it is too short."""
+        last, self._last_prompt = self._last_prompt, None
         shared = 0 if last is None else common_length(tokens[:-1], last[0])
         return last[1].first(shared) if last is not None and shared >= _MIN_SHARED_TOKENS else None
 
     def slots(self, prompt: PrefilledCache) -> TorchSlots:
-        if self._count is not None:
-            return TorchSlots(self._model, self._count)
+        if self._slot_count is not None:
+            return TorchSlots(self._model, self._slot_count)
         device = self._model.device.type
-        by_memory = int(_CACHE_SHARE * free_memory(device) / prompt.slot_bytes(self._longest))
-        fitting = min(_SLOTS[device], max(1, by_memory))
-        return TorchSlots(self._model, fitting - fitting % ROWS if fitting > ROWS else fitting)
+        memory_limit = int(_KV_FRACTION * free_memory(device) / prompt.slot_bytes(self._max_length))
+        count = min(_MAX_SLOTS[device], max(1, memory_limit))
+        return TorchSlots(self._model, count - count % ROWS if count > ROWS else count)
 
     def fewer_slots(self, count: int) -> TorchSlots:
-        self._last = None
+        self._last_prompt = None
         torch.cuda.empty_cache()  # does nothing without a GPU
         return TorchSlots(self._model, count)
 
     def close(self) -> None:
-        self._model = self._last = None
+        self._model = self._last_prompt = None
         torch.cuda.empty_cache()

@@ -3,8 +3,8 @@
 A model that also takes images describes its language model in a part of its configuration (``text_config``). Only
 text is given to it. Code that comes with a model (``trust_remote_code``) is never run.
 
-Quantised weights (FP8, GPTQ, AWQ, bitsandbytes, …) are numbers with separate scales, so they cannot be cast. They are
-loaded by transformers as they are, or converted to floating-point numbers.
+Quantised weights (FP8, GPTQ, AWQ, bitsandbytes, …) have separate scales, so they cannot simply be cast. They are either
+kept quantised, or dequantised by transformers.
 """
 
 from __future__ import annotations
@@ -32,13 +32,13 @@ from halo_forge.models.transformers import adapters
 
 _DEFAULT_CONTEXT = 4096  # if the configuration does not give one
 _BITSANDBYTES = "bitsandbytes"
-_TOKENIZER = "tokenizer.json"
-_TEKKEN = "tekken.json"  # Mistral's own tokenizer
-_MEMORY_SHARE = 0.5  # of the memory of a machine without a GPU, for weights in full precision
+_TOKENIZER_FILE = "tokenizer.json"
+_TEKKEN_FILE = "tekken.json"  # Mistral's own tokenizer
+_MAX_MEMORY_FRACTION = 0.5  # on a CPU, float32 is used if the weights fit into this fraction of the memory
 
 
 @contextmanager
-def _errors_about(directory: Path) -> Iterator[None]:
+def _as_model_error(directory: Path) -> Iterator[None]:
     """Turn any error into a `ModelError`, because transformers may raise anything."""
     try:
         yield
@@ -51,7 +51,7 @@ def _errors_about(directory: Path) -> Iterator[None]:
 
 
 def read_config(weights: Checkpoint) -> Any:
-    with _errors_about(weights.base):
+    with _as_model_error(weights.base):
         return transformers.AutoConfig.from_pretrained(weights.base, local_files_only=True)
 
 
@@ -63,32 +63,32 @@ def read_prompt_tokenizer(weights: Checkpoint, settings: SamplingSettings, path:
 def tokenizer_directory(weights: Checkpoint) -> Path:
     """The directory of the tokenizer: the last adapter that has one, or else the base."""
     directories = [*reversed(weights.adapters), weights.base]
-    files = ("tokenizer_config.json", _TEKKEN)
+    files = ("tokenizer_config.json", _TEKKEN_FILE)
     return next((p for p in directories if any(os.path.isfile(p / file) for file in files)), weights.base)
 
 
 def read_tokenizer(weights: Checkpoint) -> Any:
     directory = tokenizer_directory(weights)
-    with _errors_about(directory):
+    with _as_model_error(directory):
         tokenizer = transformers.AutoTokenizer.from_pretrained(directory, local_files_only=True)
-    if not tokenizer.chat_template and os.path.isfile(directory / _TEKKEN) and find_spec("mistral_common") is None:
+    if not tokenizer.chat_template and os.path.isfile(directory / _TEKKEN_FILE) and find_spec("mistral_common") is None:
         # transformers would load another tokenizer file, and the model would be mistaken for a base model
         raise ModelError(f"{directory} has Mistral's own tokenizer; run: {pip_install('mistral-common')}")
-    if type(tokenizer) is transformers.GPT2Tokenizer and os.path.isfile(directory / _TOKENIZER):
-        # This class splits every text like GPT-2, whatever the file says. SmolLM2 was trained on single digits.
-        with _errors_about(directory):
-            published = tokenizers.Tokenizer.from_file(str(directory / _TOKENIZER))
-        tokenizer.backend_tokenizer.pre_tokenizer = published.pre_tokenizer
+    if type(tokenizer) is transformers.GPT2Tokenizer and os.path.isfile(directory / _TOKENIZER_FILE):
+        # This class splits every text like GPT-2, whatever the file says. SmolLM2 needs one token per digit.
+        with _as_model_error(directory):
+            original = tokenizers.Tokenizer.from_file(str(directory / _TOKENIZER_FILE))
+        tokenizer.backend_tokenizer.pre_tokenizer = original.pre_tokenizer
     return tokenizer
 
 
 def read_eos_ids(weights: Checkpoint) -> set[int]:
     """The EOS token ids, from ``generation_config.json`` if the file exists, or else from the configuration."""
-    with _errors_about(weights.base):
+    with _as_model_error(weights.base):
         if os.path.isfile(weights.base / "generation_config.json"):
             ids = transformers.GenerationConfig.from_pretrained(weights.base, local_files_only=True).eos_token_id
         else:
-            ids = _setting(read_config(weights), "eos_token_id")
+            ids = _config_value(read_config(weights), "eos_token_id")
     return {int(i) for i in (ids if isinstance(ids, list) else [ids]) if i is not None}
 
 
@@ -96,7 +96,7 @@ def context_of(config: Any) -> int:
     return int(getattr(config.get_text_config(), "max_position_embeddings", _DEFAULT_CONTEXT))
 
 
-def _setting(config: Any, name: str) -> Any:
+def _config_value(config: Any, name: str) -> Any:
     """The attribute `name` of a model's configuration, or else of its nested text configuration, or ``None``."""
     value = getattr(config, name, None)
     return getattr(config.get_text_config(), name, None) if value is None else value
@@ -104,7 +104,7 @@ def _setting(config: Any, name: str) -> Any:
 
 def quantization_of(config: Any) -> str | None:
     """The method by which the weights are quantised, or ``None`` if they are plain floating-point numbers."""
-    settings = _setting(config, "quantization_config")
+    settings = _config_value(config, "quantization_config")
     return None if settings is None else str(settings.get("quant_method", _BITSANDBYTES))  # older files do not name it
 
 
@@ -117,7 +117,7 @@ def can_be_floats(config: Any) -> bool:
 def _dequantizes_on_load(config: Any) -> bool:
     name = quantization_of(config)
     try:
-        method = AutoQuantizationConfig.from_dict(_setting(config, "quantization_config"))
+        method = AutoQuantizationConfig.from_dict(_config_value(config, "quantization_config"))
     except ImportError as error:
         raise ModelError(f"the model has {name} weights: {first_line(error)}") from error
     except ValueError as error:  # such weights would be loaded without their scales
@@ -135,7 +135,7 @@ def choose_device() -> str:
     if (advice := triton.advice()) is not None:
         logging.getLogger(__name__).warning("the model may fail to run: %s", advice)
     if (gpu := machine_gpu()) is not None and gpu.target == STRIX_HALO:
-        # Up to torch 2.9, attention would otherwise need memory in the square of the length.
+        # Up to torch 2.9, attention would otherwise need memory quadratic in the sequence length.
         os.environ.setdefault("TORCH_ROCM_AOTRITON_ENABLE_EXPERIMENTAL", "1")
     return "cuda"
 
@@ -148,17 +148,17 @@ def placement_on(device: str) -> Placement:
 def choose_dtype(config: Any, weights: Checkpoint, device: str) -> str:
     """The name of the torch data type for the weights.
 
-    A GPU uses the type in which the weights are stored. A CPU uses float32, the type for which greedy tokens were found
-    to be correct, if that takes at most half of the memory, and bfloat16 otherwise.
+    A GPU uses the type in which the weights are stored. A CPU uses float32, the type in which greedy decoding was
+    verified, if that takes at most half of the memory, and bfloat16 otherwise.
     """
     if device != "cpu":
         return stored_dtype_name(config)
-    return "float32" if float32_bytes(weights, config) <= _MEMORY_SHARE * free_memory("cpu") else "bfloat16"
+    return "float32" if float32_bytes(weights, config) <= _MAX_MEMORY_FRACTION * free_memory("cpu") else "bfloat16"
 
 
 def stored_dtype(config: Any) -> Any:
     """The type of the weights, or the one to calculate in if they are quantised."""
-    return getattr(torch, str(_setting(config, "dtype") or "float32").removeprefix("torch."))
+    return getattr(torch, str(_config_value(config, "dtype") or "float32").removeprefix("torch."))
 
 
 def stored_dtype_name(config: Any) -> str:
@@ -172,8 +172,8 @@ def takes_images(config: Any) -> bool:
 
 
 def float32_bytes(weights: Checkpoint, config: Any) -> float:
-    if quantization_of(config) is not None:  # files of any number of bits
-        with _errors_about(weights.base), torch.device("meta"):
+    if quantization_of(config) is not None:  # the file size does not tell the parameter count
+        with _as_model_error(weights.base), torch.device("meta"):
             return float(torch.float32.itemsize * _model_class(config).from_config(config).num_parameters())
     return float(weight_bytes(weights.base) * torch.float32.itemsize / stored_dtype(config).itemsize)
 
@@ -197,33 +197,34 @@ def load(weights: Checkpoint, device: str, dtype: str, *, keep_quantized: bool =
 
     Quantised weights are converted to `dtype`, unless `keep_quantized` is set and there is no adapter.
     """
-    transformers.logging.set_verbosity_error()  # important messages become errors below
+    transformers.logging.set_verbosity_error()  # the warnings that matter are checked below and raised as errors
     transformers.logging.disable_progress_bar()
-    logging.getLogger(_BITSANDBYTES).setLevel(logging.ERROR)  # it warns at each calculation
-    wanted = getattr(torch, dtype)
+    logging.getLogger(_BITSANDBYTES).setLevel(logging.ERROR)  # it warns on every forward pass
+    target_dtype = getattr(torch, dtype)
     config = read_config(weights)
-    quantized = quantization_of(config) is not None
-    converts = quantized and _dequantizes_on_load(config)
-    keep = quantized and keep_quantized and not weights.adapters
-    with _errors_about(weights.top):
-        if quantized and not keep:
-            arguments = _dequantize_arguments(weights, config, converts)
+    is_quantized = quantization_of(config) is not None
+    dequantizes_on_load = is_quantized and _dequantizes_on_load(config)
+    stays_quantized = is_quantized and keep_quantized and not weights.adapters
+    with _as_model_error(weights.top):
+        if is_quantized and not stays_quantized:
+            arguments = _dequantize_arguments(weights, config, dequantizes_on_load)
         else:  # straight to the GPU, which may have more memory than the machine
-            arguments = {} if device == "cpu" and not keep else {"device_map": device}
-        if not quantized:
+            arguments = {} if device == "cpu" and not stays_quantized else {"device_map": device}
+        if not is_quantized:
             arguments["use_kernels"] = False  # transformers would download kernels for the device from the hub
         model, loading_info = _model_class(config).from_pretrained(
             weights.base,
-            dtype=torch.promote_types(stored_dtype(config), wanted) if weights.adapters else wanted,  # rounded once
+            # adapters are merged in the wider type, so that the weights are rounded only once
+            dtype=torch.promote_types(stored_dtype(config), target_dtype) if weights.adapters else target_dtype,
             local_files_only=True,
             output_loading_info=True,
             **arguments,
         )
-        if not keep and getattr(model, "hf_quantizer", None) is not None:
+        if not stays_quantized and getattr(model, "hf_quantizer", None) is not None:
             model = model.dequantize(model.dtype)
         for adapter in weights.adapters:
             model = adapters.merged(adapters.with_adapter(model, adapter))
-        model = model.eval() if keep else cast(model, wanted).to(device).eval()
+        model = model.eval() if stays_quantized else cast(model, target_dtype).to(device).eval()
     if missing := sorted(loading_info["missing_keys"]):
         raise ModelError(
             f"{weights.base}: {len(missing)} tensors are missing ({missing[0]}, …); copy the directory again"
@@ -236,11 +237,11 @@ def cast(model: Any, dtype: Any) -> Any:
 
     Torch's own cast would also round what has to stay in float32: rotary frequencies, and the routers of some models.
     """
-    kept = {*(model._keep_in_fp32_modules_strict or ())} if dtype != torch.float32 else set()
+    float32_modules = {*(model._keep_in_fp32_modules_strict or ())} if dtype != torch.float32 else set()
     if dtype == torch.float16:
-        kept |= {*(model._keep_in_fp32_modules or ())}
+        float32_modules |= {*(model._keep_in_fp32_modules or ())}
     for name, weights in model.named_parameters():
-        if weights.is_floating_point() and not any(part in name for part in kept):
+        if weights.is_floating_point() and not any(part in name for part in float32_modules):
             weights.data = weights.data.to(dtype)
     model.config.dtype = dtype
     return model
@@ -248,24 +249,20 @@ def cast(model: Any, dtype: Any) -> Any:
 
 def layer_names(weights: Checkpoint, config: Any) -> set[str]:
     """The names of a model's layers, both in its files and in the class that its configuration names."""
-    with _errors_about(weights.base), torch.device("meta"):
+    with _as_model_error(weights.base), torch.device("meta"):
         declared_class = getattr(transformers, (config.architectures or [""])[0], None)
         model = _model_class(config).from_config(config) if declared_class is None else declared_class(config)
-        stored = adapters.tensor_shapes(weight_files(weights.base))
-    return {*dict(model.named_modules()), *(name.rpartition(".")[0] for name in stored)}
+        tensor_names = adapters.tensor_shapes(weight_files(weights.base))
+    return {*dict(model.named_modules()), *(name.rpartition(".")[0] for name in tensor_names)}
 
 
-def _dequantize_arguments(weights: Checkpoint, config: Any, converts: bool) -> dict[str, Any]:
-    """The arguments of ``from_pretrained`` for dequantizing the weights.
-
-    `converts` says whether transformers can dequantize this kind of weights while it loads them.
-    """
+def _dequantize_arguments(weights: Checkpoint, config: Any, dequantizes_on_load: bool) -> dict[str, Any]:
     if not can_be_floats(config):
         raise ModelError(
             f"{weights.base} has {quantization_of(config)} weights, which can neither be trained nor merged with an "
             "adapter; give the model that they were made from"
         )
-    if converts:
+    if dequantizes_on_load:
         owner = config if getattr(config, "quantization_config", None) else config.get_text_config()
         owner.quantization_config = {**owner.quantization_config, "dequantize": True}
     return {"config": config, "device_map": "cpu"}  # converting takes more memory than the weights

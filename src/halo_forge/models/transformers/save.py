@@ -17,17 +17,13 @@ from halo_forge.types import JSONObject
 # These keys of a configuration count the layers for multi-token prediction, which transformers does not load.
 PREDICTION_LAYERS = ("mtp_num_hidden_layers", "num_nextn_predict_layers")
 _CHANGED_BY_MERGING = ("tie_word_embeddings", "vocab_size", *PREDICTION_LAYERS)
-_GENERATION = "generation_config.json"
+_GENERATION_CONFIG = "generation_config.json"
 _SENTENCEPIECE = "tokenizer.model"  # llama.cpp's converter needs it
-_PROCESSOR = ("processor_config.json", "preprocessor_config.json", "video_preprocessor_config.json")
+_PROCESSOR_FILES = ("processor_config.json", "preprocessor_config.json", "video_preprocessor_config.json")
 
 
 def save_model(model: Any, source: Checkpoint, directory: Path, ends: Collection[int] = ()) -> None:
-    """Save a model, with the tokenizer and the other files of the `source` that it was loaded from.
-
-    Args:
-        ends: the tokens that end its answers, if they are to replace those that `source` names.
-    """
+    """Save a model with the tokenizer and other files of its `source`. `ends`, if given, replaces the EOS ids."""
     text_config = model.config.get_text_config()
     for key in PREDICTION_LAYERS:
         if getattr(text_config, key, None):
@@ -37,40 +33,42 @@ def save_model(model: Any, source: Checkpoint, directory: Path, ends: Collection
     generation = _generation_settings(model, source.base) | ({"eos_token_id": sorted(ends)} if ends else {})
     model.generation_config = transformers.GenerationConfig()
     model.save_pretrained(directory)
-    _write(directory / _GENERATION, generation)
-    _write(directory / MODEL_FILE, _as_published(_read(directory / MODEL_FILE), _read(source.base / MODEL_FILE)))
+    _write_json(directory / _GENERATION_CONFIG, generation)
+    _write_json(
+        directory / MODEL_FILE, _update_config(_read_json(directory / MODEL_FILE), _read_json(source.base / MODEL_FILE))
+    )
 
     read_tokenizer(source).save_pretrained(directory)
-    for name in (_SENTENCEPIECE, *(_PROCESSOR if takes_images(model.config) else ())):
+    for name in (_SENTENCEPIECE, *(_PROCESSOR_FILES if takes_images(model.config) else ())):
         for folder in (source.base, tokenizer_directory(source)):
             if (folder / name).is_file():
                 shutil.copyfile(folder / name, directory / name)
 
 
 def _generation_settings(model: Any, base: Path) -> JSONObject:
-    if (base / _GENERATION).is_file():
-        return _read(base / _GENERATION)
+    if (base / _GENERATION_CONFIG).is_file():
+        return _read_json(base / _GENERATION_CONFIG)
     return dict(model.generation_config.to_diff_dict())
 
 
-def _as_published(saved: JSONObject, published: JSONObject) -> JSONObject:
-    """The `published` configuration with what merging may have changed, unless `saved` is of another architecture.
+def _update_config(saved: JSONObject, original: JSONObject) -> JSONObject:
+    """The `original` configuration, updated with the keys that merging may change; `saved` if architectures differ.
 
-    transformers renames keys and values when it saves them. Other programs know only the published ones: llama.cpp's
+    transformers renames keys and values when it saves them. Other programs know only the original names: llama.cpp's
     converter would take Granite's renamed attention layers for Mamba.
     """
-    if any(saved.get(key) != published.get(key) for key in ("model_type", "architectures")):
+    if any(saved.get(key) != original.get(key) for key in ("model_type", "architectures")):
         return saved
-    kept = {key: value for key, value in published.items() if key != "quantization_config"}
-    kept |= {key: saved[key] for key in _CHANGED_BY_MERGING if key in saved}
-    if isinstance(kept.get("text_config"), dict):
-        kept["text_config"] = _as_published(saved["text_config"], kept["text_config"])
-    return kept
+    config = {key: value for key, value in original.items() if key != "quantization_config"}
+    config |= {key: saved[key] for key in _CHANGED_BY_MERGING if key in saved}
+    if isinstance(config.get("text_config"), dict):
+        config["text_config"] = _update_config(saved["text_config"], config["text_config"])
+    return config
 
 
-def _read(file: Path) -> JSONObject:
+def _read_json(file: Path) -> JSONObject:
     return dict(json.loads(file.read_bytes()))
 
 
-def _write(file: Path, content: JSONObject) -> None:
+def _write_json(file: Path, content: JSONObject) -> None:
     file.write_text(json.dumps(content, indent=2) + "\n")

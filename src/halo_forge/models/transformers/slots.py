@@ -1,7 +1,7 @@
 """Run many sequences at different positions through one causal model of transformers, with a shared cache.
 
 Each sequence has a slot: row ``i`` of every layer's keys and values, with its token ``p`` in column ``p``. There is no
-padding on the left, so a sequence's columns never move, and its sums have the same order whatever else is in the batch.
+padding on the left, so a sequence's columns never move, and its floating-point sums have the same order in any batch.
 The number of rows is a multiple of eight, with idle rows at the end: with fewer than four rows, the matrix kernels of
 CPUs use a different algorithm and round differently. From four rows on, a row's result was measured to be the same to
 the last bit.
@@ -22,7 +22,7 @@ import torch
 import transformers
 
 ROWS = 8  # the rows of a step are padded to a multiple of this; see above
-_COLUMNS = 64  # widths are multiples of this, so that few different shapes occur
+_COLUMN_STEP = 64  # the cache's length is rounded up to a multiple of this, so that few different shapes occur
 _FULL, _SLIDING, _LINEAR = "full_attention", "sliding_attention", "linear_attention"
 # transformers gives the layers of state-space models such as Mamba the same name, but their states are different.
 _LINEAR_MODELS = ("qwen3_next", "qwen3_5_text", "qwen3_5_moe_text")
@@ -37,11 +37,11 @@ def unsupported_reason(config: Any, *, linear: bool = False) -> str | None:
         return "it is an encoder with a decoder"
     config = config.get_text_config()
     linear = linear and config.model_type in _LINEAR_MODELS
-    unknown = _kinds(config) - {_FULL, _LINEAR if linear else _SLIDING}
+    unknown = _layer_types(config) - {_FULL, _LINEAR if linear else _SLIDING}
     return f"it has layers of the kind {', '.join(sorted(unknown))}" if unknown else None
 
 
-def _kinds(config: Any) -> set[str]:
+def _layer_types(config: Any) -> set[str]:
     return set(getattr(config, "layer_types", None) or ())
 
 
@@ -49,14 +49,15 @@ def _kinds(config: Any) -> set[str]:
 class PrefilledCache:
     """The cache of each layer after a prompt has been processed. It can be copied into any number of slots.
 
-    These are keys and values, each of shape (1, heads, tokens, width), or the two states of a layer in `linear`.
+    Each item of `layers` is (keys, values), of shape (1, heads, tokens, head size). For the linear-attention layers,
+    whose indices are in `linear`, it is (convolution state, recurrent state).
     """
 
     layers: list[tuple[Any, Any]]
     linear: frozenset[int]
 
     def first(self, tokens: int) -> PrefilledCache | None:
-        """The cache of the first `tokens` tokens; ``None`` with linear attention, whose states cannot go back."""
+        """The cache of the first `tokens` tokens; ``None`` with linear attention, which cannot be rolled back."""
         if self.linear:
             return None
         return PrefilledCache([(k[:, :, :tokens], v[:, :, :tokens]) for k, v in self.layers], self.linear)
@@ -70,7 +71,7 @@ class PrefilledCache:
         )
 
 
-Prompt = PrefilledCache  # the released name
+Prompt = PrefilledCache  # alias for compatibility with earlier releases
 
 
 def cache_argument(model: Any) -> str:
@@ -82,15 +83,15 @@ def cache_argument(model: Any) -> str:
 def prefill(model: Any, tokens: list[int], start: PrefilledCache | None = None) -> PrefilledCache:
     """Process a single prompt, so that nothing is padded. `start` is the cache of a prefix of it."""
     config = model.config.get_text_config()
-    if _LINEAR not in _kinds(config):
+    if _LINEAR not in _layer_types(config):
         cache = transformers.DynamicCache()  # without a config it keeps all columns, even for sliding windows
         for index, (keys, values) in enumerate(() if start is None else start.layers):
             cache.update(keys, values, index)
-        _run(model, tokens[cache.get_seq_length() :], cache)
+        _forward(model, tokens[cache.get_seq_length() :], cache)
         return PrefilledCache([(layer.keys, layer.values) for layer in cache.layers], frozenset())
-    # The first step gets the last token again. That changes no keys, but it would update a linear state twice.
+    # Leave out the last token: the first decoding step feeds it again, which would update a linear state twice.
     cache = transformers.DynamicCache(config=config)
-    _run(model, tokens[:-1] or tokens, cache)
+    _forward(model, tokens[:-1] or tokens, cache)
     linear = frozenset(index for index, kind in enumerate(config.layer_types) if kind == _LINEAR)
     layers = []
     for index, layer in enumerate(cache.layers):
@@ -99,7 +100,7 @@ def prefill(model: Any, tokens: list[int], start: PrefilledCache | None = None) 
     return PrefilledCache(layers, linear)
 
 
-def _run(model: Any, tokens: list[int], cache: Any) -> None:
+def _forward(model: Any, tokens: list[int], cache: Any) -> None:
     ids = torch.tensor([tokens], device=model.device)
     model(input_ids=ids, use_cache=True, logits_to_keep=1, **{cache_argument(model): cache})
 
@@ -113,21 +114,21 @@ class TorchSlots:
         self._model = model
         self._config = model.config.get_text_config()
         self._cache_argument = cache_argument(model)
-        self._layers: list[_Attention | _Linear] = []
+        self._layers: list[_AttentionCache | _LinearAttentionCache] = []
         self._rows = self._columns = 0
-        self._view = _View()
+        self._view = _StepView()
 
     @torch.inference_mode()
     def place(self, row: int, prompt: PrefilledCache, tokens: int) -> None:
         if not self._layers:
             self._layers = [
-                (_Linear if index in prompt.linear else _Attention)(parts, self._view)
+                (_LinearAttentionCache if index in prompt.linear else _AttentionCache)(parts, self._view)
                 for index, parts in enumerate(prompt.layers)
             ]
         if row >= self._rows or tokens > self._columns:
             if row >= self._rows:  # doubled, because each growth copies the cache
                 self._rows = min(self.count, max(2 * self._rows, _round_up(row + 1, ROWS)))
-            self._columns = max(self._columns, _round_up(tokens, _COLUMNS))
+            self._columns = max(self._columns, _round_up(tokens, _COLUMN_STEP))
             for layer in self._layers:
                 layer.grow(self._rows, self._columns)
         for layer, parts in zip(self._layers, prompt.layers, strict=True):
@@ -142,70 +143,72 @@ class TorchSlots:
     def step(self, tokens: list[int], positions: list[int]) -> Any:
         """Run the model for one more token in each slot, and return the logits in the model's data type."""
         device = self._model.device
-        live = len(tokens)
-        rows = min(_round_up(live, ROWS), self.count)
-        idle = [0] * (rows - live)
-        where = torch.tensor(positions + idle, device=device)
-        width = min(_round_up(max(positions) + 1, _COLUMNS), self._columns)
+        active_rows = len(tokens)
+        rows = min(_round_up(active_rows, ROWS), self.count)
+        padding = [0] * (rows - active_rows)
+        position_ids = torch.tensor(positions + padding, device=device)
+        width = min(_round_up(max(positions) + 1, _COLUMN_STEP), self._columns)
         view = self._view
-        view.rows, view.columns, view.width = torch.arange(rows, device=device), where, width
+        view.rows, view.columns, view.width = torch.arange(rows, device=device), position_ids, width
         output = self._model(
-            input_ids=torch.tensor(tokens + idle, device=device)[:, None],
-            position_ids=where[:, None],
-            attention_mask=self._masks(where, width),
+            input_ids=torch.tensor(tokens + padding, device=device)[:, None],
+            position_ids=position_ids[:, None],
+            attention_mask=self._masks(position_ids, width),
             use_cache=True,
             **{self._cache_argument: transformers.cache_utils.Cache(layers=[layer.cache() for layer in self._layers])},
         )
-        return output.logits[:live, -1]
+        return output.logits[:active_rows, -1]
 
-    def _masks(self, where: Any, width: int) -> Any:
+    def _masks(self, position_ids: Any, width: int) -> Any:
         """The additive attention mask, shape (rows, 1, 1, width), or a dict with one for each of two kinds of layer."""
-        kinds = _kinds(self._config)
+        kinds = _layer_types(self._config)
         window = getattr(self._config, "sliding_window", None)
         if not kinds:  # all layers are of one kind, so the window, if any, applies to all
-            return self._mask(where, width, window)
-        masks = {kind: self._mask(where, width, window if kind == _SLIDING else None) for kind in kinds - {_LINEAR}}
+            return self._mask(position_ids, width, window)
+        masks = {
+            kind: self._mask(position_ids, width, window if kind == _SLIDING else None) for kind in kinds - {_LINEAR}
+        }
         if _LINEAR in kinds:
             masks[_LINEAR] = None  # such a layer would only use a mask for padding
         return masks if len(masks) > 1 else next(iter(masks.values()))
 
-    def _mask(self, where: Any, width: int, window: int | None) -> Any:
-        columns = torch.arange(width, device=where.device)
-        visible = columns <= where[:, None]
+    def _mask(self, position_ids: Any, width: int, window: int | None) -> Any:
+        columns = torch.arange(width, device=position_ids.device)
+        visible = columns <= position_ids[:, None]
         if window is not None:
-            visible &= columns > where[:, None] - window
+            visible &= columns > position_ids[:, None] - window
         dtype = self._view.dtype  # the model's own type may be that of quantised weights
-        mask = torch.zeros(visible.shape, dtype=dtype, device=where.device)
+        mask = torch.zeros(visible.shape, dtype=dtype, device=position_ids.device)
         return mask.masked_fill_(~visible, torch.finfo(dtype).min)[:, None, None, :]
 
 
-Slots = TorchSlots  # the released name
+Slots = TorchSlots  # alias for compatibility with earlier releases
 
 
-class _View:
+class _StepView:
     """The part of the cache that a step uses. All layers share one view."""
 
-    rows: Any
-    columns: Any
-    width: int
-    dtype: Any  # of keys and values
+    rows: Any  # the indices of the slots in the step
+    columns: Any  # for each row, the position of its new token
+    width: int  # how many columns attention reads
+    dtype: Any  # the type of the keys and values
 
 
-class _Attention:
-    """One layer's keys and values, shape (slots, heads, columns, width), with the interface of transformers' cache."""
+class _AttentionCache:
+    """One layer's keys and values, shape (slots, heads, columns, head size), as a transformers cache layer."""
 
     is_initialized = True
     is_sliding = False
     is_compileable = False
     is_croppable = False
 
-    def __init__(self, parts: tuple[Any, Any], view: _View) -> None:
+    def __init__(self, parts: tuple[Any, Any], view: _StepView) -> None:
         self.keys, self.values = (part.new_zeros((0, part.shape[1], 0, part.shape[3])) for part in parts)
         self._view = view
         view.dtype = self.keys.dtype
 
     def grow(self, rows: int, columns: int) -> None:
-        self.keys, self.values = (_grown(part, rows, columns) for part in (self.keys, self.values))
+        self.keys, self.values = (_enlarge(part, rows, columns) for part in (self.keys, self.values))
 
     def place(self, row: int, parts: tuple[Any, Any]) -> None:
         for cache, prompt_part in zip((self.keys, self.values), parts, strict=True):
@@ -215,7 +218,7 @@ class _Attention:
         for part in (self.keys, self.values):
             part[target] = part[source]
 
-    def cache(self) -> _Attention:
+    def cache(self) -> _AttentionCache:
         return self
 
     def update(self, keys: Any, values: Any, *_: Any, **__: Any) -> tuple[Any, Any]:
@@ -234,16 +237,16 @@ class _Attention:
         return self._view.width, 0
 
 
-class _Linear:
-    """The states of one layer with linear attention: of its convolution, and of its recurrence; one row a slot."""
+class _LinearAttentionCache:
+    """The convolution state and the recurrent state of one linear-attention layer, with one row per slot."""
 
-    def __init__(self, parts: tuple[Any, Any], view: _View) -> None:
+    def __init__(self, parts: tuple[Any, Any], view: _StepView) -> None:
         self._states = tuple(part.new_zeros((0, *part.shape[1:])) for part in parts)
         self._view = view
 
     def grow(self, rows: int, columns: int) -> None:
         """Add rows. The size of a state does not depend on the length of the sequence."""
-        self._states = tuple(_grown(state, rows, state.shape[2]) for state in self._states)
+        self._states = tuple(_enlarge(state, rows, state.shape[2]) for state in self._states)
 
     def place(self, row: int, parts: tuple[Any, Any]) -> None:
         for state, prompt_state in zip(self._states, parts, strict=True):
@@ -263,7 +266,7 @@ class _Linear:
         return layer
 
 
-def _grown(part: Any, rows: int, columns: int) -> Any:
+def _enlarge(part: Any, rows: int, columns: int) -> Any:
     # zeros, not uninitialised memory: a masked column has weight 0, but 0 times infinity is NaN
     grown = part.new_zeros((rows, part.shape[1], columns, *part.shape[3:]))
     grown[: part.shape[0], :, : part.shape[2]] = part

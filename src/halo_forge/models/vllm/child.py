@@ -23,32 +23,32 @@ from halo_forge.models.base import limit_openmp_spinning
 from halo_forge.types import JSONObject
 
 Send = Callable[[JSONObject], None]
-_FENCE_CHARACTERS = 16  # a fence may start before the newest token
+_FENCE_OVERLAP_CHARS = 16  # a fence may start before the newest token
 
 
 def main() -> None:
     """Start vLLM with the settings in the first line of standard input, and serve requests until that input ends."""
     limit_openmp_spinning()
-    answers = os.fdopen(os.dup(sys.stdout.fileno()), "w")
-    os.dup2(sys.stderr.fileno(), sys.stdout.fileno())  # keeps the output of libraries out of the answers
-    # vLLM forks its engine, and a fork first closes standard input. It would wait for ever for that stream's lock, if
-    # the thread below held it.
-    messages = os.fdopen(os.dup(sys.stdin.fileno()))
-    with open(os.devnull) as nothing:
-        os.dup2(nothing.fileno(), sys.stdin.fileno())
+    to_parent = os.fdopen(os.dup(sys.stdout.fileno()), "w")
+    os.dup2(sys.stderr.fileno(), sys.stdout.fileno())  # keeps the output of libraries out of our messages
+    # Read from a copy of stdin: vLLM forks its engine, and the fork closes `sys.stdin`. It would deadlock if the
+    # listener thread held that stream's lock.
+    from_parent = os.fdopen(os.dup(sys.stdin.fileno()))
+    with open(os.devnull) as devnull:
+        os.dup2(devnull.fileno(), sys.stdin.fileno())
 
     def send(message: JSONObject) -> None:
-        print(json.dumps(message), file=answers, flush=True)
+        print(json.dumps(message), file=to_parent, flush=True)
 
     inbox: queue.SimpleQueue[JSONObject | None] = queue.SimpleQueue()
-    threading.Thread(target=_listen, args=(messages, inbox), daemon=True).start()
+    threading.Thread(target=_listen, args=(from_parent, inbox), daemon=True).start()
     try:
         first_message = inbox.get()
         if first_message is not None:
             _Engine(first_message, send).serve(inbox)
     except Exception as error:  # vLLM may raise anything; halo-forge reports it in one line
         traceback.print_exc()
-        send({"failed": _reason(error)})
+        send({"failed": _describe_error(error)})
     os._exit(0)  # a regular exit of all libraries would take seconds
 
 
@@ -59,7 +59,7 @@ class _Engine:
 
         self._send = send
         self._sampling = first_message["sampling"]
-        self._watched: dict[int, int] = {}  # request -> how much of its text was searched for a code fence
+        self._searched_chars: dict[int, int] = {}  # watched request's id -> characters searched for a code fence
         self._engine = LLMEngine.from_engine_args(EngineArgs(**first_message["arguments"]))
         self._adapter: Any = None
         if first_message["adapter"] is not None:
@@ -82,27 +82,29 @@ class _Engine:
                 self._report(output)
 
     def _report(self, output: Any) -> None:
-        """Send a finished sample, or the tokens so far of one with ``watch`` that may have closed a code block."""
-        number, answer = int(output.request_id), output.outputs[0]
+        """Send a finished sample, or the tokens so far if a ``watch`` request may have closed a code block."""
+        request_id, answer = int(output.request_id), output.outputs[0]
         if output.finished:
-            self._watched.pop(number, None)
-            self._send({"done": number, "ids": list(map(int, answer.token_ids)), "finish": answer.finish_reason})
-        elif number in self._watched:
-            fences = FENCE_AND_LINE_BREAK.finditer(answer.text, max(0, self._watched[number] - _FENCE_CHARACTERS))
-            if any(fence.end() > self._watched[number] for fence in fences):
-                self._send({"so_far": number, "ids": list(map(int, answer.token_ids))})
-            self._watched[number] = len(answer.text)
+            self._searched_chars.pop(request_id, None)
+            self._send({"done": request_id, "ids": list(map(int, answer.token_ids)), "finish": answer.finish_reason})
+        elif request_id in self._searched_chars:
+            fences = FENCE_AND_LINE_BREAK.finditer(
+                answer.text, max(0, self._searched_chars[request_id] - _FENCE_OVERLAP_CHARS)
+            )
+            if any(fence.end() > self._searched_chars[request_id] for fence in fences):
+                self._send({"so_far": request_id, "ids": list(map(int, answer.token_ids))})
+            self._searched_chars[request_id] = len(answer.text)
 
     def _receive(self, message: JSONObject) -> None:
         from vllm import SamplingParams
 
         if "drop" in message:
-            self._engine.abort_request([str(number) for number in message["drop"]])
-            for number in message["drop"]:
-                self._watched.pop(number, None)
+            self._engine.abort_request([str(request_id) for request_id in message["drop"]])
+            for request_id in message["drop"]:
+                self._searched_chars.pop(request_id, None)
             return
         if message.get("watch"):
-            self._watched[message["ask"]] = 0
+            self._searched_chars[message["ask"]] = 0
         settings = SamplingParams(**self._sampling, **message["sampling"])
         (prompt,) = self._engine.renderer.render_cmpl([{"prompt_token_ids": message["prompt"]}])
         self._engine.add_request(str(message["ask"]), prompt, settings, lora_request=self._adapter)
@@ -115,7 +117,7 @@ def _listen(source: TextIO, inbox: queue.SimpleQueue[JSONObject | None]) -> None
     inbox.put(None)
 
 
-def _reason(error: BaseException) -> str:
+def _describe_error(error: BaseException) -> str:
     import pydantic
 
     if isinstance(error, pydantic.ValidationError):

@@ -2,7 +2,7 @@
 
 Prompts and answers are exchanged as token ids, encoded and decoded as for engine ``transformers``. vLLM batches the
 samples and computes a prompt once for all of them (prefix caching). It applies stop sequences to thinking too, so a
-sample that it stopped there is generated again without them, and cut afterwards.
+sample that it stopped while thinking is generated again without stop sequences, and cut afterwards.
 
 Each sample has its own seed. On a CPU, vLLM 0.32 crashes if a request has a seed and its prompt is processed in chunks
 ("CPU Generator does not use offset"), so chunked prefill is switched off there.
@@ -10,7 +10,7 @@ Each sample has its own seed. On a CPU, vLLM 0.32 crashes if a request has a see
 Limits: vLLM does not guarantee that a sample is independent of the rest of the batch, because the order of its sums
 depends on the batch, so `ModelInfo.deterministic` is false. Only one adapter, not an adapter on an adapter. Only one
 replica: for data parallelism, use a server. Devices other than CUDA and ROCm are treated as a CPU.
-`benchmarks/TESTED.md` says how far the path for GPUs has run.
+`benchmarks/TESTED.md` says what has been tested on GPUs.
 """
 
 from __future__ import annotations
@@ -54,12 +54,12 @@ from halo_forge.models.vllm.process import END_S, VllmProcess, engine_options, o
 from halo_forge.types import FinishReason, JSONObject, thinking
 
 _MAX_NUM_SEQS = {"cpu": 64, "cuda": 256}
-_CACHE_SHARE = 0.25  # of the machine's memory, for the KV cache; on a GPU vLLM chooses the size itself
-_UNIFIED_SHARE = 0.6  # of the memory that a GPU shares with the CPU, where compilers and tests need room too
+_KV_FRACTION = 0.25  # of the machine's memory, for the KV cache; on a GPU vLLM chooses the size itself
+_UNIFIED_MEMORY_FRACTION = 0.6  # of the memory that a GPU shares with the CPU, where compilers and tests need room too
 _BATCH_TOKENS = 2048  # prompt tokens in one step on a CPU, unless a single prompt is longer
-_RANKS = (1, 8, 16, 32, 64, 128, 256, 320, 512)  # values of max_lora_rank that vLLM accepts
+_LORA_RANKS = (1, 8, 16, 32, 64, 128, 256, 320, 512)  # values of max_lora_rank that vLLM accepts
 _AUTO_LENGTH = -1  # as max_model_len: the model's limit, or less if memory is short
-_REASON_CHARACTERS = 600
+_MAX_ERROR_CHARS = 600
 _OUT_OF_MEMORY = re.compile(
     "out of memory|memory utilization|available memory|available kv cache|can't allocate memory|cache blocks"
     "|memory runs out|memoryerror",
@@ -85,19 +85,19 @@ class VllmEngine:
             source: where the model came from, for the result file; by default the path.
             options: fields of vLLM's ``EngineArgs``, as text.
 
-        The others are those of `halo_forge.models.registry.EngineRequest`.
+        The other arguments are fields of `halo_forge.models.registry.EngineRequest`.
         """
         user_options = engine_options({} if options is None else options)
         weights = resolve(path, fetch)
         config = read_config(weights)
         device = choose_device()
         dtype = str(user_options.pop("dtype", None) or _default_dtype(config, weights, device))
-        longest = min(context_of(config), max_sequence_length(longest_prompt, settings, longest_answer))
+        max_length = min(context_of(config), max_sequence_length(longest_prompt, settings, longest_answer))
         self._arguments = {
             "model": str(weights.base),
             "tokenizer": str(tokenizer_directory(weights)),
             "dtype": dtype,
-            **_device_arguments(device, longest, user_options),
+            **_device_arguments(device, max_length, user_options),
             **_adapter_arguments(weights, config),
             # vLLM would need the processor's files, and would hold memory for images that never come.
             **({"language_model_only": True} if takes_images(config) else {}),
@@ -114,7 +114,7 @@ class VllmEngine:
         self.info = weights.info(path, name, source, "vllm", engine_version)
         self._process: VllmProcess | None = None
         length = int(self._arguments["max_model_len"])
-        self.context = context_of(config) if length == _AUTO_LENGTH else length  # vLLM says more once it has started
+        self.context = context_of(config) if length == _AUTO_LENGTH else length  # updated once vLLM has started
         self.request_ids = itertools.count()  # unique for the life of the engine
 
     @property
@@ -132,8 +132,8 @@ class VllmEngine:
         return placement_on(self.device)
 
     def reply(self, requests: Iterable[Request], cancel: threading.Event) -> Iterator[Reply]:
-        one_by_one = split_requests(requests, lambda: 1)
-        first = next(one_by_one, None)
+        single_requests = split_requests(requests, lambda: 1)
+        first = next(single_requests, None)
         if first is None or cancel.is_set():
             return
         try:
@@ -141,24 +141,24 @@ class VllmEngine:
         except Cancelled:
             return
         assert self._process is not None
-        remaining = itertools.chain([first], one_by_one)
+        remaining = itertools.chain([first], single_requests)
         slots = int(self._arguments["max_num_seqs"])
         yield from _VllmRequestPool(self, self._process, remaining, slots, cancel).samples()
 
     def close(self) -> None:
         if self._process is not None:
-            parallel = self._arguments.keys() & {"tensor_parallel_size", "pipeline_parallel_size"}
-            is_single_process = self.device == "cpu" and not parallel  # a single process can simply be killed
+            parallel_options = self._arguments.keys() & {"tensor_parallel_size", "pipeline_parallel_size"}
+            is_single_process = self.device == "cpu" and not parallel_options  # a single process can simply be killed
             self._process.close(0.0 if is_single_process else END_S)
             self._process = None
 
     def _start(self, cancel: threading.Event) -> VllmProcess:
-        """Start vLLM and load the model. If its error says which option would fit, try that once."""
+        """Start vLLM and load the model. If the error suggests a lower memory setting, retry once with it."""
         sampling = {"ignore_eos": True, "stop_token_ids": sorted(self.tokenizer.eos_token_ids)}  # only these end a text
         first_message = {"arguments": self._arguments, "sampling": sampling, "adapter": self._adapter}
         process = VllmProcess(first_message, _environment(self.device))
         with contextlib.ExitStack() as on_failure:
-            on_failure.callback(process.close, 0.0)
+            on_failure.callback(process.close, timeout_s=0.0)
             while (message := process.receive(POLL_S)) is None:
                 if cancel.is_set():
                     raise Cancelled("stopped")
@@ -166,17 +166,17 @@ class VllmEngine:
                 on_failure.pop_all()
                 self.context = message["ready"]
                 return process
-        fitting = options_that_fit(message["failed"])
-        if not fitting or not self._fixed_options.isdisjoint(fitting):
-            raise EngineUnfit(self._why_not_loaded(message["failed"], fitting))
-        self._arguments |= fitting
-        self._fixed_options |= fitting.keys()
+        retry_options = options_that_fit(message["failed"])
+        if not retry_options or not self._fixed_options.isdisjoint(retry_options):
+            raise EngineUnfit(self._load_error_message(message["failed"], retry_options))
+        self._arguments |= retry_options
+        self._fixed_options |= retry_options.keys()
         return self._start(cancel)
 
-    def _why_not_loaded(self, reason: str, fitting: JSONObject) -> str:
-        shown_reason = reason[:_REASON_CHARACTERS].removesuffix(".")
-        if fitting:
-            advice = " ".join(f"--engine-option {name}={value}" for name, value in fitting.items())
+    def _load_error_message(self, reason: str, retry_options: JSONObject) -> str:
+        shown_reason = reason[:_MAX_ERROR_CHARS].removesuffix(".")
+        if retry_options:
+            advice = " ".join(f"--engine-option {name}={value}" for name, value in retry_options.items())
             return f"{self._path} cannot be loaded by vLLM: {shown_reason}; give {advice}"
         if not _OUT_OF_MEMORY.search(reason):
             return f"{self._path} cannot be loaded by vLLM {_vllm_version()}: {shown_reason}"
@@ -201,31 +201,31 @@ class _VllmRequestPool(RequestPool):
         self._engine = engine
         self._process = process
         self._tokenizer = engine.tokenizer
-        self._waiting: dict[int, tuple[Request, list[int]]] = {}  # request id -> request, prompt
-        self._prompt: tuple[Prompt, list[int]] | None = None  # the latest prompt, with its tokens
+        self._in_flight: dict[int, tuple[Request, list[int]]] = {}  # request id -> request, prompt
+        self._latest_prompt: tuple[Prompt, list[int]] | None = None  # the latest prompt, with its tokens
 
     def _launch(self, request: Request) -> None:
-        if self._prompt is None or self._prompt[0] is not request.prompt:
+        if self._latest_prompt is None or self._latest_prompt[0] is not request.prompt:
             try:
-                self._prompt = request.prompt, self._tokenizer.encode(request.prompt)
+                self._latest_prompt = request.prompt, self._tokenizer.encode(request.prompt)
             except TemplateRefused as error:
                 (refusal,) = refused_by_template(request, error)
                 self._done.put(refusal)
                 return
-        prompt = self._prompt[1]
+        prompt = self._latest_prompt[1]
         if len(prompt) >= self._engine.context:
             self._done.put(self._tokenizer.to_reply(request, prompt, (), "", FinishReason.CONTEXT))
             return
-        self._ask(request, prompt, self._tokenizer.stops(request.prompt))
+        self._submit(request, prompt, self._tokenizer.stops(request.prompt))
 
-    def _ask(self, request: Request, prompt: list[int], stops: tuple[str, ...]) -> None:
+    def _submit(self, request: Request, prompt: list[int], stops: tuple[str, ...]) -> None:
         request_id = next(self._engine.request_ids)
-        self._waiting[request_id] = request, prompt
+        self._in_flight[request_id] = request, prompt
         settings = self._engine.settings.of(request.prompt)
         sampling = {
             "temperature": settings.temperature,
             "top_p": settings.top_p,
-            **settings.in_use(OFF),  # the others are off in vLLM too
+            **settings.in_use(OFF),  # settings that are not sent are off by default in vLLM too
             "max_tokens": settings.max_total_tokens,
             "seed": request.prompt.seed_of(request.first_index),
             "stop": stops,
@@ -234,8 +234,8 @@ class _VllmRequestPool(RequestPool):
         self._process.send({"ask": request_id, "prompt": prompt, "sampling": sampling, "watch": is_watched})
 
     def _stop(self) -> None:
-        if self._waiting:
-            self._process.send({"drop": list(self._waiting)})
+        if self._in_flight:
+            self._process.send({"drop": list(self._in_flight)})
 
     def _next_item(self) -> Reply | BaseException | None:
         with contextlib.suppress(queue.Empty):
@@ -246,18 +246,18 @@ class _VllmRequestPool(RequestPool):
         if "failed" in message:
             return EngineError(f"vLLM failed: {message['failed']}")
         number = message.get("done", message.get("so_far"))
-        if number not in self._waiting:  # it was dropped
+        if number not in self._in_flight:  # the request was aborted
             return None
         if (stopped_after_code := self._stop_after_code(number, message["ids"])) is not None or "so_far" in message:
             return stopped_after_code
-        request, prompt = self._waiting.pop(number)
+        request, prompt = self._in_flight.pop(number)
         if message["finish"] not in ("stop", "length"):  # the text is cut short, and not by the model
             return EngineError(f"vLLM ended a sample of problem '{request.prompt.id}' with '{message['finish']}'")
         ids, stopped = message["ids"], message["finish"] == "stop"
         tokenizer, stops = self._tokenizer, self._tokenizer.stops(request.prompt)
         has_eos = stopped and ids[-1] in tokenizer.eos_token_ids
         if stopped and not has_eos and thinking.is_thinking_still(tokenizer.whole_text(prompt, ids)):
-            self._ask(request, prompt, ())
+            self._submit(request, prompt, ())
             return None
         text = tokenizer.decode(prompt, ids[:-1] if has_eos else ids)
         prefix = tokenizer.think_prefix(prompt)
@@ -266,27 +266,27 @@ class _VllmRequestPool(RequestPool):
         return tokenizer.to_reply(request, prompt, ids, text, FinishReason.STOP if stopped else FinishReason.LENGTH)
 
     def _stop_after_code(self, number: int, ids: list[int]) -> Reply | None:
-        """End a sample if its prompt wants that, and these tokens have a complete program."""
-        (request, prompt), tokenizer = self._waiting[number], self._tokenizer
+        """End a sample if ``--stop-after-code`` applies and these tokens contain a complete program."""
+        (request, prompt), tokenizer = self._in_flight[number], self._tokenizer
         program_end = request.prompt.program_end_for(tokenizer.style)
         cut = None if program_end is None else program_end.cut(tokenizer.whole_text(prompt, ids))
         if cut is None:
             return None
-        del self._waiting[number]
+        del self._in_flight[number]
         self._process.send({"drop": [number]})
         text = cut.removeprefix(tokenizer.think_prefix(prompt))
         return tokenizer.to_reply(request, prompt, ids, text, FinishReason.CODE)
 
 
 def _default_dtype(config: Any, weights: Checkpoint, device: str) -> str:
-    """The data type to compute in. On a GPU, vLLM's attention and LoRA kernels need one of 16 bits."""
-    chosen = choose_dtype(config, weights, "any" if quantization_of(config) else device)
-    if device == "cpu" or chosen == "float16":
-        return chosen
+    """The data type to compute in. On a GPU, vLLM's attention and LoRA kernels need a 16-bit type."""
+    dtype = choose_dtype(config, weights, "any" if quantization_of(config) else device)
+    if device == "cpu" or dtype == "float16":
+        return dtype
     return "bfloat16" if torch.cuda.is_bf16_supported(including_emulation=False) else "float16"
 
 
-def _device_arguments(device: str, longest: int, user_options: Mapping[str, Any]) -> JSONObject:
+def _device_arguments(device: str, max_length: int, user_options: Mapping[str, Any]) -> JSONObject:
     """The default ``EngineArgs`` for a device; the user's options override them."""
     arguments: JSONObject = {
         "generation_config": "vllm",  # ignores the temperature, top-k and penalties in the model's own file
@@ -296,11 +296,11 @@ def _device_arguments(device: str, longest: int, user_options: Mapping[str, Any]
     }
     if device != "cpu":
         if getattr(torch.cuda.get_device_properties(0), "is_integrated", False):
-            arguments["gpu_memory_utilization"] = _UNIFIED_SHARE
+            arguments["gpu_memory_utilization"] = _UNIFIED_MEMORY_FRACTION
         return arguments | {"max_model_len": _AUTO_LENGTH}
-    length = user_options.get("max_model_len", longest)
+    length = user_options.get("max_model_len", max_length)
     if "gpu_memory_utilization" not in user_options:  # vLLM uses this name on a CPU too
-        arguments["kv_cache_memory_bytes"] = int(_CACHE_SHARE * free_memory(device))
+        arguments["kv_cache_memory_bytes"] = int(_KV_FRACTION * free_memory(device))
     return arguments | {
         "enforce_eager": True,  # compiling takes a minute or more at every start
         "enable_chunked_prefill": False,  # crashes with seeds, see the module's docstring
@@ -320,15 +320,15 @@ def _adapter_arguments(weights: Checkpoint, model_config: Any) -> JSONObject:
     config = json.loads((weights.top / ADAPTER_FILE).read_bytes())
     pattern = config.get("rank_pattern")
     ranks = [config.get("r"), *(pattern.values() if isinstance(pattern, dict) else ())]
-    if not all(isinstance(rank, int) and 1 <= rank <= _RANKS[-1] for rank in ranks):
-        raise EngineUnfit(f"{weights.top / ADAPTER_FILE}: the rank 'r' has to be 1 to {_RANKS[-1]} for vLLM")
+    if not all(isinstance(rank, int) and 1 <= rank <= _LORA_RANKS[-1] for rank in ranks):
+        raise EngineUnfit(f"{weights.top / ADAPTER_FILE}: the rank 'r' has to be 1 to {_LORA_RANKS[-1]} for vLLM")
     layers = adapted_layers(weights.top)
     if unknown := sorted(layers - layer_names(weights, model_config)):
         raise EngineUnfit(
             f"{weights.top}: vLLM would ignore the adapter's tensors for {len(unknown)} of {len(layers)} layers, "
             f"because the model has no such names ({unknown[0]}, …); try --engine transformers"
         )
-    return {"enable_lora": True, "max_loras": 1, "max_lora_rank": next(r for r in _RANKS if r >= max(ranks))}
+    return {"enable_lora": True, "max_loras": 1, "max_lora_rank": next(r for r in _LORA_RANKS if r >= max(ranks))}
 
 
 def _environment(device: str) -> dict[str, str]:
@@ -337,7 +337,7 @@ def _environment(device: str) -> dict[str, str]:
         "VLLM_LOGGING_LEVEL": "WARNING",
         "HF_HUB_OFFLINE": "1",  # all files are local already
     }
-    # That sampler is compiled at the start, which takes minutes and nvcc. Requests with a seed never use it.
+    # FlashInfer's sampler takes minutes and nvcc to compile at startup. Requests with a seed never use it.
     variables["VLLM_USE_FLASHINFER_SAMPLER"] = os.environ.get("VLLM_USE_FLASHINFER_SAMPLER", "0")
     if device == "cpu":
         # In a single process, because vLLM's own launcher leaves one of two CPUs unused.

@@ -37,14 +37,14 @@ from halo_forge.models.request_pool import JOIN_TIMEOUT_S
 from halo_forge.types import JSONObject
 
 END_S = 3  # time to exit, so that vLLM's processes can free their shared memory (/dev/shm), which would outlive them
-_LOG_TAIL = 200_000  # bytes at the end of the log that are searched for errors
+_LOG_TAIL_BYTES = 200_000  # bytes at the end of the log that are searched for errors
 _ERROR = re.compile(r"(?:^|\s)(?:[\w.]*\.)?((?:\w+Error|\w*Exception): .+)$")  # "torch.OutOfMemoryError: CUDA out of …"
 # Errors that only refer to another error in the log.
-_SECONDARY = re.compile("root cause|stack trace|EngineDead|EngineCore failed")
+_SECONDARY_ERROR = re.compile("root cause|stack trace|EngineDead|EngineCore failed")
 _TOO_MANY_SEQUENCES = re.compile(r"max_num_seqs \(\d+\) exceeds available Mamba cache blocks \((\d+)\)")
 _TOO_LITTLE_FREE = re.compile(r"Free memory on device \S+ \(([\d.]+)/([\d.]+) GiB\) on startup")
-_HEADROOM = 0.04  # of a GPU's memory, for the programs that share it
-_MAX_TEMP_CHARS = 40  # vLLM's sockets are in the temporary directory, and a socket's path has 107 bytes at most
+_HEADROOM = 0.04  # the fraction of a GPU's memory that is left free for other programs
+_MAX_TEMP_PATH_CHARS = 40  # vLLM's sockets are in the temporary directory, and a socket's path has 107 bytes at most
 
 
 class VllmProcess:
@@ -52,7 +52,7 @@ class VllmProcess:
 
     def __init__(self, first_message: JSONObject, environment: Mapping[str, str]) -> None:
         """Start the process, with additional variables, and send the first message. The model loads meanwhile."""
-        parent = None if len(tempfile.gettempdir()) <= _MAX_TEMP_CHARS else "/tmp"
+        parent = None if len(tempfile.gettempdir()) <= _MAX_TEMP_PATH_CHARS else "/tmp"
         self._temp_directory = tempfile.TemporaryDirectory("", "halo-forge-vllm-", parent, ignore_cleanup_errors=True)
         self._log = tempfile.TemporaryFile(dir=self._temp_directory.name)  # noqa: SIM115, closed in `close`
         self._inbox: queue.SimpleQueue[JSONObject | None] = queue.SimpleQueue()
@@ -67,7 +67,7 @@ class VllmProcess:
         )
         self._process = self._child.process
         self._is_ready = False
-        self._unanswered: set[int] = set()
+        self._unanswered: set[int] = set()  # request ids; silence is only a hang while there are any, or during loading
         self._watch = HangWatch(self._child, self._log.fileno(), lambda: not self._is_ready or bool(self._unanswered))
         self._listener = threading.Thread(target=self._listen, name="halo-forge-vllm", daemon=True)
         self._listener.start()
@@ -88,7 +88,7 @@ class VllmProcess:
             message = self._inbox.get(timeout=timeout_s)
         except queue.Empty:
             if self._process.poll() is not None:
-                self._child.kill()  # its forks keep the pipe open
+                self._child.kill()  # vLLM's subprocesses would keep the pipe open
             return None
         if message is None:
             status = self._process.wait()
@@ -97,7 +97,7 @@ class VllmProcess:
             if status == -signal.SIGKILL:
                 return {"failed": "its process was killed, as the system does when memory runs out"}
             return {"failed": self._last_error() or f"its process ended with status {status}"}
-        if "failed" in message and _SECONDARY.search(message["failed"]):
+        if "failed" in message and _SECONDARY_ERROR.search(message["failed"]):
             return {"failed": self._last_error() or message["failed"]}
         return message
 
@@ -129,17 +129,18 @@ class VllmProcess:
 
     def _last_error(self) -> str | None:
         """The last error message in vLLM's log, skipping those that only point to another error; ``None`` if none."""
-        self._log.seek(max(0, self._log.seek(0, os.SEEK_END) - _LOG_TAIL))
+        self._log.seek(max(0, self._log.seek(0, os.SEEK_END) - _LOG_TAIL_BYTES))
         lines = self._log.read().decode(errors="replace").splitlines()
-        errors = [match[1] for line in lines if (match := _ERROR.search(line)) and not _SECONDARY.search(line)]
+        errors = [match[1] for line in lines if (match := _ERROR.search(line)) and not _SECONDARY_ERROR.search(line)]
         return errors[-1] if errors else None
 
 
 def options_that_fit(reason: str) -> JSONObject:
     """The options with which vLLM may start after this error; empty if none is known."""
-    if found := _TOO_MANY_SEQUENCES.search(reason):  # a hybrid model. Its number of blocks varies between starts
+    # leave 10%, because a hybrid model's block count varies between starts
+    if found := _TOO_MANY_SEQUENCES.search(reason):
         return {"max_num_seqs": int(found[1]) - int(found[1]) // 10}
-    if found := _TOO_LITTLE_FREE.search(reason):  # a desktop, for example, holds more than vLLM leaves by default
+    if found := _TOO_LITTLE_FREE.search(reason):  # other programs, such as a desktop, use more than vLLM leaves free
         share = round(float(found[1]) / float(found[2]) - _HEADROOM, 2)
         return {"gpu_memory_utilization": share} if share > 0 else {}
     return {}
@@ -175,13 +176,15 @@ _PERFORMANCE_OPTIONS = frozenset(
         "enable_prefix_caching",
     }
 )
-_PLAIN: Mapping[str, type] = {"bool": bool, "int": int, "float": float, "str": str, "None": type(None)}
+_PLAIN_TYPES: Mapping[str, type] = {"bool": bool, "int": int, "float": float, "str": str, "None": type(None)}
 
 
 def engine_options(options: Mapping[str, str]) -> dict[str, Any]:
     """Validate the user's ``--engine-option`` names for vLLM, and convert each value to the type of its field."""
-    known = _engine_args_fields() if options else {}
-    return {name.replace("-", "_"): _value(name.replace("-", "_"), text, known) for name, text in options.items()}
+    types = _engine_args_fields() if options else {}
+    return {
+        name.replace("-", "_"): _parse_option(name.replace("-", "_"), text, types) for name, text in options.items()
+    }
 
 
 def shown(options: Mapping[str, Any]) -> str:
@@ -189,26 +192,25 @@ def shown(options: Mapping[str, Any]) -> str:
     return "".join(f", {name}={value}" for name, value in sorted(options.items()) if name not in _PERFORMANCE_OPTIONS)
 
 
-def _value(name: str, text: str, known: Mapping[str, str]) -> Any:
+def _parse_option(name: str, text: str, types: Mapping[str, str]) -> Any:
     if name in _RESERVED_OPTIONS:
         raise ModelError(f"--engine-option {name} is set by halo-forge; {_RESERVED_OPTIONS[name]}")
-    if name not in known:
-        near = difflib.get_close_matches(name, known, n=1)
-        hint = f"; did you mean '{near[0]}'?" if near else "; see `vllm serve --help`"
+    if name not in types:
+        similar = difflib.get_close_matches(name, types, n=1)
+        hint = f"; did you mean '{similar[0]}'?" if similar else "; see `vllm serve --help`"
         raise ModelError(f"--engine-option {name}: vLLM has no such option{hint}")
-    kinds = {kind.strip() for kind in known[name].split("|")}
-    value = text if kinds == {"str"} else _parse_literal(text)
-    if kinds <= _PLAIN.keys():
-        accepted = {_PLAIN[kind] for kind in kinds} | ({int} if "float" in kinds else set())
+    type_names = {type_name.strip() for type_name in types[name].split("|")}
+    value = text if type_names == {"str"} else _parse_literal(text)
+    if type_names <= _PLAIN_TYPES.keys():
+        accepted = {_PLAIN_TYPES[type_name] for type_name in type_names} | ({int} if "float" in type_names else set())
         if type(value) not in accepted:  # isinstance would accept a bool as an int
-            if "str" not in kinds:
-                raise ModelError(f"--engine-option {name}={text}: give a value of type {known[name]}")
+            if "str" not in type_names:
+                raise ModelError(f"--engine-option {name}={text}: give a value of type {types[name]}")
             return text
     return value
 
 
 def _parse_literal(text: str) -> Any:
-    """The value of a JSON or Python literal; any other text is returned as it is."""
     with suppress(ValueError):
         return json.loads(text)
     with suppress(ValueError, SyntaxError, MemoryError, RecursionError):

@@ -15,12 +15,11 @@ BLOCKS = "content_blocks"  # the key under which `Message.echo` keeps a reply's 
 EVENTS = ("message", "message_start", "message_delta", "content_block_start", "content_block_delta")
 """The types of the objects that `MessageReader` reads: a whole reply, and the events of a stream that have data."""
 # The type of a delta -> the key of the text that it adds to its block.
-_DELTAS = {"text_delta": "text", "thinking_delta": "thinking", "signature_delta": "signature"}
+_DELTA_TEXT_KEYS = {"text_delta": "text", "thinking_delta": "thinking", "signature_delta": "signature"}
 _PARTIAL_JSON = "partial_json"
 
 
 def request_fields(prompt: Prompt) -> JSONObject:
-    """The system prompt, the messages and the tools of a request."""
     turns: list[JSONObject] = []
     for message in prompt.messages:
         if message.role == "system":
@@ -44,12 +43,12 @@ def _blocks(message: Message) -> Iterator[JSONObject]:
     if message.role == "tool":
         yield {"type": "tool_result", "tool_use_id": message.tool_call_id, "content": message.content}
         return
-    calls = iter(message.tool_calls)  # their ids may have been replaced
+    calls = iter(message.tool_calls)  # use these, not the echoed calls: their ids may have been replaced
     for block in (message.echo or {}).get(BLOCKS) or [{"type": "text", "text": message.content}]:
         if block.get("type") == "tool_use":
             if (call := next(calls, None)) is not None:
                 yield call_block(call)
-        elif block.get("type") != "text" or str(block.get("text", "")).strip():  # a blank text is refused
+        elif block.get("type") != "text" or str(block.get("text", "")).strip():  # the API rejects blank text
             yield block
     yield from map(call_block, calls)
 
@@ -63,7 +62,7 @@ class MessageReader:
     """Assembles one reply from its events, and converts it to the format of OpenAI's chat completions.
 
     Attributes:
-        model: as the server names it.
+        model: the model's name in the reply.
         stop_reason: ``None`` until the reply is complete.
     """
 
@@ -93,12 +92,12 @@ class MessageReader:
 
     @staticmethod
     def _add_delta(block: JSONObject, delta: JSONObject) -> None:
-        key = _DELTAS.get(str(delta.get("type")), _PARTIAL_JSON)
-        if isinstance(more := delta.get(key), str):
-            block[key] = f"{block.get(key) or ''}{more}"
+        key = _DELTA_TEXT_KEYS.get(str(delta.get("type")), _PARTIAL_JSON)
+        if isinstance(text := delta.get(key), str):
+            block[key] = f"{block.get(key) or ''}{text}"
 
     def message(self) -> JSONObject:
-        """The text, the thinking and the calls. Arguments stay as they came, so they may be broken."""
+        """The text, the thinking and the calls. Arguments are not parsed, so they may be invalid JSON."""
         blocks = self._blocks.values()
         calls = [
             {
@@ -123,5 +122,5 @@ class MessageReader:
     def usage(self) -> JSONObject:
         """The token counts. Anthropic's ``input_tokens`` exclude the tokens read from or written to its cache."""
         parts = [self._usage.get(f"{part}input_tokens") for part in ("", "cache_read_", "cache_creation_")]
-        counted = [count for count in parts if type(count) is int]
-        return {**self._usage, "prompt_tokens": sum(counted) if counted else None}
+        counts = [count for count in parts if type(count) is int]
+        return {**self._usage, "prompt_tokens": sum(counts) if counts else None}

@@ -1,4 +1,4 @@
-"""OpenAI's Responses API, in which thinking, a text, a tool call and its result are items of their own.
+"""OpenAI's Responses API, in which thinking, a text, a tool call and its result are separate items.
 
 The server is told to store nothing, so the items of an earlier reply are sent back unchanged: the reasoning in its
 encrypted form, and each message with its ``phase``.
@@ -15,7 +15,6 @@ ITEMS = "output_items"  # the key under which `Message.echo` keeps a reply's ite
 
 
 def request_fields(prompt: Prompt) -> JSONObject:
-    """The input and the tools of a request."""
     fields: JSONObject = {"input": [item for message in prompt.messages for item in _items(message)], "store": False}
     if prompt.tools:
         fields["tools"] = [{"type": "function", **tool.as_dict()["function"]} for tool in prompt.tools]
@@ -25,14 +24,14 @@ def request_fields(prompt: Prompt) -> JSONObject:
 def echo_of(output: Sequence[JSONObject]) -> JSONObject:
     """The `Message.echo` for a response: the items to send back in later requests."""
     items = [{name: value for name, value in item.items() if value is not None} for item in output]
-    if any(map(_is_only_a_reference, items)):
+    if any(map(_is_reasoning_reference, items)):
         # The server has not stored that reasoning, so it would refuse its id and the ids of the items that follow it.
-        kept = (item for item in items if not _is_only_a_reference(item))
-        items = [{name: value for name, value in item.items() if name != "id"} for item in kept]
+        usable_items = (item for item in items if not _is_reasoning_reference(item))
+        items = [{name: value for name, value in item.items() if name != "id"} for item in usable_items]
     return {ITEMS: items}
 
 
-def _is_only_a_reference(item: JSONObject) -> bool:
+def _is_reasoning_reference(item: JSONObject) -> bool:
     return item.get("type") == "reasoning" and not (item.get("encrypted_content") or item.get("content"))
 
 
@@ -40,7 +39,7 @@ def _items(message: Message) -> Iterator[JSONObject]:
     if message.role == "tool":
         yield {"type": "function_call_output", "call_id": message.tool_call_id, "output": message.content}
     elif message.echo is not None and ITEMS in message.echo:
-        calls = iter(message.tool_calls)  # their ids may have been replaced
+        calls = iter(message.tool_calls)  # these override the echoed calls, because their ids may have been replaced
         for item in message.echo[ITEMS]:
             if item.get("type") != "function_call":
                 yield item
@@ -48,8 +47,8 @@ def _items(message: Message) -> Iterator[JSONObject]:
                 yield {**item, **call_item(call)}
     else:
         if message.content or not message.tool_calls:
-            typed = {"type": "message"} if message.role == "assistant" else {}  # llama-server insists on that
-            yield {**typed, "role": message.role, "content": message.content}
+            type_field = {"type": "message"} if message.role == "assistant" else {}  # llama-server requires the type
+            yield {**type_field, "role": message.role, "content": message.content}
         yield from map(call_item, message.tool_calls)
 
 

@@ -14,12 +14,12 @@ from halo_forge.models.wire.served.reading import ContentPart, Fault, RequestObj
 from halo_forge.types import FinishReason, JSONObject
 
 _SIGNATURE = "halo-forge"  # clients drop thinking that has no signature
-_NOT_CONTENT = ("thinking", "redacted_thinking", "tool_use", "tool_result")
+_NON_CONTENT_TYPES = ("thinking", "redacted_thinking", "tool_use", "tool_result")
 _ERROR_TYPES = {401: "authentication_error", 404: "not_found_error", 413: "request_too_large", 429: "rate_limit_error"}
 
 
 class _Block(ContentPart):
-    TYPES = (*ContentPart.TYPES, *_NOT_CONTENT)
+    TYPES = (*ContentPart.TYPES, *_NON_CONTENT_TYPES)
 
     thinking: str = ""
     data: str = ""  # redacted thinking, which only the model that wrote it can read
@@ -71,11 +71,11 @@ class MessagesApi:
     def read(self, body: bytes) -> Incoming:
         reader = RequestReader()
         request = reader.request(body, _Request)
-        messages = (message for turn in request.messages for message in _messages(turn, reader))
+        messages = (message for turn in request.messages for message in _convert_turn(turn, reader))
         return base.incoming(
             reader,
             [Message("system", text_of(request.system, "")), *messages],
-            map(_function, request.tools),
+            map(_convert_tool, request.tools),
             request.tool_choice,
             (request.output_config or _Output()).format or request.output_format,
             request.stop_sequences,
@@ -84,16 +84,16 @@ class MessagesApi:
 
     def whole(self, outcome: Reply | Fault) -> JSONObject:
         if isinstance(outcome, Fault):
-            return _error(outcome)
-        return {**self._head, "content": list(_blocks(outcome)), **_stop(outcome), "usage": _usage(outcome)}
+            return _error_body(outcome)
+        return {**self._head, "content": list(_reply_blocks(outcome)), **_stop_info(outcome), "usage": _usage(outcome)}
 
     def waiting(self) -> bytes:
-        return base.event_stream([*self._start(Reply("", 0, "")), {"type": "ping"}])
+        return base.event_stream([*self._start_event(Reply(prompt_id="", index=0, text="")), {"type": "ping"}])
 
     def last_events(self, outcome: Reply | Fault) -> bytes:
-        return base.event_stream([_error(outcome)] if isinstance(outcome, Fault) else self._events(outcome))
+        return base.event_stream([_error_body(outcome)] if isinstance(outcome, Fault) else self._events(outcome))
 
-    def _start(self, reply: Reply) -> Iterator[JSONObject]:
+    def _start_event(self, reply: Reply) -> Iterator[JSONObject]:
         if not self._has_started:
             self._has_started = True
             empty: JSONObject = {"content": [], "stop_reason": None, "stop_sequence": None}
@@ -101,29 +101,29 @@ class MessagesApi:
             yield {"type": "message_start", "message": {**self._head, **empty, "usage": usage}}
 
     def _events(self, reply: Reply) -> Iterator[JSONObject]:
-        yield from self._start(reply)
-        for index, block in enumerate(_blocks(reply)):
-            empty, deltas = _as_stream(block)
+        yield from self._start_event(reply)
+        for index, block in enumerate(_reply_blocks(reply)):
+            empty, deltas = _block_as_deltas(block)
             yield {"type": "content_block_start", "index": index, "content_block": empty}
             yield from ({"type": "content_block_delta", "index": index, "delta": delta} for delta in deltas)
             yield {"type": "content_block_stop", "index": index}
-        yield {"type": "message_delta", "delta": _stop(reply), "usage": _usage(reply)}
+        yield {"type": "message_delta", "delta": _stop_info(reply), "usage": _usage(reply)}
         yield {"type": "message_stop"}
 
 
-def _function(tool: _Tool) -> Tool:
+def _convert_tool(tool: _Tool) -> Tool:
     examples = f"\n\nExamples of its arguments: {json.dumps(tool.input_examples)}" if tool.input_examples else ""
     return base.tool_of(tool.name, tool.description + examples, tool.input_schema)
 
 
-def _messages(turn: _Message, reader: RequestReader) -> Iterator[Message]:
+def _convert_turn(turn: _Message, reader: RequestReader) -> Iterator[Message]:
     """Convert one of Anthropic's turns. Each tool result in it becomes a message of its own."""
     role = base.role_of(turn.role, reader)
     blocks = [_Block(text=turn.content)] if isinstance(turn.content, str) else turn.content
-    parts = [block for block in blocks if block.type not in _NOT_CONTENT]
+    parts = [block for block in blocks if block.type not in _NON_CONTENT_TYPES]
     if role == "assistant":
-        uses = (block for block in blocks if block.type == "tool_use")
-        calls = tuple(ToolCall(block.id, block.name, block.input or {}) for block in uses)
+        tool_uses = (block for block in blocks if block.type == "tool_use")
+        calls = tuple(ToolCall(block.id, block.name, block.input or {}) for block in tool_uses)
         thinking = "".join(block.thinking for block in blocks)
         yield Message(role, text_of(parts), calls, echo=base.thinking_echo(thinking))
         return
@@ -134,7 +134,7 @@ def _messages(turn: _Message, reader: RequestReader) -> Iterator[Message]:
         yield Message(role, text_of(parts))
 
 
-def _blocks(reply: Reply) -> Iterator[JSONObject]:
+def _reply_blocks(reply: Reply) -> Iterator[JSONObject]:
     if reply.reasoning:
         yield {"type": "thinking", "thinking": reply.reasoning, "signature": _SIGNATURE}
     if reply.text or not reply.tool_calls:
@@ -142,15 +142,15 @@ def _blocks(reply: Reply) -> Iterator[JSONObject]:
     yield from map(call_block, reply.tool_calls)
 
 
-def _as_stream(block: JSONObject) -> tuple[JSONObject, list[JSONObject]]:
-    """A block as a stream has it: empty at first, and then filled by deltas."""
+def _block_as_deltas(block: JSONObject) -> tuple[JSONObject, list[JSONObject]]:
+    """Split a block into the empty block that starts its stream, and the deltas that fill it."""
     if block["type"] == "tool_use":
         return {**block, "input": {}}, [{"type": "input_json_delta", "partial_json": json.dumps(block["input"])}]
     keys = [key for key in block if key != "type"]
     return {**block, **dict.fromkeys(keys, "")}, [{"type": f"{key}_delta", key: block[key]} for key in keys]
 
 
-def _stop(reply: Reply) -> JSONObject:
+def _stop_info(reply: Reply) -> JSONObject:
     reason = "tool_use" if reply.tool_calls else "end_turn"
     return {
         "stop_reason": "max_tokens" if reply.finish_reason is FinishReason.LENGTH else reason,
@@ -168,7 +168,7 @@ def _usage(reply: Reply) -> JSONObject:
     }
 
 
-def _error(fault: Fault) -> JSONObject:
+def _error_body(fault: Fault) -> JSONObject:
     message = str(fault)
     if isinstance(fault, ContextFull):
         message = f"prompt is too long: {fault.tokens} tokens > {fault.context} maximum"

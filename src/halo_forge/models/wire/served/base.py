@@ -32,7 +32,7 @@ class Incoming:
 
     Attributes:
         unknown: the fields and types in the request that were not understood, and that the model does not get.
-        values: the number of its JSON values.
+        values: the number of JSON values in the request, as a measure of its size.
     """
 
     messages: tuple[Message, ...]
@@ -44,7 +44,7 @@ class Incoming:
 
     @property
     def size(self) -> int:
-        """The characters of the messages and the tools."""
+        """The total number of characters in the messages and the tools."""
         calls = (call for message in self.messages for call in message.tool_calls)
         texts = [message.content for message in self.messages] + [call.encoded_arguments for call in calls]
         return sum(map(len, texts)) + sum(len(json.dumps(tool.as_dict())) for tool in self.tools)
@@ -54,7 +54,7 @@ class ServedApi(Protocol):
     """Handles one request in one API. The methods for streams return the bytes of server-sent events."""
 
     def read(self, body: bytes) -> Incoming:
-        """Parse the request. Raises `Fault` if it is not valid."""
+        """Parse the request. Raises `Fault`, an HTTP error for the client, if it is not valid."""
 
     def whole(self, outcome: Reply | Fault) -> JSONObject:
         """The body of a response that is not streamed."""
@@ -145,7 +145,7 @@ def tool_of(name: str, description: str | None, schema: JSONObject | None) -> To
 
 
 def with_one_system_message(messages: Iterable[Message]) -> tuple[Message, ...]:
-    """A conversation as most chat templates demand it: later system messages become the user's."""
+    """Merge leading system messages into one, and turn later ones into user text, as most chat templates require."""
     groups: list[list[Message]] = []
     for message in messages:
         if message.role != "system":
@@ -162,11 +162,11 @@ def with_one_system_message(messages: Iterable[Message]) -> tuple[Message, ...]:
 
 
 def joined(messages: Sequence[Message]) -> Message:
-    """The first message, with the texts of all."""
+    """A copy of the first message, with the joined content of all messages."""
     return replace(messages[0], content="\n\n".join(message.content for message in messages if message.content))
 
 
 def event_stream(events: Iterable[JSONObject]) -> bytes:
-    """Server-sent events. An object that has a type gives its name to the event."""
+    """Server-sent events. An object's ``type``, if it has one, becomes the event's name."""
     names_and_data = ((f"event: {event['type']}\n" if "type" in event else "", json.dumps(event)) for event in events)
     return "".join(f"{name}data: {data}\n\n" for name, data in names_and_data).encode()

@@ -65,7 +65,7 @@ class ChatApi:
         functions = (entry.function for entry in request.tools)
         return base.incoming(
             reader,
-            (_message(message, reader) for message in request.messages),
+            (_convert_message(message, reader) for message in request.messages),
             (base.tool_of(function.name, function.description, function.parameters) for function in functions),
             request.tool_choice,
             request.response_format,
@@ -102,7 +102,7 @@ class ChatApi:
         return {**self._head, "object": "chat.completion.chunk", "choices": [choice]}
 
 
-def _message(message: _Message, reader: RequestReader) -> Message:
+def _convert_message(message: _Message, reader: RequestReader) -> Message:
     text = text_of(message.content or message.refusal)
     if message.role == "tool":
         return Message("tool", text, tool_call_id=message.tool_call_id)

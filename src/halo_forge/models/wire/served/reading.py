@@ -1,7 +1,7 @@
 """Parses the JSON of one untrusted request within size limits, and lists the fields and types that it does not know.
 
-Each API declares what it reads as `RequestObject` classes. Any other field or type is either on one of the lists here,
-which the manual repeats, or it is reported. So nothing that a new version of an API adds is dropped silently.
+Each API declares what it reads as `RequestObject` classes. Any other field or type is reported as unknown, unless it is
+in `IGNORED_FIELDS`, `HOSTED_TOOLS` or `MEDIA`. So nothing that a new version of an API adds is dropped silently.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from halo_forge.types import JSONObject
 
 MAX_VALUES = 200_000
 MAX_DEPTH = 64  # far deeper values would overflow the stack of whatever encodes them
-MAX_UNKNOWN = 20  # names that are reported
+MAX_UNKNOWN = 20  # at most this many unknown fields and types are reported
 
 IGNORED_FIELDS: Mapping[str, str] = {
     "the run's settings apply": (
@@ -49,16 +49,16 @@ IGNORED_FIELDS: Mapping[str, str] = {
 HOSTED_TOOLS = ("web_search", "web_fetch", "file_search", "code_interpreter", "code_execution", "image_generation")
 """The prefixes of the types of tools that a service runs itself. They are left out."""
 MEDIA = ("image", "image_url", "input_image", "input_audio", "file", "input_file", "document")
-"""The types of content that the model cannot get. Each is replaced by the note `_LEFT_OUT`."""
+"""The types of content that the model cannot get. Each is replaced by the note `_MEDIA_PLACEHOLDER`."""
 
 _IGNORED = frozenset(" ".join(IGNORED_FIELDS.values()).split())
-_LEFT_OUT = {"type": "text", "text": "[A part that is not text was left out.]"}
+_MEDIA_PLACEHOLDER = {"type": "text", "text": "[A part that is not text was left out.]"}
 _SURROGATE = re.compile(rb"\\u[dD][89a-fA-F]")  # a JSON escape such as \ud83d
 _RequestObjectT = TypeVar("_RequestObjectT", bound="RequestObject")
 
 
 class Fault(Exception):
-    """A request gets an error with this HTTP status instead of a reply."""
+    """An error that is sent to the client with this HTTP status, instead of a reply."""
 
     def __init__(self, status: int, message: str) -> None:
         super().__init__(message)
@@ -97,7 +97,7 @@ class ContentPart(RequestObject):
     text: str | None = None
     refusal: str | None = None
     tool_name: str | None = None
-    encrypted_content: str | None = None  # only a service could encrypt it, so a program has put plain text there
+    encrypted_content: str | None = None  # plain text in practice, because only a hosted service could encrypt it
 
     @property
     def as_text(self) -> str:
@@ -126,18 +126,18 @@ class RequestReader:
 
     @property
     def unknown(self) -> tuple[Unknown, ...]:
-        """What was not understood."""
+        """The unknown fields and types that were reported, in order."""
         return tuple(self._unknown)
 
     def report(self, kind: str, name: str) -> None:
-        """Note something that is not understood."""
+        """Record an unknown field or type; see `Unknown`."""
         if len(self._unknown) < MAX_UNKNOWN:
             self._unknown[Unknown(kind, name[:100])] = None
 
     def request(self, body: bytes, shape: type[_RequestObjectT]) -> _RequestObjectT:
         """The request's JSON as `shape`."""
         try:
-            return msgspec.convert(self._known_parts(self._json(body), shape), shape)
+            return msgspec.convert(self._filter_known(self._parse_json(body), shape), shape)
         except ValueError as error:
             raise Fault(400, f"the request is not valid: {error}") from None
 
@@ -146,39 +146,39 @@ class RequestReader:
         if not isinstance(raw, str):
             return raw or {}
         try:
-            parsed = self._json(raw.encode() or b"{}")
+            parsed = self._parse_json(raw.encode() or b"{}")
         except ValueError:
             parsed = None
         return parsed if isinstance(parsed, dict) else {"input": raw}
 
-    def _json(self, text: bytes) -> Any:
+    def _parse_json(self, text: bytes) -> Any:
         self.values += count_values(text, MAX_VALUES)
         if self.values > MAX_VALUES:
             raise Fault(413, f"a request may have {MAX_VALUES:,} JSON values at most")
         too_deep = Fault(400, f"the request is nested more than {MAX_DEPTH} levels deep")
         try:
-            value = _parsed(text)
+            value = _decode_json(text)
         except RecursionError:
             raise too_deep from None
         if is_deeper(value, MAX_DEPTH):
             raise too_deep
         return value
 
-    def _known_parts(self, value: Any, shape: type[RequestObject]) -> Any:
-        """An object, or a list of them, without those of unknown types. Whatever is lost is reported."""
+    def _filter_known(self, value: Any, shape: type[RequestObject]) -> Any:
+        """Recursively remove the fields and the objects that `shape` does not declare, and report unexpected ones."""
         if isinstance(value, list):
-            return [kept for item in value if (kept := self._known_parts(item, shape)) is not None]
+            return [kept for item in value if (kept := self._filter_known(item, shape)) is not None]
         if not isinstance(value, dict):
             return value
         kind = value.get("type")
         if shape.TYPES and isinstance(kind, str) and kind not in shape.TYPES:
             return self._replace_unknown_type(value, kind, shape)
-        fields = _field_models(shape)
+        fields = _field_classes(shape)
         for name, field in value.items():
             if name not in fields and name not in _IGNORED and field not in (None, False, "", [], {}):
                 self.report("field", name)
         return {
-            name: field if (field_model := fields[name]) is None else self._known_parts(field, field_model)
+            name: field if (field_class := fields[name]) is None else self._filter_known(field, field_class)
             for name, field in value.items()
             if name in fields and field is not None
         }
@@ -187,33 +187,33 @@ class RequestReader:
         is_part = issubclass(shape, ContentPart)
         if is_part and isinstance(value.get("text"), str):  # such as input_text
             return {"type": "text", "text": value["text"]}
-        is_listed = kind in MEDIA if is_part else shape.KIND == "tool" and kind.startswith(HOSTED_TOOLS)
-        if not is_listed:
+        is_expected = kind in MEDIA if is_part else shape.KIND == "tool" and kind.startswith(HOSTED_TOOLS)
+        if not is_expected:
             self.report(shape.KIND, kind)
-        return _LEFT_OUT if is_part else None
+        return _MEDIA_PLACEHOLDER if is_part else None
 
 
-def _parsed(text: bytes) -> Any:
+def _decode_json(text: bytes) -> Any:
     """A JSON value that can be sent on and stored: without lone surrogates, and with finite numbers."""
     try:
         return msgspec.json.decode(text)
     except (msgspec.DecodeError, UnicodeDecodeError):
-        value = json.loads(text.decode(errors="replace"), parse_constant=str, parse_float=_finite)
+        value = json.loads(text.decode(errors="replace"), parse_constant=str, parse_float=_finite_float)
     # JavaScript writes a lone surrogate if it cuts a text within an emoji.
     return encodable(value) if _SURROGATE.search(text) else value
 
 
-def _finite(text: str) -> float | str:
+def _finite_float(text: str) -> float | str:
     return number if math.isfinite(number := float(text)) else text
 
 
 @functools.cache
-def _field_models(shape: type[RequestObject]) -> dict[str, type[RequestObject] | None]:
+def _field_classes(shape: type[RequestObject]) -> dict[str, type[RequestObject] | None]:
     """The fields of a `RequestObject`, each with the `RequestObject` class that it holds, or ``None``."""
-    return {field.name: _model_in(field.type) for field in msgspec.structs.fields(shape)}
+    return {field.name: _request_class_in(field.type) for field in msgspec.structs.fields(shape)}
 
 
-def _model_in(annotation: Any) -> type[RequestObject] | None:
+def _request_class_in(annotation: Any) -> type[RequestObject] | None:
     if typing.get_origin(annotation) is None and isinstance(annotation, type) and issubclass(annotation, RequestObject):
         return annotation
-    return next(filter(None, map(_model_in, typing.get_args(annotation))), None)
+    return next(filter(None, map(_request_class_in, typing.get_args(annotation))), None)

@@ -1,7 +1,7 @@
 """The server side of OpenAI's Responses API, without stored responses.
 
-Models know only functions. So a tool in a namespace becomes a function with both names, and a custom tool, which takes
-free text, becomes a function with one argument. Calls are translated back.
+Models can only call plain functions. So a tool in a namespace becomes a function named ``namespace__tool``, and a
+custom tool, which takes free text, becomes a function with one argument. Calls are translated back.
 """
 
 from __future__ import annotations
@@ -21,8 +21,8 @@ from halo_forge.types import FinishReason, JSONObject
 
 _INPUT = "input"
 _TEXT_INPUT_SCHEMA = {"type": "object", "properties": {_INPUT: {"type": "string"}}, "required": [_INPUT]}
-_CALLS = ("function_call", "custom_tool_call")
-_RESULTS = ("function_call_output", "custom_tool_call_output")
+_CALL_TYPES = ("function_call", "custom_tool_call")
+_RESULT_TYPES = ("function_call_output", "custom_tool_call_output")
 
 
 class _Grammar(RequestObject):
@@ -47,7 +47,7 @@ class _Tool(RequestObject):
 
 class _Item(RequestObject):
     KIND = "item"
-    TYPES = ("message", "agent_message", "additional_tools", "reasoning", *_CALLS, *_RESULTS)
+    TYPES = ("message", "agent_message", "additional_tools", "reasoning", *_CALL_TYPES, *_RESULT_TYPES)
 
     type: str = "message"
     role: str = ""
@@ -82,8 +82,8 @@ class ResponsesApi:
     def __init__(self) -> None:
         self._id = secrets.token_hex(12)
         self._created_at = int(time.time())
-        self._tools: dict[str, tuple[str | None, _Tool]] = {}  # with their namespaces, by the names that the model sees
-        self._numbers = itertools.count()
+        self._tools: dict[str, tuple[str | None, _Tool]] = {}  # name that the model sees -> (namespace, tool)
+        self._sequence_numbers = itertools.count()
         self._has_started = False
 
     def read(self, body: bytes) -> Incoming:
@@ -96,8 +96,8 @@ class ResponsesApi:
         turns = (item for item in items if item.type != "additional_tools")
         return base.incoming(
             reader,
-            [Message("system", request.instructions), *_messages(turns, reader)],
-            (_function(name, tool) for name, (_, tool) in self._tools.items()),
+            [Message("system", request.instructions), *_convert_items(turns, reader)],
+            (_convert_tool(name, tool) for name, (_, tool) in self._tools.items()),
             request.tool_choice,
             (request.text or _Text()).format,
             (),
@@ -136,12 +136,12 @@ class ResponsesApi:
         if not self._has_started:
             self._has_started = True
             events.insert(0, {"type": "response.created", "response": self._response("in_progress")})
-        return base.event_stream([{**event, "sequence_number": next(self._numbers)} for event in events])
+        return base.event_stream([{**event, "sequence_number": next(self._sequence_numbers)} for event in events])
 
     def _response(self, status: str) -> JSONObject:
-        head = {"id": f"resp_{self._id}", "object": "response", "created_at": self._created_at, "model": MODEL}
+        common_fields = {"id": f"resp_{self._id}", "object": "response", "created_at": self._created_at, "model": MODEL}
         settings = {"parallel_tool_calls": True, "tool_choice": "auto", "tools": []}
-        return {**head, **settings, "status": status, "output": []}
+        return {**common_fields, **settings, "status": status, "output": []}
 
     def _items(self, reply: Reply) -> Iterator[JSONObject]:
         if reply.reasoning:
@@ -149,14 +149,15 @@ class ResponsesApi:
             yield {"type": "reasoning", "id": f"rs_{self._id}", "summary": [], "content": [thought]}
         if reply.text or not reply.tool_calls:
             text = {"type": "output_text", "text": reply.text, "annotations": []}
-            head = {"type": "message", "id": f"msg_{self._id}", "role": "assistant"}
-            yield {**head, "status": "completed", "content": [text]}
+            common_fields = {"type": "message", "id": f"msg_{self._id}", "role": "assistant"}
+            yield {**common_fields, "status": "completed", "content": [text]}
         for number, call in enumerate(reply.tool_calls):
             yield {**self._call_item(call), "id": f"fc_{self._id}{number}", "status": "completed"}
 
     def _call_item(self, call: ToolCall) -> JSONObject:
         item = call_item(call)
-        if call.name not in self._tools:  # the client tells the model so
+        # an unknown tool; the client reports that error to the model
+        if call.name not in self._tools:
             return item
         namespace, tool = self._tools[call.name]
         if tool.type == "custom":
@@ -164,7 +165,7 @@ class ResponsesApi:
         return {**item, "name": tool.name, **({} if namespace is None else {"namespace": namespace})}
 
 
-def _function(name: str, tool: _Tool) -> Tool:
+def _convert_tool(name: str, tool: _Tool) -> Tool:
     if tool.type == "function":
         return base.tool_of(name, tool.description, tool.parameters)
     description = tool.description or ""
@@ -173,14 +174,14 @@ def _function(name: str, tool: _Tool) -> Tool:
     return Tool(name, description, _TEXT_INPUT_SCHEMA)
 
 
-def _messages(items: Iterable[_Item], reader: RequestReader) -> Iterator[Message]:
+def _convert_items(items: Iterable[_Item], reader: RequestReader) -> Iterator[Message]:
     """Convert items to messages. Consecutive items from the model (thinking, text, calls) become one message."""
     for is_reply, group in itertools.groupby(items, _is_from_model):
         if is_reply:
             yield _reply_message(list(group), reader)
             continue
         for item in group:
-            if item.type in _RESULTS:
+            if item.type in _RESULT_TYPES:
                 yield Message("tool", text_of(item.output), tool_call_id=item.call_id)
             elif item.type == "agent_message":
                 yield Message("user", text_of(item.content))
@@ -189,17 +190,17 @@ def _messages(items: Iterable[_Item], reader: RequestReader) -> Iterator[Message
 
 
 def _is_from_model(item: _Item) -> bool:
-    return item.type in ("reasoning", *_CALLS) or (item.type, item.role) == ("message", "assistant")
+    return item.type in ("reasoning", *_CALL_TYPES) or (item.type, item.role) == ("message", "assistant")
 
 
 def _reply_message(items: list[_Item], reader: RequestReader) -> Message:
     texts = (text_of(item.content) for item in items if item.type == "message")
     thoughts = (text_of(item.content or item.summary) for item in items if item.type == "reasoning")
-    calls = tuple(_call(item, reader) for item in items if item.type in _CALLS)
+    calls = tuple(_convert_call(item, reader) for item in items if item.type in _CALL_TYPES)
     return Message("assistant", "\n".join(texts), calls, echo=base.thinking_echo("\n".join(thoughts)))
 
 
-def _call(item: _Item, reader: RequestReader) -> ToolCall:
+def _convert_call(item: _Item, reader: RequestReader) -> ToolCall:
     arguments = {_INPUT: item.input} if item.type == "custom_tool_call" else reader.arguments(item.arguments)
     return ToolCall(item.call_id, full_name(item.namespace, item.name), arguments)
 
@@ -207,22 +208,22 @@ def _call(item: _Item, reader: RequestReader) -> ToolCall:
 def _item_events(index: int, item: JSONObject) -> Iterator[JSONObject]:
     """The events that announce an item, fill it, and repeat it whole."""
     key = next(key for key in ("content", "arguments", "input") if key in item)
-    where = {"output_index": index, "item_id": item["id"]}
+    location = {"output_index": index, "item_id": item["id"]}
     empty = {**item, key: [] if key == "content" else "", "status": "in_progress"}
     yield {"type": "response.output_item.added", "output_index": index, "item": empty}
     if key == "content":
-        yield from _part_events({**where, "content_index": 0}, item[key][0])
+        yield from _part_events({**location, "content_index": 0}, item[key][0])
     else:
-        yield {"type": f"response.{item['type']}_{key}.delta", **where, "delta": item[key]}
-        yield {"type": f"response.{item['type']}_{key}.done", **where, "name": item["name"], key: item[key]}
+        yield {"type": f"response.{item['type']}_{key}.delta", **location, "delta": item[key]}
+        yield {"type": f"response.{item['type']}_{key}.done", **location, "name": item["name"], key: item[key]}
     yield {"type": "response.output_item.done", "output_index": index, "item": item}
 
 
-def _part_events(where: JSONObject, part: JSONObject) -> Iterator[JSONObject]:
-    yield {"type": "response.content_part.added", **where, "part": {**part, "text": ""}}
-    yield {"type": f"response.{part['type']}.delta", **where, "delta": part["text"], "logprobs": []}
-    yield {"type": f"response.{part['type']}.done", **where, "text": part["text"], "logprobs": []}
-    yield {"type": "response.content_part.done", **where, "part": part}
+def _part_events(location: JSONObject, part: JSONObject) -> Iterator[JSONObject]:
+    yield {"type": "response.content_part.added", **location, "part": {**part, "text": ""}}
+    yield {"type": f"response.{part['type']}.delta", **location, "delta": part["text"], "logprobs": []}
+    yield {"type": f"response.{part['type']}.done", **location, "text": part["text"], "logprobs": []}
+    yield {"type": "response.content_part.done", **location, "part": part}
 
 
 def _usage(reply: Reply) -> JSONObject:
