@@ -31,7 +31,7 @@ from halo_forge._util import cache
 from halo_forge.models.directories import Checkpoint
 from halo_forge.models.openvino import export
 from halo_forge.models.openvino.engine import OpenVinoEngine
-from halo_forge.models.openvino.export import exported
+from halo_forge.models.openvino.export import export_graph
 from halo_forge.models.openvino.graph import Graph
 from support.small_models import (
     ARCHITECTURES,
@@ -165,7 +165,7 @@ def test_a_graph_that_says_something_else_is_refused(small_directory: Path, tmp_
         return logits
 
     with pytest.raises(EngineUnfit, match=r"wrong for .* from torch's"):
-        exported(weights, weights.sha256(), slightly_wrong)
+        export_graph(weights, weights.sha256(), slightly_wrong)
     assert not list((tmp_path / "cache").rglob("graph.xml"))
 
 

@@ -158,7 +158,7 @@ def test_auto_takes_transformers_if_vllm_does_not_start_and_resumes_with_it(
 def test_transformers_keeps_every_tensor_on_the_device_and_sizes_its_slots_by_it(small_directory: Path) -> None:
     """Torch's device ``meta`` calculates nothing, but refuses to mix its tensors with those of the CPU."""
     from halo_forge.models.directories import resolve
-    from halo_forge.models.token_choice import penalized
+    from halo_forge.models.token_choice import apply_penalties
     from halo_forge.models.transformers.engine import TransformersEngine, _TorchDecoder
     from halo_forge.models.transformers.load import load
     from halo_forge.models.transformers.slots import TorchSlots, prefill
@@ -170,7 +170,7 @@ def test_transformers_keeps_every_tensor_on_the_device_and_sizes_its_slots_by_it
     prompt = prefill(model, [5, 6, 7])
     slots = TorchSlots(model, 8)
     slots.place(0, prompt, 10)
-    logits = penalized(
+    logits = apply_penalties(
         slots.step([7], [2]), replace(SETTINGS, repetition_penalty=1.1, presence_penalty=1), [[5]], [[6]]
     )
     assert (logits.device.type, len(logits)) == ("meta", 1)

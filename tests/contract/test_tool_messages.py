@@ -74,7 +74,7 @@ def test_transformers_renders_the_same_text(small_directory: Path) -> None:
 
 
 def body(api: Api) -> dict:
-    form = RequestFormat(api, ServedModel("m", OLLAMA if api.is_ollamas else OTHER))
+    form = RequestFormat(api, ServedModel("m", OLLAMA if api.is_ollama_native else OTHER))
     return request_body(Request(PROMPT), SETTINGS, form, 2)
 
 
@@ -84,7 +84,12 @@ def test_a_chat_request_has_the_arguments_in_its_servers_form(api: Api, argument
     assert body(api)["messages"] == [
         {"role": "user", "content": "Look."},
         {"role": "assistant", "content": "", "tool_calls": [call]},
-        {"role": "tool", "content": "a.py", "tool_call_id": "c1", **({"tool_name": "bash"} if api.is_ollamas else {})},
+        {
+            "role": "tool",
+            "content": "a.py",
+            "tool_call_id": "c1",
+            **({"tool_name": "bash"} if api.is_ollama_native else {}),
+        },
     ]
     function = {"name": "bash", "description": "Runs it.", "parameters": SCHEMA}
     assert body(api)["tools"] == [{"type": "function", "function": function}]

@@ -27,7 +27,7 @@ import peft
 import torch
 import transformers
 
-from halo_forge.models.token_choice import penalized, sample_tokens
+from halo_forge.models.token_choice import apply_penalties, sample_tokens
 from halo_forge.models.transformers.engine import TransformersEngine
 from halo_forge.models.transformers.slots import TorchSlots, prefill
 from support.small_models import ARCHITECTURES, GREEDY, assert_follows_generate, samples_of, small_model, talker
@@ -134,14 +134,14 @@ def test_tokens_are_drawn_as_from_the_processors_of_transformers(changes: dict[s
     )
     shares = theirs(torch.tensor([prompt + answer]), row.clone()).softmax(-1)[0]
     draws = 2000
-    logits = penalized(row, settings, [prompt], [answer]).repeat(draws, 1)
+    logits = apply_penalties(row, settings, [prompt], [answer]).repeat(draws, 1)
     chosen = torch.tensor(sample_tokens(logits, settings, [(i + 0.5) / draws for i in range(draws)]))
     assert (shares[chosen] > 0).all()
     assert (chosen.bincount(minlength=500) - draws * shares).abs().max() <= 1
 
 
 def test_the_presence_penalty_counts_the_answer_once_and_not_the_prompt() -> None:
-    logits = penalized(torch.zeros(2, 4), SamplingSettings(presence_penalty=1.5), [[0], [0]], [[1, 1, 2], []])
+    logits = apply_penalties(torch.zeros(2, 4), SamplingSettings(presence_penalty=1.5), [[0], [0]], [[1, 1, 2], []])
     assert logits.tolist() == [[0, -1.5, -1.5, 0], [0, 0, 0, 0]]
 
 

@@ -29,7 +29,7 @@ from halo_forge.version import FIRST_PROMPT_REVISION, PROMPT_REVISION
 GGUF_ENGINES = ("llamacpp", "llama-server")  # the llama.cpp bundled with halo-forge, and the user's build
 ReasoningEffort = Literal["none", "minimal", "low", "medium", "high", "xhigh", "max"]
 REASONING_EFFORTS = get_args(ReasoningEffort)
-OFF: dict[str, float] = {
+OFF_VALUES: dict[str, float] = {
     "top_k": 0,
     "min_p": 0.0,
     "presence_penalty": 0.0,
@@ -105,7 +105,7 @@ class SamplingSettings:
     fim_template: str | None = None  # for fill-in-the-middle: a name in `fim.TEMPLATES`, or a template's text
 
     def __post_init__(self) -> None:
-        for name, neutral in OFF.items():  # normalise, so that top_k=0 and top_k=None give the same identity
+        for name, neutral in OFF_VALUES.items():  # normalise, so that top_k=0 and top_k=None give the same identity
             if getattr(self, name) == neutral:
                 object.__setattr__(self, name, None)
 
@@ -334,7 +334,7 @@ def split_requests(requests: Iterable[_AnyRequest], size: Callable[[], int]) -> 
             start += count
 
 
-def common_length(first: Sequence[object], second: Sequence[object]) -> int:
+def common_prefix_len(first: Sequence[object], second: Sequence[object]) -> int:
     """The length of the common prefix of two strings, or of two lists of tokens."""
     differing = (index for index, (a, b) in enumerate(zip(first, second, strict=False)) if a != b)
     return next(differing, min(len(first), len(second)))

@@ -32,7 +32,7 @@ class BuiltInModel:
     Attributes:
         file: the GGUF file.
         size_bytes, sha256: the size and hash of the downloaded weights, before any conversion.
-        written_as: if the repository has only safetensors, the GGUF type (such as ``q8_0``) that they are converted to.
+        converted_to: the GGUF type (such as ``q8_0``) to convert to, if the repository has only safetensors.
         fallback: the name of the built-in model to use if this one cannot be downloaded.
     """
 
@@ -42,7 +42,7 @@ class BuiltInModel:
     file: str
     size_bytes: int
     sha256: str
-    written_as: str | None = None
+    converted_to: str | None = None
     fallback: str | None = None
 
 
@@ -63,7 +63,7 @@ MODELS: Mapping[str, BuiltInModel] = {
         file="SmolLM2-135M-Instruct.Q8_0.gguf",
         size_bytes=269_060_552,
         sha256="5af571cbf074e6d21a03528d2330792e532ca608f24ac70a143f6b369968ab8c",
-        written_as="q8_0",
+        converted_to="q8_0",
     ),
 }
 
@@ -77,7 +77,7 @@ def cached(model: BuiltInModel) -> Path | None:
     """The weights file if it is in the cache. Only its size is checked here; `keep` checked its hash."""
     path = cache_directory() / model.file
     try:
-        return path if path.stat().st_size == model.size_bytes or model.written_as is not None else None
+        return path if path.stat().st_size == model.size_bytes or model.converted_to is not None else None
     except OSError:
         return None
 
@@ -93,9 +93,9 @@ def fetch(model: BuiltInModel, progress: ProgressCallback, cancel: threading.Eve
     except OSError as error:
         raise ModelError(f"{directory}: {error.strerror}; make room there, or set XDG_CACHE_HOME") from error
     with staging:
-        if model.written_as is None:
+        if model.converted_to is None:
             return keep(model, _download(model, model.file, Path(staging.name), progress, cancel))
-        return _download_and_convert(model, model.written_as, Path(staging.name), progress, cancel)
+        return _download_and_convert(model, model.converted_to, Path(staging.name), progress, cancel)
 
 
 def _download_and_convert(
@@ -140,7 +140,7 @@ def _download(
         )
     except (OSError, HTTPError, RuntimeError) as error:  # from the disk, the hub, the network or hf_xet
         reason = first_line(error.__cause__ or error)
-        hint = "" if model.written_as else f", or put {model.file} of {model.repository} into {cache_directory()}"
+        hint = "" if model.converted_to else f", or put {model.file} of {model.repository} into {cache_directory()}"
         raise ModelError(
             f"{model.name} could not be fetched from the hub ({reason}); give a file with --model FILE.gguf{hint}"
         ) from error

@@ -16,7 +16,7 @@ from datetime import datetime
 from functools import cached_property
 from typing import Any, NoReturn
 
-from halo_forge.models.base import SamplingSettings, common_length
+from halo_forge.models.base import SamplingSettings, common_prefix_len
 from halo_forge.types import JSONObject
 
 QUESTION: list[JSONObject] = [{"role": "user", "content": "a question"}]
@@ -60,7 +60,7 @@ class ChatTemplate:
         expected, actual = (text.removeprefix(self._tokens["bos_token"]) for text in (reference, rendered))
         if expected == actual:
             return None
-        start = common_length(expected, actual)
+        start = common_prefix_len(expected, actual)
         end = start + _EXCERPT_CHARS
         return f"after {start} equal characters, it has {actual[start:end]!r} for {expected[start:end]!r}"
 

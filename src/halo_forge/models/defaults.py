@@ -15,14 +15,14 @@ from pathlib import Path
 from typing import Any
 
 from halo_forge.errors import ModelError, option_of
-from halo_forge.models.base import OFF, SamplingSettings
+from halo_forge.models.base import OFF_VALUES, SamplingSettings
 from halo_forge.models.directories import Checkpoint, resolve
 from halo_forge.models.gguf import read_header
 from halo_forge.models.hub import fetch
 from halo_forge.models.registry import ModelSource
 from halo_forge.models.remote.address import api_key
 
-_NEUTRAL_VALUES = {"temperature": 1.0, "top_p": 1.0, **OFF}
+_NEUTRAL_VALUES = {"temperature": 1.0, "top_p": 1.0, **OFF_VALUES}
 _MINIMUMS = {"presence_penalty": -math.inf, "top_p": 1e-9, "repetition_penalty": 1e-9}
 _MAXIMUMS = {"top_p": 1.0, "min_p": 1.0}
 _GGUF_NAMES = {"temp": "temperature", "penalty_repeat": "repetition_penalty"}  # GGUF key -> setting

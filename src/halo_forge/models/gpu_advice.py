@@ -93,7 +93,7 @@ def install_xllamacpp(gpu: MachineGpu) -> str:
     return pip_install("--force-reinstall", "--no-deps", "--index-url", index, "xllamacpp")
 
 
-def unused_gpu(sampler: Engine | Sampler, is_usable: Callable[[], bool]) -> str | None:
+def unused_gpu_warning(sampler: Engine | Sampler, is_usable: Callable[[], bool]) -> str | None:
     """A warning if the model runs on the CPU despite a GPU. `is_usable` tells if another engine could use it."""
     if not runs_on_this_cpu(sampler) or (gpu := machine_gpu()) is None:
         return None

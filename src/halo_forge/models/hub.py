@@ -152,7 +152,7 @@ def find_gguf(model: HubGGUF) -> GGUFDownload:
     return download_from(*listing)
 
 
-def refuse_gguf_repository(hub_id: str) -> None:
+def reject_gguf_only_repo(hub_id: str) -> None:
     """Raise `ModelError`, listing the quantisation types, if a repository is known to have only GGUF models."""
     try:
         _, files = _list_remote_files(hub_id)
@@ -169,7 +169,7 @@ def fetch(hub_id: str) -> Path:
     """
     from huggingface_hub import snapshot_download
 
-    refuse_gguf_repository(hub_id)
+    reject_gguf_only_repo(hub_id)
     mention_leftovers(hub_id)
     with _translate_errors(hub_id):
         path = Path(snapshot_download(hub_id, **_DEFAULT_PATTERNS))
@@ -215,7 +215,7 @@ def missing_bytes(hub_id: str) -> int:
         silent_bar = progress_bar(lambda done: None, None)
         return list(snapshot_download(hub_id, **patterns, dry_run=True, tqdm_class=silent_bar))
 
-    refuse_gguf_repository(hub_id)
+    reject_gguf_only_repo(hub_id)
     with _translate_errors(hub_id):
         try:
             files = list_files(_DEFAULT_PATTERNS)

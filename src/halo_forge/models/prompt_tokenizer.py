@@ -63,7 +63,7 @@ class PromptTokenizer:
         tag_ids = {token for token, text in special.items() if thinking.is_mark(text)} - self.eos_token_ids
         # `None` lets the tokenizer drop all special tokens
         self._dropped_ids = special.keys() - tag_ids if tag_ids else None
-        prompting.check_switches(settings, self._render_with, model_name)
+        prompting.check_thinking_options(settings, self._render_with, model_name)
 
     def known_tokens(self, texts: Sequence[str]) -> list[str]:
         return fim.in_vocabulary(texts, self._tokenizer.get_vocab())
@@ -104,7 +104,7 @@ class PromptTokenizer:
         """The prompt as the model gets it: a completion prompt may lack the white space at its end."""
         if self.style is PromptStyle.CHAT:
             return prompt
-        return token_healing.healed(prompt, joins=self._joins_indentation)
+        return token_healing.heal_prompt(prompt, joins=self._joins_indentation)
 
     def stops(self, prompt: Prompt) -> tuple[str, ...]:
         """The stop sequences to apply while the model answers a prompt."""
@@ -330,7 +330,7 @@ class PromptTokenizer:
             seed=request.prompt.seed_of(request.first_index),
             think_tokens=think_tokens,
         )
-        return token_healing.restored(reply, request.prompt, self.sent(request.prompt))
+        return token_healing.restore_reply(reply, request.prompt, self.sent(request.prompt))
 
     def _turn_end_ids(self) -> set[int]:
         """The added token that the chat template puts after an answer. Fine-tuned models often emit only this one."""

@@ -44,7 +44,7 @@ def option_for_chat(settings: SamplingSettings) -> str | None:
     return next((option for option, value in chat_options.items() if value is not None), settings.needs_chat)
 
 
-def check_switches(
+def check_thinking_options(
     settings: SamplingSettings, render: Callable[[list[JSONObject], JSONObject, str], str], model: str
 ) -> None:
     """Raise `ModelError` if a chat template ignores ``--thinking`` or ``--reasoning-effort``, as templates silently do.

@@ -23,7 +23,7 @@ from halo_forge.errors import EngineUnfit, ModelError, did_you_mean, pip_install
 from halo_forge.models import hub
 from halo_forge.models.base import (
     GGUF_ENGINES,
-    OFF,
+    OFF_VALUES,
     Engine,
     Sampler,
     SamplingSettings,
@@ -35,7 +35,7 @@ from halo_forge.models.built_in import MODELS, BuiltInModel, cached
 from halo_forge.models.directories import is_hub_id, model_directory, models_in, short_name
 from halo_forge.models.gguf import file_size
 from halo_forge.models.gpu import machine_gpu
-from halo_forge.models.gpu_advice import install_extra, unused_gpu
+from halo_forge.models.gpu_advice import install_extra, unused_gpu_warning
 from halo_forge.models.hub_gguf import HubGGUF
 from halo_forge.models.packages import not_installed
 from halo_forge.models.remote.address import EXAMPLE, Address, api_key, parse_addresses
@@ -60,7 +60,7 @@ _CHECKPOINT_ENGINES = {"openvino": "OpenVinoEngine", "transformers": "Transforme
 _GPU_FILES = ("/proc/driver/nvidia/version", "/dev/kfd", "/dev/dxg")  # created by CUDA, ROCm and WSL drivers
 _OPTION_ENGINES = (*GGUF_ENGINES, "vllm")
 # Settings that are newer than the plug-in API, so a plug-in has to declare that it supports them.
-_OPT_IN_SETTINGS = (*OFF, "thinking", "reasoning_effort", "request_fields", "stop_after_code")
+_OPT_IN_SETTINGS = (*OFF_VALUES, "thinking", "reasoning_effort", "request_fields", "stop_after_code")
 _LOCAL_ENGINES = (*GGUF_ENGINES, "scripted", *_CHECKPOINT_ENGINES)
 _MAX_SHOWN = 200  # characters of the user's input that an error message quotes
 _HUB_PREFIX = re.compile(r"^(hf|huggingface)\.co/", re.IGNORECASE)  # Ollama's form: hf.co/owner/name
@@ -247,7 +247,7 @@ def _require_engine(source: ModelSource) -> None:
         # A mistyped path such as models/tuned looks like a hub id.
         model = f"model {source.name}"
         if source.hub_id is not None:
-            hub.refuse_gguf_repository(source.hub_id)  # a GGUF model would not need these packages
+            hub.reject_gguf_only_repo(source.hub_id)  # a GGUF model would not need these packages
             model = f"there is no model directory '{source.hub_id}'; a hub's model of that name"
         raise ModelError(
             f"{model} needs engine {engine}, and {' and '.join(missing)} cannot be imported; "
@@ -273,7 +273,9 @@ def open_engine(request: EngineRequest) -> Engine | Sampler:
         sampler = _open_built_in_engine(request)
     except EngineUnfit as unfit:
         sampler = _open_built_in_engine(with_fallback(request, unfit))
-    if (warning := unused_gpu(sampler, _gguf_has_gpu if source.engine in GGUF_ENGINES else _has_gpu)) is not None:
+    if (
+        warning := unused_gpu_warning(sampler, _gguf_has_gpu if source.engine in GGUF_ENGINES else _has_gpu)
+    ) is not None:
         _log.warning("%s", warning)
     return sampler
 

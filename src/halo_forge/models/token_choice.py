@@ -18,7 +18,7 @@ _TOP_CANDIDATES = 128  # nearly always enough for the nucleus; sorting the whole
 
 
 @torch.inference_mode()
-def penalized(
+def apply_penalties(
     logits: Any, settings: SamplingSettings, prompts: Sequence[Collection[int]], answers: Sequence[Collection[int]]
 ) -> Any:
     """The logits after the penalties, given the tokens of each row's prompt and answer."""

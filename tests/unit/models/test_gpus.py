@@ -13,7 +13,7 @@ from halo_forge.models import triton
 from halo_forge.models.gguf import file_size, sha256_of
 from halo_forge.models.llamacpp import program
 from halo_forge.models.llamacpp.build import used_gpus
-from halo_forge.models.vllm.process import options_that_fit
+from halo_forge.models.vllm.process import options_for_retry
 
 CARD = "NVIDIA GeForce RTX 4060"
 
@@ -69,10 +69,10 @@ def test_what_triton_lacks_is_named(tmp_path: Path, monkeypatch: pytest.MonkeyPa
 
 def test_a_hybrid_model_gets_fewer_sequences_than_vllm_has_blocks() -> None:
     reason = "ValueError: max_num_seqs (256) exceeds available Mamba cache blocks (127). Each"
-    assert options_that_fit(reason) == {"max_num_seqs": 115}
-    assert options_that_fit("CUDA out of memory") == {}
+    assert options_for_retry(reason) == {"max_num_seqs": 115}
+    assert options_for_retry("CUDA out of memory") == {}
 
 
 def test_vllm_leaves_a_desktop_the_memory_that_it_holds() -> None:
     reason = "ValueError: Free memory on device cuda:0 (6.0/8.0 GiB) on startup is less than desired"
-    assert options_that_fit(reason) == {"gpu_memory_utilization": 0.71}
+    assert options_for_retry(reason) == {"gpu_memory_utilization": 0.71}

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from halo_forge.errors import ModelError
-from halo_forge.models.base import common_length
+from halo_forge.models.base import common_prefix_len
 from halo_forge.models.gguf import read_header
 from halo_forge.models.llamacpp.build import RunningModel
 from halo_forge.models.llamacpp.library import PROBE, LoadedModel
@@ -113,7 +113,7 @@ def _token_difference(
 ) -> str | None:
     if model_tokens == file_tokens:
         return None
-    shared = common_length(model_tokens, file_tokens)
+    shared = common_prefix_len(model_tokens, file_tokens)
     ref_text = "".join(map(model.token_text, model_tokens[shared:]))
     file_text = server.post("/detokenize", {"tokens": file_tokens[shared:]}).json()["content"]
     ref_excerpt, file_excerpt = ref_text[:_EXCERPT_CHARS], file_text[:_EXCERPT_CHARS]

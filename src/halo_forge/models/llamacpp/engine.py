@@ -45,12 +45,12 @@ from halo_forge.models import fim, negligible_tokens, prompting, token_healing
 from halo_forge.models.base import (
     LLAMACPP_NAMES,
     LLAMACPP_SAMPLER_ORDER,
-    OFF,
+    OFF_VALUES,
     Capabilities,
     ModelInfo,
     Placement,
     SamplingSettings,
-    common_length,
+    common_prefix_len,
     split_requests,
 )
 from halo_forge.models.gguf import file_size, read_header, sha256_of
@@ -181,7 +181,7 @@ class LlamaCppEngine:
         model = self._build.load(self._path, self._context, self._slots, self._options, cancel)
         with ExitStack() as on_failure:
             on_failure.callback(model.close)
-            prompting.check_switches(self.settings, model.render, self.info.name)
+            prompting.check_thinking_options(self.settings, model.render, self.info.name)
             self._mark_tokens = _mark_tokens(model)
             if self._style is PromptStyle.CHAT:
                 self._turn_ends = _unknown_turn_ends(model, self._prompts.variables)
@@ -233,7 +233,7 @@ class LlamaCppEngine:
         if not 1 < len(tokens) < self._context:
             return []
         # Tokens are compared, because one may span the end of the prefix.
-        shared_length = common_length(model.prompt_tokens(prefix_text), tokens[:-2]) if prefix_text else 0
+        shared_length = common_prefix_len(model.prompt_tokens(prefix_text), tokens[:-2]) if prefix_text else 0
         whole_prompt = (tokens[:-1], prompt_snapshot)
         return [(tokens[:shared_length], prefix_snapshot), whole_prompt] if shared_length else [whole_prompt]
 
@@ -257,11 +257,11 @@ class LlamaCppEngine:
         """Generate the samples of one request, and pass each to `deliver`. This is a `request_pool.AnswerRequest`."""
         original = prompt = request.prompt
         if self._style is PromptStyle.COMPLETION:
-            prompt = token_healing.healed(original, joins=self._joins_indentation)
+            prompt = token_healing.heal_prompt(original, joins=self._joins_indentation)
             request = replace(request, prompt=prompt)
 
         def deliver_restored(reply: Reply) -> None:
-            deliver(token_healing.restored(reply, original, prompt))
+            deliver(token_healing.restore_reply(reply, original, prompt))
 
         try:
             text = self._render_prompt(model, prompt)
@@ -338,7 +338,7 @@ class LlamaCppEngine:
         marks = thinking.marks_of(opening_tag) or max(thinking.MARKS, key=evidence_score)
         budget = {
             "reasoning_budget_tokens": settings.think_budget,
-            "reasoning_budget_start_tag": library.ALWAYS_OPENED if opening_tag else marks.start,
+            "reasoning_budget_start_tag": library.DUMMY_OPENING_TAG if opening_tag else marks.start,
             "reasoning_budget_end_tags": [marks.between + marks.end, marks.end],  # llama.cpp forces the first
             "reasoning_budget_message": "",
         }
@@ -378,7 +378,7 @@ def sampler_fields(settings: SamplingSettings) -> JSONObject:
         "samplers": list(LLAMACPP_SAMPLER_ORDER),
         "temperature": settings.temperature,
         "top_p": settings.top_p,
-        **{LLAMACPP_NAMES.get(name, name): value for name, value in (OFF | settings.in_use(OFF)).items()},
+        **{LLAMACPP_NAMES.get(name, name): value for name, value in (OFF_VALUES | settings.in_use(OFF_VALUES)).items()},
         **negligible_tokens.prefilter_fields(settings, penalties=True),
     }
 

@@ -39,7 +39,7 @@ _TOKENIZER_CONTEXT = 256  # context of a server that only tokenizes
 # The thinking budget only counts after an opening tag, and a completion request cannot say that its prompt has one. So
 # llama.cpp is told that every answer starts with this dummy text, which the model never sees. A request whose prompt
 # ends in an opening tag names the dummy text as its start tag.
-ALWAYS_OPENED = "(opened by the chat template)"
+DUMMY_OPENING_TAG = "(opened by the chat template)"
 _DISCRETE, _INTEGRATED = "GGML_BACKEND_DEVICE_TYPE_GPU", "GGML_BACKEND_DEVICE_TYPE_IGPU"
 
 # Cases in which tokenizers are known to differ: digits, spaces before them, line ends, capitals after an apostrophe,
@@ -79,7 +79,7 @@ def parameters(path: Path, context: int, slots: int, *, on_gpu: bool, options: L
     if options is not None:
         _apply_options(options, params)
     params.reasoning_format = xllamacpp.common_reasoning_format.COMMON_REASONING_FORMAT_NONE
-    params.sampling.generation_prompt = ALWAYS_OPENED
+    params.sampling.generation_prompt = DUMMY_OPENING_TAG
     params.kv_unified = options is not None and bool(options.kv_unified)
     params.cache_prompt = False
     params.cache_ram_mib = 0

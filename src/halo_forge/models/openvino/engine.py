@@ -23,7 +23,7 @@ from halo_forge.models.base import SamplingSettings
 from halo_forge.models.directories import resolve
 from halo_forge.models.generation_loop import DecoderEngine
 from halo_forge.models.hub import fetch
-from halo_forge.models.openvino.export import export_obstacle, exported
+from halo_forge.models.openvino.export import export_graph, export_obstacle
 from halo_forge.models.openvino.graph import Graph, PagedSlots, PrefilledBlocks
 from halo_forge.models.prompting import max_sequence_length
 from halo_forge.models.transformers.load import context_of, free_memory, read_config, read_prompt_tokenizer
@@ -67,7 +67,9 @@ class OpenVinoEngine(DecoderEngine):
         tokenizer = read_prompt_tokenizer(weights, settings, path)
         version = f"{openvino.get_version()}, cpu float32"
         info = weights.info(path, name, source, "openvino", version, deterministic=True)
-        export_once = cache(lambda: exported(weights, str(info.sha256), lambda out, tokens: Graph(out).logits(tokens)))
+        export_once = cache(
+            lambda: export_graph(weights, str(info.sha256), lambda out, tokens: Graph(out).logits(tokens))
+        )
         if not dry_run:
             export_once()  # export now, while the registry can still fall back to another engine
         self.context_length = context_of(config)

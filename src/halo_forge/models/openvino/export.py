@@ -31,7 +31,7 @@ from transformers.modeling_utils import ALL_ATTENTION_FUNCTIONS
 from halo_forge._util.cache import cached_directory, evict
 from halo_forge.errors import EngineUnfit, first_line
 from halo_forge.models.directories import ADAPTER_FILE, MODEL_FILE, Checkpoint
-from halo_forge.models.transformers.load import can_be_floats, float32_bytes, free_memory, load, quantization_of
+from halo_forge.models.transformers.load import can_load_as_floats, float32_bytes, free_memory, load, quantization_of
 from halo_forge.models.transformers.slots import unsupported_reason
 
 _log = logging.getLogger(__name__)
@@ -65,7 +65,7 @@ def export_obstacle(weights: Checkpoint, config: Any) -> str | None:
     """Why a model cannot be exported, judging by its configuration, or ``None`` if it can."""
     if (reason := unsupported_reason(config)) is not None:
         return reason
-    if not can_be_floats(config):
+    if not can_load_as_floats(config):
         return f"its weights are quantised ({quantization_of(config)})"
     text_config = config.get_text_config()
     ropes = getattr(text_config, "rope_parameters", None) or {}
@@ -79,7 +79,7 @@ def export_obstacle(weights: Checkpoint, config: Any) -> str | None:
     return None
 
 
-def exported(weights: Checkpoint, sha256: str, logits: Logits) -> Path:
+def export_graph(weights: Checkpoint, sha256: str, logits: Logits) -> Path:
     """The directory of a model's graph, which is exported and checked if it is not in the cache."""
     versions = [openvino.get_version(), torch.__version__, transformers.__version__]
     # configurations can change a model with the same weights: a longer rope, a scaled adapter

@@ -21,7 +21,7 @@ import torch
 from openvino import opset13 as ops
 from openvino.op import _PagedAttentionExtension as PagedAttention
 
-from halo_forge.models.base import common_length
+from halo_forge.models.base import common_prefix_len
 from halo_forge.models.openvino.export import GRAPH, LAYERS, Layer
 
 ROWS = 8  # the rows of a step are padded to a multiple of this, so that few different shapes occur
@@ -42,7 +42,7 @@ Prompt = PrefilledBlocks  # alias for compatibility with earlier releases
 
 
 class Graph:
-    """A graph from `export.exported`, compiled, and its pool of blocks for keys and values."""
+    """A graph from `export.export_graph`, compiled, and its pool of blocks for keys and values."""
 
     def __init__(self, directory: Path) -> None:
         core = openvino.Core()
@@ -65,7 +65,7 @@ class Graph:
     def prefill(self, tokens: list[int]) -> PrefilledBlocks:
         self._prompt_blocks = self.extended_table(self._prompt_blocks, len(tokens))
         # Reuse only whole chunks of the previous prompt, so that rounding is the same as without reuse.
-        reused_length = common_length(tokens, self._prompt_tokens) // _PREFILL_CHUNK * _PREFILL_CHUNK
+        reused_length = common_prefix_len(tokens, self._prompt_tokens) // _PREFILL_CHUNK * _PREFILL_CHUNK
         self._prompt_tokens = []
         for start in range(reused_length, len(tokens), _PREFILL_CHUNK):
             self.run(tokens[start : start + _PREFILL_CHUNK], [start], [self._prompt_blocks])

@@ -25,7 +25,7 @@ _NATIVE_FAILURE = re.compile("error|abort|cancel|timeout|insufficient", re.IGNOR
 # The message fields that hold reasoning. A server may repeat it in several, so only the first is read.
 _REASONING_FIELDS = ("reasoning_content", "reasoning", "reasoning_text", "thinking", *THINKING_BLOCK_FIELDS)
 _THINKING_PARTS = ("thinking", "reasoning")
-LOOPED = "repetition"  # the finish reason of an answer that was aborted because it repeats one token
+REPETITION = "repetition"  # the finish reason of an answer that was aborted because it repeats one token
 _LOOP_TOKENS = 30  # equal tokens in a row, after which older versions of Ollama end a reply without an error
 # Matches `_LOOP_TOKENS` spaces or equal tokens, as in "ab ab ab …". Applied to reversed text, it finds a final loop.
 _LOOP_AT_START = re.compile(rf"\s{{{_LOOP_TOKENS}}}|\s*(\S{{1,40}}?)(?:\s*\1){{{_LOOP_TOKENS - 1}}}")
@@ -138,7 +138,7 @@ class LoopReader(ApiReader):
 
     def read(self, event: JSONObject) -> None:
         self._reply.add_envelope(_unwrap_response(event))
-        self._reply.answers[0].reason = LOOPED
+        self._reply.answers[0].reason = REPETITION
 
 
 class CompletionsReader(ApiReader):

@@ -50,7 +50,7 @@ class AnswerChecks:
             "--thinking on" if self._settings.thinking else "--reasoning-effort", "does not think"
         )
 
-    def trust_switch(self) -> None:
+    def assume_obeys_thinking(self) -> None:
         """Assume that the server obeys the thinking setting, even if its answers show no thinking."""
         self._obeys_thinking = True
 

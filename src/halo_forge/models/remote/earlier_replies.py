@@ -55,12 +55,12 @@ class EchoRules:
         replies = [message for message in prompt.messages if message.role == "assistant"]
         lacks_reasoning = any(REASONING_CONTENT not in (reply.echo or {}) for reply in replies)
         may_fill = lacks_reasoning and not self.fills_reasoning and REASONING_CONTENT not in self.left_out
-        if may_fill and rejected.names(REASONING_CONTENT):
+        if may_fill and rejected.mentions(REASONING_CONTENT):
             return replace(self, fills_reasoning=True)
         suspects = self.sent_fields(prompt) - accepted
         if not suspects:
             return None
-        named_in_error = {field for field in suspects if rejected.names(field)}
+        named_in_error = {field for field in suspects if rejected.mentions(field)}
         left_out = self.left_out | (named_in_error or suspects)
         return EchoRules(left_out, self.fills_reasoning and REASONING_CONTENT not in left_out)
 

@@ -38,7 +38,7 @@ class EarlyStop:
             return False
         return self._cut(prompt, "".join(pieces), has_reasoning) is not None
 
-    def applied(self, prompt: Prompt, choice: Choice) -> Choice:
+    def truncate(self, prompt: Prompt, choice: Choice) -> Choice:
         """An answer without the text after its program, whether its stream was closed or read whole."""
         if choice.finish is not FinishReason.CODE:
             self._learn_from_answer(prompt, choice)

@@ -96,7 +96,7 @@ class OpenAIEngine:
         model = replace(model, template_defaults=prompts.template_defaults)
         self._prompt_choice, style = prompts.choice, prompts.choice.style
         self._dry_run = dry_run
-        self.settings = servers.accepted_settings(settings, style, model)
+        self.settings = servers.settings_for_server(settings, style, model)
         request_format = _initial_format(model, style, address, settings)
         request_format.chosen(self.settings)  # raises for settings that the server is known to ignore
         self._has_others = has_others
@@ -201,7 +201,7 @@ class OpenAIEngine:
             if sample.error is None:
                 yield from (*failures, sample)
                 failures, problem_ids = [], set()
-            elif sample.prompt_id in self._requester.moderated:
+            elif sample.prompt_id in self._requester.moderated_ids:
                 yield sample
             else:
                 failures.append(sample)

@@ -90,7 +90,7 @@ class RequestRejected(Exception):
         self.context = int(length_match[1]) if length_match else count_in(details, "n_ctx")
         self._searched_text = f"{self.code} {self._unquoted_message.partition(': ')[2]}".lower()
 
-    def names(self, field: str) -> bool:
+    def mentions(self, field: str) -> bool:
         """Whether the server's error mentions this field of the request."""
         return self.param == field or re.search(rf"\b{re.escape(field)}\b", self._unquoted_message) is not None
 
@@ -120,7 +120,7 @@ class RequestRejected(Exception):
         return _MENTIONS_LENGTH.search(self._searched_text) is None
 
     @property
-    def is_cut_in_thought(self) -> bool:
+    def hit_limit_in_thinking(self) -> bool:
         """Whether the model used up its tokens while thinking, which OpenAI may report as a refusal."""
         return self.status == 400 and "output limit was reached" in self._searched_text
 
@@ -130,7 +130,7 @@ class RequestRejected(Exception):
         return self.status in (400, 403, 422, 451) and _MODERATION_ERROR.search(self._searched_text) is not None
 
     @property
-    def is_about_a_call(self) -> bool:
+    def is_about_tool_call(self) -> bool:
         """Whether the server could not parse the tool call that the model wrote. That counts against the model."""
         return self.status in (400, 500, 502) and reports_broken_call(self._searched_text)
 
@@ -215,7 +215,12 @@ def failure(response: httpx.Response, content: JSONObject | None, key: str | Non
     message = without_key(f"HTTP {response.status_code}: {_error_message(response, content)}", key)[:_MAX_MESSAGE_CHARS]
     rejected = RequestRejected(status, message, details, response.request.content.decode(errors="replace"))
     may_be_temporary = (status in _RETRIED_STATUSES or status >= 500) and status != httpx.codes.NOT_IMPLEMENTED
-    if not may_be_temporary or rejected.code == _NO_QUOTA_CODE or rejected.is_about_context or rejected.is_about_a_call:
+    if (
+        not may_be_temporary
+        or rejected.code == _NO_QUOTA_CODE
+        or rejected.is_about_context
+        or rejected.is_about_tool_call
+    ):
         return rejected
     busy = status == httpx.codes.TOO_MANY_REQUESTS
     kind = AnswerFailed if response.is_success and not busy else TransientError
@@ -223,7 +228,7 @@ def failure(response: httpx.Response, content: JSONObject | None, key: str | Non
     return kind(message, busy=busy, retry_after_s=pause_s, may_be_refusal=rejected.may_be_refusal and not pause_s)
 
 
-def unreadable(body: bytes, key: str | None, kind: type[TransientError]) -> TransientError:
+def non_json_error(body: bytes, key: str | None, kind: type[TransientError]) -> TransientError:
     """The exception for a reply that has a status of success, but is not JSON, such as the page of a firewall."""
     text = without_key(one_line(_HTML_TAGS.sub(" ", body[:_MAX_PAGE_BYTES].decode(errors="replace"))), key)
     message = f"the reply is not JSON: {text or 'it is empty'}"[:_MAX_MESSAGE_CHARS]

@@ -34,9 +34,9 @@ from halo_forge.models.remote.failures import (
     RequestRejected,
     TransientError,
     failure,
+    non_json_error,
     reported_error,
     reports_loop,
-    unreadable,
     without_key,
 )
 from halo_forge.types import JSONObject
@@ -274,7 +274,7 @@ class ServerClient:
         self, response: httpx.Response, reader: Reader[T], raw: bytes, broken: type[TransientError] = TransientError
     ) -> None:
         if (event := _json_object(raw)) is None:
-            raise unreadable(raw, self._key, broken)
+            raise non_json_error(raw, self._key, broken)
         if (error := reported_error(event)) is not None and not reports_loop(event):
             raise failure(response, error, self._key)
         reader.feed(event)

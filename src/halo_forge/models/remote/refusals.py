@@ -30,7 +30,7 @@ class RefusalTest:
         self._failures = 0
         self._answered_controls = 0  # in a row
 
-    async def note(self, failure: RequestRejected | TransientError) -> None:
+    async def record_failure(self, failure: RequestRejected | TransientError) -> None:
         """Count a failed attempt. Raises `Refused` once it is clear that the request is the cause."""
         if not failure.may_be_refusal:
             self._answered_controls = 0

@@ -14,7 +14,14 @@ from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 
 from halo_forge.models.messages import ToolCall
-from halo_forge.models.remote.api_readers import BROKEN_CALLS, LOOPED, READERS, PartialAnswer, PartialReply, delta_of
+from halo_forge.models.remote.api_readers import (
+    BROKEN_CALLS,
+    READERS,
+    REPETITION,
+    PartialAnswer,
+    PartialReply,
+    delta_of,
+)
 from halo_forge.models.remote.failures import AnswerFailed, EmptyAnswer, one_line, reports_server_fault
 from halo_forge.models.remote.token_counts import read_timings, read_usage
 from halo_forge.models.remote.tool_calls import UNPARSED_CALL
@@ -31,7 +38,7 @@ _FINISH_REASONS = {
         FinishReason.LENGTH: "length max_tokens max_output_tokens model_length model_context_window_exceeded",
         FinishReason.FILTERED: "content_filter content_filtered safety recitation refusal sensitive blocklist spii "
         "prohibited_content guardrail_intervened",
-        FinishReason.UNKNOWN: " ".join((*_TOOL_CALL_REASONS, LOOPED)),
+        FinishReason.UNKNOWN: " ".join((*_TOOL_CALL_REASONS, REPETITION)),
     }.items()
     for word in names.split()
 }
@@ -114,7 +121,7 @@ class ReplyReader:
             message = f"the reply has {len(answers)} of {self._count} answers" if answers else "the reply has no answer"
             raise AnswerFailed(message, may_be_refusal=not answers)
         if self._is_ollama and answers[0].reason is None and answers[0].ends_in_loop(streamed=streamed):
-            answers[0].reason = LOOPED
+            answers[0].reason = REPETITION
         if streamed and not self._received.usage and any(answer.reason is None for answer in answers):
             raise AnswerFailed("the stream ended before the answer did")
         return [self._build_choice(answer, usage) for answer in answers[: self._count]]
@@ -172,7 +179,7 @@ class ReplyReader:
             )
         if text.strip() or choice.tool_calls or choice.broken_call or finish is FinishReason.FILTERED:
             return choice
-        return self._handle_empty_answer(choice, has_looped=answer.reason == LOOPED)
+        return self._handle_empty_answer(choice, has_looped=answer.reason == REPETITION)
 
     def _handle_empty_answer(self, choice: Choice, *, has_looped: bool) -> Choice:
         """Complete a choice without text or tool call. Raises `EmptyAnswer` if the server seems to have lost them."""

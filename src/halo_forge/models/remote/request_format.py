@@ -58,7 +58,7 @@ class RequestFormat:
         names = {setting: setting for setting in _CORE_SETTINGS}
         if api in (Api.RESPONSES, Api.MESSAGES):
             del names["seed"]
-        names["max_tokens"] = "num_predict" if api.is_ollamas else _LIMIT_NAMES.get(api, "max_tokens")
+        names["max_tokens"] = "num_predict" if api.is_ollama_native else _LIMIT_NAMES.get(api, "max_tokens")
         return cls(api, model, names=names)
 
     @property
@@ -88,7 +88,7 @@ class RequestFormat:
         """The fields that are left out if the server refuses them."""
         fields = optional_fields(self.model, self.api, settings, self.thinking)
         # Ollama's native API streams by default. Streams from its /v1 API lose the error for a malformed tool call.
-        if not self.api.is_ollamas and not (self.model.kind is OLLAMA and settings.offers_tools):
+        if not self.api.is_ollama_native and not (self.model.kind is OLLAMA and settings.offers_tools):
             fields |= {"stream": True} if self.api in (Api.RESPONSES, Api.MESSAGES) else _STREAMING
         dropped = self.dropped | ({"stream_options"} if "stream" in self.dropped else set())
         return {name: value for name, value in fields.items() if name not in dropped}
@@ -117,7 +117,7 @@ def request_body(request: Request, settings: SamplingSettings, fmt: RequestForma
     if request.count > 1:
         sampling["n"] = request.count
     optional = fmt.optional(settings)
-    if fmt.api.is_ollamas:
+    if fmt.api.is_ollama_native:
         sampling = {"options": sampling | optional.pop("options", {}), "truncate": False, "shift": False}
     body = {"model": fmt.model.name, **sampling, **optional, **_prompt_fields(prompt, fmt)}
     is_shortened = max_tokens < settings.max_total_tokens
@@ -132,14 +132,16 @@ def request_body(request: Request, settings: SamplingSettings, fmt: RequestForma
 
 def _prompt_fields(prompt: Prompt, fmt: RequestFormat) -> JSONObject:
     if fmt.style is PromptStyle.COMPLETION:
-        raw = {"raw": True} if fmt.api.is_ollamas else {}
+        raw = {"raw": True} if fmt.api.is_ollama_native else {}
         return {"prompt": prompt.text, **raw}
     prompt = fmt.echo.applied_to(prompt)
     if fmt.api is Api.RESPONSES:
         return responses.request_fields(prompt)
     if fmt.api is Api.MESSAGES:
         return anthropic.request_fields(prompt)
-    fields = chat.request_fields(prompt, is_ollamas=fmt.api.is_ollamas, fills_reasoning=fmt.echo.fills_reasoning)
+    fields = chat.request_fields(
+        prompt, is_ollama_native=fmt.api.is_ollama_native, fills_reasoning=fmt.echo.fills_reasoning
+    )
     prefill_fields = fmt.model.kind.prefill_fields if prompt.answer_start else None
     return {**fields, **(prefill_fields or {})}
 
@@ -185,9 +187,9 @@ def without_rejected(
     if rejected.lacks_chat_template and fmt.api is Api.CHAT and may_be_base_model:
         # Switching to completions is safe: with a base model, no chat request can have succeeded yet.
         return RequestFormat.of(fmt.model, prompting.style_of(settings, PromptStyle.COMPLETION))
-    if rejected.is_about_context or rejected.is_cut_in_thought or rejected.is_about_policy:
+    if rejected.is_about_context or rejected.hit_limit_in_thinking or rejected.is_about_policy:
         return None
-    refused_fields = {name for name in fmt.optional(settings) if rejected.names(name)}
+    refused_fields = {name for name in fmt.optional(settings) if rejected.mentions(name)}
     if _BECAUSE_OF_THINKING.search(message):
         refused_fields.discard("thinking")
     elif (thinking_field := _required_thinking_field(fmt.thinking, message, settings.thinking)) is not fmt.thinking:
@@ -205,7 +207,7 @@ def without_rejected(
         if setting not in chosen:
             names = {key: name for key, name in fmt.names.items() if key != setting}
             return replace(fmt, names=names, group=1 if setting == "seed" else fmt.group)
-    if fmt.stops != 0 and rejected.names("stop"):
+    if fmt.stops != 0 and rejected.mentions("stop"):
         return replace(fmt, stops=_OPENAI_MAX_STOPS if fmt.stops is None else 0)  # the client applies the stops too
     return None
 
@@ -221,4 +223,4 @@ def _required_thinking_field(sent: ThinkingField, message: str, is_on: bool | No
 
 def rejected_settings(fmt: RequestFormat, rejected: RequestRejected) -> list[str]:
     """The sampling settings that a refusal names, in the order in which they are dropped."""
-    return [setting for setting in _CORE_SETTINGS if setting in fmt.names and rejected.names(fmt.names[setting])]
+    return [setting for setting in _CORE_SETTINGS if setting in fmt.names and rejected.mentions(fmt.names[setting])]

@@ -64,7 +64,7 @@ class Requester:
     ) -> None:
         self.format = fmt
         self.has_answered = False
-        self.moderated: set[str] = set()
+        self.moderated_ids: set[str] = set()
         self.refusal: ModelError | None = None
         self._client = client
         self._settings = settings
@@ -96,12 +96,12 @@ class Requester:
             await self._learn_from_answer(request.prompt, fmt, choices[0])
         sent = self._with_token_healing(request, fmt)
         replies = (self._reply(sent, offset, choice, fmt) for offset, choice in enumerate(choices))
-        return [token_healing.restored(reply, request.prompt, sent.prompt) for reply in replies]
+        return [token_healing.restore_reply(reply, request.prompt, sent.prompt) for reply in replies]
 
     def _with_token_healing(self, request: Request, fmt: RequestFormat) -> Request:
         if fmt.style is PromptStyle.CHAT:
             return request
-        return replace(request, prompt=token_healing.healed(request.prompt, joins=bool(self._joins_indentation)))
+        return replace(request, prompt=token_healing.heal_prompt(request.prompt, joins=bool(self._joins_indentation)))
 
     async def _test_tokenizer(self, request: Request, fmt: RequestFormat, test: RefusalTest) -> None:
         """Find out once whether the model's tokenizer joins a line break with the indentation after it.
@@ -114,7 +114,7 @@ class Requester:
             if self._joins_indentation is not None:
                 return
             counts = []
-            for text in token_healing.PROBES:
+            for text in token_healing.PROBE_TEXTS:
                 probe = Request(replace(request.prompt, text=text, ends_before_code=False), request.first_index)
                 (choice,) = await self._send(probe, fmt, fmt.min_token_limit, test)
                 counts.append(choice.usage.prompt)
@@ -154,7 +154,7 @@ class Requester:
         is_last_attempt = rejections >= self._client.retry.max_failed_answers
         uses_control = prompt.in_conversation and rejected.may_be_refusal
         if uses_control:
-            await test.note(rejected)
+            await test.record_failure(rejected)
         if is_last_attempt or not uses_control:
             may_retry, why = self._classify_rejection(prompt, fmt, rejected)
             if is_last_attempt or not may_retry:
@@ -183,7 +183,7 @@ class Requester:
         except TransientError:
             return False
         except RequestRejected as rejected:
-            return rejected.is_cut_in_thought
+            return rejected.hit_limit_in_thinking
         return True
 
     async def _retry_with_other_echo(
@@ -206,13 +206,13 @@ class Requester:
         return None
 
     def _url(self, fmt: RequestFormat) -> str:
-        return f"{self._client.root if fmt.api.is_ollamas else self._client.base}{fmt.api.value}"
+        return f"{self._client.root if fmt.api.is_ollama_native else self._client.base}{fmt.api.value}"
 
     async def _send(self, request: Request, fmt: RequestFormat, max_tokens: int, test: RefusalTest) -> list[Choice]:
         async def on_failure(failure: TransientError) -> None:
             if failure.may_be_refusal:
                 await servers.free_ollama_slot(self._client, fmt.model)
-            await test.note(failure)
+            await test.record_failure(failure)
 
         try:
             return await self._client.request(
@@ -224,7 +224,7 @@ class Requester:
                 on_failure=on_failure,
             )
         except RequestRejected as rejected:
-            if rejected.is_about_a_call:
+            if rejected.is_about_tool_call:
                 await servers.free_ollama_slot(self._client, fmt.model)
             raise
 
@@ -240,12 +240,12 @@ class Requester:
         except RequestRejected as rejected:
             if rejected.code == "content_filter":  # of a hosted server
                 return [Choice("", FinishReason.FILTERED, Usage(completion=0))] * request.count
-            if rejected.is_about_a_call and request.prompt.tools:
+            if rejected.is_about_tool_call and request.prompt.tools:
                 return [Choice("", FinishReason.UNKNOWN, broken_call=UNPARSED_CALL)] * request.count
             # Without tools, the server failed to parse the answer. Blame the model only if a control request works.
-            if rejected.is_about_a_call and await self._gets_answer(_control_question(request), fmt):
+            if rejected.is_about_tool_call and await self._gets_answer(_control_question(request), fmt):
                 raise Refused(rejected) from rejected
-            if rejected.is_cut_in_thought:
+            if rejected.hit_limit_in_thinking:
                 return [Choice(f"{thinking.THINK.start}\n", FinishReason.LENGTH)] * request.count
             if not rejected.is_about_context or rejected.is_shared_context_full:
                 raise
@@ -285,7 +285,7 @@ class Requester:
             return True, f"the server's context was full each time ({rejected.message}); give it a longer one"
         why = f"the server refused the prompt: {rejected.message}"
         if rejected.is_about_policy:
-            self.moderated.add(prompt.id)
+            self.moderated_ids.add(prompt.id)
             return True, why
         if rejected.is_about_context:
             limit = self._settings.of(prompt).max_total_tokens
@@ -298,7 +298,7 @@ class Requester:
         settings = rejected_settings(fmt, rejected)
         options = [self._chosen[name] for name in settings if name in self._chosen]
         for option, fields in fmt.chosen(self._settings).items():
-            if any(map(rejected.names, fields)):
+            if any(map(rejected.mentions, fields)):
                 options.append(option)
         if prompt.tools and not self.has_answered and "tool" in rejected.message.lower():
             raise NoToolCalls(f"the server at {base} refuses tools: {rejected.message}") from rejected
@@ -319,7 +319,7 @@ class Requester:
         self._accepted_echo_fields |= fmt.echo.sent_fields(prompt)
         self._throttle.note_answer()
         if fmt.thinking is not ThinkingField.PLAIN and "thinking" not in fmt.dropped:
-            self.checks.trust_switch()  # the server asked for this format, and Anthropic hides the thinking
+            self.checks.assume_obeys_thinking()  # the server asked for this format, and Anthropic hides the thinking
         # Token ids give the length of each sample, so later requests may ask for several.
         has_lengths = fmt.model.kind.returns_token_ids and choice.token_ids is not None
         if has_lengths and fmt.group == 1 and self.format is fmt and "seed" in fmt.names:
@@ -335,7 +335,7 @@ class Requester:
     def _reply(self, request: Request, offset: int, choice: Choice, fmt: RequestFormat) -> Reply:
         prompt, index, settings = request.prompt, request.first_index + offset, self._settings
         if prompt.program_end_for(fmt.style) is not None:
-            choice = self._early_stop.applied(prompt, choice)
+            choice = self._early_stop.truncate(prompt, choice)
         text, finish = choice.text, choice.finish
         if fmt.style is PromptStyle.CHAT:
             sent_text = "\n".join(message.content for message in prompt.messages)

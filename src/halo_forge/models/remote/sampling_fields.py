@@ -6,7 +6,7 @@ from enum import Enum, auto
 
 from halo_forge.errors import ModelError, option_of
 from halo_forge.models import fim, negligible_tokens
-from halo_forge.models.base import LLAMACPP_NAMES, LLAMACPP_SAMPLER_ORDER, OFF, SamplingSettings
+from halo_forge.models.base import LLAMACPP_NAMES, LLAMACPP_SAMPLER_ORDER, OFF_VALUES, SamplingSettings
 from halo_forge.models.remote.server_kinds import LLAMACPP, OLLAMA, SGLANG, VLLM, Api, ServedModel
 from halo_forge.types import JSONObject
 
@@ -45,13 +45,13 @@ def optional_fields(model: ServedModel, api: Api, settings: SamplingSettings, th
     fields = {
         name: value
         for name, value in kind.extra_fields.items()
-        if name not in omitted_names and name not in settings.in_use(OFF)
+        if name not in omitted_names and name not in settings.in_use(OFF_VALUES)
     }
     # Any other setting could change the order of the samplers, or the temperature that the prefilter assumes.
     if (
         kind is LLAMACPP
         and settings.temperature > 0
-        and not (left_to_server or settings.in_use(OFF) or settings.request_fields)
+        and not (left_to_server or settings.in_use(OFF_VALUES) or settings.request_fields)
     ):
         # The server's own penalties must stay off, so their sampler is not listed.
         fields |= negligible_tokens.prefilter_fields(settings, penalties=False)
@@ -60,10 +60,10 @@ def optional_fields(model: ServedModel, api: Api, settings: SamplingSettings, th
         fields["preserved_tokens"] = list(fim.end_tokens(settings.fim_template))
     if settings.fim_template is not None and kind in (VLLM, SGLANG):
         fields["skip_special_tokens"] = False
-    if settings.fim_template is not None and api.is_ollamas:
+    if settings.fim_template is not None and api.is_ollama_native:
         # Ollama 0.24 penalises repeated tokens by default, and infilled code repeats the names around it.
         fields["options"] = {
-            LLAMACPP_NAMES.get(name, name): off for name, off in OFF.items() if name not in left_to_server
+            LLAMACPP_NAMES.get(name, name): off for name, off in OFF_VALUES.items() if name not in left_to_server
         }
     if settings.stop_after_code and kind is LLAMACPP:
         fields["timings_per_token"] = True  # token counts usually come last, and we close the stream early
@@ -75,7 +75,7 @@ def optional_fields(model: ServedModel, api: Api, settings: SamplingSettings, th
         fields[kind.think_budget] = settings.think_budget
     if model.template_defaults:
         fields["chat_template_kwargs"] = dict(model.template_defaults)
-    if settings.thinking is None or kind.renders_template or api.is_ollamas:
+    if settings.thinking is None or kind.renders_template or api.is_ollama_native:
         return fields
     # Each service has its own field for thinking, so all are sent. The reply shows whether one of them worked.
     if api is Api.RESPONSES:
@@ -94,11 +94,11 @@ def optional_fields(model: ServedModel, api: Api, settings: SamplingSettings, th
 def chosen_fields(model: ServedModel, api: Api, settings: SamplingSettings) -> dict[str, JSONObject]:
     """Each user option's request fields; later entries win. Raises `ModelError` if the server ignores an option."""
     fields_by_option: dict[str, JSONObject] = {}
-    for name, value in settings.in_use(OFF).items():
+    for name, value in settings.in_use(OFF_VALUES).items():
         fields_by_option[option_of(name)] = _sampler_fields(model, api, name, value)
     if settings.thinking is not None and model.kind.renders_template:
         fields_by_option["--thinking"] = {"chat_template_kwargs": settings.template_arguments}
-    elif settings.thinking is not None and api.is_ollamas:
+    elif settings.thinking is not None and api.is_ollama_native:
         fields_by_option["--thinking"] = {"think": settings.thinking}
     if settings.reasoning_effort is not None:
         fields_by_option["--reasoning-effort"] = _effort_fields(model, api, settings.reasoning_effort)
@@ -108,7 +108,7 @@ def chosen_fields(model: ServedModel, api: Api, settings: SamplingSettings) -> d
 
 
 def _sampler_fields(model: ServedModel, api: Api, name: str, value: float) -> JSONObject:
-    if model.kind is OLLAMA and not api.is_ollamas and name != "presence_penalty":
+    if model.kind is OLLAMA and not api.is_ollama_native and name != "presence_penalty":
         raise ModelError(
             f"Ollama ignores {option_of(name)} at /v1, and its own interface (/api) cannot be reached; "
             "leave it out, or give the address of Ollama itself"
@@ -117,12 +117,12 @@ def _sampler_fields(model: ServedModel, api: Api, name: str, value: float) -> JS
         raise ModelError(
             f"the Messages API has no {option_of(name)}; leave it out, or end the address in {Api.CHAT.value}"
         )
-    if model.kind is not LLAMACPP and not api.is_ollamas:
+    if model.kind is not LLAMACPP and not api.is_ollama_native:
         return {name: value}
     fields: JSONObject = {LLAMACPP_NAMES.get(name, name): value}
     if name.endswith("_penalty"):
         fields["repeat_last_n"] = model.context or _DEFAULT_PENALTY_WINDOW  # by default only the last 64 tokens
-    return {"options": fields} if api.is_ollamas else {**fields, "samplers": list(LLAMACPP_SAMPLER_ORDER)}
+    return {"options": fields} if api.is_ollama_native else {**fields, "samplers": list(LLAMACPP_SAMPLER_ORDER)}
 
 
 def _effort_fields(model: ServedModel, api: Api, effort: str) -> JSONObject:
@@ -135,7 +135,7 @@ def _effort_fields(model: ServedModel, api: Api, effort: str) -> JSONObject:
             "Anthropic's OpenAI-compatible API ignores --reasoning-effort; leave it out, and use --thinking and "
             "--think-budget"
         )
-    if api.is_ollamas:
+    if api.is_ollama_native:
         return {"think": False if effort == "none" else effort}
     if api is Api.RESPONSES:
         return {"reasoning": {"effort": effort}}

@@ -24,7 +24,7 @@ class Api(Enum):
     OLLAMA_GENERATE = "/api/generate"
 
     @property
-    def is_ollamas(self) -> bool:
+    def is_ollama_native(self) -> bool:
         return self in (Api.OLLAMA_CHAT, Api.OLLAMA_GENERATE)
 
 

@@ -19,7 +19,7 @@ from typing import Any
 from urllib.parse import quote
 
 from halo_forge.errors import EngineError, ModelError, did_you_mean
-from halo_forge.models.base import LLAMACPP_NAMES, OFF, SamplingSettings
+from halo_forge.models.base import LLAMACPP_NAMES, OFF_VALUES, SamplingSettings
 from halo_forge.models.chat_template import ChatTemplate
 from halo_forge.models.gguf import file_size
 from halo_forge.models.messages import as_object, as_objects
@@ -46,7 +46,7 @@ _OLLAMA_SLOT_FIX = (0, 33)  # the first Ollama version that frees a slot after a
 _UNLOAD_POLLS, _UNLOAD_POLL_S = 100, 0.1
 
 
-def accepted_settings(settings: SamplingSettings, style: PromptStyle, model: ServedModel) -> SamplingSettings:
+def settings_for_server(settings: SamplingSettings, style: PromptStyle, model: ServedModel) -> SamplingSettings:
     """Adapt ``--protocol`` (another harness's prompts and stops) to this kind of server, as that harness would."""
     protocol = settings.protocol
     if protocol is not None and not protocol.stops_hosted_models and model.kind is OTHER:
@@ -115,7 +115,7 @@ async def default_sampling(client: ServerClient, address: Address) -> dict[str, 
     """The sampling settings that llama-server applies by default; ``None`` for other servers."""
     defaults = as_object((await _get_props(client, address.model)).get("default_generation_settings"))
     params = as_object(defaults.get("params", defaults))
-    values = {name: params.get(LLAMACPP_NAMES.get(name, name)) for name in ("temperature", "top_p", *OFF)}
+    values = {name: params.get(LLAMACPP_NAMES.get(name, name)) for name in ("temperature", "top_p", *OFF_VALUES)}
     # llama-server stores them as 32-bit floats, and shows 0.8 as 0.800000011920929.
     return {setting: round(value, 6) for setting, value in values.items() if isinstance(value, int | float)} or None
 

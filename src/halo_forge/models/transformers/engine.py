@@ -22,7 +22,7 @@ import torch
 import transformers
 
 from halo_forge.errors import ModelError
-from halo_forge.models.base import SamplingSettings, common_length
+from halo_forge.models.base import SamplingSettings, common_prefix_len
 from halo_forge.models.directories import resolve
 from halo_forge.models.generation_loop import DecoderEngine
 from halo_forge.models.hub import fetch
@@ -106,7 +106,7 @@ class _TorchDecoder:
     def _take_shared_prefix(self, tokens: list[int]) -> PrefilledCache | None:
         """The KV cache of the prefix that `tokens` share with the last prompt. Returns ``None`` if it is too short."""
         last, self._last_prompt = self._last_prompt, None
-        shared = 0 if last is None else common_length(tokens[:-1], last[0])
+        shared = 0 if last is None else common_prefix_len(tokens[:-1], last[0])
         return last[1].first(shared) if last is not None and shared >= _MIN_SHARED_TOKENS else None
 
     def slots(self, prompt: PrefilledCache) -> TorchSlots:

@@ -108,7 +108,7 @@ def quantization_of(config: Any) -> str | None:
     return None if settings is None else str(settings.get("quant_method", _BITSANDBYTES))  # older files do not name it
 
 
-def can_be_floats(config: Any) -> bool:
+def can_load_as_floats(config: Any) -> bool:
     """Whether the weights are floating-point numbers already, or transformers can dequantize them."""
     method = quantization_of(config)
     return method in (None, _BITSANDBYTES) or _dequantizes_on_load(config)
@@ -257,7 +257,7 @@ def layer_names(weights: Checkpoint, config: Any) -> set[str]:
 
 
 def _dequantize_arguments(weights: Checkpoint, config: Any, dequantizes_on_load: bool) -> dict[str, Any]:
-    if not can_be_floats(config):
+    if not can_load_as_floats(config):
         raise ModelError(
             f"{weights.base} has {quantization_of(config)} weights, which can neither be trained nor merged with an "
             "adapter; give the model that they were made from"

@@ -30,7 +30,7 @@ from typing import Any
 import torch
 
 from halo_forge.errors import Cancelled, EngineError, EngineUnfit, TemplateRefused
-from halo_forge.models.base import OFF, Capabilities, Placement, SamplingSettings, split_requests
+from halo_forge.models.base import OFF_VALUES, Capabilities, Placement, SamplingSettings, split_requests
 from halo_forge.models.directories import ADAPTER_FILE, Checkpoint, resolve
 from halo_forge.models.hub import fetch
 from halo_forge.models.messages import Prompt, Reply, Request
@@ -50,7 +50,7 @@ from halo_forge.models.transformers.load import (
     takes_images,
     tokenizer_directory,
 )
-from halo_forge.models.vllm.process import END_S, VllmProcess, engine_options, options_that_fit, shown
+from halo_forge.models.vllm.process import EXIT_GRACE_S, VllmProcess, engine_options, options_for_retry, shown
 from halo_forge.types import FinishReason, JSONObject, thinking
 
 _MAX_NUM_SEQS = {"cpu": 64, "cuda": 256}
@@ -149,7 +149,7 @@ class VllmEngine:
         if self._process is not None:
             parallel_options = self._arguments.keys() & {"tensor_parallel_size", "pipeline_parallel_size"}
             is_single_process = self.device == "cpu" and not parallel_options  # a single process can simply be killed
-            self._process.close(0.0 if is_single_process else END_S)
+            self._process.close(0.0 if is_single_process else EXIT_GRACE_S)
             self._process = None
 
     def _start(self, cancel: threading.Event) -> VllmProcess:
@@ -166,7 +166,7 @@ class VllmEngine:
                 on_failure.pop_all()
                 self.context = message["ready"]
                 return process
-        retry_options = options_that_fit(message["failed"])
+        retry_options = options_for_retry(message["failed"])
         if not retry_options or not self._fixed_options.isdisjoint(retry_options):
             raise EngineUnfit(self._load_error_message(message["failed"], retry_options))
         self._arguments |= retry_options
@@ -225,7 +225,7 @@ class _VllmRequestPool(RequestPool):
         sampling = {
             "temperature": settings.temperature,
             "top_p": settings.top_p,
-            **settings.in_use(OFF),  # settings that are not sent are off by default in vLLM too
+            **settings.in_use(OFF_VALUES),  # settings that are not sent are off by default in vLLM too
             "max_tokens": settings.max_total_tokens,
             "seed": request.prompt.seed_of(request.first_index),
             "stop": stops,

@@ -36,7 +36,9 @@ from halo_forge.errors import ModelError
 from halo_forge.models.request_pool import JOIN_TIMEOUT_S
 from halo_forge.types import JSONObject
 
-END_S = 3  # time to exit, so that vLLM's processes can free their shared memory (/dev/shm), which would outlive them
+EXIT_GRACE_S = (
+    3  # time to exit, so that vLLM's processes can free their shared memory (/dev/shm), which would outlive them
+)
 _LOG_TAIL_BYTES = 200_000  # bytes at the end of the log that are searched for errors
 _ERROR = re.compile(r"(?:^|\s)(?:[\w.]*\.)?((?:\w+Error|\w*Exception): .+)$")  # "torch.OutOfMemoryError: CUDA out of …"
 # Errors that only refer to another error in the log.
@@ -58,7 +60,7 @@ class VllmProcess:
         self._inbox: queue.SimpleQueue[JSONObject | None] = queue.SimpleQueue()
         self._child = Child(
             python_module("halo_forge.models.vllm.child"),
-            grace_s=END_S,
+            grace_s=EXIT_GRACE_S,
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             stderr=self._log,
@@ -135,7 +137,7 @@ class VllmProcess:
         return errors[-1] if errors else None
 
 
-def options_that_fit(reason: str) -> JSONObject:
+def options_for_retry(reason: str) -> JSONObject:
     """The options with which vLLM may start after this error; empty if none is known."""
     # leave 10%, because a hybrid model's block count varies between starts
     if found := _TOO_MANY_SEQUENCES.search(reason):

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from halo_forge.models.messages import Message, Prompt, ToolCall, as_object
 from halo_forge.types import JSONObject
 
-BLOCKS = "content_blocks"  # the key under which `Message.echo` keeps a reply's blocks
+BLOCKS_KEY = "content_blocks"  # the key under which `Message.echo` keeps a reply's blocks
 EVENTS = ("message", "message_start", "message_delta", "content_block_start", "content_block_delta")
 """The types of the objects that `MessageReader` reads: a whole reply, and the events of a stream that have data."""
 # The type of a delta -> the key of the text that it adds to its block.
@@ -44,7 +44,7 @@ def _blocks(message: Message) -> Iterator[JSONObject]:
         yield {"type": "tool_result", "tool_use_id": message.tool_call_id, "content": message.content}
         return
     calls = iter(message.tool_calls)  # use these, not the echoed calls: their ids may have been replaced
-    for block in (message.echo or {}).get(BLOCKS) or [{"type": "text", "text": message.content}]:
+    for block in (message.echo or {}).get(BLOCKS_KEY) or [{"type": "text", "text": message.content}]:
         if block.get("type") == "tool_use":
             if (call := next(calls, None)) is not None:
                 yield call_block(call)
@@ -117,7 +117,7 @@ class MessageReader:
     def echo(self) -> JSONObject:
         """The blocks to send back. A tool call is only a placeholder here, because `Message.tool_calls` has it."""
         blocks = self._blocks.values()
-        return {BLOCKS: [{"type": "tool_use"} if block.get("type") == "tool_use" else block for block in blocks]}
+        return {BLOCKS_KEY: [{"type": "tool_use"} if block.get("type") == "tool_use" else block for block in blocks]}
 
     def usage(self) -> JSONObject:
         """The token counts. Anthropic's ``input_tokens`` exclude the tokens read from or written to its cache."""

@@ -7,8 +7,8 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from halo_forge.models.messages import Message, Prompt, as_objects
-from halo_forge.models.wire.anthropic import BLOCKS
-from halo_forge.models.wire.responses import ITEMS
+from halo_forge.models.wire.anthropic import BLOCKS_KEY
+from halo_forge.models.wire.responses import ITEMS_KEY
 from halo_forge.types import JSONObject
 
 REASONING_CONTENT = "reasoning_content"
@@ -19,14 +19,14 @@ SIGNATURE = "extra_content"  # Gemini's signature of its thinking, in a message 
 _TEXT_KEYS = {"reasoning.text": "text", "reasoning.summary": "summary", "thinking": "thinking"}
 
 
-def request_fields(prompt: Prompt, *, is_ollamas: bool = False, fills_reasoning: bool = False) -> JSONObject:
+def request_fields(prompt: Prompt, *, is_ollama_native: bool = False, fills_reasoning: bool = False) -> JSONObject:
     """The messages and tools. `fills_reasoning` adds ``reasoning_content`` to all assistant messages (DeepSeek)."""
     messages = []
     tool_names: dict[str | None, str] = {}
     for message in prompt.messages:
-        entry = _with_chat_echo(message).as_dict(encode_arguments=not is_ollamas)
+        entry = _with_chat_echo(message).as_dict(encode_arguments=not is_ollama_native)
         tool_names.update((call.id, call.name) for call in message.tool_calls)
-        if is_ollamas and message.tool_call_id in tool_names:
+        if is_ollama_native and message.tool_call_id in tool_names:
             entry["tool_name"] = tool_names[message.tool_call_id]
         if fills_reasoning and message.role == "assistant":
             entry.setdefault(REASONING_CONTENT, "")
@@ -35,7 +35,7 @@ def request_fields(prompt: Prompt, *, is_ollamas: bool = False, fills_reasoning:
 
 
 def _with_chat_echo(message: Message) -> Message:
-    echo = {name: value for name, value in (message.echo or {}).items() if name not in (ITEMS, BLOCKS)}
+    echo = {name: value for name, value in (message.echo or {}).items() if name not in (ITEMS_KEY, BLOCKS_KEY)}
     for name in echo.keys() & THINKING_BLOCK_FIELDS:
         echo[name] = _join_blocks(echo[name])
     return replace(message, echo=echo)
@@ -46,7 +46,7 @@ def thinking_in(echo: JSONObject | None) -> str:
     echo = echo or {}
     if plain_text := next((echo[name] for name in _THINKING_TEXT_FIELDS if echo.get(name)), None):
         return str(plain_text)
-    blocks = [*echo.get(BLOCKS, ()), *(block for name in THINKING_BLOCK_FIELDS for block in echo.get(name, ()))]
+    blocks = [*echo.get(BLOCKS_KEY, ()), *(block for name in THINKING_BLOCK_FIELDS for block in echo.get(name, ()))]
     return "".join(str(block.get(_TEXT_KEYS.get(str(block.get("type")))) or "") for block in blocks)
 
 
@@ -54,7 +54,7 @@ def without_signed_thinking(echo: JSONObject) -> JSONObject:
     """Remove Claude's thinking, whose signature is invalid once earlier messages change. Gemini's has to stay."""
     filtered = {}
     for name, value in echo.items():
-        if name not in (BLOCKS, *THINKING_BLOCK_FIELDS):
+        if name not in (BLOCKS_KEY, *THINKING_BLOCK_FIELDS):
             filtered[name] = value
         elif unsigned_blocks := [block for block in value if not _is_signed(block)]:
             filtered[name] = unsigned_blocks
@@ -69,7 +69,7 @@ def _is_signed(block: JSONObject) -> bool:
 
 def without_text(echo: JSONObject) -> JSONObject:
     """An echo without the fields that would be sent in place of its message's text."""
-    return {name: value for name, value in echo.items() if name not in (BLOCKS, ITEMS, "content")}
+    return {name: value for name, value in echo.items() if name not in (BLOCKS_KEY, ITEMS_KEY, "content")}
 
 
 @dataclass(slots=True)

@@ -11,7 +11,7 @@ from collections.abc import Iterator, Sequence
 from halo_forge.models.messages import Message, Prompt, ToolCall
 from halo_forge.types import JSONObject
 
-ITEMS = "output_items"  # the key under which `Message.echo` keeps a reply's items
+ITEMS_KEY = "output_items"  # the key under which `Message.echo` keeps a reply's items
 
 
 def request_fields(prompt: Prompt) -> JSONObject:
@@ -28,7 +28,7 @@ def echo_of(output: Sequence[JSONObject]) -> JSONObject:
         # The server has not stored that reasoning, so it would refuse its id and the ids of the items that follow it.
         usable_items = (item for item in items if not _is_reasoning_reference(item))
         items = [{name: value for name, value in item.items() if name != "id"} for item in usable_items]
-    return {ITEMS: items}
+    return {ITEMS_KEY: items}
 
 
 def _is_reasoning_reference(item: JSONObject) -> bool:
@@ -38,9 +38,9 @@ def _is_reasoning_reference(item: JSONObject) -> bool:
 def _items(message: Message) -> Iterator[JSONObject]:
     if message.role == "tool":
         yield {"type": "function_call_output", "call_id": message.tool_call_id, "output": message.content}
-    elif message.echo is not None and ITEMS in message.echo:
+    elif message.echo is not None and ITEMS_KEY in message.echo:
         calls = iter(message.tool_calls)  # these override the echoed calls, because their ids may have been replaced
-        for item in message.echo[ITEMS]:
+        for item in message.echo[ITEMS_KEY]:
             if item.get("type") != "function_call":
                 yield item
             elif (call := next(calls, None)) is not None:
