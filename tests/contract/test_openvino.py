@@ -31,7 +31,7 @@ from halo_forge._util import cache
 from halo_forge.models.directories import Checkpoint
 from halo_forge.models.openvino import export
 from halo_forge.models.openvino.engine import OpenVinoEngine
-from halo_forge.models.openvino.export import exported
+from halo_forge.models.openvino.export import export_graph
 from halo_forge.models.openvino.graph import Graph
 from support.small_models import (
     ARCHITECTURES,
@@ -165,7 +165,7 @@ def test_a_graph_that_says_something_else_is_refused(small_directory: Path, tmp_
         return logits
 
     with pytest.raises(EngineUnfit, match=r"wrong for .* from torch's"):
-        exported(weights, weights.sha256(), slightly_wrong)
+        export_graph(weights, weights.sha256(), slightly_wrong)
     assert not list((tmp_path / "cache").rglob("graph.xml"))
 
 
@@ -212,6 +212,6 @@ def test_only_the_graphs_that_were_used_last_are_kept(tmp_path: Path) -> None:
         hours_ago = 0.5 if number == 11 else 12 - number  # the oldest first, and one that is in use
         os.utime(place, (time.time() - hours_ago * 3600,) * 2)
     (tmp_path / "making-abc").mkdir()
-    export._remove_old(tmp_path / "making-abc")
+    export._evict_old_graphs(tmp_path / "making-abc")
     left = sorted(path.name for path in tmp_path.iterdir())
     assert left == ["04", "05", "06", "07", "08", "09", "10", "11", "making-abc"]

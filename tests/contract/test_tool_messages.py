@@ -45,7 +45,7 @@ def test_llama_cpp_renders_tools_calls_and_results(engine: str, small_file: Path
     with closing(LlamaCppEngine(file, SETTINGS, 400, build=build)) as opened:
         (reply,) = opened.reply([Request(PROMPT)], threading.Event())
         assert opened._model is not None
-        fields, _ = opened._prompt_fields(PROMPT, opened._rendered(opened._model, PROMPT))
+        fields, _ = opened._prompt_fields(PROMPT, opened._render_prompt(opened._model, PROMPT))
         assert opened._model.post("/apply-template", fields).json()["prompt"] == RENDERED
     assert (reply.prompt_id, reply.prompt_tokens) == ("p", len(library.tokenize(file, RENDERED)))
 
@@ -74,7 +74,7 @@ def test_transformers_renders_the_same_text(small_directory: Path) -> None:
 
 
 def body(api: Api) -> dict:
-    form = RequestFormat(api, ServedModel("m", OLLAMA if api.is_ollamas else OTHER))
+    form = RequestFormat(api, ServedModel("m", OLLAMA if api.is_ollama_native else OTHER))
     return request_body(Request(PROMPT), SETTINGS, form, 2)
 
 
@@ -84,7 +84,12 @@ def test_a_chat_request_has_the_arguments_in_its_servers_form(api: Api, argument
     assert body(api)["messages"] == [
         {"role": "user", "content": "Look."},
         {"role": "assistant", "content": "", "tool_calls": [call]},
-        {"role": "tool", "content": "a.py", "tool_call_id": "c1", **({"tool_name": "bash"} if api.is_ollamas else {})},
+        {
+            "role": "tool",
+            "content": "a.py",
+            "tool_call_id": "c1",
+            **({"tool_name": "bash"} if api.is_ollama_native else {}),
+        },
     ]
     function = {"name": "bash", "description": "Runs it.", "parameters": SCHEMA}
     assert body(api)["tools"] == [{"type": "function", "function": function}]

@@ -1,8 +1,8 @@
 """Rewrites the thinking in the model's earlier replies, for servers that reject their own format.
 
 In a conversation, the model's thinking is sent back with its messages (`Message.echo`). One server refuses the field in
-which it sent the thinking itself, and another requires that field in every message. This module only proposes other
-rules: `halo_forge.models.remote.requesting` tries them, and keeps the first ones that the server accepts.
+which it sent the thinking itself, and another requires that field in every message. This module only proposes
+`EchoRules` for what to send: `halo_forge.models.remote.requesting` tries them until one works.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ class EchoRules:
 
     Attributes:
         left_out: the fields that the server refuses.
-        fills_reasoning: whether every message of the model needs the key ``reasoning_content``.
+        fills_reasoning: whether every assistant message needs the key ``reasoning_content``.
     """
 
     left_out: frozenset[str] = frozenset()
@@ -55,12 +55,12 @@ class EchoRules:
         replies = [message for message in prompt.messages if message.role == "assistant"]
         lacks_reasoning = any(REASONING_CONTENT not in (reply.echo or {}) for reply in replies)
         may_fill = lacks_reasoning and not self.fills_reasoning and REASONING_CONTENT not in self.left_out
-        if may_fill and rejected.names(REASONING_CONTENT):
+        if may_fill and rejected.mentions(REASONING_CONTENT):
             return replace(self, fills_reasoning=True)
         suspects = self.sent_fields(prompt) - accepted
         if not suspects:
             return None
-        named_in_error = {field for field in suspects if rejected.names(field)}
+        named_in_error = {field for field in suspects if rejected.mentions(field)}
         left_out = self.left_out | (named_in_error or suspects)
         return EchoRules(left_out, self.fills_reasoning and REASONING_CONTENT not in left_out)
 
