@@ -194,7 +194,7 @@ def test_the_list_of_runs_refreshes_and_keeps_its_ticks(
     browser: Any, folder: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(site, "INTERVAL_S", 0.05)
-    monkeypatch.setattr(site, "_PATIENCE", 0)
+    monkeypatch.setattr(site, "_PAUSE_FACTOR", 0)
     with viewing(tmp_path) as server:
         page = Watched.opened(browser, server.url)
         expect(page.tab.locator(".sub")).to_contain_text("no result or run here yet")
@@ -209,7 +209,7 @@ def test_the_list_of_runs_refreshes_and_keeps_its_ticks(
 
 def test_a_live_run_is_followed_to_its_end(browser: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(site, "INTERVAL_S", 0.05)
-    monkeypatch.setattr(site, "_PATIENCE", 0)
+    monkeypatch.setattr(site, "_PAUSE_FACTOR", 0)
     replies, asked = queue.Queue[str](), queue.Queue[None]()
 
     def model(messages: list[dict[str, str]]) -> str:

@@ -30,7 +30,7 @@ class ActivityColumn(ProgressColumn):
 
 @contextmanager
 def activity_lines(console: Console, activities: Activities) -> Iterator[None]:
-    """Print the activities now and then, unless the console is a terminal, which shows them live."""
+    """Print the activities periodically, unless the console is a terminal, where the progress bar shows them."""
 
     def print_line() -> None:
         if not console.is_terminal and (under_way := activities()):

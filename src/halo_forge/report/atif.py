@@ -45,12 +45,12 @@ def trajectory(result: Result, judged: JudgedSample) -> JSONObject:
     assert episode is not None
     prices = None if cost is None else cost.prices
     steps: list[JSONObject] = [{"source": "system", "message": episode.system}]
-    first = next((step for step in episode.steps if step.aside is None), None)
+    first = next((step for step in episode.steps if step.aside is None), None)  # skips side conversations
     if first is None or first.request is None or first.told is None:  # else an agent program sent its own prompt
         steps.append({"source": "user", "message": episode.task})
     for number, step in enumerate(episode.steps, 1):
         aside = {} if step.aside is None else {"extra": {"aside": step.aside}}
-        if step.told is not None:
+        if step.told is not None:  # a message that the agent program sent before this step
             steps.append({"source": "user", "message": step.told, **aside})
         steps.append(_agent_step(step, number, prices) | aside)
     settings = result.setting("sampling", "agent") or {}
@@ -86,7 +86,7 @@ def trajectory(result: Result, judged: JudgedSample) -> JSONObject:
         },
     }
     public = without_home(document)
-    public["extra"]["patch"] = sample.text  # a changed patch might not apply
+    public["extra"]["patch"] = sample.text  # restore the patch: with its paths rewritten, it might not apply
     return public
 
 

@@ -1,4 +1,4 @@
-"""Sorts caveats by severity, and turns them into the warning lines that are shown with a score.
+"""Sorts caveats (warnings that something besides the model affects a score) by severity, and formats them as lines.
 
 This only affects how they are shown. The result file and the JSON formats always have all caveats.
 """
@@ -20,7 +20,7 @@ class Severity(IntEnum):
     """What a caveat means for the score, the most serious first."""
 
     FAULT = 0  # the number is wrong or incomplete
-    WARNING = 1  # the number is right for these settings, and others may give a different one
+    WARNING = 1  # the number is right for these settings, but other settings may change it
     NOTE = 2  # the number is right, but a pass proves less than a reader may assume
 
 
@@ -42,7 +42,7 @@ _FAULT_KINDS = frozenset(
         "old_compiler",
     }
 )
-_NOTES = {
+_NOTE_TEXTS = {
     "in_process": "tests ran in one process with the model's code, so a model that cheats could forge a pass",
     "not_official_images": "the tests did not run in SWE-bench's official images (docs/reference/swe-bench.md)",
 }
@@ -72,7 +72,7 @@ class CaveatLine(NamedTuple):
 
 def severity_of(caveat: Caveat) -> Severity:
     """How serious a caveat is. Unknown kinds, such as those of plug-ins, are warnings."""
-    if caveat.kind in _NOTES:
+    if caveat.kind in _NOTE_TEXTS:
         return Severity.NOTE
     return Severity.FAULT if caveat.kind.removesuffix("_later") in _FAULT_KINDS else Severity.WARNING
 
@@ -85,8 +85,8 @@ def ending_of(caveat: Caveat) -> str | None:
 def lines_of(caveats: Iterable[Caveat]) -> list[CaveatLine]:
     """The lines for the caveats of one result, the most serious first."""
     listed = list(caveats)
-    lines = [CaveatLine(severity_of(caveat), str(caveat)) for caveat in listed if caveat.kind not in _NOTES]
-    return [*sorted(lines, key=lambda line: line.severity), *_note(listed)]
+    lines = [CaveatLine(severity_of(caveat), str(caveat)) for caveat in listed if caveat.kind not in _NOTE_TEXTS]
+    return [*sorted(lines, key=lambda line: line.severity), *_combined_note(listed)]
 
 
 def named_lines(caveats: Iterable[tuple[str, Caveat]]) -> list[CaveatLine]:
@@ -97,11 +97,11 @@ def named_lines(caveats: Iterable[tuple[str, Caveat]]) -> list[CaveatLine]:
         for severity in (Severity.FAULT, Severity.WARNING)
         for sentence in caveat_lines((name, caveat) for name, caveat in listed if severity_of(caveat) is severity)
     ]
-    return [*lines, *_note([caveat for _, caveat in listed])]
+    return [*lines, *_combined_note([caveat for _, caveat in listed])]
 
 
 def compared_lines(compared: Comparison | Leaderboard, *, has_endings: bool = False) -> list[CaveatLine]:
-    """The lines for the caveats of compared results. `has_endings` omits those that a table of endings shows."""
+    """The caveat lines of compared results. With `has_endings`, omit those that the table of episode endings shows."""
     return named_lines(
         (name, caveat) for name, caveat in compared.named_caveats if not (has_endings and ending_of(caveat))
     )
@@ -113,8 +113,8 @@ def remark_line(remark: str) -> CaveatLine:
     return CaveatLine(Severity.NOTE if sentence == remark else Severity.WARNING, sentence)
 
 
-def _note(caveats: list[Caveat]) -> list[CaveatLine]:
+def _combined_note(caveats: list[Caveat]) -> list[CaveatLine]:
     """A single line for all caveats of the severity `NOTE`, however many results have them."""
     kinds = {caveat.kind for caveat in caveats}
-    reasons = [reason for kind, reason in _NOTES.items() if kind in kinds]
+    reasons = [reason for kind, reason in _NOTE_TEXTS.items() if kind in kinds]
     return [CaveatLine(Severity.NOTE, f"{'; '.join(reasons)}.")] if reasons else []

@@ -42,30 +42,30 @@ def curves(comparison: Comparison) -> list[Curve]:
 
     A result without per-problem counts gets the pass@k values that its file states.
     """
-    counted = [row.result.problems for row in comparison.rows if row.result.problems is not None]
-    common = [name for name in counted[0] if all(name in problems for problems in counted)] if counted else []
+    tallies = [row.result.problems for row in comparison.rows if row.result.problems is not None]
+    shared_ids = [name for name in tallies[0] if all(name in problems for problems in tallies)] if tallies else []
     all_curves = []
     for row in comparison.rows:
         problems = first_try(row.result).problems
         if problems is None:
             total = 0 if row.total is None else row.total
-            stated = {k: v for k, v in sorted(row.result.pass_at_k.items()) if v is not None}
-            points = {k: Estimate(value, None, None, total, 0) for k, value in stated.items()}
+            stored_rates = {k: v for k, v in sorted(row.result.pass_at_k.items()) if v is not None}
+            points = {k: Estimate(value, None, None, total, 0) for k, value in stored_rates.items()}
         else:
-            counts = [(problems[name].n, problems[name].c) for name in common]
+            counts = [(problems[name].n, problems[name].c) for name in shared_ids]
             max_k = min((n for n, _ in counts), default=0)
             ks = list(range(1, max_k + 1))
             if max_k > _MAX_POINTS:  # pick values of k on a logarithmic scale
                 ks = sorted({round(max_k ** (i / (_MAX_POINTS - 1))) for i in range(_MAX_POINTS)})
-            points = {k: mean_pass_at_k(counts, k, row.result.groups_of(common)) for k in ks}
+            points = {k: mean_pass_at_k(counts, k, row.result.groups_of(shared_ids)) for k in ks}
         all_curves.append(Curve(row.result.name, points))
     return all_curves
 
 
 def outcome_counts(result: Result, evidence: ResultEvidence) -> OutcomeCounts | None:
     """Outcomes as stated by the result, or else counted from its samples; ``None`` if neither has them."""
-    stated = result.outcomes or Counter(answer.verdict.outcome.value for answer in evidence.answers)
-    counts = {outcome: n for outcome in Outcome if (n := stated.get(outcome.value, 0))}
+    counts_by_name = result.outcomes or Counter(answer.verdict.outcome.value for answer in evidence.answers)
+    counts = {outcome: n for outcome in Outcome if (n := counts_by_name.get(outcome.value, 0))}
     return OutcomeCounts(result.name, counts) if counts else None
 
 

@@ -13,7 +13,7 @@ from halo_forge.comparison import Leaderboard
 from halo_forge.comparison.types import Comparison, Pair, Row
 from halo_forge.report.comparison_text import against_baseline, comparison_table, sentence, verdict
 from halo_forge.report.gate_text import gate_sentence
-from halo_forge.report.resource_text import amounts, pareto_fronts
+from halo_forge.report.resource_text import amounts_by_key, pareto_fronts
 from halo_forge.report.table_formats import csv_text, latex_text, markdown_text
 from halo_forge.results.result_file import COMPARISON
 from halo_forge.types import Estimate, JSONObject
@@ -21,8 +21,8 @@ from halo_forge.types import Estimate, JSONObject
 
 def to_json(comparison: Comparison) -> JSONObject:
     """The complete comparison as JSON."""
-    tested = sum(pair.p_value is not None for pair in comparison.pairs)
-    pairs = [_pair(pair, tested) for pair in comparison.pairs]
+    tested_pairs = sum(pair.p_value is not None for pair in comparison.pairs)
+    pairs = [_pair(pair, tested_pairs) for pair in comparison.pairs]
     by_category = {}
     for category in comparison.categories:
         rates = {name: rate_as_json(estimate) for name, estimate in category.pass_at_k.items()}
@@ -40,7 +40,7 @@ def json_document(compared: Comparison | Leaderboard, models: list[JSONObject], 
         "tries": compared.tries,
         "baseline": compared.baseline,
         "gate": _gate(compared),
-        "models": [model | amounts(trade_offs, model["name"]) for model in models],
+        "models": [model | amounts_by_key(trade_offs, model["name"]) for model in models],
         "unbeaten": pareto_fronts(trade_offs),
         **details,
         "forced": list(compared.forced),
@@ -100,7 +100,7 @@ def _row(row: Row) -> JSONObject:
     }
 
 
-def _pair(pair: Pair, tested: int) -> JSONObject:
+def _pair(pair: Pair, tested_pairs: int) -> JSONObject:
     return {
         "a": pair.a,
         "b": pair.b,
@@ -115,7 +115,7 @@ def _pair(pair: Pair, tested: int) -> JSONObject:
         "distinguishable": pair.distinguishable,
         "direction": pair.direction,
         "verdict": verdict(pair),
-        "sentence": sentence(pair, tested),
+        "sentence": sentence(pair, tested_pairs),
         "why_not": pair.why_not,
         "smallest_gap": pair.smallest_gap,
         "problems_needed": pair.problems_needed,
@@ -139,12 +139,14 @@ def _bounds(low: float | None, high: float | None) -> list[float] | None:
 def to_csv(comparison: Comparison) -> str:
     """One line for each result, with unrounded fractions. Unknown values are empty."""
     trade_offs = comparison.trade_offs
-    rows = [dict(_csv_columns(comparison, row)) | amounts(trade_offs, row.result.name) for row in comparison.rows]
+    rows = [
+        dict(_csv_columns(comparison, row)) | amounts_by_key(trade_offs, row.result.name) for row in comparison.rows
+    ]
     return csv_text(rows)
 
 
 def to_markdown(comparison: Comparison) -> str:
-    """The outcome of the gate and the table, or else the table and the verdict."""
+    """The comparison as Markdown: the ``--require`` outcome and the table, or else the table and the verdict."""
     return markdown_text(comparison, [comparison_table(comparison)], verdict_lines(comparison))
 
 
@@ -154,7 +156,7 @@ def to_latex(comparison: Comparison) -> str:
 
 
 def verdict_lines(compared: Comparison | Leaderboard) -> list[str]:
-    """The headline and, for one benchmark, each difference from the baseline. A gate's sentences replace them."""
+    """The headline and, for one benchmark, each difference from the baseline. Empty with ``--require``."""
     if compared.gate is not None:
         return []
     differences = against_baseline(compared) if isinstance(compared, Comparison) else []
@@ -170,8 +172,8 @@ def _csv_columns(comparison: Comparison, row: Row) -> Iterator[tuple[str, object
     for name, estimate in row.metrics.items():
         yield from estimate_columns(name, estimate)
     for key in ("difference", "low", "high", "p_value", "p_holm", "distinguishable"):
-        named = f"difference_{key}" if key in ("low", "high") else key
-        yield named, None if pair is None else getattr(pair, key)
+        column = f"difference_{key}" if key in ("low", "high") else key
+        yield column, None if pair is None else getattr(pair, key)
     yield from estimate_columns("compile_rate", row.compile_rate)
     yield from (("tokens", result.tokens.completion), ("generation_time", result.timing.generation_time))
     yield from (("verification_time", result.timing.verification_time), ("energy_wh", result.energy_wh))

@@ -35,9 +35,9 @@ from halo_forge.report.terminal import number_table
 
 _MAX_CATEGORY_COLUMNS = 4  # maximum number of results side by side
 _MAX_NAME_WIDTH = 32
-_TONES = {"better": "green", "worse": "red", "leading": "bold"}
+_TONE_STYLES = {"better": "green", "worse": "red", "leading": "bold"}
 _GATE_STYLES = {GateOutcome.PASSED: "bold green", GateOutcome.FAILED: "bold red", GateOutcome.UNDECIDED: "bold yellow"}
-_UNBOUNDED = 10_000  # columns
+_UNBOUNDED_WIDTH = 10_000  # in characters; used to measure a table's natural width
 
 
 def render(comparison: Comparison, console: Console) -> RenderableType:
@@ -51,7 +51,7 @@ def render(comparison: Comparison, console: Console) -> RenderableType:
         map(Text, _sentences(comparison)) if comparison.gate is None else [],
         [] if pair is None else map(Text, per_problem_lines(pair)),
         resource_lines(comparison, console),
-        [_categories(comparison)] if comparison.categories else [],
+        [_category_table(comparison)] if comparison.categories else [],
         _warnings(comparison),
     )
 
@@ -83,17 +83,17 @@ def fitted_tables(rows: CellTable, console: Console) -> list[Table]:
     """One table, or several if the window is too narrow. Each has the first column and as many others as fit."""
     if not rows:
         return []
-    names, *titles = rows[0]
-    unbounded = console.options.update(width=_UNBOUNDED)
+    name_title, *titles = rows[0]
+    unbounded_options = console.options.update(width=_UNBOUNDED_WIDTH)
     tables: list[Table] = []
-    fitting = [names]
+    fitting_titles = [name_title]
     for title in titles:
-        wider = _table(rows, [*fitting, title])
-        if len(fitting) > 1 and Measurement.get(console, unbounded, wider).maximum > console.width:
-            tables.append(_table(rows, fitting))
-            fitting = [names]
-        fitting.append(title)
-    return [*tables, _table(rows, fitting)]
+        wider_table = _table(rows, [*fitting_titles, title])
+        if len(fitting_titles) > 1 and Measurement.get(console, unbounded_options, wider_table).maximum > console.width:
+            tables.append(_table(rows, fitting_titles))
+            fitting_titles = [name_title]
+        fitting_titles.append(title)
+    return [*tables, _table(rows, fitting_titles)]
 
 
 def _table(rows: CellTable, titles: Sequence[str]) -> Table:
@@ -119,13 +119,13 @@ def _wrapped_name(name: str) -> str:
 
 
 def _cell(cell: Cell) -> Text:
-    return Text.assemble((cell.value, _TONES.get(cell.tone, "")), "\n" if cell.below else "", (cell.below, "dim"))
+    return Text.assemble((cell.value, _TONE_STYLES.get(cell.tone, "")), "\n" if cell.below else "", (cell.below, "dim"))
 
 
 def _pair_to_detail(comparison: Comparison) -> Pair | None:
     """The pair of results whose gained and lost problems are listed; ``None`` if there is none.
 
-    It is the baseline and the best-scoring result that has problems in common with it, or the one that decides a gate.
+    It is the baseline and the best result that shares problems with it; with ``--require``, the worst outcome instead.
     """
     names = [row.result.name for row in best_first(comparison)]
     if comparison.gate is not None:
@@ -135,28 +135,28 @@ def _pair_to_detail(comparison: Comparison) -> Pair | None:
 
 
 def _sentences(comparison: Comparison) -> Iterator[str]:
-    shown = against_baseline(comparison)
-    for pair, line in shown:
+    baseline_pairs = against_baseline(comparison)
+    for pair, line in baseline_pairs:
         yield line
-        if len(shown) == 1 and pair.rerun_se is not None:
+        if len(baseline_pairs) == 1 and pair.rerun_se is not None:
             yield rerun_sentence(pair)
-    if len(shown) > 1:
+    if len(baseline_pairs) > 1:
         yield f"All {len(comparison.pairs)} pairs, with the problems that differ: --format json, or --output FILE"
 
 
-def _categories(comparison: Comparison) -> Table:
+def _category_table(comparison: Comparison) -> Table:
     names = [row.result.name for row in comparison.rows if row.result.name in comparison.categories[0].pass_at_k]
-    shown = sorted(names, key=lambda name: name != comparison.baseline)  # differences are against the baseline
+    column_names = sorted(names, key=lambda name: name != comparison.baseline)  # differences are against the baseline
     if len(names) > _MAX_CATEGORY_COLUMNS:  # the baseline and the best of the others, because more would not fit
         pair = _pair_to_detail(comparison)
-        shown = [best_first(comparison)[0].result.name] if pair is None else [pair.b, pair.a]
-    table = number_table("category", "problems", *(f"{name}, {comparison.measure()}" for name in shown))
-    if len(shown) == 2:
+        column_names = [best_first(comparison)[0].result.name] if pair is None else [pair.b, pair.a]
+    table = number_table("category", "problems", *(f"{name}, {comparison.measure()}" for name in column_names))
+    if len(column_names) == 2:
         table.add_column("difference (not tested)", justify="right")
     for category in comparison.categories:
-        rates = [category.pass_at_k[name] for name in shown]
+        rates = [category.pass_at_k[name] for name in column_names]
         cells: list[Text | str] = [_cell(rate_cell(rate)) for rate in rates]
-        if len(shown) == 2:
+        if len(column_names) == 2:
             base, other = (rate.value for rate in rates)
             cells.append("" if base is None or other is None else f"{format_points(other - base)} pts")
         table.add_row(category.name, str(category.problems), *cells)

@@ -33,7 +33,7 @@ from halo_forge.types.episode import Ending
 DISTINGUISHABLE, NOT_DISTINGUISHABLE = "Distinguishable.", "Not distinguishable."
 UNKNOWN = "n/a"
 _ALPHA = 0.05
-_SHOWN_CHANGES = 6
+_MAX_LISTED_PROBLEMS = 6
 _Z_95 = 1.96  # half of a 95% interval, in standard errors
 
 
@@ -94,9 +94,9 @@ def sentence(pair: Pair, pairs: int) -> str:
 
 def against_baseline(comparison: Comparison) -> list[tuple[Pair, str]]:
     """Each pair of a result and the baseline, with a sentence that describes their difference."""
-    tested = sum(pair.p_value is not None for pair in comparison.pairs)
+    tested_pairs = sum(pair.p_value is not None for pair in comparison.pairs)
     pairs = () if comparison.unfinished else comparison.pairs  # the headline says why there is nothing to describe
-    return [(pair, sentence(pair, tested)) for pair in pairs if pair.b == comparison.baseline]
+    return [(pair, sentence(pair, tested_pairs)) for pair in pairs if pair.b == comparison.baseline]
 
 
 def rerun_sentence(pair: Pair) -> str:
@@ -119,11 +119,11 @@ def per_problem_lines(pair: Pair) -> Iterator[str]:
     for who, other, changes in ((pair.a, pair.b, pair.gained), (pair.b, pair.a, pair.lost)):
         if changes:
             listed = []
-            for change in changes[:_SHOWN_CHANGES]:
+            for change in changes[:_MAX_LISTED_PROBLEMS]:
                 passed, samples = max((change.a_passed, change.a_samples), (change.b_passed, change.b_samples))
                 listed.append(f"{change.problem} {passed}/{samples}")
-            if len(changes) > _SHOWN_CHANGES:
-                listed.append(f"and {len(changes) - _SHOWN_CHANGES} more")
+            if len(changes) > _MAX_LISTED_PROBLEMS:
+                listed.append(f"and {len(changes) - _MAX_LISTED_PROBLEMS} more")
             yield f"solved by {who}, never by {other}: {len(changes)} ({', '.join(listed)})"
 
 
@@ -155,8 +155,8 @@ def _score(row: Row, k: int) -> float:
 
 
 def _pair_of(comparison: Comparison, one: Row, other: Row) -> Pair:
-    wanted = {one.result.name, other.result.name}
-    return next(pair for pair in comparison.pairs if {pair.a, pair.b} == wanted)
+    names = {one.result.name, other.result.name}
+    return next(pair for pair in comparison.pairs if {pair.a, pair.b} == names)
 
 
 def _consequence(pair: Pair, difference: float) -> str:
@@ -174,13 +174,12 @@ def _consequence(pair: Pair, difference: float) -> str:
     if pair.p_holm is not None and pair.p_holm <= _ALPHA:
         return "The p-value is small, but a verdict also needs an interval that excludes 0."
     if pair.problems_needed is None or abs(difference) < 5e-4:  # it is shown as 0.0 pts
-        return f"{_detectable(pair)}."
+        return f"{_detectable_gaps(pair)}."
     needed = rounded_up(pair.problems_needed)
-    return f"{_detectable(pair)}; a true gap of {100 * abs(difference):.1f} would need about {needed} problems."
+    return f"{_detectable_gaps(pair)}; a true gap of {100 * abs(difference):.1f} would need about {needed} problems."
 
 
-def _detectable(pair: Pair) -> str:
-    """Which gaps the problems of a pair can detect, or why they can detect none."""
+def _detectable_gaps(pair: Pair) -> str:
     if pair.smallest_gap is not None:
         return f"This run reliably detects gaps of {100 * pair.smallest_gap:.1f} pts or more"
     problems, differing, fewest = pair.problems or 0, pair.differing or 0, pair.fewest_differing or 0
@@ -209,7 +208,7 @@ _Value = TypeVar("_Value", bound=str | Cell)
 
 
 def comparison_table(comparison: Comparison) -> Table:
-    """A row for each result, without the columns that say nothing. A gate's sentences replace the differences."""
+    """A row for each result, without empty columns. With ``--require``, the difference columns are omitted."""
     has_totals_only = any(row.samples is None for row in comparison.rows)
     has_official_rates = any(row.result.swe_bench is not None for row in comparison.rows)
     p_title = "p (Holm)" if len(comparison.pairs) > 1 else "p"
@@ -224,19 +223,20 @@ def comparison_table(comparison: Comparison) -> Table:
         cells |= {comparison.measure(k): pass_at_k_cell(row, k) for k in other_ks}
         cells |= {name: rate_cell(estimate) for name, estimate in row.metrics.items()}
         if has_official_rates:
-            cells["official rate"] = _official_rate(row)
+            cells["official rate"] = _official_rate_cell(row)
         if not all(is_agent(other.result) for other in comparison.rows):
             # An agent's compile rate mostly counts empty patches.
             cells["compile rate"] = Cell(UNKNOWN) if is_agent(row.result) else rate_cell(row.compile_rate)
         tokens = row.result.tokens
         if any(is_agent(other.result) for other in comparison.rows):  # an agent reads far more than it writes
-            cells |= {"tokens in": _tokens(row, tokens.prompt), "tokens out": _tokens(row, tokens.completion)}
+            cells |= {"tokens in": _tokens_cell(row, tokens.prompt), "tokens out": _tokens_cell(row, tokens.completion)}
         else:
-            cells["tokens"] = _tokens(row, tokens.completion)
-        cells["time"] = _time(row)
+            cells["tokens"] = _tokens_cell(row, tokens.completion)
+        cells["time"] = _time_cell(row)
         cells["energy"] = energy_cell(row.result.energy_wh)
         table.append(cells)
-    explained = {title for cells in table for title, cell in cells.items() if cell.below}  # such as an unreachable --k
+    # Keep columns whose cells explain why the value is unknown, such as too few samples for a requested k.
+    explained = {title for cells in table for title, cell in cells.items() if cell.below}
     return without_empty_columns(table, keep={comparison.measure(), *explained})
 
 
@@ -255,7 +255,7 @@ def _difference_and_p(comparison: Comparison, name: str) -> tuple[Cell, Cell]:
 
 
 def without_empty_columns(table: Sequence[Mapping[str, _Value]], keep: Container[str] = ()) -> list[dict[str, _Value]]:
-    """The table without the columns in which no value is known. The first one and those of `keep` stay."""
+    """The table without the columns in which no value is known. The first column and those in `keep` always stay."""
 
     def is_known(cell: _Value) -> bool:
         return (cell.value if isinstance(cell, Cell) else cell) not in ("", UNKNOWN)
@@ -280,7 +280,7 @@ def endings_table(comparison: Comparison) -> Table:
     return table
 
 
-def _official_rate(row: Row) -> Cell:
+def _official_rate_cell(row: Row) -> Cell:
     official = row.result.swe_bench
     if official is None or official.official_rate is None:
         return Cell(UNKNOWN)
@@ -306,17 +306,17 @@ def energy_cell(energy_wh: float | None) -> Cell:
     return Cell(UNKNOWN if energy_wh is None else f"{format_significant(energy_wh)} Wh")
 
 
-def _tokens(row: Row, tokens: int | None) -> Cell:
+def _tokens_cell(row: Row, tokens: int | None) -> Cell:
     if tokens is None:
         return Cell(UNKNOWN)
     samples = sum(problem.n for problem in (first_try(row.result).problems or {}).values())
-    each = "a sample"
+    unit = "a sample"
     if is_agent(row.result):  # the tokens include those of episodes without a verdict
-        samples, each = samples + row.result.unscored, "an episode"
-    return Cell(format_count(tokens), f"{tokens / samples:,.0f} {each}" if samples else "")
+        samples, unit = samples + row.result.unscored, "an episode"
+    return Cell(format_count(tokens), f"{tokens / samples:,.0f} {unit}" if samples else "")
 
 
-def _time(row: Row) -> Cell:
+def _time_cell(row: Row) -> Cell:
     """Generation time, or judging time if the samples were not generated by the run."""
     generation, verification = row.result.timing.generation_time, row.result.timing.verification_time
     if generation is not None:

@@ -1,7 +1,7 @@
 """The console that all output is printed with. It prints every string literally, whoever wrote it.
 
-Rich would read ``dp[i]`` as markup and ``:x:`` as an emoji, and a terminal obeys escape sequences. So all three are off
-here, for every caller. Style output with `rich.text.Text` or ``style=``.
+Rich would read ``dp[i]`` as markup and ``:x:`` as an emoji, and a terminal would obey escape sequences. All three are
+disabled here, for every caller. Style output with `rich.text.Text` or ``style=``.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from rich.console import Console, ConsoleOptions, ConsoleRenderable, RenderHook,
 from rich.segment import Segment
 
 # Control characters except tab and newline, those that reverse the direction of text, and halves of surrogate pairs.
-_NOT_TEXT = re.compile("[\x00-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069\ud800-\udfff]")
+_UNSAFE = re.compile("[\x00-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069\ud800-\udfff]")
 
 
 class TextConsole(Console):
@@ -34,4 +34,4 @@ class _Escaped:
 
     def __rich_console__(self, console: Console, options: ConsoleOptions) -> RenderResult:
         for text, style, control in console.render(self._renderable, options):
-            yield Segment(text if control else _NOT_TEXT.sub(lambda match: ascii(match[0])[1:-1], text), style, control)
+            yield Segment(text if control else _UNSAFE.sub(lambda match: ascii(match[0])[1:-1], text), style, control)

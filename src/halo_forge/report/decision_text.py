@@ -1,4 +1,7 @@
-"""Shows the `Decision` of `benchmark decide` at a terminal, as Markdown and as JSON. A look is an interim analysis."""
+"""Shows the `Decision` of `benchmark decide` at a terminal, as Markdown and as JSON.
+
+That command samples two models in rounds. After each round, an interim analysis (a "look") decides whether to stop.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +18,7 @@ from halo_forge.errors import pluralise
 from halo_forge.report import comparison_formats
 from halo_forge.report.caveat_text import CaveatLine, Severity, compared_lines
 from halo_forge.report.escaping import for_markdown
-from halo_forge.report.gate_text import claims
+from halo_forge.report.gate_text import rule_phrases
 from halo_forge.report.numbers import format_bounds, format_percent, format_points, format_significant, rounded_up
 from halo_forge.report.terminal import plain_table
 from halo_forge.types import JSONObject
@@ -36,7 +39,7 @@ def _claim(decision: Decision) -> str:
     baseline = decision.baseline.name
     question = decision.question
     if question.rule is not None:
-        claim, opposite = claims(question.rule, baseline)
+        claim, opposite = rule_phrases(question.rule, baseline)
         if decision.outcome is GateOutcome.UNDECIDED:
             return f"Undecided whether {candidate} is {claim}"
         return f"{candidate} is {claim if decision.passed else opposite}"
@@ -50,17 +53,17 @@ def _claim(decision: Decision) -> str:
 def _sentences(decision: Decision) -> list[str]:
     """The scores, how many samples the decision needed, and what would settle it if it is not settled."""
     comparison = decision.comparison
-    reached = decision.looks[-1].look
+    last = decision.looks[-1].look
     final = decision.planned[-1]
     scores = ", ".join(f"{row.result.name} {format_percent(row.pass_at_k[1])}" for row in comparison.rows)
     lines = [
-        f"{comparison.measure()} on {pluralise(reached.problems, 'problem')}: {scores}.",
+        f"{comparison.measure()} on {pluralise(last.problems, 'problem')}: {scores}.",
         f"Stopped at look {len(decision.looks)} of {len(decision.planned)}, "
-        f"after {reached.problems * reached.samples} of {final.problems * final.samples} samples a model. "
+        f"after {last.problems * last.samples} of {final.problems * final.samples} samples a model. "
         "The intervals of all looks hold together in 95% of runs.",
     ]
     if decision.outcome is GateOutcome.UNDECIDED:
-        lines.append(_what_would_settle(decision, has_samples_left=reached != final))
+        lines.append(_what_would_settle(decision, has_samples_left=last != final))
     return lines
 
 

@@ -5,16 +5,16 @@ from __future__ import annotations
 import re
 
 _FORMULA_STARTS = ("=", "+", "-", "@")
-_MARKDOWN = re.compile(
+_MARKDOWN_SPECIAL = re.compile(
     r"""[\\`*|~$]
-    | (?<![^\W_])_ | _(?![^\W_])   # an underscore within a word is no emphasis
-    | \](?=[(\[:]) | \[(?=[!^])    # brackets alone are no link
+    | (?<![^\W_])_ | _(?![^\W_])   # underscores, except inside a word, where they are literal
+    | \](?=[(\[:]) | \[(?=[!^])    # brackets, only where they would form a link or a footnote
     """,
     re.VERBOSE,
 )
-# Ends where a backslash has to go in a line that starts with "#", ">", "- " or "1. ".
+# Matches up to the position that needs a backslash in a line that starts with "#", ">", "- " or "1. ".
 _BLOCK_START = re.compile(r"^(?=[#>]|[+-](?:\s|-|$))|^\d+(?=[.)](?:\s|$))")
-_LATEX = str.maketrans(
+_LATEX_ESCAPES = str.maketrans(
     {
         "\\": r"\textbackslash{}",
         "~": r"\textasciitilde{}",
@@ -44,11 +44,11 @@ def for_csv(text: str) -> str:
 
 def for_markdown(text: str) -> str:
     """Escape text as one line of GitHub's Markdown, for a table cell or a paragraph."""
-    text = _MARKDOWN.sub(r"\\\g<0>", printable(text).strip())
+    text = _MARKDOWN_SPECIAL.sub(r"\\\g<0>", printable(text).strip())
     text = _BLOCK_START.sub(r"\g<0>\\", text, count=1)
     return text.replace("&", "&amp;").replace("<", "&lt;")
 
 
 def for_latex(text: str) -> str:
     """Escape text for a LaTeX table cell. Two hyphens stay two hyphens, and do not become a dash."""
-    return re.sub("-(?=-)", "-{}", printable(text).translate(_LATEX))
+    return re.sub("-(?=-)", "-{}", printable(text).translate(_LATEX_ESCAPES))

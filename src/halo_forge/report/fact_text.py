@@ -27,7 +27,7 @@ def fact_lines(result: Result) -> Iterator[RenderableType]:
     if result.agent is None:
         return
     counts = {fact: count for fact, count in count_facts(stored_outlines(result)).items() if count.occurs}
-    counts.pop(Fact.NO_CHANGE, None)  # the outcome `no_code` says that
+    counts.pop(Fact.NO_CHANGE, None)  # the table of outcomes already shows this as `no_code`
     if not any(count.of_failed for count in counts.values()):
         return
     table = Table(box=None, pad_edge=False, header_style="dim")

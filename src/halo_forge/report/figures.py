@@ -39,8 +39,8 @@ _RC_PARAMS = {
 _MAX_LABEL_WIDTH = 40  # characters of a name; a longer one leaves no room for the axes
 # Distinguishable with most kinds of colour blindness, and in print (Okabe and Ito).
 _COLOURS = ("#0072b2", "#d55e00", "#009e73", "#cc79a7", "#e69f00", "#56b4e9", "#555555", "#a08a00")
-_STYLES = ("-", "--", "-.", ":")
-_OUTCOMES = {
+_LINE_STYLES = ("-", "--", "-.", ":")
+_OUTCOME_COLOURS = {
     Outcome.ACCEPTED: "#009e73",
     Outcome.WRONG_ANSWER: "#e69f00",
     Outcome.RUNTIME_ERROR: "#d55e00",
@@ -69,16 +69,18 @@ def figures(comparison: Comparison | Leaderboard, evidences: Sequence[ResultEvid
     benchmarks = list(comparison.benchmarks.items()) if isinstance(comparison, Leaderboard) else [("", comparison)]
     fonts = _fonts_for("".join([*names, *(benchmark for benchmark, _ in benchmarks)]))
     unfinished = dict.fromkeys(name for _, compared in benchmarks for name in compared.unfinished)
-    files = partial(_files, title=_label(f"UNFINISHED: {', '.join(unfinished)}") if unfinished else "")
+    files = partial(_render_files, title=_wrap_label(f"UNFINISHED: {', '.join(unfinished)}") if unfinished else "")
     with matplotlib.rc_context({**_RC_PARAMS, "font.family": fonts}):
         for number, (benchmark, compared) in enumerate(benchmarks, 1):
-            if drawn := [curve for curve in curves(compared) if curve.points]:
-                yield from files(f"pass_at_k_{number}" if benchmark else "pass_at_k", _curves(drawn, names, benchmark))
+            if plotted := [curve for curve in curves(compared) if curve.points]:
+                yield from files(
+                    f"pass_at_k_{number}" if benchmark else "pass_at_k", _pass_at_k_figure(plotted, names, benchmark)
+                )
         if bars := outcome_bars(results, evidences):
-            yield from files("outcomes", _outcomes(bars))
+            yield from files("outcomes", _outcome_figure(bars))
         for trade_off in comparison.trade_offs:
             if trade_off.amounts_differ:
-                figure = _trade_off(trade_off, names, score_title(comparison))
+                figure = _trade_off_figure(trade_off, names, score_title(comparison))
                 yield from files(f"score_by_{trade_off.resource.key}", figure)
 
 
@@ -88,92 +90,92 @@ def _fonts_for(text: str) -> list[str]:
 
     families = ["sans-serif"]
     default = font_manager.get_font(font_manager.findfont(font_manager.FontProperties(family=families)))
-    lacking = set(map(ord, text)) - default.get_charmap().keys()
-    for font in font_manager.fontManager.ttflist if lacking else ():
+    missing_codepoints = set(map(ord, text)) - default.get_charmap().keys()
+    for font in font_manager.fontManager.ttflist if missing_codepoints else ():
         is_plain = font.style == "normal" and font.weight == 400 and not font.name.startswith("Last Resort")
-        if is_plain and (covered := lacking & font_manager.get_font(font.fname).get_charmap().keys()):
+        if is_plain and (covered := missing_codepoints & font_manager.get_font(font.fname).get_charmap().keys()):
             families.append(font.name)
-            lacking -= covered
+            missing_codepoints -= covered
     return families
 
 
-def _label(name: str) -> str:
+def _wrap_label(name: str) -> str:
     return textwrap.fill(name, _MAX_LABEL_WIDTH)
 
 
-def _curves(drawn: Sequence[Curve], names: Sequence[str], title: str) -> Figure:
-    outside = len(drawn) > _MAX_INNER_LEGEND
-    figure, axes = _axes(3.4 + (_LEGEND_LINE_HEIGHT * len(drawn) if outside else 0.0))
+def _pass_at_k_figure(plotted: Sequence[Curve], names: Sequence[str], title: str) -> Figure:
+    is_legend_outside = len(plotted) > _MAX_INNER_LEGEND
+    figure, axes = _new_figure(3.4 + (_LEGEND_LINE_HEIGHT * len(plotted) if is_legend_outside else 0.0))
     # Pass the labels explicitly, because matplotlib would skip labels that start with an underscore.
-    handles = [_curve(axes, curve, names.index(curve.name), len(names)) for curve in drawn]
-    labels = [_label(curve.name) for curve in drawn]
+    handles = [_plot_curve(axes, curve, names.index(curve.name), len(names)) for curve in plotted]
+    labels = [_wrap_label(curve.name) for curve in plotted]
     axes.set_title(title)
     axes.set_xlabel("k")
     axes.set_ylabel("pass@k (%)")
     axes.set_ylim(bottom=0)
-    if max(k for curve in drawn for k in curve.points) > 1:
+    if max(k for curve in plotted for k in curve.points) > 1:
         axes.set_xscale("log")
-        ticks = sorted({k for curve in drawn for k in curve.points} & {1, 2, 5, 10, 20, 50, 100, 200, 500, 1000})
+        ticks = sorted({k for curve in plotted for k in curve.points} & {1, 2, 5, 10, 20, 50, 100, 200, 500, 1000})
         axes.set_xticks(ticks, [str(k) for k in ticks])
         axes.minorticks_off()
     else:
         axes.set_xticks([])
         axes.set_xlabel("pass@1")
-    if outside:
+    if is_legend_outside:
         figure.legend(handles, labels, loc="outside upper center", frameon=False)
     else:
         axes.legend(handles, labels, frameon=False)
     return figure
 
 
-def _curve(axes: Axes, curve: Curve, number: int, curve_count: int) -> Artist:
-    known = [(k, 100 * e.value, e.low, e.high) for k, e in curve.points.items() if e.value is not None]
-    shade, style = _COLOURS[number % len(_COLOURS)], _STYLES[number // len(_COLOURS) % len(_STYLES)]
-    bounded = [(k, 100 * low, 100 * high) for k, _, low, high in known if low is not None and high is not None]
-    if len(known) == 1:
+def _plot_curve(axes: Axes, curve: Curve, number: int, curve_count: int) -> Artist:
+    points = [(k, 100 * rate.value, rate.low, rate.high) for k, rate in curve.points.items() if rate.value is not None]
+    colour, style = _COLOURS[number % len(_COLOURS)], _LINE_STYLES[number // len(_COLOURS) % len(_LINE_STYLES)]
+    intervals = [(k, 100 * low, 100 * high) for k, _, low, high in points if low is not None and high is not None]
+    if len(points) == 1:
         x_offset = 0.03 * (number - (curve_count - 1) / 2)  # so that single points do not hide each other
-        _, value, low, high = known[0]
+        _, value, low, high = points[0]
         errors = None if low is None or high is None else [[value - 100 * low], [100 * high - value]]
-        return axes.errorbar([1 + x_offset], [value], yerr=errors, fmt="o", color=shade, capsize=3).lines[0]
-    ks = [k for k, *_ in known]
-    (line,) = axes.plot(ks, [value for _, value, _, _ in known], style, color=shade, marker="o", markersize=3)
-    if bounded:
-        band_ks, lows, highs = zip(*bounded, strict=True)
+        return axes.errorbar([1 + x_offset], [value], yerr=errors, fmt="o", color=colour, capsize=3).lines[0]
+    ks = [k for k, *_ in points]
+    (line,) = axes.plot(ks, [value for _, value, _, _ in points], style, color=colour, marker="o", markersize=3)
+    if intervals:
+        band_ks, lows, highs = zip(*intervals, strict=True)
         alpha = 0.15 if curve_count <= _MAX_INNER_LEGEND else 0.05  # many bands would hide each other
-        axes.fill_between(band_ks, lows, highs, color=shade, alpha=alpha, linewidth=0)
+        axes.fill_between(band_ks, lows, highs, color=colour, alpha=alpha, linewidth=0)
     return line
 
 
-def _trade_off(trade_off: TradeOff, names: Sequence[str], score: str) -> Figure:
+def _trade_off_figure(trade_off: TradeOff, names: Sequence[str], score: str) -> Figure:
     resource, points = trade_off.resource, list(trade_off.points.values())
-    figure, axes = _axes(3.4 + _LEGEND_LINE_HEIGHT * len(points))
+    figure, axes = _new_figure(3.4 + _LEGEND_LINE_HEIGHT * len(points))
     position = {point.name: (point.amount * resource.scale, 100 * (point.score.value or 0.0)) for point in points}
     xs, ys = zip(*sorted(position[point.name] for point in points if point.unbeaten), strict=True)
     axes.step(xs, ys, ":", where="pre" if resource.more_is_better else "post", color="#555555", linewidth=1)
     handles = []
     for point in points:
-        (x, y), shade = position[point.name], _COLOURS[names.index(point.name) % len(_COLOURS)]
+        (x, y), colour = position[point.name], _COLOURS[names.index(point.name) % len(_COLOURS)]
         if point.score.low is not None and point.score.high is not None:
-            axes.vlines(x, 100 * point.score.low, 100 * point.score.high, color=shade, alpha=0.5)
-        handles += axes.plot(x, y, "o", color=shade, markerfacecolor=shade if point.unbeaten else "white")
+            axes.vlines(x, 100 * point.score.low, 100 * point.score.high, color=colour, alpha=0.5)
+        handles += axes.plot(x, y, "o", color=colour, markerfacecolor=colour if point.unbeaten else "white")
     axes.set_xlabel(f"{resource.title} ({resource.unit}); filled: no other model is better in both")
     axes.set_ylabel(f"{score} (%)")
     axes.set_xlim(0, 1.05 * max(x for x, _ in position.values()))
     axes.set_ylim(bottom=0)
-    figure.legend(handles, [_label(point.name) for point in points], loc="outside upper center", frameon=False)
+    figure.legend(handles, [_wrap_label(point.name) for point in points], loc="outside upper center", frameon=False)
     return figure
 
 
-def _outcomes(bars: Sequence[OutcomeCounts]) -> Figure:
-    figure, axes = _axes(0.9 + 0.42 * len(bars))
+def _outcome_figure(bars: Sequence[OutcomeCounts]) -> Figure:
+    figure, axes = _new_figure(0.9 + 0.42 * len(bars))
     left = [0.0] * len(bars)
-    for outcome, shade in _OUTCOMES.items():
+    for outcome, colour in _OUTCOME_COLOURS.items():
         shares = [100 * bar.counts.get(outcome, 0) / bar.total for bar in bars]
         if any(shares):
             positions = range(len(bars))
-            axes.barh(positions, shares, left=left, color=shade, height=0.62, label=outcome.value.replace("_", " "))
+            axes.barh(positions, shares, left=left, color=colour, height=0.62, label=outcome.value.replace("_", " "))
             left = [a + b for a, b in zip(left, shares, strict=True)]
-    axes.set_yticks(range(len(bars)), [_label(bar.name) for bar in bars])
+    axes.set_yticks(range(len(bars)), [_wrap_label(bar.name) for bar in bars])
     axes.invert_yaxis()
     axes.set_xlim(0, 100)
     axes.set_xlabel("samples (%)")
@@ -181,7 +183,7 @@ def _outcomes(bars: Sequence[OutcomeCounts]) -> Figure:
     return figure
 
 
-def _axes(height: float) -> tuple[Figure, Axes]:
+def _new_figure(height: float) -> tuple[Figure, Axes]:
     from matplotlib.figure import Figure
 
     figure = Figure(figsize=(_WIDTH, height), layout="constrained")
@@ -190,12 +192,12 @@ def _axes(height: float) -> tuple[Figure, Axes]:
     return figure, axes
 
 
-def _files(name: str, figure: Figure, title: str) -> Iterator[tuple[str, bytes]]:
+def _render_files(name: str, figure: Figure, title: str) -> Iterator[tuple[str, bytes]]:
     if title:
         figure.axes[0].set_title(f"{figure.axes[0].get_title()}\n{title}".strip())
     for extension, metadata in (("svg", {"Date": None}), ("png", {"Software": None})):
         content = io.BytesIO()
         with warnings.catch_warnings():
-            warnings.filterwarnings("ignore", "Glyph .* missing")  # no installed font has it; the SVG still does
+            warnings.filterwarnings("ignore", "Glyph .* missing")  # no font has the glyph; the SVG keeps the text
             figure.savefig(content, format=extension, dpi=300, metadata=metadata)
         yield f"{name}.{extension}", content.getvalue()

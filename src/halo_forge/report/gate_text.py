@@ -29,7 +29,7 @@ def gate_lines(comparison: Comparison | Leaderboard) -> list[tuple[GateOutcome, 
 
 def gate_sentence(comparison: Comparison, baseline: str, rule: Rule, candidate: Candidate) -> str:
     """Whether one model meets the rule, with the numbers, and what would settle an undecided case."""
-    claim, opposite = claims(rule, baseline)
+    claim, opposite = rule_phrases(rule, baseline)
     start = {
         GateOutcome.PASSED: f"{candidate.name} is {claim}",
         GateOutcome.FAILED: f"{candidate.name} is {opposite}",
@@ -40,7 +40,7 @@ def gate_sentence(comparison: Comparison, baseline: str, rule: Rule, candidate: 
         return f"{start}: {candidate.why_not}."
     text = (
         f"{start}: {format_points(candidate.difference)} pts at {comparison.measure()}; "
-        f"the gate's interval is {_bound(candidate.low, rule)} to {_bound(candidate.high, rule)}."
+        f"the gate's interval is {_bound_text(candidate.low, rule)} to {_bound_text(candidate.high, rule)}."
     )
     if candidate.outcome is not GateOutcome.UNDECIDED:
         return text
@@ -57,18 +57,18 @@ def gate_sentence(comparison: Comparison, baseline: str, rule: Rule, candidate: 
     return f"{text} {problems}; more samples of these problems are very unlikely to."
 
 
-def claims(rule: Rule, baseline: str) -> tuple[str, str]:
+def rule_phrases(rule: Rule, baseline: str) -> tuple[str, str]:
     """Two phrases that complete "the model is …": one for meeting the rule of ``--require``, one for failing it."""
     margin = f"{rule.margin_points:g} pts"
     if rule.require is Requirement.EQUIVALENT:
         return f"within {margin} of {baseline}", f"more than {margin} away from {baseline}"
-    by = f" by more than {margin}" if rule.margin_points else ""
+    by_margin = f" by more than {margin}" if rule.margin_points else ""
     if rule.require is Requirement.BETTER:
-        return f"better than {baseline}{by}", f"not better than {baseline}{by}"
-    return f"no worse than {baseline} (margin {margin})", f"worse than {baseline}{by}"
+        return f"better than {baseline}{by_margin}", f"not better than {baseline}{by_margin}"
+    return f"no worse than {baseline} (margin {margin})", f"worse than {baseline}{by_margin}"
 
 
-def _bound(value: float, rule: Rule) -> str:
-    """Format an interval's bound in points, with a second decimal if it is very close to the margin."""
+def _bound_text(value: float, rule: Rule) -> str:
+    """Format a bound in percentage points, with a second decimal if it is very close to the margin."""
     is_close = rule.margin_points and abs(100 * abs(value) - rule.margin_points) < 0.05
     return f"{100 * value:+.2f}" if is_close else format_bound(value)

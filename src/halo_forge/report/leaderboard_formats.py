@@ -12,7 +12,7 @@ from halo_forge.report import comparison_formats
 from halo_forge.report.comparison_formats import estimate_columns, json_document, rate_as_json, verdict_lines
 from halo_forge.report.leaderboard_text import legend, score_tables
 from halo_forge.report.numbers import NO_ESTIMATE
-from halo_forge.report.resource_text import amounts
+from halo_forge.report.resource_text import amounts_by_key
 from halo_forge.report.table_formats import csv_text, latex_text, markdown_text
 from halo_forge.types import JSONObject
 
@@ -36,7 +36,7 @@ def _score(board: Leaderboard, model: str, benchmark: str) -> JSONObject | None:
 def to_csv(board: Leaderboard) -> str:
     """The leaderboard as CSV, with one line for each model. Unknown values are empty."""
     trade_offs = board.trade_offs
-    return csv_text([dict(_csv_columns(board, model)) | amounts(trade_offs, model) for model in board.models])
+    return csv_text([dict(_csv_columns(board, model)) | amounts_by_key(trade_offs, model) for model in board.models])
 
 
 def _csv_columns(board: Leaderboard, model: str) -> Iterator[tuple[str, object]]:

@@ -13,12 +13,12 @@ from halo_forge.report.leaderboard_text import legend, score_tables
 
 def render(board: Leaderboard, console: Console) -> RenderableType:
     """The complete output, top to bottom. The width of `console` decides whether a table has to be split."""
-    first, *further = score_tables(board)
+    main_table, *other_tables = score_tables(board)
     forced = [Text.assemble(("FORCED, not comparable: ", "bold red"), line) for line in board.forced]
     return paragraphs(
         gate_texts(board) or [Text(board.headline, "bold")],
-        [*fitted_tables(first, console), *(Text(line, "dim") for line in legend(board))],
-        *(fitted_tables(table, console) for table in further),
+        [*fitted_tables(main_table, console), *(Text(line, "dim") for line in legend(board))],
+        *(fitted_tables(table, console) for table in other_tables),
         compared_lines(board),
         resource_lines(board, console),
         [*forced, *map(remark_line, board.remarks)],

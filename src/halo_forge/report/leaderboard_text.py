@@ -39,19 +39,19 @@ def legend(board: Leaderboard) -> list[str]:
 
 
 def score_tables(board: Leaderboard) -> list[Table]:
-    """Models by benchmarks: the table with the standings, then one for each further k and metric."""
-    first = _table(board, board.measure(), partial(pass_at_k_cell, k=board.k))
+    """Tables of models by benchmarks. The first marks the best scores; each further k and metric has its own."""
+    main_table = _table(board, board.measure(), partial(pass_at_k_cell, k=board.k))
     for benchmark in board.benchmarks:
-        standings, title = board.standings(benchmark), _title(board, benchmark)
-        for model, cells in zip(board.models, first, strict=True):
+        standings, title = board.standings(benchmark), _column_title(board, benchmark)
+        for model, cells in zip(board.models, main_table, strict=True):
             if (standing := standings.get(model)) in MARKS:
                 cells[title] = replace(cells[title], value=f"{MARKS[standing]} {cells[title].value}", tone="leading")
     if _has_means(board):
-        for model, cells in zip(board.models, first, strict=True):
+        for model, cells in zip(board.models, main_table, strict=True):
             cells["mean"] = Cell(UNKNOWN if (mean := board.mean(model)) is None else f"{100 * mean:.1f}%")
     metrics = dict.fromkeys(name for comparison in board.benchmarks.values() for name in comparison.rows[0].metrics)
     return [
-        first,
+        main_table,
         *(_table(board, f"pass@{k}", partial(pass_at_k_cell, k=k)) for k in board.ks[1:]),
         *(_table(board, name, partial(_metric_cell, name=name)) for name in metrics),
     ]
@@ -67,13 +67,12 @@ def _table(board: Leaderboard, measure: str, cell_of: Callable[[Row], Cell]) -> 
         cells = {measure: Cell(model)}
         for benchmark in board.benchmarks:
             row = board.row(model, benchmark)
-            cells[_title(board, benchmark)] = Cell("no result") if row is None else cell_of(row)
+            cells[_column_title(board, benchmark)] = Cell("no result") if row is None else cell_of(row)
         table.append(cells)
     return table
 
 
-def _title(board: Leaderboard, benchmark: str) -> str:
-    """A benchmark's name with its number of problems."""
+def _column_title(board: Leaderboard, benchmark: str) -> str:
     return f"{benchmark} ({max(row.total or 0 for row in board.benchmarks[benchmark].rows)})"
 
 

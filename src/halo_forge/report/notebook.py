@@ -12,7 +12,7 @@ from halo_forge.report.caveat_text import lines_of
 from halo_forge.report.console import TextConsole
 from halo_forge.report.numbers import format_interval, format_percent
 from halo_forge.report.plan_text import brief_lines
-from halo_forge.report.progress import Display, line_of
+from halo_forge.report.progress import Display, progress_line
 from halo_forge.results.caveats import caveats_of
 from halo_forge.results.schema import Result
 from halo_forge.types.events import Counted, Done, Event, Note, Phase, Planned, Progress, Waiting
@@ -28,8 +28,8 @@ def open_display() -> Display:
 class _NotebookDisplay(Display):
     """A progress display for notebooks. It needs no widgets, because IPython can replace an output that it showed."""
 
-    _shown: Any = None  # the handle of that output, until it is done
-    _line = ""
+    _output_handle: Any = None  # IPython's handle of the progress line; None between steps
+    _last_html = ""
 
     def __call__(self, event: Event) -> None:
         match event:
@@ -41,18 +41,18 @@ class _NotebookDisplay(Display):
             case Waiting(title, done, total) | Counted(title, done, total):
                 self._show(title, done, total)
             case Progress():
-                self._show(line_of(event), event.judged, event.total)
+                self._show(progress_line(event), event.judged, event.total)
             case Done():
-                self._shown = None
+                self._output_handle = None
 
     def _show(self, line: str, done: int, total: int | None) -> None:
         bar = "" if total is None else f'<progress value="{done}" max="{total}"></progress> '
         content = {"text/plain": line, "text/html": bar + escape(line)}
-        if self._shown is None:
-            self._shown = sys.modules["IPython.display"].display(content, raw=True, display_id=True)
-        elif content["text/html"] != self._line:
-            self._shown.update(content, raw=True)
-        self._line = content["text/html"]
+        if self._output_handle is None:
+            self._output_handle = sys.modules["IPython.display"].display(content, raw=True, display_id=True)
+        elif content["text/html"] != self._last_html:
+            self._output_handle.update(content, raw=True)
+        self._last_html = content["text/html"]
 
 
 def result_table(result: Result) -> str:
@@ -62,12 +62,12 @@ def result_table(result: Result) -> str:
         title += f" on {escape(str(problems))}"
     if result.total is not None:
         title += f": {pluralise(result.total, 'problem')}, {pluralise(result.samples.total, 'sample')}"
-    left_out = ("pass_rate", "compile_rate") if is_agent(result) else ("pass_rate",)
+    hidden_rates = ("pass_rate", "compile_rate") if is_agent(result) else ("pass_rate",)
     rows = "".join(
         f"<tr><th>{escape(name.replace('_', ' '))}</th><td>{format_percent(rate)}</td>"
         f"<td>{format_interval(rate)}</td></tr>"
         for name, rate in result.rates.items()
-        if rate.value is not None and name not in left_out
+        if rate.value is not None and name not in hidden_rates
     )
     head = "<thead><tr><th></th><th>value</th><th>95% interval</th></tr></thead>"
     caveats = "".join(

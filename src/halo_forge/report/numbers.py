@@ -9,7 +9,7 @@ from halo_forge.types import Estimate
 
 NO_ESTIMATE = Estimate(None, None, None, 0, 0)  # stands in for a rate that a result lacks; it is shown as n/a
 _SMALLEST_P = 0.0001
-_SHORTENED_FROM = 10_000
+_MIN_ABBREVIATED_COUNT = 10_000
 _UNITS = ((10**9, "B"), (10**6, "M"), (10**3, "k"))
 
 
@@ -19,7 +19,7 @@ def format_significant(value: float, digits: int = 3) -> str:
 
 
 def format_bound(value: float) -> str:
-    """An interval's bound in percentage points. The sign says on which side of 0 it lies, so only 0 has none."""
+    """An interval's bound in percentage points. Every nonzero bound keeps its sign, even if it rounds to 0.0."""
     points = round(100 * value, 9)
     return f"{points:+.1f}" if points else "0.0"
 
@@ -37,9 +37,9 @@ def rounded_up(number: int) -> int:
 
 def format_count(count: int) -> str:
     """A count in few characters: ``9999``, ``12.3k`` or ``1.73M``."""
-    if count < _SHORTENED_FROM:
+    if count < _MIN_ABBREVIATED_COUNT:
         return str(count)
-    rounded = float(f"{count:.3g}")  # first, so that 999,999 becomes 1M
+    rounded = float(f"{count:.3g}")  # round before choosing the unit, so that 999,999 becomes 1M
     unit, name = next((unit, name) for unit, name in _UNITS if rounded >= unit)
     return f"{format_significant(rounded / unit)}{name}"
 
@@ -80,5 +80,5 @@ def format_p(p: float) -> str:
 
 
 def format_dollars(amount: float, digits: int = 4, cents_from: float = 100) -> str:
-    """A cost such as ``$0.01234``, with this many significant digits; from `cents_from` up, in cents."""
+    """A cost such as ``$0.01234``, with `digits` significant digits. Amounts from `cents_from` up get two decimals."""
     return f"${format_significant(amount, digits)}" if 0 < amount < cents_from else f"${amount:,.2f}"

@@ -26,7 +26,7 @@ def full_text(plan: DryRun) -> str:
     """The whole plan: a paragraph for each run, and one for all of them."""
     paragraphs = [[("", run.title), *_run_rows(run)] for run in plan.runs]
     if len(plan.runs) > 1:
-        paragraphs.append([("", f"all {len(plan.runs)} runs"), ("work", _samples(plan)), *_token_rows(plan)])
+        paragraphs.append([("", f"all {len(plan.runs)} runs"), ("work", _samples_text(plan)), *_token_rows(plan)])
     paragraphs[-1] += [*_disk_rows(plan), *_precision_rows(plan), *(("note", note) for note in plan.notes)]
     return "\n\n".join("\n".join(printable(_line(*row)) for row in rows) for rows in paragraphs)
 
@@ -35,12 +35,12 @@ def brief_lines(plan: DryRun) -> list[str]:
     """The plan in a line each for the work, an agent's episodes, what they typically take, and the precision."""
     first, *others = plan.runs
     size = f"{len(plan.runs)} runs" if others else pluralise(first.problems, "problem")
-    cost = "" if plan.cost is None else f"; {_cost(plan)}"
-    lines = [f"plan: {size}, {_samples(plan)}; tokens: {_tokens(plan)}{cost}"]
+    cost = "" if plan.cost is None else f"; {_cost_text(plan)}"
+    lines = [f"plan: {size}, {_samples_text(plan)}; tokens: {_tokens_text(plan)}{cost}"]
     if (episodes := next((run.episodes for run in plan.runs if run.episodes is not None), None)) is not None:
         lines.append(f"plan: {format_episodes(episodes)}")
     if plan.typical is not None:
-        lines.append(f"plan: typically {_typical(plan.typical)}")
+        lines.append(f"plan: typically {_typical_usage_text(plan.typical)}")
     if plan.precision:
         smallest = min(plan.precision, key=lambda precision: precision.problems)
         where = f" on {smallest.benchmark}" if len(plan.precision) > 1 else ""
@@ -59,15 +59,15 @@ def _line(label: str, text: str) -> str:
 
 
 def _run_rows(run: RunPlan) -> Iterator[_Row]:
-    alone = DryRun((run,), ())
+    single_run_plan = DryRun((run,), ())
     limits = [f"up to {run.tries} tries each"] if run.tries > 1 else []
     limits += [f"up to {pluralise(run.max_steps, 'step')} each"] if run.max_steps is not None else []
     yield "problems", f"{run.problems:,}"
     if run.samples_file is None:
-        yield "work", ", ".join([_samples(alone), *limits])
+        yield "work", ", ".join([_samples_text(single_run_plan), *limits])
         if run.episodes is not None:
             yield "at once", format_episodes(run.episodes)
-        yield from _token_rows(alone)
+        yield from _token_rows(single_run_plan)
         yield "engine", _engine(run.engine)
     else:
         done = f" ({run.judged:,} done)" if run.judged else ""
@@ -76,7 +76,7 @@ def _run_rows(run: RunPlan) -> Iterator[_Row]:
     yield from (("WARNING", warning) for warning in run.warnings)
 
 
-def _samples(plan: DryRun) -> str:
+def _samples_text(plan: DryRun) -> str:
     samples = sum(run.samples for run in plan.runs)
     generated, judged = sum(run.generated for run in plan.runs), sum(run.judged for run in plan.runs)
     noun = "episode" if all(run.is_agent for run in plan.runs) else "sample"
@@ -86,7 +86,7 @@ def _samples(plan: DryRun) -> str:
 
 
 def format_episodes(plan: EpisodePlan) -> str:
-    """How many episodes are played at once, and where."""
+    """Describe how many episodes run concurrently, and where."""
     where = "on the nodes of the Ray cluster" if plan.on_nodes else "on this machine"
     parts = [f"up to {pluralise(plan.at_once, 'episode')} at once, {where}"]
     if plan.why_fewer is not None:
@@ -98,34 +98,34 @@ def format_episodes(plan: EpisodePlan) -> str:
 
 def _token_rows(plan: DryRun) -> Iterator[_Row]:
     if plan.typical is not None:
-        yield "typically", _typical(plan.typical)
-    yield "tokens", _tokens(plan)
+        yield "typically", _typical_usage_text(plan.typical)
+    yield "tokens", _tokens_text(plan)
     if plan.cost is not None:
-        yield "cost", _cost(plan)
+        yield "cost", _cost_text(plan)
     elif len(plan.runs) == 1 and plan.runs[0].engine.name == "openai":
         needs = "--price-in and --price-out" if plan.prompt_tokens is not None else "the prices, and the tokens"
         yield "cost", f"{_UNKNOWN}: it needs {needs}"
 
 
-def _tokens(plan: DryRun) -> str:
+def _tokens_text(plan: DryRun) -> str:
     tokens_out, tokens_in = plan.completion_tokens, plan.prompt_tokens
     if tokens_out is None and tokens_in is None:
         return _UNKNOWN
     generated = f"output {_UNKNOWN}" if tokens_out is None else f"at most {tokens_out:,} out"
     if tokens_in is None:
         return f"{generated}, input {_UNKNOWN}"
-    is_bound = any(run.is_agent or run.tries > 1 for run in plan.runs)
-    return f"{generated}, {'up to about' if is_bound else 'about'} {format_significant(tokens_in, 2)} in"
+    is_upper_bound = any(run.is_agent or run.tries > 1 for run in plan.runs)
+    return f"{generated}, {'up to about' if is_upper_bound else 'about'} {format_significant(tokens_in, 2)} in"
 
 
-def _cost(plan: DryRun) -> str:
+def _cost_text(plan: DryRun) -> str:
     assert plan.cost is not None
-    priced = sum(run.cost is not None for run in plan.runs)
-    part = "" if priced == len(plan.runs) else f" for {priced} of the {len(plan.runs)} runs"
+    priced_runs = sum(run.cost is not None for run in plan.runs)
+    part = "" if priced_runs == len(plan.runs) else f" for {priced_runs} of the {len(plan.runs)} runs"
     return f"up to about {_dollars(plan.cost)}{part}"
 
 
-def _typical(typical: Typical) -> str:
+def _typical_usage_text(typical: Typical) -> str:
     out, into = format_significant(typical.completion_tokens, 1), format_significant(typical.prompt_tokens, 1)
     cost = "" if typical.cost is None else f", {_dollars(float(f'{typical.cost:.1g}'))} without a prompt cache"
     return f"{out} tokens out and {into} in{cost} (a rough estimate)"
@@ -139,15 +139,15 @@ def _engine(engine: EnginePlan) -> str:
 def _disk_rows(plan: DryRun) -> Iterator[_Row]:
     for download in plan.downloads:
         size = f"size {_UNKNOWN}" if download.size_bytes is None else f"about {format_bytes(download.size_bytes)}"
-        yield "download", f"{download.what}: {size}, into {download.directory} ({_free(download.directory)})"
+        yield "download", f"{download.what}: {size}, into {download.directory} ({_free_space_text(download.directory)})"
     if not plan.downloads:
         yield "download", "nothing"
     samples = total(run.disk_bytes for run in plan.runs)
     size = _UNKNOWN if samples is None else f"up to about {format_bytes(samples)}"
-    yield "disk", f"samples: {size} ({_free(plan.runs[0].output)})"
+    yield "disk", f"samples: {size} ({_free_space_text(plan.runs[0].output)})"
 
 
-def _free(path: str) -> str:
+def _free_space_text(path: str) -> str:
     return f"{format_bytes(free_bytes(Path(path)))} free"
 
 

@@ -25,11 +25,11 @@ from halo_forge.types.events import Counted, Done, Event, Finished, Note, Phase,
 _LINE_EVERY_S = 10.0
 _CLOCK_TICK_S = 1.0
 _FIRST_WAITING_LINE_S, _WAITING_LINE_EVERY_S = 3.0, 30.0
-_LABEL_WIDTH, _GAP, _BAR = 10, 1, 30  # characters
+_LABEL_WIDTH, _COLUMN_GAP, _BAR_WIDTH = 10, 1, 30  # characters
 _SEPARATOR = " · "
 _LONGEST_NAME = 30
 _MAX_EPISODES = 10
-_OTHER_LINES = 14  # reserved for the rest of the view, which can't be redrawn if it is higher than the terminal
+_RESERVED_LINES = 14  # terminal lines for all but the episodes; a view taller than the terminal can't be redrawn
 _MAX_ACTIVITIES = 3
 
 
@@ -41,12 +41,12 @@ class Display:
         self._show_result = show_result
         self._lock = threading.Lock()
         self._live: Live | None = None
-        self._download: bars.Progress | None = None
-        self._counter: bars.Progress | None = None
-        self._last: Counted | Waiting | Progress | None = None  # the latest event of the step in progress
-        self._line_at = 0.0
+        self._download_bar: bars.Progress | None = None
+        self._counter_bar: bars.Progress | None = None
+        self._last_event: Counted | Waiting | Progress | None = None  # of the step in progress
+        self._last_line_time = 0.0
         self._waiting_since = 0.0
-        self._clock: threading.Event | None = None  # stops the thread that shows how long a wait has taken
+        self._clock_stop: threading.Event | None = None  # stops the thread that shows the waiting time
 
     def __enter__(self) -> Display:
         return self
@@ -66,49 +66,49 @@ class Display:
                     elapsed = f"  ({format_seconds(elapsed_s)} so far)"
                     self._console.print(Text.assemble("\n", (title, "bold"), (elapsed, "dim")))
                 case Counted() | Waiting() | Progress():
-                    if isinstance(event, Waiting) and event.total_bytes is None and event != self._last:
+                    if isinstance(event, Waiting) and event.total_bytes is None and event != self._last_event:
                         self._start_clock(event)
                     show = self._draw if self._console.is_terminal else self._write_line
                     show(event)
-                    self._last = event
+                    self._last_event = event
                 case Done():
-                    if self._live is None and isinstance(self._last, Progress):
-                        self._console.print(Text(line_of(self._last)), soft_wrap=True)
+                    if self._live is None and isinstance(self._last_event, Progress):
+                        self._console.print(Text(progress_line(self._last_event)), soft_wrap=True)
                     self._end_live_view()
                 case Finished(result):
                     self._show_result(result)
 
     def _start_clock(self, event: Waiting) -> None:
         self._stop_clock()
-        self._waiting_since, self._clock = time.monotonic(), threading.Event()
-        threading.Thread(target=self._run_clock, args=(event, self._clock), daemon=True).start()
+        self._waiting_since, self._clock_stop = time.monotonic(), threading.Event()
+        threading.Thread(target=self._run_clock, args=(event, self._clock_stop), daemon=True).start()
 
     def _run_clock(self, event: Waiting, stop: threading.Event) -> None:
-        """Show how long a wait has taken. Its sender may be blocked in a library, so it cannot repeat the event."""
+        """Keep updating the elapsed time of a wait. The event's sender may be blocked, so it cannot do that itself."""
         line_at_s = _FIRST_WAITING_LINE_S
         while not stop.wait(_CLOCK_TICK_S):
             with self._lock:
-                if stop.is_set() or self._last != event:
+                if stop.is_set() or self._last_event != event:
                     return
                 if self._console.is_terminal:
                     self._draw(event)
                 elif time.monotonic() - self._waiting_since >= line_at_s:
                     line_at_s += _WAITING_LINE_EVERY_S
-                    self._console.print(self._waiting(event), soft_wrap=True)
+                    self._console.print(self._render_wait(event), soft_wrap=True)
 
     def _stop_clock(self) -> None:
-        if self._clock is not None:
-            self._clock.set()
+        if self._clock_stop is not None:
+            self._clock_stop.set()
 
     def _write_line(self, event: Counted | Waiting | Progress) -> None:
         now = time.monotonic()
-        if self._last is None:
-            self._line_at = now
+        if self._last_event is None:
+            self._last_line_time = now
             if isinstance(event, Waiting) and event.total_bytes is not None:
                 self._console.print(Text(event.title), soft_wrap=True)
-        elif not isinstance(event, Waiting) and now - self._line_at >= _LINE_EVERY_S:
-            self._line_at = now
-            line = line_of(event) if isinstance(event, Progress) else f"{event.title}: {event.done}/{event.total}"
+        elif not isinstance(event, Waiting) and now - self._last_line_time >= _LINE_EVERY_S:
+            self._last_line_time = now
+            line = progress_line(event) if isinstance(event, Progress) else f"{event.title}: {event.done}/{event.total}"
             self._console.print(Text(line), soft_wrap=True)
 
     def _draw(self, event: Counted | Waiting | Progress) -> None:
@@ -116,9 +116,9 @@ class Display:
         if isinstance(event, Progress):
             view = render(event, self._console.width, self._console.height)
         elif isinstance(event, Counted):
-            view = self._counted(event)
+            view = self._render_counter(event)
         else:
-            view = self._waiting(event)
+            view = self._render_wait(event)
         if self._live is None:
             # Redirect other output, so that it appears above the view. Only the main thread does so, because several
             # threads could restore sys.stdout in the wrong order.
@@ -133,39 +133,39 @@ class Display:
             self._live.start()
         self._live.update(view, refresh=True)
 
-    def _counted(self, event: Counted) -> RenderableType:
-        is_same_step = isinstance(self._last, Counted) and self._last.title == event.title
-        if self._counter is None or not is_same_step:
+    def _render_counter(self, event: Counted) -> RenderableType:
+        is_same_step = isinstance(self._last_event, Counted) and self._last_event.title == event.title
+        if self._counter_bar is None or not is_same_step:
             columns = (bars.BarColumn(30), bars.MofNCompleteColumn(), "{task.description}", bars.TimeRemainingColumn())
-            self._counter = bars.Progress(*columns, console=self._console)
-            self._counter.add_task(event.title, completed=event.done, total=None)
-        self._counter.update(self._counter.task_ids[0], completed=event.done, total=event.total or None)
-        return self._counter.get_renderable()
+            self._counter_bar = bars.Progress(*columns, console=self._console)
+            self._counter_bar.add_task(event.title, completed=event.done, total=None)
+        self._counter_bar.update(self._counter_bar.task_ids[0], completed=event.done, total=event.total or None)
+        return self._counter_bar.get_renderable()
 
-    def _waiting(self, event: Waiting) -> RenderableType:
+    def _render_wait(self, event: Waiting) -> RenderableType:
         if event.total_bytes is None:
             return Text(with_clock(event.title, time.monotonic() - self._waiting_since))
-        if self._download is None:
+        if self._download_bar is None:
             title = bars.TextColumn("{task.description}", markup=False)
-            columns = (title, bars.BarColumn(_BAR), bars.DownloadColumn(), bars.TransferSpeedColumn())
-            self._download = bars.Progress(*columns, console=self._console)
-            self._download.add_task(event.title)
-        self._download.update(self._download.task_ids[0], completed=event.done_bytes, total=event.total_bytes)
-        return self._download.get_renderable()
+            columns = (title, bars.BarColumn(_BAR_WIDTH), bars.DownloadColumn(), bars.TransferSpeedColumn())
+            self._download_bar = bars.Progress(*columns, console=self._console)
+            self._download_bar.add_task(event.title)
+        self._download_bar.update(self._download_bar.task_ids[0], completed=event.done_bytes, total=event.total_bytes)
+        return self._download_bar.get_renderable()
 
     def _end_live_view(self) -> None:
         self._stop_clock()
         if self._live is not None:
             self._live.stop()
-        self._live = self._download = self._last = None
+        self._live = self._download_bar = self._last_event = None
 
 
 def render(progress: Progress, width: int, height: int = 24) -> RenderableType:
-    """The live view for a terminal of `width` characters. Lines are broken only between their parts."""
-    view = Table.grid(padding=(0, _GAP, 0, 0))
+    """The live view for a terminal of `width` characters. Long rows wrap only between their items."""
+    view = Table.grid(padding=(0, _COLUMN_GAP, 0, 0))
     view.add_column(no_wrap=True, min_width=_LABEL_WIDTH)
     view.add_column(no_wrap=True, overflow="ellipsis")
-    text_width = width - _LABEL_WIDTH - _GAP
+    text_width = width - _LABEL_WIDTH - _COLUMN_GAP
     done = {"judged": progress.judged}
     if progress.generated is not None:
         done = {"generated": progress.generated, **done}
@@ -174,7 +174,7 @@ def render(progress: Progress, width: int, height: int = 24) -> RenderableType:
     for label, parts in _status_rows(progress):
         view.add_row(label, _wrapped(parts, text_width))
     if progress.playing:
-        max_episodes = max(1, min(_MAX_EPISODES, height - _OTHER_LINES))
+        max_episodes = max(1, min(_MAX_EPISODES, height - _RESERVED_LINES))
         view.add_row("playing", Text("\n").join(playing_lines(progress.playing, text_width, max_episodes)))
     return view
 
@@ -182,7 +182,7 @@ def render(progress: Progress, width: int, height: int = 24) -> RenderableType:
 def _bar(number: int, total: int, text_width: int) -> RenderableType:
     count_text = f"{number:>{len(str(total))}}/{total}"
     bar = Table.grid(padding=(0, 1, 0, 0))
-    bar.add_row(ProgressBar(total, number, width=max(1, min(_BAR, text_width - len(count_text) - 1))), count_text)
+    bar.add_row(ProgressBar(total, number, width=max(1, min(_BAR_WIDTH, text_width - len(count_text) - 1))), count_text)
     return bar
 
 
@@ -245,13 +245,13 @@ def _rate_name(progress: Progress) -> str:
 
 
 def _rate(progress: Progress) -> str:
-    """pass@1 so far. The episodes that have ended are not typical of those being played, so they give no interval."""
+    """pass@1 so far. While episodes are running there is no interval, because the finished ones are not typical."""
     estimate = progress.standing.pass_at_1
     percent = format_percent(estimate)
     return percent if estimate.low is None or progress.playing else f"{percent} ({format_interval(estimate)})"
 
 
-def line_of(progress: Progress) -> str:
+def progress_line(progress: Progress) -> str:
     """The progress as one line, for output that is not a terminal."""
     done = f"judged {progress.judged}/{progress.total}"
     if progress.generated is not None:

@@ -1,4 +1,7 @@
-"""Describes a RAFT run in sentences and columns of text, for the HTML page, and shows it at a terminal."""
+"""Describes a RAFT training run in sentences and tables, for the terminal and the HTML page.
+
+The "sham" is a control model that is trained on random samples instead of passing ones.
+"""
 
 from __future__ import annotations
 
@@ -56,11 +59,11 @@ def headroom(run: RaftRun) -> tuple[str, str] | None:
     base, k = run.tests.get(BASELINE), largest_k(run)
     if base is None or k == 1:
         return None
-    best, single = base.pass_at_k[k], base.pass_at_1
-    if best.value is None or single.value is None:
+    pass_at_k, pass_at_1 = base.pass_at_k[k], base.pass_at_1
+    if pass_at_k.value is None or pass_at_1.value is None:
         return None
-    explanation = f"the baseline's pass@{k} {format_percent(best)} minus its pass@1 {format_percent(single)}"
-    return f"{100 * (best.value - single.value):.1f} points", explanation
+    explanation = f"the baseline's pass@{k} {format_percent(pass_at_k)} minus its pass@1 {format_percent(pass_at_1)}"
+    return f"{100 * (pass_at_k.value - pass_at_1.value):.1f} points", explanation
 
 
 def first_line(run: RaftRun) -> str:
@@ -89,7 +92,7 @@ def difference_in_words(difference: PairedDifference) -> str:
     bounds = "no interval"
     if low is not None and high is not None:
         bounds = format_bounds(low, high)
-        if verdict == UNDECIDED and (low > 0 or high < 0):  # as earlier releases stored it
+        if verdict == UNDECIDED and (low > 0 or high < 0):  # only earlier releases stored this combination
             bounds += f", but p = {format_p(difference.p_value)}"
     return f"{measure_label(difference.measure)} {format_points(difference.value)} points ({bounds}): {verdict}"
 
@@ -98,9 +101,9 @@ def sentences(run: RaftRun) -> Iterator[str]:
     """Yield notes for a RAFT report: how the cycle was chosen, how to read the tests, and how long the run took."""
     if run.teacher is not None:
         yield _about_teacher(run.teacher)
-    yield _choice(run)
+    yield _chosen_cycle_sentence(run)
     if run.is_agent:
-        yield _too_long(run.cycles[run.chosen_cycle - 1])
+        yield _too_long_sentence(run.cycles[run.chosen_cycle - 1])
     if run.tests:
         yield from _about_tests(run)
     if SHAM in run.tests:
@@ -121,14 +124,14 @@ def warning_lines(run: RaftRun) -> Iterator[CaveatLine]:
 
     A kind of caveat that only the cycles have is shown once, for the latest cycle.
     """
-    tested = [(name, caveat) for name, test in run.tests.items() for caveat in test.caveats]
-    trained = {}
+    test_caveats = [(name, caveat) for name, test in run.tests.items() for caveat in test.caveats]
+    cycle_caveats = {}
     for cycle in run.cycles:
-        for name, figures in ((f"dev problems after {cycle.name}", cycle.dev), (cycle.name, cycle.drawn)):
-            for caveat in () if figures is None else figures.caveats:
-                if all(caveat.kind != other.kind for _, other in tested):
-                    trained[caveat.kind] = name, caveat
-    yield from named_lines([*tested, *trained.values()])
+        for name, metrics in ((f"dev problems after {cycle.name}", cycle.dev), (cycle.name, cycle.drawn)):
+            for caveat in () if metrics is None else metrics.caveats:
+                if all(caveat.kind != other.kind for _, other in test_caveats):
+                    cycle_caveats[caveat.kind] = name, caveat
+    yield from named_lines([*test_caveats, *cycle_caveats.values()])
     for pair, why in run.apart.items():
         yield CaveatLine(
             Severity.FAULT,
@@ -149,14 +152,14 @@ def _about_teacher(teacher: TeacherCost) -> str:
     return f"The teacher {teacher.name} wrote the samples of cycle 1. Their cost: {cost}."
 
 
-def _choice(run: RaftRun) -> str:
+def _chosen_cycle_sentence(run: RaftRun) -> str:
     if run.problems["dev"]:
         rule = f"which has the best pass@1 on {pluralise(run.problems['dev'], 'dev problem')} (the later one in a tie)"
         return f"The final model is that of cycle {run.chosen_cycle} of {len(run.cycles)}, {rule}."
     return f"The final model is that of cycle {run.chosen_cycle}, the last one: there are no dev problems to choose by."
 
 
-def _too_long(cycle: Cycle) -> str:
+def _too_long_sentence(cycle: Cycle) -> str:
     subject = pluralise(cycle.dropped.get(Dropped.TOO_LONG, 0), "episode was", "episodes were")
     return f"{subject} too long to train on in {cycle.name}, which kept {cycle.kept}."
 
@@ -164,12 +167,12 @@ def _too_long(cycle: Cycle) -> str:
 def _about_tests(run: RaftRun) -> Iterator[str]:
     test = run.tests[BASELINE]
     each = pluralise(test.generated // max(1, test.problems), "sample")
-    few = (
+    warning = (
         f" With fewer than {FEW_TEST_PROBLEMS}, a real gain is hard to tell from luck."
         if test.problems < FEW_TEST_PROBLEMS
         else ""
     )
-    yield f"Tested on {pluralise(test.problems, 'problem')} that no cycle trained on, {each} each.{few}"
+    yield f"Tested on {pluralise(test.problems, 'problem')} that no cycle trained on, {each} each.{warning}"
     yield "pass@1 counts right answers that were cut off too; strict pass@1 only those that ended by themselves."
     if run.is_agent:
         yield (
@@ -193,17 +196,17 @@ def cycle_table(run: RaftRun) -> Table:
 
 
 def _cycle_cells(run: RaftRun, cycle: Cycle) -> dict[str, Cell]:
-    drawn, training = cycle.drawn, cycle.training
+    sample_metrics, training = cycle.drawn, cycle.training
     time = Cell(format_seconds(training.seconds))
-    if drawn is not None:
-        total = UNKNOWN if drawn.seconds is None else format_seconds(drawn.seconds + training.seconds)
+    if sample_metrics is not None:
+        total = UNKNOWN if sample_metrics.seconds is None else format_seconds(sample_metrics.seconds + training.seconds)
         time = Cell(total, f"training {time.value}")
     later_tries = f", {cycle.repaired} later tries" if cycle.repaired else ""
     return {
         "cycle": Cell(str(cycle.cycle or cycle.name), "chosen" if cycle.cycle == run.chosen_cycle else ""),
-        "generated": Cell(NONE if drawn is None else str(drawn.generated)),
-        "pass rate": Cell(NONE if drawn is None else format_percent(drawn.pass_at_1)),
-        "compile rate": Cell(NONE if drawn is None else format_percent(drawn.compile_rate)),
+        "generated": Cell(NONE if sample_metrics is None else str(sample_metrics.generated)),
+        "pass rate": Cell(NONE if sample_metrics is None else format_percent(sample_metrics.pass_at_1)),
+        "compile rate": Cell(NONE if sample_metrics is None else format_percent(sample_metrics.compile_rate)),
         "kept": Cell(str(cycle.kept), pluralise(cycle.problems, "problem") + later_tries),
         "loss": Cell(f"{training.loss_start:.3f} → {training.loss_end:.3f}"),
         "gradient norm": Cell(f"{training.grad_norm_median:.3g}", f"max {training.grad_norm_max:.3g}"),

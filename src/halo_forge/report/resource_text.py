@@ -28,7 +28,7 @@ def format_amount(resource: Resource, amount: float) -> str:
 
 
 def shown_trade_offs(compared: Comparison | Leaderboard) -> Sequence[TradeOff]:
-    """The trade-offs between score and resources to show: all known ones, or none if the models differ in none."""
+    """The score-versus-resource data to show: all of it, or nothing if the models use the same resources."""
     trade_offs = compared.trade_offs
     return trade_offs if any(trade_off.amounts_differ for trade_off in trade_offs) else ()
 
@@ -61,15 +61,15 @@ def resource_legend(compared: Comparison | Leaderboard) -> list[str]:
     return ["* no other model beats this one in both the score and this column"] if shown_trade_offs(compared) else []
 
 
-def amounts(trade_offs: Sequence[TradeOff], name: str) -> dict[str, float | None]:
+def amounts_by_key(trade_offs: Sequence[TradeOff], name: str) -> dict[str, float | None]:
     """A model's amount of every resource, unrounded, by key."""
-    known = {one.resource.key: one.points[name].amount for one in trade_offs if name in one.points}
+    known = {item.resource.key: item.points[name].amount for item in trade_offs if name in item.points}
     return {resource.key: known.get(resource.key) for resource in RESOURCES}
 
 
 def pareto_fronts(trade_offs: Sequence[TradeOff]) -> JSONObject:
     """Map each known resource, such as memory, to the models that no other beats in both that resource and score."""
-    return {one.resource.key: [name for name, point in one.points.items() if point.unbeaten] for one in trade_offs}
+    return {item.resource.key: [name for name, point in item.points.items() if point.unbeaten] for item in trade_offs}
 
 
 def model_names(compared: Comparison | Leaderboard) -> Sequence[str]:

@@ -17,7 +17,7 @@ from halo_forge.report.terminal import OUTCOME_STYLES, plain_table
 from halo_forge.report.transcript import (
     changed_nothing,
     detail_of,
-    failure_of,
+    failure_text,
     missing_reply,
     repetitions,
     text_without_command,
@@ -30,11 +30,11 @@ from halo_forge.store import JudgedSample
 from halo_forge.types import FinishReason, Outcome, Sample
 from halo_forge.types.episode import AgentFormat, Call, EpisodeProgress, Step
 
-_LISTED_IDS = 5
-_LISTED_EPISODES = 32  # as many as a run plays at once by default
-_NAME_CHARS = 34
-_KEPT_LINES = 10  # at each end of a long text
-_LINE_CHARS = 400
+_MAX_LISTED_IDS = 5
+_MAX_LISTED_EPISODES = 32  # the default number of concurrent episodes
+_MAX_NAME_CHARS = 34
+_KEPT_LINES = 10  # lines kept at the start and at the end of a long text
+_LINE_CHARS = 400  # characters kept of a line that is more than twice as long
 
 
 def playing_lines(episodes: Sequence[EpisodeProgress], width: int, limit: int) -> list[Text]:
@@ -56,8 +56,8 @@ def playing_lines(episodes: Sequence[EpisodeProgress], width: int, limit: int) -
 
 def _episode_name(episode: EpisodeProgress) -> str:
     name = printable(episode.problem_id)
-    if len(name) > _NAME_CHARS:  # ids mostly differ at their end
-        name = f"…{name[1 - _NAME_CHARS :]}"
+    if len(name) > _MAX_NAME_CHARS:  # ids mostly differ at their end
+        name = f"…{name[1 - _MAX_NAME_CHARS :]}"
     return f"{name} #{episode.index}" if episode.index else name
 
 
@@ -66,7 +66,7 @@ def overview_parts(result: Result, overview: Overview, width: int) -> Iterator[R
     if overview.playing:
         state = "being played" if is_running(result) else "interrupted"
         yield Text(f"\n{pluralise(len(overview.playing), 'episode')} {state}", "dim")
-        yield from playing_lines(overview.playing, width, _LISTED_EPISODES)
+        yield from playing_lines(overview.playing, width, _MAX_LISTED_EPISODES)
     if not overview.failed:
         return
     has_endings = any(kind.ending is not None for kind in overview.failed)
@@ -75,7 +75,7 @@ def overview_parts(result: Result, overview: Overview, width: int) -> Iterator[R
     table.columns[-1].overflow = "fold"
     for (outcome, ending, facts), problems in sorted(overview.failed.items(), key=lambda item: -len(item[1])):
         ids = sorted(set(problems))
-        listed = ", ".join(ids[:_LISTED_IDS]) + (", …" if len(ids) > _LISTED_IDS else "")
+        listed = ", ".join(ids[:_MAX_LISTED_IDS]) + (", …" if len(ids) > _MAX_LISTED_IDS else "")
         endings = [", ".join([ending or "", *(FACT_LABELS[fact][0] for fact in facts)])] if has_endings else []
         table.add_row(Text(outcome.value, OUTCOME_STYLES[outcome]), *endings, str(len(problems)), listed)
     yield Text()
@@ -86,7 +86,7 @@ class ProblemView:
     """Formats the samples of one problem. The output starts with the verdict, and so does each sample."""
 
     def __init__(self, *, is_full: bool) -> None:
-        """Unless `is_full`, repeated steps are left out, and so is the middle of long texts."""
+        """Unless `is_full` is set, repeated steps and the middle of long texts are omitted."""
         self._is_full = is_full
 
     def lines(self, result: Result, problem: ProblemSamples) -> Iterator[Text]:
@@ -142,17 +142,17 @@ class ProblemView:
         if sample.refusal is not None:
             yield from self._section("the server refused", sample.refusal)
 
-    def _steps(self, steps: Sequence[Step], form: AgentFormat, without_output: str) -> Iterator[Text]:
+    def _steps(self, steps: Sequence[Step], form: AgentFormat, no_output_text: str) -> Iterator[Text]:
         folds = () if self._is_full else repetitions(steps)
-        folded = {number: fold for fold in folds for number in range(fold.first, fold.last + 1)}
+        fold_by_step = {number: fold for fold in folds for number in range(fold.first, fold.last + 1)}
         for number, step in enumerate(steps, 1):
-            if number not in folded:
+            if number not in fold_by_step:
                 yield _step_title(step, number)
-                yield from self._step(step, form, without_output)
-            elif number == folded[number].first:
-                yield Text.assemble((f"\n{folded[number]}", "bold yellow"), ("  --full shows them", "dim"))
+                yield from self._step(step, form, no_output_text)
+            elif number == fold_by_step[number].first:
+                yield Text.assemble((f"\n{fold_by_step[number]}", "bold yellow"), ("  --full shows them", "dim"))
 
-    def _step(self, step: Step, form: AgentFormat, without_output: str) -> Iterator[Text]:
+    def _step(self, step: Step, form: AgentFormat, no_output_text: str) -> Iterator[Text]:
         if step.told:
             yield _indented("the program's message:", "dim")
             yield _indented("\n".join(f"│ {line}" for line in self._shortened(step.told).split("\n")), "dim")
@@ -167,19 +167,19 @@ class ProblemView:
         if step.format_error is not None:
             yield _indented(f"format error: {self._shortened(step.format_error)}", "yellow")
         for call in step.calls:
-            yield from self._call(call, without_output)
+            yield from self._call(call, no_output_text)
 
-    def _call(self, call: Call, without_output: str) -> Iterator[Text]:
+    def _call(self, call: Call, no_output_text: str) -> Iterator[Text]:
         prompt = "$ " if call.is_command else ""
         yield _indented(f"{prompt}{self._shortened(call.shown)}", "cyan")
-        if (failure := failure_of(call)) is not None:
+        if (failure := failure_text(call)) is not None:
             yield _indented(f"failed: {failure}", "red")
-            # Our own loop tells the model the exit status in the first line.
+            # halo-forge's agent loop puts the exit status in the first line of the output. Don't show it twice.
             yield _indented(self._shortened(f"{call.output}\n".removeprefix(f"{failure}\n")), depth=2)
         elif call.output is not None:
             yield _indented(self._shortened(call.output), depth=2)
-        else:  # only a command that submits has an exit status and no output
-            yield _indented(f"({without_output if call.exit_code is None else 'submitted'})", "dim", depth=2)
+        else:  # only the command that submits the work has an exit status but no output
+            yield _indented(f"({no_output_text if call.exit_code is None else 'submitted'})", "dim", depth=2)
 
     @staticmethod
     def _section(title: str, text: str) -> Iterator[Text]:
@@ -233,7 +233,7 @@ def _step_title(step: Step, number: int) -> Text:
 
 
 def _verdict_counts(problem: ProblemSamples) -> Text:
-    """How many samples have each outcome. Of several tries, the last one counts."""
+    """How many samples have each outcome. For a sample with several tries, only the last try counts."""
     outcomes = {judged.sample.index: judged.verdict.outcome for _, judged in problem.judged}
     counts = Counter(outcomes.values()).most_common()
     parts = (Text(f"{count} {outcome.value}", OUTCOME_STYLES[outcome]) for outcome, count in counts)

@@ -47,7 +47,7 @@ def markdown_text(compared: Comparison | Leaderboard, tables: Sequence[Table], s
 
 
 def latex_text(compared: Comparison | Leaderboard, tables: Sequence[Table], sentences: Sequence[str]) -> str:
-    """A tabular for each table, for the booktabs package. The first has the resources too; sentences are comments."""
+    """LaTeX booktabs tables. The resource columns are added to the first table, and `sentences` become comments."""
     gate = [f"{outcome.upper()}: {line}" for outcome, line in gate_lines(compared)]
     comments = [
         f"% {printable(line)}"

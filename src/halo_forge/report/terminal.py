@@ -52,26 +52,26 @@ OUTCOME_STYLES = dict.fromkeys(Outcome, "yellow") | {
 }
 RerunCommand = Callable[[Mapping[str, str | None]], str]
 """Returns the command line that created a result, with some options changed."""
-_INTERVAL = "95% interval"
+_INTERVAL_TITLE = "95% interval"
 _BAR_WIDTH = 24
-_ENDLESS = (AnswerFault.LOOPS, AnswerFault.REPEATS_PROMPT)  # a higher token limit does not help such answers
-_MANY_CUT = 0.2  # if a larger share of the samples hit the token limit, a higher one is suggested
-_WORTH_STOPPING = 0.15  # if this share of the tokens comes after the code, --stop-after-code is suggested
+_ENDLESS_ANSWER_KINDS = (AnswerFault.LOOPS, AnswerFault.REPEATS_PROMPT)  # more tokens would not help
+_TRUNCATED_THRESHOLD = 0.2  # suggest a higher token limit if a larger share of the samples hit it
+_AFTER_CODE_THRESHOLD = 0.15  # suggest --stop-after-code if this share of the tokens follows the code
 
 
 def render(result: Result, *, has_own_ks: bool = False) -> RenderableType:
     """The complete output, top to bottom, with everything that a new user needs.
 
-    A pass@k that lacks samples is only shown if the user has chosen the values of k (`has_own_ks`).
+    A pass@k with too few samples is only shown if the user chose the values of k (`has_own_ks`).
     """
     caveats = caveats_of(result)
     lines = lines_of(caveat for caveat in caveats if ending_of(caveat) is None)
     parts: list[RenderableType] = [_headline(result), *_protocol(result)]
-    if result.unfinished is not None and lines:  # its caveat comes before any rate
+    if result.unfinished is not None and lines:  # show the "unfinished" caveat before any rate
         parts.append(lines.pop(0))
         if not result.unfinished.judged:
             return Group(*parts)
-    parts += [Text(), _rates(result, has_own_ks)]
+    parts += [Text(), _rate_table(result, has_own_ks)]
     if result.later_tries:
         parts += [Text(), *_tries(result)]
     if result.agent is not None:
@@ -80,8 +80,8 @@ def render(result: Result, *, has_own_ks: bool = False) -> RenderableType:
     if lines:
         parts += [Text(), *lines]
     if len(result.by_category) > 1:
-        parts += [Text(), _categories(result)]
-    parts += [Text(), _outcomes(result), Text(), *_usage_lines(result)]
+        parts += [Text(), _category_table(result)]
+    parts += [Text(), _outcome_table(result), Text(), *_usage_lines(result)]
     return Group(*parts)
 
 
@@ -94,24 +94,24 @@ def next_steps(
         program: how to call ``halo-forge`` in the command.
         has_page: whether the user already requested an HTML page, which shows the samples.
     """
-    if result.missing:  # its warning says how to resume, which comes before any other step
+    if result.missing:  # the caveat already says how to resume, which is the only sensible next step
         return
     judged, tokens, sampling = result.samples.total, result.tokens, result.run.get("sampling")
     if sampling is not None:  # otherwise the samples came from a file
         limit, budget = sampling["max_tokens"], sampling.get("think_budget")
         if tokens.thinking_cut:
-            more = advised_budget(limit + (budget or 0))
-            options = {"--think-budget": str(more), "--output": _sibling_result(result_file, f"think-{more}")}
+            raised = advised_budget(limit + (budget or 0))
+            options = {"--think-budget": str(raised), "--output": _sibling_result(result_file, f"think-{raised}")}
             yield f"let it think longer: {tokens.thinking_cut} of {judged} samples got to no answer", rerun(options)
-        endless = sum(caveat.samples or 0 for caveat in result.caveats if caveat.kind in _ENDLESS)
-        if tokens.truncated - tokens.thinking_cut - endless > _MANY_CUT * judged:
+        endless_samples = sum(caveat.samples or 0 for caveat in result.caveats if caveat.kind in _ENDLESS_ANSWER_KINDS)
+        if tokens.truncated - tokens.thinking_cut - endless_samples > _TRUNCATED_THRESHOLD * judged:
             options = {"--max-tokens": str(2 * limit), "--output": _sibling_result(result_file, f"tokens-{2 * limit}")}
             yield "let it write more", rerun(options)
     if result.can_continue and result.agent is not None:
         at_limit = pluralise(result.agent.continuable, "episode")
-        doubled = 2 * result.setting("sampling", "agent", "max_steps")
+        doubled_steps = 2 * result.setting("sampling", "agent", "max_steps")
         description = f"continue {at_limit} that reached the step limit; the others are kept"
-        yield description, rerun({"--max-steps": str(doubled)})
+        yield description, rerun({"--max-steps": str(doubled_steps)})
     if result.samples.passed < judged and not has_page:
         command = f"{program} benchmark report {shlex.quote(result_file)} --html report.html"
         yield f"look at every {'episode' if is_agent(result) else 'sample'}", command
@@ -146,8 +146,8 @@ def _protocol(result: Result) -> Iterator[Text]:
         yield Text(f"protocol {protocol['name']} ({protocol['harness']}){but}")
 
 
-def _rates(result: Result, has_own_ks: bool) -> Table:
-    table = plain_table("metric", "so far" if result.unfinished else "value", _INTERVAL, "what it means")
+def _rate_table(result: Result, has_own_ks: bool) -> Table:
+    table = plain_table("metric", "so far" if result.unfinished else "value", _INTERVAL_TITLE, "what it means")
     table.columns[1].justify = table.columns[2].justify = "right"
     rates = result.rates
     meaning = "the source parses" if result.setting("problems", "languages") == ["python"] else "samples that compile"
@@ -158,19 +158,21 @@ def _rates(result: Result, has_own_ks: bool) -> Table:
         table.add_row("compile rate", format_percent(compiled), format_interval(compiled), meaning)
     if (bad := rates.get("bad_edit_rate")) is not None and (bad.value or not is_agent(result)):
         table.add_row("bad edits", format_percent(bad), format_interval(bad), "answers whose edit can't be applied")
-    right = "compiles (there are no tests)" if result.judged_by == "compile" else "is right"
+    passes = "compiles (there are no tests)" if result.judged_by == "compile" else "is right"
     if result.problems and all(k > 1 and value is None for k, value in result.pass_at_k.items()):
         # No requested k has enough samples, so show pass@1 instead of no score at all.
-        first = mean_pass_at_k([(count.n, count.c) for count in result.problems.values()], 1)
-        table.add_row(*_rate("pass@1", 1, first, f"chance that a sample {right}"))
+        pass_at_1 = mean_pass_at_k([(count.n, count.c) for count in result.problems.values()], 1)
+        table.add_row(*_rate_row("pass@1", 1, pass_at_1, f"chance that a sample {passes}"))
     for k, value in result.pass_at_k.items():
         if value is None and k > 1 and not has_own_ks:
             continue
-        description = f"chance that a sample {right}" if k == 1 else f"chance that at least one of {k} samples {right}"
-        table.add_row(*_rate(f"pass@{k}", k, rates[f"pass@{k}"], description))
+        description = (
+            f"chance that a sample {passes}" if k == 1 else f"chance that at least one of {k} samples {passes}"
+        )
+        table.add_row(*_rate_row(f"pass@{k}", k, rates[f"pass@{k}"], description))
     for name in result.metrics:
         metric = Metric.parse(name)
-        table.add_row(*_rate(name, metric.k, rates[name], metric.meaning.format(right=right)))
+        table.add_row(*_rate_row(name, metric.k, rates[name], metric.meaning.format(right=passes)))
     solved, meaning = result.solved, "problems with at least one sample that passed"
     if (in_any_try := solved_in_any_try(result)) is not None:
         solved, meaning = in_any_try, f"problems that passed within {result.max_tries} tries; {solved} at the first"
@@ -179,7 +181,7 @@ def _rates(result: Result, has_own_ks: bool) -> Table:
     if (official := result.swe_bench) is not None and official.official_rate is not None:
         explanation = f"{official.resolved} resolved of {pluralise(official.asked, 'instance')}, judged or not"
         table.add_row("official rate", f"{official.official_rate:.1%}", "", explanation)
-    return _without_empty(table, _INTERVAL)
+    return _drop_empty_columns(table, _INTERVAL_TITLE)
 
 
 def _has_several_samples(result: Result) -> bool:
@@ -187,8 +189,7 @@ def _has_several_samples(result: Result) -> bool:
     return result.samples.total > (result.total or 0)
 
 
-def _without_empty(table: Table, *titles: str) -> Table:
-    """Remove the columns with these titles from `table` if they have no value."""
+def _drop_empty_columns(table: Table, *titles: str) -> Table:
     for column in [column for column in table.columns if column.header in titles]:
         if all(cell in ("", "n/a") for cell in column.cells):
             table.columns.remove(column)
@@ -196,21 +197,20 @@ def _without_empty(table: Table, *titles: str) -> Table:
 
 
 def _tries(result: Result) -> Iterator[RenderableType]:
-    table = number_table("try", "samples", "passed", "pass so far", _INTERVAL, "tokens in", "tokens out")
+    table = number_table("try", "samples", "passed", "pass so far", _INTERVAL_TITLE, "tokens in", "tokens out")
     for number, try_ in result.all_tries.items():
         rate = result.rates[f"pass_after_{number}"]
         counts = map(str, (number, try_.samples, try_.passed))
         tokens = ("n/a" if count is None else f"{count:,}" for count in (try_.prompt_tokens, try_.completion_tokens))
         table.add_row(*counts, Text(format_percent(rate), "bold"), format_interval(rate), *tokens)
-    yield _without_empty(table, _INTERVAL, "tokens in", "tokens out")
+    yield _drop_empty_columns(table, _INTERVAL_TITLE, "tokens in", "tokens out")
     yield from map(Text, gain_lines(result))
     yield Text(f"--feedback {result.feedback}; numbers that do not mention tries describe the first try", "dim")
 
 
 def _advice(result: Result, caveats: Sequence[Caveat]) -> dict[str, str]:
-    """What to do about each ending with failed episodes."""
     advice = {ending: caveat.advice for caveat in caveats if (ending := ending_of(caveat)) is not None}
-    if Ending.STEP_LIMIT in advice:  # earlier versions stored advice that their own episodes cannot follow
+    if Ending.STEP_LIMIT in advice:  # earlier versions stored advice that does not work for their episodes
         advice[Ending.STEP_LIMIT] = step_limit_advice(result)
     return advice
 
@@ -229,13 +229,13 @@ def warning(sentence: str) -> Text:
     return CaveatLine(Severity.WARNING, sentence).__rich__()
 
 
-def _rate(name: str, k: int, estimate: Estimate, description: str) -> tuple[Text, Text, str, str]:
+def _rate_row(name: str, k: int, estimate: Estimate, description: str) -> tuple[Text, Text, str, str]:
     if estimate.value is None:
         description = "no sample was judged" if k == 1 else f"needs {k} samples a problem"
     return Text(name, "bold"), Text(format_percent(estimate), "bold"), format_interval(estimate), description
 
 
-def _categories(result: Result) -> Table:
+def _category_table(result: Result) -> Table:
     counts: dict[str, list[tuple[int, int]]] = {}
     for problem in (result.problems or {}).values():
         category = UNCATEGORIZED if problem.category is None else problem.category
@@ -244,10 +244,10 @@ def _categories(result: Result) -> Table:
     for name, count in result.by_category.items():
         rate = format_percent(mean_pass_at_k(counts.get(name, []), 1))
         table.add_row(name, str(count.total), rate, str(count.solved) if _has_several_samples(result) else "")
-    return _without_empty(table, "pass@1", "solved")
+    return _drop_empty_columns(table, "pass@1", "solved")
 
 
-def _outcomes(result: Result) -> Table:
+def _outcome_table(result: Result) -> Table:
     table = plain_table("outcome", "episodes" if is_agent(result) else "samples", "", "")
     table.columns[1].justify = "right"
     max_count = max(result.outcomes.values(), default=1)
@@ -267,18 +267,18 @@ def _usage_lines(result: Result) -> Iterator[Text]:
         thought = f", of them {tokens.thinking:,} of thinking" if tokens.thinking else ""
         yield Text(f"{about}{tokens.completion:,} tokens generated{thought}{speed}")
     if tokens.estimated:
-        closed = pluralise(tokens.estimated, "stream was", "streams were")
-        yield Text(f"tokens and cost are estimates: {closed} closed before the server had sent its counts")
+        closed_streams = pluralise(tokens.estimated, "stream was", "streams were")
+        yield Text(f"tokens and cost are estimates: {closed_streams} closed before the server had sent its counts")
     if (after := result.after_code) is not None and tokens.completion:
         share = after.tokens / tokens.completion
-        other = f"{after.other_programs:,} of {pluralise(result.samples.total + result.unscored, 'program')}"
-        other += f" ({after.other_programs_passed:,} of them passed)" if after.other_programs else ""
-        if share >= _WORTH_STOPPING:
-            yield Text(f"--stop-after-code would have saved about {share:.0%} of the tokens, and changed {other}")
+        changed = f"{after.other_programs:,} of {pluralise(result.samples.total + result.unscored, 'program')}"
+        changed += f" ({after.other_programs_passed:,} of them passed)" if after.other_programs else ""
+        if share >= _AFTER_CODE_THRESHOLD:
+            yield Text(f"--stop-after-code would have saved about {share:.0%} of the tokens, and changed {changed}")
     if result.cost is not None:
-        later = [retry.cost for retry in result.later_tries.values() if retry.cost is not None]
-        more = f", and {format_dollars(sum(later))} for the later tries" if later else ""
-        yield Text(f"cost: {about}{_cost(result.cost)}{more}")
+        later_costs = [retry.cost for retry in result.later_tries.values() if retry.cost is not None]
+        suffix = f", and {format_dollars(sum(later_costs))} for the later tries" if later_costs else ""
+        yield Text(f"cost: {about}{_cost(result.cost)}{suffix}")
     if repeats := result.samples.repeats:
         yield Text(f"judged once: {pluralise(repeats, 'sample')} repeated a program, and got its verdict")
     phases = [
@@ -319,7 +319,6 @@ def number_table(*columns: str) -> Table:
 
 
 def _hardware_lines(hardware: Hardware) -> Iterator[Text]:
-    """Memory and energy use as far as they were measured, with notes on them."""
     memory = []
     if hardware.gpu_peak_memory_gb is not None:
         memory.append(f"{hardware.gpu_peak_memory_gb:.1f} GB of the GPU")

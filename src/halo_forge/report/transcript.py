@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from halo_forge.types import Outcome, Sample, Verdict
 from halo_forge.types.episode import AgentFormat, Call, Step
 
-_MAX_CYCLE = 4  # steps
-_MIN_FOLDED = 2  # a line in place of one step would save nothing
+_MAX_CYCLE = 4  # the longest repeating sequence of steps that is detected
+_MIN_FOLDED = 2  # folding a single step would save nothing
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,31 +29,31 @@ class Repetition:
 def repetitions(steps: Sequence[Step]) -> Iterator[Repetition]:
     """The stretches of steps that only repeat the steps before them, in order."""
     actions = [_action(step) for step in steps]
-    position = shown_from = 0
+    position = unfolded_from = 0
     while position < len(actions):
-        max_cycle = min(_MAX_CYCLE, position - shown_from)  # the original steps must not be folded themselves
+        max_cycle = min(_MAX_CYCLE, position - unfolded_from)  # the original steps must not be folded themselves
         for cycle in range(1, max_cycle + 1):
-            length = _repeated(actions, position, cycle)
+            length = _repeat_length(actions, position, cycle)
             if length >= max(cycle, _MIN_FOLDED):
                 yield Repetition(position + 1, position + length, cycle)
-                position = shown_from = position + length
+                position = unfolded_from = position + length
                 break
         else:
             position += 1
 
 
 def _action(step: Step) -> object:
-    """What a step did and got. A model that is stuck often varies the words around its commands."""
+    """A key for comparing steps. It ignores the text around commands, which a stuck model often varies."""
     calls = [(call.shown, call.output, call.exit_code) for call in step.calls]
     return calls or step.text, step.format_error, step.rejected_calls, step.told, step.aside
 
 
-def _repeated(actions: Sequence[object], start: int, cycle: int) -> int:
+def _repeat_length(actions: Sequence[object], start: int, cycle: int) -> int:
     """How many steps from `start` on equal the step that is `cycle` steps earlier."""
     return next((at for at in range(start, len(actions)) if actions[at] != actions[at - cycle]), len(actions)) - start
 
 
-def failure_of(call: Call) -> str | None:
+def failure_text(call: Call) -> str | None:
     """How a command failed; ``None`` if it did not, or if an agent program ran it, which reports no exit status."""
     if call.tool is not None or call.output is None or call.exit_code == 0:
         return None
@@ -61,7 +61,7 @@ def failure_of(call: Call) -> str | None:
 
 
 def text_without_command(step: Step, form: AgentFormat) -> str:
-    """A reply without the code block at its end that has its command, because the command is shown separately."""
+    """The text of a reply without the final code block that holds its command, which is shown separately."""
     if form is not AgentFormat.TEXT or not step.calls or not step.text:
         return step.text
     before, command, after = step.text.rpartition(step.calls[0].command or step.text)
@@ -82,5 +82,5 @@ def changed_nothing(sample: Sample, verdict: Verdict) -> bool:
 
 
 def detail_of(sample: Sample, verdict: Verdict) -> str:
-    """A verdict's detail. After `changed_nothing`, its first line is left out, because it says that in other words."""
+    """A verdict's detail. If the episode changed nothing, the first line is dropped, since it only repeats that."""
     return verdict.detail.partition("\n")[2] if changed_nothing(sample, verdict) else verdict.detail

@@ -14,7 +14,7 @@ from halo_forge.results.schema import AfterCode
 from halo_forge.types import JSONObject, Problem, Sample, SampleForm, thinking
 
 # Roughly one token each: " word", "Camel", "_part", a digit, up to two signs, or a line break with its indentation.
-_PIECE = re.compile(r" ?[A-Z]?[a-z]{1,9}| ?[A-Z]{1,3}|\d| ?[^\w\s]{1,2}|\s+|.")
+_TOKEN_LIKE = re.compile(r" ?[A-Z]?[a-z]{1,9}| ?[A-Z]{1,3}|\d| ?[^\w\s]{1,2}|\s+|.")
 
 
 def could_stop_after_code(run: JSONObject) -> bool:
@@ -32,29 +32,28 @@ class AfterCodeTally:
 
     _tokens: float = 0.0
     _samples: int = 0
-    _other_programs: int = 0
+    _other_programs: int = 0  # answers from which a different program would have been extracted
     _other_programs_passed: int = 0
     _program_ends: dict[str, ProgramEnd | None] = field(default_factory=dict)
 
     def add(self, problem: Problem, sample: Sample, *, passed: bool = False) -> None:
-        """Count a sample of `problem`."""
         text = sample.text
         if not sample.n_tokens or sample.form is not SampleForm.SOLUTION:
             return
-        if not FENCE_AND_LINE_BREAK.search(text.rstrip()):  # quick, for the answers that end with their only block
+        if not FENCE_AND_LINE_BREAK.search(text.rstrip()):  # fast path: the answer ends with its only code block
             return
         if problem.id not in self._program_ends:
             self._program_ends[problem.id] = ProgramEnd.of(problem)
         program_end = self._program_ends[problem.id]
-        if program_end is None or (cut := program_end.cut(text)) is None or not text[len(cut) :].strip():
+        if program_end is None or (shortened := program_end.cut(text)) is None or not text[len(shortened) :].strip():
             return
         if sample.think_tokens:
-            tokens, counted = sample.n_tokens - sample.think_tokens, text[thinking.answer_start(text) :]
+            tokens, counted_text = sample.n_tokens - sample.think_tokens, text[thinking.answer_start(text) :]
         else:
-            tokens, counted = sample.n_tokens, (sample.reasoning or "") + text
-        self._tokens += tokens * _pieces(text[len(cut) :]) / _pieces(counted)
+            tokens, counted_text = sample.n_tokens, (sample.reasoning or "") + text
+        self._tokens += tokens * _estimate_tokens(text[len(shortened) :]) / _estimate_tokens(counted_text)
         self._samples += 1
-        if program_end.program(cut) != program_end.program(text):
+        if program_end.program(shortened) != program_end.program(text):
             self._other_programs += 1
             self._other_programs_passed += passed
 
@@ -70,5 +69,5 @@ class AfterCodeTally:
         )
 
 
-def _pieces(text: str) -> int:
-    return len(_PIECE.findall(text))
+def _estimate_tokens(text: str) -> int:
+    return len(_TOKEN_LIKE.findall(text))

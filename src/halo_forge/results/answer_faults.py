@@ -1,7 +1,7 @@
-"""Recognises answers that show a wrong prompt or wrong settings rather than the model's skill, and names remedies.
+"""Recognises answer faults, such as empty or looping answers, which point to a wrong prompt or wrong settings.
 
-Every model writes a few of these. `halo_forge.results.caveats` reports a fault only if many samples have it. The checks
-run on every failed sample of a result, so they are cheap patterns, and in doubt they find nothing.
+Every model writes a few such answers, so `halo_forge.results.caveats` reports a fault only if many samples have it.
+The checks run on every failed sample, so they are cheap patterns, and report nothing when in doubt.
 """
 
 from __future__ import annotations
@@ -39,10 +39,10 @@ DESCRIPTIONS = {
 }
 """Each completes "5 of 16 samples …"."""
 
-_ANSWERED = (FinishReason.STOP, FinishReason.CODE, FinishReason.LENGTH, FinishReason.UNKNOWN)
-_WITHOUT_PROGRAM = (Outcome.NO_CODE, Outcome.COMPILE_ERROR)
+_ANSWERED_FINISH_REASONS = (FinishReason.STOP, FinishReason.CODE, FinishReason.LENGTH, FinishReason.UNKNOWN)
+_NO_PROGRAM_OUTCOMES = (Outcome.NO_CODE, Outcome.COMPILE_ERROR)
 _QUOTED_CHARACTERS = 40  # an answer repeats the question if it starts with this much of it
-_INSTRUCTIONS = tuple(wording.partition("{")[0] for wording in (COMPLETE_CODE, COMPLETE_FUNCTION))
+_INSTRUCTION_PREFIXES = tuple(wording.partition("{")[0] for wording in (COMPLETE_CODE, COMPLETE_FUNCTION))
 # An answer loops if its last 50 characters occur 4 times within its last 3000.
 _LOOP_UNIT, _LOOP_REPEATS, _LOOP_WINDOW = 50, 4, 3000
 _NUMBER = re.compile(r"\d+")  # numbers are ignored, because a loop may count: "test 1", "test 2", …
@@ -63,12 +63,12 @@ class _FunctionSyntax:
         return self.end.match(text, position) is not None
 
 
-_PYTHON = _FunctionSyntax(
+_PYTHON_SYNTAX = _FunctionSyntax(
     signature=re.compile(r'\s*\([^"#]{0,1000}?\)[^:\n]{0,200}:'),  # (a, b) -> int:
     filler=re.compile(r"""\s+|#[^\n]*|[rR]?("{3}|'{3}).*?\1|pass\b|\.\.\.|raise NotImplementedError[^\n]*""", re.S),
     end=re.compile(r"\Z|```|(?<=\n)\S"),  # the end of the text, a code fence, or an unindented line
 )
-_BRACES = _FunctionSyntax(
+_BRACE_SYNTAX = _FunctionSyntax(
     signature=re.compile(r"\s*\([^;{}]{0,1000}\)[^;{}\n]{0,200}\s*\{"),  # (int a) const {
     filler=re.compile(r"\s+|//[^\n]*|/\*.*?\*/|\.\.\.", re.S),
     end=re.compile(r"\Z|```|\}"),
@@ -76,10 +76,10 @@ _BRACES = _FunctionSyntax(
 
 
 def fault_of(problem: Problem, sample: Sample, verdict: Verdict) -> AnswerFault | None:
-    """The fault of a judged sample; ``None`` if it has none of them."""
+    """The fault of a judged sample, or ``None`` if no `AnswerFault` applies."""
     text = sample.text
     # In fill-in-the-middle, no code or a bare `pass` may be right.
-    if sample.episode is not None or problem.suffix is not None or sample.finish_reason not in _ANSWERED:
+    if sample.episode is not None or problem.suffix is not None or sample.finish_reason not in _ANSWERED_FINISH_REASONS:
         return None
     if sample.form is SampleForm.COMPLETION and is_chat_answer(text):
         return AnswerFault.CHAT_AS_COMPLETION
@@ -98,9 +98,9 @@ def fault_of(problem: Problem, sample: Sample, verdict: Verdict) -> AnswerFault 
 def _repeats_question(problem: Problem, text: str, verdict: Verdict) -> bool:
     start = text[: 2 * _QUOTED_CHARACTERS].lstrip()
     if problem.prompt_starts_program:  # it is normal to repeat the code, but not the instruction around it
-        return start.startswith(_INSTRUCTIONS)
+        return start.startswith(_INSTRUCTION_PREFIXES)
     question = problem.prompt[: 2 * _QUOTED_CHARACTERS].strip()[:_QUOTED_CHARACTERS]
-    return verdict.outcome in _WITHOUT_PROGRAM and bool(question) and start.startswith(question)
+    return verdict.outcome in _NO_PROGRAM_OUTCOMES and bool(question) and start.startswith(question)
 
 
 def _ends_in_a_loop(text: str) -> bool:
@@ -109,12 +109,12 @@ def _ends_in_a_loop(text: str) -> bool:
 
 
 def _lacks_body(problem: Problem, sample: Sample) -> bool:
-    """Whether a completion is a body that does nothing, or an answer defines the tested function only in that way."""
+    """Whether the completion, or every definition of the tested function in the answer, has an empty body."""
     text, is_python = sample.text, problem.language is Language.PYTHON
     if problem.language is Language.BASH:
         return False
-    syntax = _PYTHON if is_python else _BRACES
-    starts = [0] if sample.form is SampleForm.COMPLETION else []
+    syntax = _PYTHON_SYNTAX if is_python else _BRACE_SYNTAX
+    body_starts = [0] if sample.form is SampleForm.COMPLETION else []
     if problem.entry_point is not None:
         name = f"def {problem.entry_point}" if is_python else f" {problem.entry_point}"
         position = 0
@@ -123,8 +123,8 @@ def _lacks_body(problem: Problem, sample: Sample) -> bool:
                 break
             position += len(name)
             if (signature := syntax.signature.match(text, position)) is not None:
-                starts.append(signature.end())
-    return bool(starts) and all(syntax.is_empty_from(text, start) for start in starts)
+                body_starts.append(signature.end())
+    return bool(body_starts) and all(syntax.is_empty_from(text, start) for start in body_starts)
 
 
 def remedy(fault: AnswerFault, result: Result) -> str:

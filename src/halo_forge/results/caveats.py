@@ -1,7 +1,7 @@
 """Finds the caveats of a result: anything besides the model that affects its score. One function per kind.
 
 To add a kind, write its function, name it in `_KINDS`, and list it in docs/reference/results.md. Caveats that are
-found while problems are read come with the problem set. Counts over samples come from `symptoms`.
+found while problems are loaded are in `ProblemSet.caveats`. `symptoms` counts the samples that each caveat affects.
 """
 
 from __future__ import annotations
@@ -25,13 +25,13 @@ from halo_forge.types.episode import AgentFormat, Ending
 from halo_forge.types.languages import Language
 
 VISIBLE_TESTS = "visible_tests"
-_LONGER_CONTEXT = "give the server a longer context, and start over with --fresh"
-_MAX_NAMED = 3  # problems, modules or languages that are named at most; models also invent modules
+_LONGER_CONTEXT_ADVICE = "give the server a longer context, and start over with --fresh"
+_MAX_LISTED = 3  # a message lists at most this many problems, modules or languages
 
 
 @dataclass(frozen=True, slots=True)
 class _JudgedRun:
-    """A result, with the problems that have a judged sample in it and what their samples showed."""
+    """The input of every check: a result, its judged problems, and the signs of trouble in their samples."""
 
     result: Result
     problems: Sequence[Problem] = ()
@@ -50,12 +50,12 @@ class _JudgedRun:
         return f"{len(affected)} of {pluralise(self.result.total or 0, 'problem')}"
 
     def frequent_faults(self) -> list[tuple[AnswerFault, Affected]]:
-        """The faults that so many answers have that the set-up is the likely cause, the most frequent first."""
-        fewest = max(answer_faults.MIN_SAMPLES, answer_faults.MIN_SHARE * self.result.samples.total)
+        """The answer faults that are frequent enough to point to the set-up, the most frequent first."""
+        min_samples = max(answer_faults.MIN_SAMPLES, answer_faults.MIN_SHARE * self.result.samples.total)
         faults = [] if self.is_later_try else by_frequency(self.symptoms.answer_faults)
-        return [(fault, affected) for fault, affected in faults if affected.samples >= fewest]
+        return [(fault, affected) for fault, affected in faults if affected.samples >= min_samples]
 
-    def on_problems(self, kind: str, problems: Sequence[Problem], what: str, advice: str) -> Caveat:
+    def problem_caveat(self, kind: str, problems: Sequence[Problem], what: str, advice: str) -> Caveat:
         """A caveat that concerns all samples of some problems."""
         counts = self.result.problems or {}
         return Caveat(kind, what, advice, len(problems), sum(counts[problem.id].n for problem in problems))
@@ -66,13 +66,13 @@ def find_caveats(result: Result, problems: ProblemSet, symptoms: Symptoms) -> tu
     judged = [problem for problem in problems.problems if problem.id in (result.problems or {})]
     return (
         *problems.caveats,
-        *_from_sentences(problems.warnings),
+        *_caveats_from_warnings(problems.warnings),
         *_all_caveats(_JudgedRun(result, judged, symptoms)),
     )
 
 
 def unfinished_caveats(result: Result, symptoms: Symptoms) -> tuple[Caveat, ...]:
-    """The caveats of a result with `Result.unfinished`. Those that need the problems' tests come with the final one."""
+    """The caveats of an unfinished run. Checks that need the problems' tests only run for the final result."""
     return tuple(_all_caveats(_JudgedRun(result, (), symptoms)))
 
 
@@ -80,24 +80,24 @@ def caveats_of(result: Result) -> tuple[Caveat, ...]:
     """The caveats of a loaded result. If its file lists none, they are derived from its other keys."""
     if "caveats" in result.model_fields_set:
         return result.caveats
-    return (*_from_sentences(result.warnings), *_all_caveats(_JudgedRun(result)))
+    return (*_caveats_from_warnings(result.warnings), *_all_caveats(_JudgedRun(result)))
 
 
 def caveats_of_tries(result: Result, symptoms: Symptoms) -> Iterator[Caveat]:
     """The further caveats of a result with several tries, given the `symptoms` of the later ones."""
     run = _JudgedRun(result, (), symptoms, is_later_try=True)
-    for kind in (_open_tries, _mixed_revisions, _full_feedback, _conversation_too_long):
-        yield from kind(run)
-    for kind in (_other_model, _filtered, _refused, _cut_off):
-        yield from (replace(caveat, kind=f"{caveat.kind}_later") for caveat in kind(run))
+    for check in (_tries_without_verdict, _mixed_revisions, _full_feedback, _conversation_too_long):
+        yield from check(run)
+    for check in (_other_model, _filtered, _refused, _cut_off):
+        yield from (replace(caveat, kind=f"{caveat.kind}_later") for caveat in check(run))
 
 
-def _from_sentences(warnings: Sequence[str]) -> Iterator[Caveat]:
+def _caveats_from_warnings(warnings: Sequence[str]) -> Iterator[Caveat]:
     return (Caveat("other", warning.removesuffix(".")) for warning in warnings)
 
 
 def _all_caveats(run: _JudgedRun) -> Iterator[Caveat]:
-    return (caveat for kind in _KINDS for caveat in kind(run))
+    return (caveat for check in _KINDS for caveat in check(run))
 
 
 def _unfinished(run: _JudgedRun) -> Iterator[Caveat]:
@@ -121,14 +121,14 @@ def _unfinished(run: _JudgedRun) -> Iterator[Caveat]:
 def _incomplete(run: _JudgedRun) -> Iterator[Caveat]:
     if (missing := run.result.missing) and run.result.unfinished is None:
         subject = pluralise(missing, "sample is", "samples are")
-        what = f"NOT COMPLETE: {subject} missing; these numbers cover only the other samples{_worst_case(run)}"
+        what = f"NOT COMPLETE: {subject} missing; these numbers cover only the other samples{_worst_case_suffix(run)}"
         yield Caveat("incomplete", what, "run the same command again", samples=missing)
 
 
 def _not_judged(run: _JudgedRun) -> Iterator[Caveat]:
     if unscored := run.result.unscored:
         what = f"{pluralise(unscored, 'sample')} could not be judged, and no rate includes them"
-        what += "" if run.result.missing else _worst_case(run)
+        what += "" if run.result.missing else _worst_case_suffix(run)
         advice = "their lines in the file of samples say why"
         yield Caveat("not_judged", what, advice, len(run.symptoms.not_judged.problems) or None, unscored)
 
@@ -140,7 +140,7 @@ def _mixed_revisions(run: _JudgedRun) -> Iterator[Caveat]:
         yield Caveat(MIXED_REVISIONS, what, advice, run.result.total, run.result.samples.total)
 
 
-def _worst_case(run: _JudgedRun) -> str:
+def _worst_case_suffix(run: _JudgedRun) -> str:
     rate = run.result.worst_case_pass_at_1
     return "" if rate is None else f" (pass@1 is {rate:.1%} if all samples without a verdict fail)"
 
@@ -151,29 +151,29 @@ def _refused(run: _JudgedRun) -> Iterator[Caveat]:
         return
     message = min(run.symptoms.refusals.items(), key=lambda item: (-item[1], item[0]))[0]
     affected = Affected(refused.total(), {name for name, _ in refused})
-    counted = "which counts as a failure" if run.result.agent is None else "and the work so far was judged"
-    what = f"the server kept refusing {run.share(affected)} ({message}), {counted}"
-    others = [
+    consequence = "which counts as a failure" if run.result.agent is None else "and the work so far was judged"
+    what = f"the server kept refusing {run.share(affected)} ({message}), {consequence}"
+    counts_without_refused = [
         (count.n - refused[name, True] - refused[name, False], count.c - refused[name, True])
         for name, count in (run.result.problems or {}).items()
     ]
-    rate = mean_pass_at_k([(n, c) for n, c in others if n], 1).value
+    rate = mean_pass_at_k([(n, c) for n, c in counts_without_refused if n], 1).value
     if rate is not None and not run.is_later_try:
         what += f"; without them, pass@1 is {rate:.1%}"
     yield _on_samples("refused", affected, what, "if the server is at fault, fix it, and add --retry-refused")
 
 
-def _open_tries(run: _JudgedRun) -> Iterator[Caveat]:
+def _tries_without_verdict(run: _JudgedRun) -> Iterator[Caveat]:
     result = run.result
-    estimated = "the rate after tries assumes that they pass as often as the others"
+    estimate_note = "the rate after tries assumes that they pass as often as the others"
     counts = [(one.n, one.c + sum(later.c for later in one.tries.values())) for one in (result.problems or {}).values()]
-    if (worst := mean_pass_at_k(counts, 1).value) is not None:
-        estimated += f" (it is {worst:.1%} if they all fail)"
+    if (worst_rate := mean_pass_at_k(counts, 1).value) is not None:
+        estimate_note += f" (it is {worst_rate:.1%} if they all fail)"
     if missing := result.all_missing - result.missing:
-        what = f"NOT COMPLETE: {pluralise(missing, 'later try is', 'later tries are')} missing; {estimated}"
+        what = f"NOT COMPLETE: {pluralise(missing, 'later try is', 'later tries are')} missing; {estimate_note}"
         yield Caveat("incomplete_later", what, "run the same command again", samples=missing)
     if unscored := result.all_unscored - result.unscored:
-        what = f"{pluralise(unscored, 'later try', 'later tries')} could not be judged; {estimated}"
+        what = f"{pluralise(unscored, 'later try', 'later tries')} could not be judged; {estimate_note}"
         advice = "their lines in the folder of tries say why"
         yield _on_samples("not_judged_later", run.symptoms.not_judged, what, advice)
 
@@ -198,7 +198,7 @@ def _conversation_too_long(run: _JudgedRun) -> Iterator[Caveat]:
 
 
 def _other_model(run: _JudgedRun) -> Iterator[Caveat]:
-    for name, affected in by_frequency(run.symptoms.other_models)[:_MAX_NAMED]:
+    for name, affected in by_frequency(run.symptoms.other_models)[:_MAX_LISTED]:
         what = f"ANOTHER MODEL answered {run.share(affected)}: {name}, not {run.result.setting('model', 'name')}"
         yield _on_samples("other_model", affected, what, "load the model that you mean, and start over with --fresh")
 
@@ -206,7 +206,7 @@ def _other_model(run: _JudgedRun) -> Iterator[Caveat]:
 def _several_models(run: _JudgedRun) -> Iterator[Caveat]:
     models = by_frequency(run.symptoms.models)
     if len(models) > 1 and not run.symptoms.other_models:
-        named = ", ".join(f"{affected.samples} by {name}" for name, affected in models[:_MAX_NAMED])
+        named = ", ".join(f"{affected.samples} by {name}" for name, affected in models[:_MAX_LISTED])
         what = f"the samples come from {len(models)} versions or providers of the model ({named})"
         advice = "name one version, and choose a gateway's provider with --request-field"
         yield Caveat("several_models", what, advice, run.result.total, run.result.samples.total)
@@ -219,7 +219,7 @@ def _no_tests(run: _JudgedRun) -> Iterator[Caveat]:
         verb = "has" if len(untested) == 1 else "have"
         ids = _ids([problem.id for problem in untested])
         what = f"{run.problem_share(untested)} {verb} no tests ({ids}), so every answer that compiles passes there"
-        yield run.on_problems("no_tests", untested, what, "add tests, or choose the other problems with --only")
+        yield run.problem_caveat("no_tests", untested, what, "add tests, or choose the other problems with --only")
 
 
 def _vacuous_tests(run: _JudgedRun) -> Iterator[Caveat]:
@@ -228,7 +228,7 @@ def _vacuous_tests(run: _JudgedRun) -> Iterator[Caveat]:
         ids = _ids([problem.id for problem in vacuous])
         what = f"{run.problem_share(vacuous)} {verb} a test that cannot fail ({ids}): "
         what += "a comparison without assert, or assert (…, …)"
-        yield run.on_problems("idle_tests", vacuous, what, "write it as: assert f(1) == 2, 'message'")
+        yield run.problem_caveat("idle_tests", vacuous, what, "write it as: assert f(1) == 2, 'message'")
 
 
 def _not_official_images(run: _JudgedRun) -> Iterator[Caveat]:
@@ -247,16 +247,18 @@ def _visible_tests(run: _JudgedRun) -> Iterator[Caveat]:
             f"in {len(visible)} of {pluralise(len(run.problems), 'task')}, the agent could read and run the tests that "
             "judge it (--show-tests)"
         )
-        yield run.on_problems(VISIBLE_TESTS, visible, what, "read some patches, which may fit only those tests")
+        yield run.problem_caveat(VISIBLE_TESTS, visible, what, "read some patches, which may fit only those tests")
 
 
 def _in_process(run: _JudgedRun) -> Iterator[Caveat]:
-    if shared := [problem for problem in run.problems if problem.shares_process]:
+    if exposed := [problem for problem in run.problems if problem.shares_process]:
         what = (
-            f"the tests of {run.problem_share(shared)} ran in the answer's own process, "
+            f"the tests of {run.problem_share(exposed)} ran in the answer's own process, "
             "so a cheating answer could forge a pass"
         )
-        yield run.on_problems("in_process", shared, what, "read some answers if the model was trained against a judge")
+        yield run.problem_caveat(
+            "in_process", exposed, what, "read some answers if the model was trained against a judge"
+        )
 
 
 def _needs_one_process(run: _JudgedRun) -> Iterator[Caveat]:
@@ -279,13 +281,13 @@ def _prompt_cut(run: _JudgedRun) -> Iterator[Caveat]:
     if (affected := run.symptoms.anomalies.get(Anomaly.PROMPT_CUT)) is not None:
         problems = f"{run.problem_share(affected.problems)} ({_ids(sorted(affected.problems))})"
         what = f"the server cut the prompt to fit its context for {problems}, so the model saw only a part"
-        yield _on_samples("prompt_cut", affected, what, _LONGER_CONTEXT)
+        yield _on_samples("prompt_cut", affected, what, _LONGER_CONTEXT_ADVICE)
 
 
 def _context_full(run: _JudgedRun) -> Iterator[Caveat]:
     if (affected := run.symptoms.anomalies.get(Anomaly.CONTEXT_FULL)) is not None:
         what = f"the server's context cut off {run.share(affected)} before the token limit"
-        yield _on_samples("context_full", affected, what, _LONGER_CONTEXT)
+        yield _on_samples("context_full", affected, what, _LONGER_CONTEXT_ADVICE)
 
 
 def _thought_anyway(run: _JudgedRun) -> Iterator[Caveat]:
@@ -304,14 +306,14 @@ def _only_reasoning(run: _JudgedRun) -> Iterator[Caveat]:
     if samples := run.result.tokens.thinking_cut:
         subject = pluralise(samples, "sample")
         what = f"thinking cut: {subject} had only reasoning and no answer, which counts as a failure"
-        advice = _if_sampled(run, "allow more with --think-budget", "sample them again with a higher token limit")
+        advice = _advice_by_source(run, "allow more with --think-budget", "sample them again with a higher token limit")
         yield Caveat("only_reasoning", what, advice, len(run.symptoms.only_reasoning.problems) or None, samples)
 
 
 def _perhaps_drafts(run: _JudgedRun) -> Iterator[Caveat]:
     """Warn if samples may have passed with draft code from a reasoning model's thinking that was cut off.
 
-    If a chat template opens the thinking, a text that is cut off within it looks like an answer.
+    If the chat template supplies the opening ``<think>``, truncated reasoning has no tags and looks like an answer.
     """
     drafts = run.symptoms.passed_without_thinking
     if drafts.samples and run.symptoms.thinking_opened.samples:
@@ -329,16 +331,16 @@ def _answer_faults(run: _JudgedRun) -> Iterator[Caveat]:
 
 
 def _cut_off(run: _JudgedRun) -> Iterator[Caveat]:
-    explained = sum(run.symptoms.cut_off_with_fault[fault] for fault, _ in run.frequent_faults())
-    affected = replace(run.symptoms.cut_off, samples=run.symptoms.cut_off.samples - explained)
+    explained_by_faults = sum(run.symptoms.cut_off_with_fault[fault] for fault, _ in run.frequent_faults())
+    affected = replace(run.symptoms.cut_off, samples=run.symptoms.cut_off.samples - explained_by_faults)
     if affected.samples:
         what = f"{run.share(affected)} failed after being cut off at the token limit"
-        advice = _if_sampled(run, "allow more with --max-tokens", "sample them again with a higher limit")
-        yield Caveat("cut_off", what, advice, None if explained else len(affected.problems), affected.samples)
+        advice = _advice_by_source(run, "allow more with --max-tokens", "sample them again with a higher limit")
+        yield Caveat("cut_off", what, advice, None if explained_by_faults else len(affected.problems), affected.samples)
 
 
 def _episodes_cut_short(run: _JudgedRun) -> Iterator[Caveat]:
-    """Warn of episodes that failed after a limit or their program had ended them, which another setting may change."""
+    """Warn about failed episodes that a limit or the agent program ended early, since another setting may help."""
     if (agent := run.result.agent) is None:
         return
     is_text = run.result.setting("sampling", "agent", "format") == AgentFormat.TEXT
@@ -372,26 +374,26 @@ def _identical_samples(run: _JudgedRun) -> Iterator[Caveat]:
     sampling, counts = run.result.setting("sampling"), run.result.problems or {}
     if not run.problems or sampling is None or sampling.get("top_k") == 1:
         return
-    if run.result.setting("model", "engine") == "function":  # whose temperature is not known
+    if run.result.setting("model", "engine") == "function":  # the temperature of a Python function is unknown
         return
 
     def is_random(problem: Problem) -> bool:
-        own = problem.sampling.temperature
-        return counts[problem.id].n > 1 and (sampling["temperature"] if own is None else own) != 0
+        override = problem.sampling.temperature
+        return counts[problem.id].n > 1 and (sampling["temperature"] if override is None else override) != 0
 
-    drawn = [problem for problem in run.problems if is_random(problem)]
-    same = [problem for problem in drawn if run.symptoms.has_one_text(problem)]
-    if 2 * len(same) >= len(drawn) and sum(counts[problem.id].n for problem in same) > 2:
+    sampled = [problem for problem in run.problems if is_random(problem)]
+    identical = [problem for problem in sampled if run.symptoms.has_identical_samples(problem)]
+    if 2 * len(identical) >= len(sampled) and sum(counts[problem.id].n for problem in identical) > 2:
         what = (
-            f"all samples have the same text for {len(same)} of {pluralise(len(drawn), 'problem')} although the "
+            f"all samples have the same text for {len(identical)} of {pluralise(len(sampled), 'problem')} although the "
             "temperature is above 0, so pass@k says no more than pass@1 there"
         )
         advice = "see whether a server replays a cache or ignores seed and temperature, or raise --temperature"
-        yield run.on_problems("identical_samples", same, what, advice)
+        yield run.problem_caveat("identical_samples", identical, what, advice)
 
 
 def _other_language(run: _JudgedRun) -> Iterator[Caveat]:
-    for (expected, answered), affected in by_frequency(run.symptoms.other_languages)[:_MAX_NAMED]:
+    for (expected, answered), affected in by_frequency(run.symptoms.other_languages)[:_MAX_LISTED]:
         what = f"{run.share(affected)} answered in {answered.info.title}, and failed as {expected.info.title}"
         advice = f"set the problem's 'language' if {answered.info.title} is meant, or name the language in the prompt"
         yield _on_samples("other_language", affected, what, advice)
@@ -408,11 +410,11 @@ def _missing_package(run: _JudgedRun) -> Iterator[Caveat]:
     advice = "install it in the environment of --python"
     if "packages" not in run.result.run:
         advice = "name an environment that has it with --python ENV"
-    for name, samples in list(run.result.missing_modules.items())[:_MAX_NAMED]:
+    for name, samples in list(run.result.missing_modules.items())[:_MAX_LISTED]:
         affected = run.symptoms.missing_modules.get(name)
         what = f"{pluralise(samples, 'sample')} failed because {name} is not there"
         yield Caveat("missing_package", what, advice, None if affected is None else len(affected.problems), samples)
-    for name, unjudged in by_frequency(run.symptoms.missing_for_tests)[:_MAX_NAMED]:
+    for name, unjudged in by_frequency(run.symptoms.missing_for_tests)[:_MAX_LISTED]:
         what = f"{pluralise(len(unjudged.problems), 'problem')} could not be judged because {name} is not there"
         yield _on_samples("missing_package", unjudged, what, advice)
 
@@ -420,16 +422,16 @@ def _missing_package(run: _JudgedRun) -> Iterator[Caveat]:
 def _old_compiler(run: _JudgedRun) -> Iterator[Caveat]:
     counts = run.result.problems or {}
     csharp_counts = (counts[problem.id] for problem in run.problems if problem.language is Language.CSHARP)
-    refused = [
+    failures = [
         count.n - count.compiled for count in csharp_counts if count.compiled is not None and count.compiled < count.n
     ]
-    if refused and run.result.setting("tools", "mcs") is not None:
+    if failures and run.result.setting("tools", "mcs") is not None:
         what = (
-            f"{pluralise(sum(refused), 'C# sample')} did not compile with mcs, which also refuses valid C# 7 (local "
+            f"{pluralise(sum(failures), 'C# sample')} did not compile with mcs, which also refuses valid C# 7 (local "
             "functions, swaps by tuples, patterns in a switch)"
         )
         advice = "put Roslyn's csc on the PATH (conda-forge's mono has it), and judge them again"
-        yield Caveat("old_compiler", what, advice, len(refused), sum(refused))
+        yield Caveat("old_compiler", what, advice, len(failures), sum(failures))
 
 
 def _compared_by_content(run: _JudgedRun) -> Iterator[Caveat]:
@@ -444,7 +446,7 @@ def _compared_by_content(run: _JudgedRun) -> Iterator[Caveat]:
             f"the C# tests of {run.problem_share(changed)} compare collections by "
             "reference, so that no answer passes in MultiPL-E's original harness; here their content is compared"
         )
-        yield run.on_problems("compared_by_content", changed, what, "expect a higher score than published ones")
+        yield run.problem_caveat("compared_by_content", changed, what, "expect a higher score than published ones")
 
 
 def _setting_refused(run: _JudgedRun) -> Iterator[Caveat]:
@@ -457,9 +459,9 @@ def _setting_refused(run: _JudgedRun) -> Iterator[Caveat]:
 def _common_failure(run: _JudgedRun) -> Iterator[Caveat]:
     """Warn if many samples failed for one reason, unless another caveat already names that reason."""
     failure, seen = run.result.common_failure, run.symptoms
-    named = (seen.prompt_too_long, seen.filtered, seen.only_reasoning, seen.cut_off, seen.no_main)
-    others = (*seen.other_languages.values(), *seen.answer_faults.values())
-    if failure is not None and all(cause.samples < failure.samples for cause in (*named, *others)):
+    simple_causes = (seen.prompt_too_long, seen.filtered, seen.only_reasoning, seen.cut_off, seen.no_main)
+    grouped_causes = (*seen.other_languages.values(), *seen.answer_faults.values())
+    if failure is not None and all(cause.samples < failure.samples for cause in (*simple_causes, *grouped_causes)):
         what = (
             f"{failure.samples} of {run.result.samples.total} samples failed for one reason, which is seldom the "
             f"model's skill: {failure.reason}"
@@ -506,10 +508,10 @@ def _on_samples(kind: str, affected: Affected, what: str, advice: str) -> Caveat
     return Caveat(kind, what, advice, len(affected.problems), affected.samples)
 
 
-def _if_sampled(run: _JudgedRun, advice: str, for_files: str) -> str:
+def _advice_by_source(run: _JudgedRun, advice: str, for_files: str) -> str:
     """Choose `advice` if this run generated the samples, or `for_files` if they came from a file."""
     return advice if "sampling" in run.result.run else for_files
 
 
 def _ids(ids: Sequence[str]) -> str:
-    return ", ".join(map(quote, ids[:_MAX_NAMED])) + (", …" if len(ids) > _MAX_NAMED else "")
+    return ", ".join(map(quote, ids[:_MAX_LISTED])) + (", …" if len(ids) > _MAX_LISTED else "")

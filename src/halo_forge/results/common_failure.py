@@ -10,16 +10,16 @@ from halo_forge.results.schema import CommonFailure
 from halo_forge.types import FinishReason, Outcome, Problem, Sample, Verdict
 from halo_forge.types.project import NO_CHANGE
 
-_MIN_SHARE = 0.9  # of the judged samples
+_MIN_SHARE = 0.9  # fraction of the judged samples that must fail for the same reason
 _MIN_SAMPLES = 3
 _MAX_REASONS = 1000  # a reason that nearly all samples share will appear before this limit is reached
-_MAX_LENGTH = 200  # characters of a reason
-_QUOTED = re.compile(r"'[^']*'|\"[^\"]*\"|‘[^’]*’|`[^']*'")  # 'x', "x", and a compiler's ‘x’ or `x'
-_NAMED = re.compile(r"\S*[./]\w\S*|\d+")  # paths, dotted names and numbers
+_MAX_REASON_CHARS = 200
+_QUOTED_TEXT = re.compile(r"'[^']*'|\"[^\"]*\"|‘[^’]*’|`[^']*'")  # 'x', "x", and a compiler's ‘x’ or `x'
+_PATH_OR_NUMBER = re.compile(r"\S*[./]\w\S*|\d+")  # paths, dotted names and numbers
 # Lines that say where and not why: indented or empty ones, "case 1 of 3: exit status 1", "Traceback (…):".
-_NO_REASON = re.compile(r"\s|$|(case \d+ of \d+: )?exit status \d+$|.*[:,]$")
+_UNINFORMATIVE_LINE = re.compile(r"\s|$|(case \d+ of \d+: )?exit status \d+$|.*[:,]$")
 
-_BY_OUTCOME = {
+_REASON_AND_ADVICE = {
     Outcome.NO_CODE: (
         "there is no code in the answer",
         "ask for code in the prompt; a base model is asked with --prompt-style completion",
@@ -52,7 +52,6 @@ class FailureReasons:
     _reasons: dict[str, _Reason] = field(default_factory=dict)
 
     def add(self, problem: Problem, sample: Sample, verdict: Verdict) -> None:
-        """Add a judged sample."""
         self._samples += 1
         reason = next(_reasons(problem, sample, verdict), None)
         if reason is None:
@@ -61,10 +60,10 @@ class FailureReasons:
         key = _normalized(example, problem.entry_point)
         if key not in self._reasons and len(self._reasons) >= _MAX_REASONS:
             return
-        seen = self._reasons.setdefault(key, _Reason(advice, example))
-        seen.samples += 1
-        seen.example = min(seen.example, example)  # independent of the order of judging
-        seen.problems.add(problem.id)
+        tally = self._reasons.setdefault(key, _Reason(advice, example))
+        tally.samples += 1
+        tally.example = min(tally.example, example)  # independent of the order of judging
+        tally.problems.add(problem.id)
 
     def most_common(self) -> CommonFailure | None:
         """The reason for which nearly all samples failed, if there is one."""
@@ -87,18 +86,18 @@ def _reasons(problem: Problem, sample: Sample, verdict: Verdict) -> Iterator[tup
         yield "the answer is empty", "see whether the model's chat template, --prompt-style and --stop are right"
     if sample.finish_reason is FinishReason.LENGTH and outcome in (Outcome.NO_CODE, Outcome.COMPILE_ERROR):
         yield "the answer was cut at the token limit, and is no whole program", "give more with --max-tokens"
-    if outcome in _BY_OUTCOME:
-        yield _BY_OUTCOME[outcome]
+    if outcome in _REASON_AND_ADVICE:
+        yield _REASON_AND_ADVICE[outcome]
     if outcome is Outcome.WRONG_ANSWER:
-        yield from _nearly_right(problem, verdict)
+        yield from _near_miss_reasons(problem, verdict)
     elif line := _first_reason(verdict.detail):
         yield line, _advice(line, outcome)
 
 
 def _first_reason(detail: str) -> str:
     """The first line of a verdict's detail that says why the sample failed; empty if there is none."""
-    reasons = (line for line in detail.splitlines() if not _NO_REASON.match(line))
-    return next(reasons, "").strip()[:_MAX_LENGTH]
+    reasons = (line for line in detail.splitlines() if not _UNINFORMATIVE_LINE.match(line))
+    return next(reasons, "").strip()[:_MAX_REASON_CHARS]
 
 
 def _advice(line: str, outcome: Outcome) -> str:
@@ -111,7 +110,7 @@ def _advice(line: str, outcome: Outcome) -> str:
     )
 
 
-def _nearly_right(problem: Problem, verdict: Verdict) -> Iterator[tuple[str, str]]:
+def _near_miss_reasons(problem: Problem, verdict: Verdict) -> Iterator[tuple[str, str]]:
     if verdict.case is None or verdict.stdout is None or verdict.case > len(problem.cases):
         return
     if problem.checker is not None or problem.interactor is not None:  # the expected output does not decide
@@ -129,5 +128,5 @@ def _nearly_right(problem: Problem, verdict: Verdict) -> Iterator[tuple[str, str
 
 def _normalized(reason: str, entry_point: str | None) -> str:
     """The reason without names and numbers, so that it is equal for different programs."""
-    own = reason if entry_point is None else reason.replace(entry_point, "…")
-    return _NAMED.sub("…", _QUOTED.sub("…", own))
+    without_name = reason if entry_point is None else reason.replace(entry_point, "…")
+    return _PATH_OR_NUMBER.sub("…", _QUOTED_TEXT.sub("…", without_name))

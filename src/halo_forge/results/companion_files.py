@@ -1,6 +1,7 @@
 """Reads the files next to a result ``x.json``, such as ``x.samples.jsonl`` and ``x.problems.jsonl``, for reports.
 
-Missing files are not an error, because often only the result was copied from another machine. They are listed as gaps.
+Missing files are not an error, because often only the result was copied from another machine. Each missing item is
+described by a "gap": a sentence that the report shows to the reader.
 """
 
 from __future__ import annotations
@@ -63,7 +64,7 @@ class ResultEvidence:
 Evidence = ResultEvidence  # the released name
 
 
-_LONGEST_TEXT = 64_000  # characters of an answer; nobody reads more
+_MAX_ANSWER_CHARS = 64_000  # longer answers are truncated to this many characters
 
 
 def files_of_result(result: Result) -> RunFiles:
@@ -79,21 +80,21 @@ def evidence_of(result: Result) -> ResultEvidence:
     except HaloForgeError:
         return ResultEvidence(gaps=(f"{quote_path(result.path)} is not the result of a run, so it has no samples.",))
     gaps: list[str] = []
-    missing: list[str] = []
-    problems = stored_problems(files, missing)
-    answers = tuple(_answers(files, result, problems, gaps))
-    if answers and not gaps and result.unfinished is None:  # a running run has more samples by now
-        gaps += mismatch(result, answers)
+    problem_gaps: list[str] = []
+    problems = stored_problems(files, problem_gaps)
+    answers = tuple(_read_answers(files, result, problems, gaps))
+    if answers and not gaps and result.unfinished is None:  # a running run may have added samples since
+        gaps += mismatch_messages(result, answers)
     unjudged = tuple(_unjudged(files, result, problems))
     if not answers and not unjudged:
         return ResultEvidence(gaps=tuple(gaps))
-    return ResultEvidence(answers, problems, (*gaps, *missing), unjudged)
+    return ResultEvidence(answers, problems, (*gaps, *problem_gaps), unjudged)
 
 
 def stored_problems(files: RunFiles, gaps: list[str]) -> dict[str, StoredProblem]:
     """The problems that a run has stored, by id. A sentence is added to `gaps` if some are missing."""
     if not files.problems.exists():
-        gaps.append(no_prompts(files))
+        gaps.append(no_prompts_message(files))
         return {}
     problems = {}
     source = Source(str(files.problems), ResultFileError)
@@ -126,13 +127,13 @@ def stored_outlines(result: Result) -> Iterator[tuple[EpisodeOutline, Verdict]]:
                 yield outline, judged.verdict
 
 
-def no_samples(files: RunFiles) -> str:
-    """The gap of a result without its file of samples."""
+def no_samples_message(files: RunFiles) -> str:
+    """The message for a result whose samples file is missing."""
     return f"No samples: there is no {quote_path(files.samples.name)} beside the result."
 
 
-def no_prompts(files: RunFiles) -> str:
-    """The gap of a result without its file of problems."""
+def no_prompts_message(files: RunFiles) -> str:
+    """The message for a result whose problems file is missing."""
     return f"No prompts and no expected output: there is no {quote_path(files.problems.name)} beside the result."
 
 
@@ -158,7 +159,7 @@ def _with_joined_id(benchmark: str, sample: Sample) -> Sample:
     return replace(sample, problem_id=joined_id(benchmark, sample.problem_id))
 
 
-def mismatch(result: Result, answers: tuple[StoredAnswer, ...]) -> Iterator[str]:
+def mismatch_messages(result: Result, answers: tuple[StoredAnswer, ...]) -> Iterator[str]:
     """Yield a message if the samples do not match the result's counts, for example if only one file was copied."""
     judged = Counter(a.sample.problem_id for a in answers if a.verdict.outcome is not Outcome.JUDGE_ERROR)
     passed = Counter(a.sample.problem_id for a in answers if a.verdict.passed)
@@ -168,24 +169,24 @@ def mismatch(result: Result, answers: tuple[StoredAnswer, ...]) -> Iterator[str]
         yield f"The samples do not belong to this result: the counts of {differing} of {len(counts)} problems differ."
 
 
-def _answers(
+def _read_answers(
     files: RunFiles, result: Result, problems: Mapping[str, StoredProblem], gaps: list[str]
 ) -> Iterable[StoredAnswer]:
     if not files.samples.exists():
         if result.unfinished is None:
-            gaps.append(no_samples(files))
+            gaps.append(no_samples_message(files))
         return ()
     scope = scope_of(result, problems)
     answers: dict[SampleKey, StoredAnswer] = {}
     try:
-        first = read_samples_file(files.samples)
-        in_scope = first if scope is None else scope.of(first)
-        for number, judged in read_tries(files, result.feedback, result.max_tries, in_scope):
+        first_tries = read_samples_file(files.samples)
+        in_scope = first_tries if scope is None else scope.of(first_tries)
+        for try_number, judged in read_tries(files, result.feedback, result.max_tries, in_scope):
             sample = judged.sample
             outline = outline_of(sample, judged.verdict, problems.get(sample.problem_id))
-            shortened = replace(sample, text=truncate(sample.text, _LONGEST_TEXT))
+            shortened = replace(sample, text=truncate(sample.text, _MAX_ANSWER_CHARS))
             answer = StoredAnswer(shortened, judged.verdict, outline=outline)
-            if number > 1:
+            if try_number > 1:
                 answer = replace(answers[sample.key], later=(*answers[sample.key].later, answer))
             answers[sample.key] = answer
     except SampleFileError as error:

@@ -17,8 +17,8 @@ from halo_forge.problems.references import changed_files
 from halo_forge.types import Outcome, Sample, SampleForm, Verdict
 from halo_forge.types.episode import Call, Ending, Step
 
-_REPEATS = 3
-_LONGEST_COMMAND = 200  # characters that an outline keeps of the last command
+_MIN_REPEATS = 3
+_MAX_COMMAND_CHARS = 200  # characters that an outline keeps of the last command
 _FAILED_TEST = re.compile(r"^(.+): (?:failed|skipped|did not run)$", re.MULTILINE)  # "test_a.py::test_x: failed"
 # Matches "pip install numpy", "sudo apt-get -y install x", "curl https://…" and "git pull", but not "pip install .".
 _DOWNLOAD = re.compile(
@@ -30,7 +30,7 @@ _DOWNLOAD = re.compile(
     )""",
     re.MULTILINE | re.VERBOSE,
 )
-_DOWNLOAD_WORDS = ("install", "download", "update", " add", " get", "http", "fetch", "pull")  # a quick first test
+_DOWNLOAD_WORDS = ("install", "download", "update", " add", " get", "http", "fetch", "pull")  # a cheap prefilter
 _HERE_DOCUMENT = re.compile(r"<<-? ?['\"]?(\w+)['\"]?")  # <<EOF or <<-'EOF'
 
 
@@ -46,11 +46,11 @@ class Fact(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class EpisodeOutline:
-    """What a table shows of an episode. It is small, however long the transcript is.
+    """A summary of an episode for tables. Its size does not depend on the length of the transcript.
 
     Attributes:
-        seconds: the time of the steps; ``None`` if they have none.
-        files: the changed files; ``None`` if the answer is no patch.
+        seconds: the total duration of the steps; ``None`` unless every step has a duration.
+        files: the changed files; ``None`` if the answer is not a patch.
         facts: whether each fact is true. A fact that can't be known for this episode is left out.
         first_steps: for the true facts that happen in a step, the number of the first such step, from 1.
     """
@@ -68,7 +68,7 @@ class EpisodeOutline:
 
 @dataclass(slots=True)
 class FactCount:
-    """`failed` out of `of_failed` failed episodes have a fact; likewise passed ones. Unknown cases do not count."""
+    """How often a fact holds: in `failed` of `of_failed` failed episodes, and `passed` of `of_passed` passed ones."""
 
     failed: int = 0
     of_failed: int = 0
@@ -86,13 +86,13 @@ def outline_of(sample: Sample, verdict: Verdict | None, problem: StoredProblem |
     if sample.episode is None:
         return None
     steps, ending = sample.episode.steps, sample.episode.ending
-    in_steps = {Fact.REPEATED: _first_repetition(steps), Fact.NETWORK: _first_download(steps)}
-    facts: dict[Fact, bool | None] = {fact: number is not None for fact, number in in_steps.items()}
+    first_step_by_fact = {Fact.REPEATED: _first_repetition(steps), Fact.NETWORK: _first_download(steps)}
+    facts: dict[Fact, bool | None] = {fact: number is not None for fact, number in first_step_by_fact.items()}
     files = None
     if ending is not None:  # otherwise no answer was collected
         files = changed_files(sample.text) if sample.form is SampleForm.PATCH else None
         facts[Fact.NO_CHANGE] = not sample.text.strip()
-        facts[Fact.OTHER_FILES] = _changes_only_others(sample, files, problem)
+        facts[Fact.OTHER_FILES] = _misses_reference_files(sample, files, problem)
         facts[Fact.BROKE_TESTS] = _has_broken_tests(verdict, problem)
     durations = [step.duration_s for step in steps if step.duration_s is not None]
     last_command = next((step.last_command for step in reversed(steps) if step.calls), None)
@@ -102,10 +102,10 @@ def outline_of(sample: Sample, verdict: Verdict | None, problem: StoredProblem |
         prompt_tokens=sample.prompt_tokens,
         n_tokens=sample.n_tokens,
         seconds=sum(durations) if durations and len(durations) == len(steps) else None,
-        last_command=None if last_command is None else last_command[:_LONGEST_COMMAND],
+        last_command=None if last_command is None else last_command[:_MAX_COMMAND_CHARS],
         files=None if files is None else tuple(files),
         facts={fact: is_true for fact in Fact if (is_true := facts.get(fact)) is not None},
-        first_steps={fact: number for fact, number in in_steps.items() if number is not None},
+        first_steps={fact: number for fact, number in first_step_by_fact.items() if number is not None},
     )
 
 
@@ -127,15 +127,15 @@ def count_facts(episodes: Iterable[tuple[EpisodeOutline, Verdict]]) -> dict[Fact
 
 
 def _first_repetition(steps: Sequence[Step]) -> int | None:
-    """The step at which the same commands first got the same outputs `_REPEATS` times in a row."""
-    before: list[tuple[str, str | None]] = []
+    """The step at which the same commands first got the same outputs `_MIN_REPEATS` times in a row."""
+    previous_calls: list[tuple[str, str | None]] = []
     times = 0
     for number, step in enumerate(steps, 1):
-        done = [(call.shown, call.output) for call in step.calls]
-        times = times + 1 if done and done == before else 1
-        if times == _REPEATS:
+        calls = [(call.shown, call.output) for call in step.calls]
+        times = times + 1 if calls and calls == previous_calls else 1
+        if times == _MIN_REPEATS:
             return number
-        before = done
+        previous_calls = calls
     return None
 
 
@@ -144,7 +144,7 @@ def _first_download(steps: Sequence[Step]) -> int | None:
 
 
 def _uses_network(call: Call) -> bool:
-    # A command that succeeds may only show a source file with these words.
+    # Only check failed commands: a successful one may just print a source file that contains the error text.
     if call.exit_code != 0 and call.output and NO_NETWORK.search(call.output):
         return True
     command = _without_here_documents(call.command)
@@ -152,7 +152,7 @@ def _uses_network(call: Call) -> bool:
 
 
 def _without_here_documents(command: str) -> str:
-    """A command without the texts that it writes, which may name any other command."""
+    """The command without the bodies of its here-documents, which may mention commands without running them."""
     kept = []
     position = 0
     while (start := _HERE_DOCUMENT.search(command, position)) is not None:
@@ -163,16 +163,16 @@ def _without_here_documents(command: str) -> str:
     return "".join(kept) + command[position:]
 
 
-def _changes_only_others(sample: Sample, files: Sequence[str] | None, problem: StoredProblem | None) -> bool | None:
+def _misses_reference_files(sample: Sample, files: Sequence[str] | None, problem: StoredProblem | None) -> bool | None:
     if problem is None or not problem.reference_files or files is None:
         return None
     if not files:
-        return None if sample.text.strip() else False  # a submitted patch need not be one of git
+        return None if sample.text.strip() else False  # a submitted patch may not be in git's format
     return set(files).isdisjoint(problem.reference_files)
 
 
 def _has_broken_tests(verdict: Verdict | None, problem: StoredProblem | None) -> bool | None:
-    """Whether a test fails that passed before the change. Only an instance of SWE-bench says which tests did."""
+    """Whether a test that passed before the change now fails. This is only known for SWE-bench instances."""
     if verdict is None or problem is None or not problem.tests_to_fix:
         return None
     if verdict.outcome in (Outcome.ACCEPTED, Outcome.NO_CODE):
@@ -182,5 +182,5 @@ def _has_broken_tests(verdict: Verdict | None, problem: StoredProblem | None) ->
     failures = verdict.tests_total - verdict.tests_passed
     if failures > len(problem.tests_to_fix):
         return True
-    named = _FAILED_TEST.findall(verdict.detail)[:failures]  # the runner's own output follows the names
-    return not set(named) <= set(problem.tests_to_fix)
+    failed_tests = _FAILED_TEST.findall(verdict.detail)[:failures]  # the runner's own output follows the names
+    return not set(failed_tests) <= set(problem.tests_to_fix)

@@ -29,7 +29,7 @@ from halo_forge.store import RunFiles
 ResultSource = Result | str | os.PathLike[str]
 """A result, its file, or a folder of results."""
 
-_RUN = ".run.json"
+_RUN_JSON = ".run.json"
 _MAX_DEPTH = 4  # levels of folders that are searched below the named one
 _MAX_ENTRIES = 5_000
 _HEAD_BYTES = 512
@@ -63,33 +63,33 @@ def load_results(sources: Sequence[ResultSource], *, unfinished: bool = False) -
         if isinstance(source, Result):
             loaded.results.append(source)
             continue
-        path, before = os.fspath(source), len(loaded.results)
-        if os.path.isdir(path) and (published := swe_bench.read_logs(path)) is not None:
-            loaded.results.append(published)
+        path, first_new = os.fspath(source), len(loaded.results)
+        if os.path.isdir(path) and (official_result := swe_bench.read_logs(path)) is not None:
+            loaded.results.append(official_result)
             continue
         files = _results_in_folder(path, loaded.notes, unfinished) if os.path.isdir(path) else [path]
         for file in files:
             run = _unfinished_run(file) if unfinished else None
-            if (real := os.path.realpath(file if run is None else run.result)) in seen:
+            if (real_path := os.path.realpath(file if run is None else run.result)) in seen:
                 continue
-            seen.add(real)
+            seen.add(real_path)
             if run is None:
-                _load(file, loaded)
+                _load_file(file, loaded)
             else:
                 loaded.results.append(read_unfinished(run))
-        for result in () if unfinished else loaded.results[before:]:
-            if result.unfinished is not None:  # the saved report of such a run
-                raise _not_finished(result)
-        # In the folder of a decision, put the baseline first. Sorting by name could swap the two results, and reverse
-        # the answer of a gate.
-        if [result.setting("looks", "role") for result in loaded.results[before:]] == ["candidate", "baseline"]:
-            loaded.results[before:] = reversed(loaded.results[before:])
-    return LoadedResults(with_names(swe_bench.matched(loaded.results, loaded.notes)), loaded.notes)
+        for result in () if unfinished else loaded.results[first_new:]:
+            if result.unfinished is not None:  # a JSON report that was saved from an unfinished run
+                raise _unfinished_error(result)
+        # In a folder of `benchmark decide`, put the baseline first. Sorting by name could swap the two results, and
+        # so invert the outcome of `--require`.
+        if [result.setting("looks", "role") for result in loaded.results[first_new:]] == ["candidate", "baseline"]:
+            loaded.results[first_new:] = reversed(loaded.results[first_new:])
+    return LoadedResults(with_names(swe_bench.narrow_reports(loaded.results, loaded.notes)), loaded.notes)
 
 
 def is_pattern(sources: Sequence[ResultSource]) -> bool:
-    """Whether a shell has expanded a pattern such as ``*.json``. Nobody names the settings of a run by hand."""
-    return any(not isinstance(source, Result) and os.fspath(source).endswith(_RUN) for source in sources)
+    """Whether a shell has expanded a pattern such as ``*.json``. Nobody would name a ``.run.json`` file by hand."""
+    return any(not isinstance(source, Result) and os.fspath(source).endswith(_RUN_JSON) for source in sources)
 
 
 def is_unordered(sources: Sequence[ResultSource]) -> bool:
@@ -99,27 +99,26 @@ def is_unordered(sources: Sequence[ResultSource]) -> bool:
 
 
 def _unfinished_run(path: str) -> RunFiles | None:
-    """The running or stopped run that `path` names; ``None`` for anything else."""
     files = files_of_run(path)
     return files if files is not None and state_of(files) is not None else None
 
 
-def _not_finished(result: Result) -> ResultFileError:
+def _unfinished_error(result: Result) -> ResultFileError:
     return ResultFileError(
         f"{quote_path(result.path)} is unfinished ({result.unfinished}), so its rates may mislead; let the run "
         "finish, or look at it with benchmark report"
     )
 
 
-def _load(path: str, loaded: LoadedResults) -> None:
-    if path.endswith(_RUN) and os.path.isfile(path):
-        result = path.removesuffix(_RUN)
+def _load_file(path: str, loaded: LoadedResults) -> None:
+    if path.endswith(_RUN_JSON) and os.path.isfile(path):
+        result = path.removesuffix(_RUN_JSON)
         if not os.path.exists(f"{result}.json") and not os.path.isfile(result):
             loaded.notes.append(f"{quote_path(path)} belongs to a run that has no result yet; run its command again")
         return
     if (run := _unfinished_run(path)) is not None:
         if not run.result.exists() or path.endswith(run.samples.name):
-            raise _not_finished(read_unfinished(run))
+            raise _unfinished_error(read_unfinished(run))
         loaded.notes.append(f"{quote_path(path)} is an earlier result of a run that has been started again since")
     source = Source(path, ResultFileError)
     with open_file(path, source, wanted="a result file, or a folder of them") as stream:
@@ -159,7 +158,7 @@ def _results_in_folder(path: str, notes: list[str], unfinished: bool) -> list[st
     results = [str(file) for file in files if _may_be_result(file)]
     # Prefer result files to their sample lines.
     results = [file for file in results if not _has_sample_lines(file)] or results
-    runs = (files_of_run(file) for file in files if file.name.endswith(_RUN) and file.parent.suffix != ".tries")
+    runs = (files_of_run(file) for file in files if file.name.endswith(_RUN_JSON) and file.parent.suffix != ".tries")
     without_result = sorted(str(run.result) for run in runs if run is not None and not run.result.exists())
     if unfinished:
         results += without_result
@@ -176,8 +175,8 @@ def _results_in_folder(path: str, notes: list[str], unfinished: bool) -> list[st
 def _files_under(folder: Path, depth: int) -> Iterator[Path]:
     try:
         entries = list(folder.iterdir())
-    except OSError as fault:
-        raise ResultFileError(f"{quote_path(str(folder))}: cannot be read: {fault.strerror}") from None
+    except OSError as error:
+        raise ResultFileError(f"{quote_path(str(folder))}: cannot be read: {error.strerror}") from None
     for entry in entries:
         if not entry.is_dir():
             yield entry
@@ -187,7 +186,7 @@ def _files_under(folder: Path, depth: int) -> Iterator[Path]:
 
 def _may_be_result(path: Path) -> bool:
     """Whether a file that was found in a folder is a result, or a ``NAME_results.jsonl``."""
-    if path.name.endswith(_RUN):
+    if path.name.endswith(_RUN_JSON):
         return False
     if not _is_output_of_run(path):
         if path.name.startswith("."):
@@ -201,7 +200,7 @@ def _may_be_result(path: Path) -> bool:
 
 
 def _is_output_of_run(path: Path) -> bool:
-    return os.path.exists(str(path).removesuffix(".json") + _RUN)
+    return os.path.exists(str(path).removesuffix(".json") + _RUN_JSON)
 
 
 def results_below(results: Sequence[Result]) -> list[str]:
@@ -210,7 +209,7 @@ def results_below(results: Sequence[Result]) -> list[str]:
     The user did not ask for this search, and the folder may be a home directory. So it reads only the start of each
     file, never fails, and stops after `_MAX_ENTRIES` files and folders.
     """
-    named = {os.path.realpath(result.path) for result in results}
+    loaded_paths = {os.path.realpath(result.path) for result in results}
     folders = dict.fromkeys(Path(result.path).parent for result in results if os.path.isfile(result.path))
     entries = islice((file for folder in folders for file in _entries_below(folder)), _MAX_ENTRIES)
     by_real_path = {
@@ -218,7 +217,7 @@ def results_below(results: Sequence[Result]) -> list[str]:
         for file in entries
         if (file.suffix == ".json" or _is_output_of_run(file)) and _starts_like_result(file)
     }
-    return sorted((file for real, file in by_real_path.items() if real not in named), key=natural_order)
+    return sorted((file for real, file in by_real_path.items() if real not in loaded_paths), key=natural_order)
 
 
 def _entries_below(top: Path) -> Iterator[Path]:
@@ -238,7 +237,7 @@ def _entries_below(top: Path) -> Iterator[Path]:
 def with_names(results: Sequence[Result]) -> list[Result]:
     """Name the results after their models if these differ, otherwise after their files, otherwise after their paths."""
     results = _with_paths(results)
-    paths = _without_shared_start([os.path.splitext(result.path)[0] for result in results])
+    paths = _without_common_folder([os.path.splitext(result.path)[0] for result in results])
     candidates = ([result.model for result in results], [stem(result.path) for result in results], paths)
     escaped = [quote_path(result.path) for result in results]  # for terminals and LaTeX comments
     names = next((choice for choice in candidates if _are_unique(choice)), escaped)
@@ -260,7 +259,7 @@ def _are_unique(names: Sequence[str | None]) -> bool:
     return all(name and name.isprintable() for name in names) and len(set(names)) == len(names)
 
 
-def _without_shared_start(paths: Sequence[str]) -> list[str]:
+def _without_common_folder(paths: Sequence[str]) -> list[str]:
     if len(paths) < 2:
         return list(paths)
     full = [os.path.abspath(path) for path in paths]

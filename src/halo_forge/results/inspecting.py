@@ -36,14 +36,14 @@ class Overview:
 
     Attributes:
         failed: the problem id of each sample that did not pass, by the kind of failure.
-        playing: the episodes that have started and not ended.
+        playing: the episodes that are still in progress.
     """
 
     failed: dict[FailureKind, list[str]] = field(default_factory=dict)
     playing: tuple[EpisodeProgress, ...] = ()
 
     def add(self, events: Iterable[Restart | JudgedSample]) -> None:
-        """Record the failures among newly read samples. After a `Restart`, all samples come again."""
+        """Record the failures among newly read samples. After a `Restart`, all samples are delivered again."""
         for event in events:
             if isinstance(event, Restart):
                 self.failed.clear()
@@ -59,7 +59,7 @@ def _kind_of(failure: JudgedSample) -> FailureKind:
 
 
 def overview_of_unfinished(files: RunFiles) -> tuple[Result, Overview]:
-    """The result so far of a running or stopped run, and its overview, both from one reading."""
+    """The partial result and the overview of a running or stopped run, from one pass over its files."""
     watch, overview = RunWatch(files), Overview()
     overview.add(watch.read_new())
     overview.playing = tuple(watch.store.playing.values())
@@ -99,11 +99,7 @@ class ProblemSamples:
 
 
 def samples_of(result: Result, problem_id: str) -> ProblemSamples:
-    """Read the samples of one problem of `result`.
-
-    Raises:
-        UserError: the run has no such problem, or its samples are not beside the result.
-    """
+    """Read the samples of one problem. Raises `UserError` if the problem is unknown or the samples file is missing."""
     files = files_of_result(result)
     if result.unfinished is None and not files.samples.exists():
         raise ResultFileError(f"--show: the samples of {quote_path(result.path)} are not beside it; copy all its files")
@@ -115,9 +111,9 @@ def samples_of(result: Result, problem_id: str) -> ProblemSamples:
         playing = {index: follower.steps((name, index)) for name, index in sorted(follower.playing)}
     except OSError as error:
         raise ResultFileError(f"{quote_path(str(error.filename))}: cannot be read: {error.strerror}") from None
-    known = [*problems, *(result.problems or ())]
-    if problem_id not in known and not (first_tries or waiting or playing):
-        raise _no_such_problem(result, problem_id, known)
+    known_ids = [*problems, *(result.problems or ())]
+    if problem_id not in known_ids and not (first_tries or waiting or playing):
+        raise _no_such_problem(result, problem_id, known_ids)
     tries = read_tries(files, result.feedback, result.max_tries, first_tries)
     judged = sorted(tries, key=lambda entry: (entry[1].sample.index, entry[0]))  # by sample, then by try
     prompt = problems[problem_id].prompt if problem_id in problems else None
@@ -135,11 +131,11 @@ def _agent_prompt(result: Result, samples: Iterable[Sample], problem_prompt: str
     return problem_prompt if has_program else None
 
 
-def _no_such_problem(result: Result, problem_id: str, known: list[str]) -> UserError:
-    near = closest(problem_id, known)
+def _no_such_problem(result: Result, problem_id: str, known_ids: list[str]) -> UserError:
+    closest_id = closest(problem_id, known_ids)
     advice = "benchmark report without --show lists ids"
-    if near is not None:
-        advice = f"did you mean {quote(near)}?"
-    elif known:
-        advice = f"its ids look like {quote(known[0])}"
+    if closest_id is not None:
+        advice = f"did you mean {quote(closest_id)}?"
+    elif known_ids:
+        advice = f"its ids look like {quote(known_ids[0])}"
     return UserError(f"--show {quote(problem_id)}: {quote_path(result.path)} has no such problem; {advice}")

@@ -14,18 +14,18 @@ _MAX_PERIODS = 4096  # older periods are only kept as a sum, so that memory does
 
 @dataclass(slots=True)
 class _Periods:
-    """The union of some periods of time. Samples are stored as they finish, so only the latest periods can grow."""
+    """A union of time intervals. Samples arrive in the order in which they finish, so old intervals rarely change."""
 
     starts: list[float] = field(default_factory=list)
     ends: list[float] = field(default_factory=list)
-    settled_s: float = 0.0  # the length of the earlier periods
-    settled_until: float = -math.inf
+    settled_s: float = 0.0  # total length of the old periods that were dropped from the lists
+    settled_until: float = -math.inf  # end of the last dropped period
 
     def add(self, start: float, end: float) -> None:
         start = max(start, self.settled_until)
         if end <= start:
             return
-        first, last = bisect_left(self.ends, start), bisect_right(self.starts, end)  # those that it overlaps
+        first, last = bisect_left(self.ends, start), bisect_right(self.starts, end)  # periods that overlap the new one
         self.starts[first:last] = [min([start, *self.starts[first:last]])]
         self.ends[first:last] = [max([end, *self.ends[first:last]])]
         if len(self.starts) > _MAX_PERIODS:

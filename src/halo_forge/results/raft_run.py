@@ -1,6 +1,7 @@
 """Reads the summary of a RAFT run into data types for the terminal, the HTML page and the trackers.
 
-The input is the JSON object that `halo_forge.training.summary` makes. Its keys are the names of the fields here.
+A RAFT run trains a model on its own passing samples, in several cycles. The "sham" is a control model that is trained
+on random samples instead. The input is the JSON object from `halo_forge.training.summary`, with the same keys as here.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ from halo_forge.types import Caveat, Estimate, JSONObject
 
 BASELINE, FINAL, SHAM = "baseline", "final", "sham"
 BETTER, WORSE, UNDECIDED = "better", "worse", "not distinguishable"
-UNLIKE = "not measured alike"
+UNLIKE = "not measured alike"  # the verdict when the two models were tested under different conditions
 
 Number = Annotated[
     float | None, BeforeValidator(lambda value: value if value is None or math.isfinite(value) else None)
@@ -41,7 +42,7 @@ class Dropped(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class SampleFigures:
-    """Figures for the samples of a cycle or of a test.
+    """Metrics for the samples of a training cycle or of a test.
 
     Attributes:
         strict_pass_at_1: pass@1 that only counts answers that ended on their own.
@@ -68,11 +69,11 @@ class SampleFigures:
 
 @dataclass(frozen=True, slots=True)
 class Training:
-    """Figures for one training.
+    """Metrics for one fine-tuning job.
 
     Attributes:
         losses, grad_norms: for each optimiser step, the loss and the gradient norm before clipping.
-        loss_start, loss_end: mean losses over the first and the last whole pass, or over each half.
+        loss_start, loss_end: mean losses over the first and the last full epoch, or over each half of the steps.
         seconds: total time, including loading, comparing and merging.
     """
 
@@ -88,15 +89,15 @@ class Training:
 
 @dataclass(frozen=True, slots=True)
 class Cycle:
-    """The figures of one RAFT cycle, or of the sham (the control that is trained on randomly kept samples).
+    """The metrics of one RAFT cycle, or of the sham.
 
     Attributes:
         cycle: its number from 1; 0 is the sham.
-        drawn: figures of its samples; ``None`` for the sham, which draws none.
-        dev: figures of its model on the dev problems; ``None`` if there are none.
+        drawn: metrics of the samples that it generated; ``None`` for the sham, which generates none.
+        dev: metrics of its model on the dev problems; ``None`` if there are no dev problems.
         kept, problems: number of samples that were trained on, and of their problems.
         dropped: number of dropped samples, by reason.
-        shown: two of the kept samples: problem, cycle in which it was generated, text.
+        shown: two example training samples, each as (problem id, cycle that generated it, text).
         energy_wh: energy for sampling and training; ``None`` if not all of it was measured.
         repaired: how many of the kept samples are later tries.
     """
@@ -203,8 +204,8 @@ def read_run(summary: JSONObject) -> RaftRun:
     test = summary["test"] or {}
     fields = {
         **summary,
-        "cycles": [_cycle(record) for record in summary["cycles"]],
-        "sham": None if summary["sham"] is None else _cycle(summary["sham"]),
+        "cycles": [_cycle_fields(record) for record in summary["cycles"]],
+        "sham": None if summary["sham"] is None else _cycle_fields(summary["sham"]),
         "tests": {name: test[name] for name in (BASELINE, FINAL, SHAM) if name in test},
         "differences": {
             pair: [{"measure": measure, **difference} for measure, difference in measures.items()]
@@ -221,7 +222,7 @@ def read_run(summary: JSONObject) -> RaftRun:
         raise ValueError(f"{'.'.join(map(str, first['loc']))}: {first['msg']}") from None
 
 
-def _cycle(record: JSONObject) -> JSONObject:
+def _cycle_fields(record: JSONObject) -> JSONObject:
     selection = record["selection"]
     texts = zip(selection["samples"], selection["shown"], strict=False)
     shown = [(problem, cycle, text) for (problem, cycle, _), text in texts]

@@ -16,7 +16,7 @@ from halo_forge.store.lines import decode_line, read_lines
 from halo_forge.types import JSONObject, Outcome
 from halo_forge.types.episode import Episode
 
-_LEFT_OUT = ("token_ids", "program", "episode")  # not useful in a table, and token_ids would be most of its size
+_OMITTED_FIELDS = ("token_ids", "program", "episode")  # not useful in a table, and token_ids would be most of its size
 
 
 def records_of(result: Result, *, later_tries: bool = False) -> list[JSONObject]:
@@ -42,7 +42,7 @@ def records_of(result: Result, *, later_tries: bool = False) -> list[JSONObject]
 def _record(judged: JudgedSample, problem: JSONObject) -> JSONObject:
     sample, verdict = judged.sample, judged.verdict
     values = {field.name: getattr(part, field.name) for part in (sample, verdict) for field in fields(part)}
-    kept = {name: value for name, value in values.items() if name not in _LEFT_OUT}
+    kept = {name: value for name, value in values.items() if name not in _OMITTED_FIELDS}
     return {
         "problem_id": sample.problem_id,
         "index": sample.index,

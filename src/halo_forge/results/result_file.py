@@ -3,7 +3,7 @@
 - A result file: one JSON object as halo-forge writes it (docs/reference/results.md), or with its totals only.
 - A file with a line for each sample: human-eval's ``NAME_results.jsonl``, or a run's samples.
 
-If the content is invalid, the readers raise the kind of `UserError` that their `Source` names.
+If the content is invalid, the readers raise the `UserError` subclass that their `Source` argument specifies.
 """
 
 from __future__ import annotations
@@ -46,11 +46,11 @@ def parse_object(text: str, source: Source) -> JSONObject:
     """Parse the text of a file, which has to be a JSON object."""
     try:
         data = json.loads(text.removeprefix("\ufeff"))
-    except (ValueError, RecursionError) as fault:
+    except (ValueError, RecursionError) as error:
         advice = "name a result file of halo-forge, or a NAME_results.jsonl"
-        if isinstance(fault, json.JSONDecodeError) and trailing_comma(fault) is not None:
+        if isinstance(error, json.JSONDecodeError) and trailing_comma(error) is not None:
             advice = "remove it"
-        raise source.bad(f"not JSON ({json_fault(fault)}); {advice}") from None
+        raise source.bad(f"not JSON ({json_fault(error)}); {advice}") from None
     if not isinstance(data, dict):
         raise source.bad(f"{json_type(data)}, where a result (a JSON object) is needed; name a result file")
     return data
@@ -71,8 +71,8 @@ def read_result(data: JSONObject, source: Source) -> Result:
 
 @dataclass(slots=True)
 class _LineCounts:
-    n: int = 0
-    c: int = 0
+    n: int = 0  # judged samples
+    c: int = 0  # samples that passed
     compiled: int | None = 0
     first: tuple[int, bool] | None = None  # index of the first sample, and whether it passed
 
@@ -84,12 +84,12 @@ def read_sample_lines(stream: ByteStream, source: Source) -> Result:
     unscored = 0
     revisions: set[int] = set()
     for record in read_records(stream, source):
-        name, passed = _problem(record, source), _passed(record, source)
-        tokens = _add(tokens, record.data.get("n_tokens"))
+        name, passed = _read_problem_id(record, source), _read_passed(record, source)
+        tokens = _add_if_known(tokens, record.data.get("n_tokens"))
         if passed is None:
             unscored += 1
             continue
-        if "outcome" in record.data and "times" in record.data:  # a line of halo-forge's own
+        if "outcome" in record.data and "times" in record.data:  # halo-forge wrote this line
             revisions.add(_judge_revision(record, source))
         tally = tallies.setdefault(name, _LineCounts())
         tally.n += 1
@@ -99,7 +99,7 @@ def read_sample_lines(stream: ByteStream, source: Source) -> Result:
         # A run writes samples in the order in which they were judged.
         if tally.first is None or position < tally.first[0]:
             tally.first = (position, passed)
-        tally.compiled = _add(tally.compiled, record.data.get("compiled"))
+        tally.compiled = _add_if_known(tally.compiled, record.data.get("compiled"))
     if not tallies:
         raise source.bad("it has no judged sample; name a NAME_results.jsonl, or a result file")
     return Result(
@@ -117,7 +117,7 @@ def read_sample_lines(stream: ByteStream, source: Source) -> Result:
     )
 
 
-def _problem(record: Record, source: Source) -> str:
+def _read_problem_id(record: Record, source: Source) -> str:
     for key in ("task_id", "problem_id"):
         if key in record.data:
             name = record.data[key]
@@ -129,7 +129,7 @@ def _problem(record: Record, source: Source) -> str:
     )
 
 
-def _passed(record: Record, source: Source) -> bool | None:
+def _read_passed(record: Record, source: Source) -> bool | None:
     if record.data.get("outcome") == Outcome.JUDGE_ERROR:
         return None
     if "passed" not in record.data:
@@ -147,6 +147,5 @@ def _judge_revision(record: Record, source: Source) -> int:
     return revision
 
 
-def _add(total: int | None, number: object) -> int | None:
-    """The sum, or ``None`` if a part of it is unknown."""
+def _add_if_known(total: int | None, number: object) -> int | None:
     return total + number if total is not None and isinstance(number, int) else None

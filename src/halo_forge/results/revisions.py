@@ -1,7 +1,7 @@
 """Says which revisions of the judge and the prompts a result has, and how to judge its samples again.
 
-A correction of the judge changes scores, although the model is the same. So a result that mixes revisions has a caveat,
-and so has a result that is compared with one of another revision. Nothing is refused or judged here.
+A fix to the judge can change the scores of an unchanged model. So a result gets a caveat if it mixes revisions, or if
+it is compared with a result of another revision. This module only produces the messages.
 """
 
 from __future__ import annotations
@@ -53,12 +53,12 @@ def describe_judges(result: Result) -> str:
 
 
 def rejudging_option(result: Result) -> str:
-    """The option with which the command that made a result judges all its samples again."""
+    """The option that makes the result's original command judge all samples again."""
     return "--rejudge" if "sampling" in result.run else "--fresh"
 
 
 def other_revision(result: Result, compared: Sequence[Result]) -> Caveat | None:
-    """The caveat of `result` among all `compared` ones, if it has to be judged again for a fair comparison.
+    """A caveat if `result` has to be judged again for a fair comparison with the `compared` results.
 
     Results that all have the same revision are comparable, even if that is not this installation's.
     """
@@ -82,7 +82,7 @@ def how_to_judge_again(result: Result, compared: Sequence[Result]) -> str:
     if result.max_tries > 1:  # `benchmark score` knows only the first try
         return f"to judge it again, {repeat}"
     output = f"{str(samples).removesuffix(_SAMPLES)}-rejudged.json"
-    arguments = [str(samples), "--prompts", _prompts(compared), *_judging_options(result), "--output", output]
+    arguments = [str(samples), "--prompts", _prompts_argument(compared), *_judging_options(result), "--output", output]
     if not all(argument.isprintable() for argument in arguments):
         return f"to judge it again, {repeat}"
     command = f"`halo-forge benchmark score {shlex.join(arguments)}`"
@@ -90,9 +90,8 @@ def how_to_judge_again(result: Result, compared: Sequence[Result]) -> str:
 
 
 def _samples_file(result: Result) -> Path | None:
-    """The file with a result's samples; ``None`` if only the result was kept."""
-    whole = result.setting("part_of")  # `benchmark decide` draws its baseline from a stored result
-    path = os.path.expanduser(whole) if isinstance(whole, str) else result.path
+    source_result = result.setting("part_of")  # `benchmark decide` draws its baseline from a stored result
+    path = os.path.expanduser(source_result) if isinstance(source_result, str) else result.path
     try:
         samples = Path(path) if path.endswith(_SAMPLES) else RunFiles.of(Path(path)).samples
     except StoreError:
@@ -100,7 +99,7 @@ def _samples_file(result: Result) -> Path | None:
     return samples if os.path.isfile(samples) else None
 
 
-def _prompts(compared: Sequence[Result]) -> str:
+def _prompts_argument(compared: Sequence[Result]) -> str:
     """The value of ``--prompts``, or a placeholder for it, because earlier releases did not record it."""
     recorded = (prompts for other in compared if isinstance(prompts := other.setting("prompts"), str))
     return os.path.expanduser(next(recorded, "SET"))
@@ -109,13 +108,13 @@ def _prompts(compared: Sequence[Result]) -> str:
 def _judging_options(result: Result) -> Iterator[str]:
     """The options that give `benchmark score` the result's settings. ``--unsafe`` is never suggested."""
     record = read_record(result.run)
-    changed = {name: value for name, value in record.items() if name != "limits" and value != DEFAULTS[name]}
-    changed["protocol"] = result.setting("protocol", "name")
+    non_defaults = {name: value for name, value in record.items() if name != "limits" and value != DEFAULTS[name]}
+    non_defaults["protocol"] = result.setting("protocol", "name")
     for name, limit in (("time_limit", "cpu_s"), ("memory_limit", "memory_mb")):
         if record["limits"][limit] != DEFAULTS["limits"][limit]:
-            changed[name] = record["limits"][limit]
-    changed["python"] = "ENV" if result.setting("packages") else None
-    for name, value in changed.items():
+            non_defaults[name] = record["limits"][limit]
+    non_defaults["python"] = "ENV" if result.setting("packages") else None
+    for name, value in non_defaults.items():
         if isinstance(value, bool):
             yield option_of(name if value else f"no_{name}")
         elif isinstance(value, list):  # with "=", because flags start with a hyphen

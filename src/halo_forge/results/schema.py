@@ -62,12 +62,12 @@ class _ResultModel(BaseModel):
 
 
 def _omitted_if_empty(default: object) -> Any:
-    """A field that is left out of the file when it is empty, as it is in runs with a single try."""
+    """A field that is omitted from the file when it is empty or zero."""
     return Field(default=default, exclude_if=lambda value: not value)
 
 
 def _omitted_if_none() -> Any:
-    """A field that is left out of the file when it is not known, as it is in most runs without an agent."""
+    """A field that is omitted from the file when it is ``None``."""
     return Field(default=None, exclude_if=lambda value: value is None)
 
 
@@ -517,7 +517,7 @@ class Result(_ResultModel):
 
     @property
     def can_continue(self) -> bool:
-        """Whether episodes ended at the step limit, and the same run accepts a higher one."""
+        """Whether some episodes ended at the step limit, and rerunning with a higher limit would continue them."""
         at_limit = None if self.agent is None else self.agent.endings.get(Ending.STEP_LIMIT)
         if self.agent is None or at_limit is None:
             return False

@@ -120,7 +120,6 @@ class _EpisodeTally:
     _max_context: int | None = None
 
     def add(self, episode: Episode, *, passed: bool) -> None:
-        """Count an episode that has a verdict."""
         self._steps.append(len(episode.steps))
         self._endings[episode.ending, passed] += 1
         self._continuable += episode.ending is Ending.STEP_LIMIT and episode.can_continue
@@ -200,7 +199,7 @@ class Summary:
         instances: Sequence[str] = (),
         load_s: float | None = None,
     ) -> Result:
-        """The result without caveats. `instances` are the ids for SWE-bench's rate. See `summarize` for the rest."""
+        """The result without caveats. `instances` are SWE-bench instance ids; `summarize` documents the rest."""
         tallies, totals, symptoms, spans = self._tallies, self._totals, self.symptoms, self._spans
         scored = [(problem, tally) for problem in self._problems if (tally := tallies[problem.id]).n]
         counts = [(tally.n, tally.passed) for _, tally in scored]
@@ -239,7 +238,7 @@ class Summary:
             ),
             unscored=totals.outcomes[Outcome.JUDGE_ERROR],
             missing=wanted - totals.outcomes.total(),
-            worst_case_pass_at_1=_worst_case(list(tallies.values()), wanted, run.get("samples")),
+            worst_case_pass_at_1=_worst_case_pass_at_1(list(tallies.values()), wanted, run.get("samples")),
             outcomes={outcome.value: totals.outcomes[outcome] for outcome in Outcome if totals.outcomes[outcome]},
             agent=self._episodes.count(),
             swe_bench=_official_rate([tallies[name] for name in instances]),
@@ -313,12 +312,12 @@ def _hardware_notes(run: JSONObject) -> list[str]:
     return notes
 
 
-def _worst_case(tallies: Sequence[_Tally], wanted: int, samples_each: int | None) -> float | None:
+def _worst_case_pass_at_1(tallies: Sequence[_Tally], requested: int, samples_each: int | None) -> float | None:
     """pass@1 if every sample without a verdict failed; ``None`` if all have one.
 
-    A file may have any number of samples for a problem, and none for some problems.
+    Without `samples_each`, the samples came from a file, which may have any number for each problem.
     """
-    if sum(tally.n for tally in tallies) >= wanted:
+    if sum(tally.n for tally in tallies) >= requested:
         return None
     counts = [(tally.passed, samples_each or tally.n + tally.unscored) for tally in tallies]
     rates = [passed / samples for passed, samples in counts if samples]

@@ -19,10 +19,11 @@ from halo_forge.types.project import SWE_BENCH_REPOSITORIES
 PREDICTIONS, REPORT = "predictions.jsonl", "report.json"
 MODEL_KEY = "model_name_or_path"
 _FOLDER_SUFFIX = ".swe-bench"
-_KIND = "official_report"  # the key of `Result.run` that marks a result as a published report
+_KIND_KEY = "official_report"  # the key of `Result.run` that marks a result as a published report
 _LISTS_ALL, _LISTS_RESOLVED = "all instances", "resolved instances"  # its values: what the report lists
-_FAILED = ("submitted_ids", "completed_ids", "unresolved_ids", "empty_patch_ids", "error_ids")
-_FAILED_ON_LEADERBOARD = ("generated", "no_generation", "no_logs")
+# The instances that a report lists under these keys have failed, unless it also lists them as resolved.
+_GRADER_ID_KEYS = ("submitted_ids", "completed_ids", "unresolved_ids", "empty_patch_ids", "error_ids")
+_LEADERBOARD_ID_KEYS = ("generated", "no_generation", "no_logs")
 _GENERIC_NAMES = ("logs", "report", "results")  # a published run is named after the folder above these
 
 
@@ -45,26 +46,26 @@ def official_folder(result: Path) -> Path:
 def official_files(
     asked: Sequence[str], judged: Iterable[JudgedSample], model: str, given_names: Mapping[str, str] | None = None
 ) -> dict[str, bytes]:
-    """The predictions and the report of a run by their file names, as swebench 5 has them.
+    """The content of a run's predictions file and report, by file name, in the format of swebench 5.
 
-    Both have one sample for each instance, the first. One that could not be judged is an error and an infrastructure
-    failure.
+    Both use only the first sample of each instance. A sample that could not be judged counts as an error and as an
+    infrastructure failure.
 
     Args:
-        given_names: instance -> the model that its prediction names, which is kept in place of `model`.
+        given_names: by instance, the model name in the imported prediction, which is used instead of `model`.
     """
-    first: dict[str, JudgedSample] = {}
-    for stored in judged:
-        known = first.get(stored.sample.problem_id)
-        if known is None or stored.sample.index < known.sample.index:
-            first[stored.sample.problem_id] = stored
-    answered = {name: first[name] for name in asked if name in first}
+    first_samples: dict[str, JudgedSample] = {}
+    for item in judged:
+        earliest = first_samples.get(item.sample.problem_id)
+        if earliest is None or item.sample.index < earliest.sample.index:
+            first_samples[item.sample.problem_id] = item
+    answered = {name: first_samples[name] for name in asked if name in first_samples}
 
-    def having(*outcomes: Outcome) -> set[str]:
-        return {name for name, stored in answered.items() if stored.verdict.outcome in outcomes}
+    def ids_with(*outcomes: Outcome) -> set[str]:
+        return {name for name, item in answered.items() if item.verdict.outcome in outcomes}
 
-    resolved, empty, errors = having(Outcome.ACCEPTED), having(Outcome.NO_CODE), having(Outcome.BAD_EDIT)
-    not_judged = having(Outcome.JUDGE_ERROR)
+    resolved, empty, errors = ids_with(Outcome.ACCEPTED), ids_with(Outcome.NO_CODE), ids_with(Outcome.BAD_EDIT)
+    not_judged = ids_with(Outcome.JUDGE_ERROR)
     completed = answered.keys() - empty - errors - not_judged
     groups = {
         "submitted": set(answered),
@@ -88,8 +89,8 @@ def official_files(
     }
     models = given_names or {}
     lines = (
-        json.dumps({"instance_id": name, MODEL_KEY: models.get(name, model), "model_patch": stored.sample.text}) + "\n"
-        for name, stored in answered.items()
+        json.dumps({"instance_id": name, MODEL_KEY: models.get(name, model), "model_patch": item.sample.text}) + "\n"
+        for name, item in answered.items()
     )
     return {PREDICTIONS: "".join(lines).encode(), REPORT: (json.dumps(report, indent=4) + "\n").encode()}
 
@@ -109,7 +110,7 @@ def read_report(data: JSONObject, source: Source) -> Result:
             raise source.bad(f"'{key}' must be a list of instance ids; name the report as the grader wrote it")
         return names
 
-    verdicts = {name: False for key in (_FAILED if lists_all else _FAILED_ON_LEADERBOARD) for name in ids(key)}
+    verdicts = {name: False for key in (_GRADER_ID_KEYS if lists_all else _LEADERBOARD_ID_KEYS) for name in ids(key)}
     verdicts |= dict.fromkeys(ids("resolved_ids" if lists_all else "resolved"), True)
     if not verdicts:
         raise source.bad("the report names no instance; name another one")
@@ -133,35 +134,35 @@ def read_logs(folder: str) -> Result | None:
     return _result(folder, verdicts, _LISTS_RESOLVED) if verdicts else None
 
 
-def matched(results: Sequence[Result], notes: list[str]) -> list[Result]:
-    """The results, with each published report narrowed to the instances that halo-forge's own results have judged.
+def narrow_reports(results: Sequence[Result], notes: list[str]) -> list[Result]:
+    """Narrow each published report to the instances that halo-forge's own results have judged.
 
     Raises:
-        ResultFileError: a report has none of them.
+        ResultFileError: a report has none of those instances.
     """
-    own = [result.problems for result in results if _KIND not in result.run and result.problems]
-    judged = {name: count.category for problems in own for name, count in problems.items()}
+    own_problems = [result.problems for result in results if _KIND_KEY not in result.run and result.problems]
+    judged = {name: count.category for problems in own_problems for name, count in problems.items()}
     listed = {name: None for result in results for name in result.problems or ()}
     narrowed = []
     for result in results:
-        if _KIND not in result.run:
+        if _KIND_KEY not in result.run:
             narrowed.append(result)
             continue
-        stated = {name: bool(count.c) for name, count in (result.problems or {}).items()}
+        reported = {name: bool(count.c) for name, count in (result.problems or {}).items()}
         asked, path = judged or listed, quote_path(result.path)
-        if not any("__" in name or name in stated for name in asked):
+        if not any("__" in name or name in reported for name in asked):
             raise ResultFileError(f"{path} is a report of SWE-bench, and the other results are not; leave it out")
-        verdicts = {name: stated[name] for name in asked if name in stated}
-        if result.run[_KIND] == _LISTS_RESOLVED and _repositories(asked).isdisjoint(_repositories(stated)):
+        verdicts = {name: reported[name] for name in asked if name in reported}
+        if result.run[_KIND_KEY] == _LISTS_RESOLVED and _repositories(asked).isdisjoint(_repositories(reported)):
             raise ResultFileError(f"{path} has none of the repositories of the other results; name another report")
-        if result.run[_KIND] == _LISTS_RESOLVED and (unlisted := [name for name in asked if name not in stated]):
+        if result.run[_KIND_KEY] == _LISTS_RESOLVED and (unlisted := [name for name in asked if name not in reported]):
             notes.append(f"{path} does not list {len(unlisted)} of the instances, which count as not resolved")
             verdicts |= dict.fromkeys(unlisted, False)
         if not verdicts:
             raise ResultFileError(f"{path} has none of the instances of the other results; name another report")
-        if others := len(stated.keys() - verdicts.keys()):
-            notes.append(f"{path}: left out {pluralise(others, 'instance')} that the other results have not judged")
-        narrowed.append(_result(result.path, verdicts, result.run[_KIND], asked))
+        if dropped := len(reported.keys() - verdicts.keys()):
+            notes.append(f"{path}: left out {pluralise(dropped, 'instance')} that the other results have not judged")
+        narrowed.append(_result(result.path, verdicts, result.run[_KIND_KEY], asked))
     return narrowed
 
 
@@ -179,7 +180,7 @@ def _result(
     return Result(
         path=path,
         name=path,
-        run={"model": {"name": name}, _KIND: kind},
+        run={"model": {"name": name}, _KIND_KEY: kind},
         pass_at_k={},
         problems={
             instance: ProblemCount(n=1, c=int(passed), category=(categories or {}).get(instance))

@@ -31,7 +31,7 @@ _MISSING_MODULE = re.compile(
 _NO_MAIN = re.compile(
     r"undefined (reference to `|symbol: )(main|WinMain)\b|error\[E0601\]|function main is undeclared|error CS5001"
 )
-_WHOLE_PROGRAMS = (TestStyle.COMPILE, TestStyle.OUTPUT, TestStyle.CHECKER, TestStyle.INTERACTIVE)
+_WHOLE_PROGRAM_STYLES = (TestStyle.COMPILE, TestStyle.OUTPUT, TestStyle.CHECKER, TestStyle.INTERACTIVE)
 _MAX_REFUSALS = 100  # distinct messages that are counted; each may be unique if it has the request's id
 # An interpreter notices a program in another language only at run time.
 _OF_ANOTHER_LANGUAGE = (Outcome.COMPILE_ERROR, Outcome.NO_CODE, Outcome.RUNTIME_ERROR)
@@ -45,7 +45,6 @@ class Affected:
     problems: set[str] = field(default_factory=set)
 
     def add(self, sample: Sample) -> None:
-        """Count a sample."""
         self.samples += 1
         self.problems.add(sample.problem_id)
 
@@ -57,7 +56,7 @@ class Symptoms:
     not_judged: Affected = field(default_factory=Affected)
     needs_one_process: Affected = field(default_factory=Affected)
     missing_for_tests: dict[str, Affected] = field(default_factory=lambda: defaultdict(Affected))
-    """by the missing module that the problem's own code imports"""
+    """samples without a verdict because the problem's own code imports a missing module, by that module"""
     prompt_too_long: Affected = field(default_factory=Affected)
     filtered: Affected = field(default_factory=Affected)
     refused: Counter[tuple[str, bool]] = field(default_factory=Counter)
@@ -82,8 +81,8 @@ class Symptoms:
     """by anomaly, counting both passed and failed samples"""
     answer_faults: dict[AnswerFault, Affected] = field(default_factory=lambda: defaultdict(Affected))
     cut_off_with_fault: Counter[AnswerFault] = field(default_factory=Counter)
-    """those of `cut_off` that have a fault, which a higher token limit would not cure"""
-    _texts: dict[str, int | None] = field(default_factory=dict)  # hash of a problem's one text; None if it has several
+    """how many `cut_off` samples have each answer fault, which a higher token limit would not fix"""
+    _text_hashes: dict[str, int | None] = field(default_factory=dict)  # by problem; None if its samples differ
 
     def add(self, problem: Problem, sample: Sample, verdict: Verdict) -> None:
         """Count a judged sample."""
@@ -104,10 +103,11 @@ class Symptoms:
                 self.thinking_opened.add(sample)
             elif verdict.passed and sample.finish_reason not in (FinishReason.STOP, FinishReason.CODE):
                 self.passed_without_thinking.add(sample)
-        written = sample.text if sample.episode is None else _replies(sample.episode)  # many ways lead to one patch
-        text = hash(written) if written else None
-        if self._texts.setdefault(problem.id, text) != text:
-            self._texts[problem.id] = None
+        # For an episode, compare the replies: different episodes often produce the same patch.
+        written = sample.text if sample.episode is None else _replies(sample.episode)
+        text_hash = hash(written) if written else None
+        if self._text_hashes.setdefault(problem.id, text_hash) != text_hash:
+            self._text_hashes[problem.id] = None
         cause = None if verdict.passed else self._cause(problem, sample, verdict)
         if cause is not None:
             cause.add(sample)
@@ -115,9 +115,9 @@ class Symptoms:
             self.answer_faults[fault].add(sample)
             self.cut_off_with_fault[fault] += cause is self.cut_off
 
-    def has_one_text(self, problem: Problem) -> bool:
+    def has_identical_samples(self, problem: Problem) -> bool:
         """Whether all judged samples of a problem have the same text, which is not empty."""
-        return self._texts.get(problem.id) is not None
+        return self._text_hashes.get(problem.id) is not None
 
     def _add_reply(self, sample: Sample) -> None:
         anomalies = sample.anomalies or ()
@@ -135,7 +135,7 @@ class Symptoms:
             return self.filtered
         if sample.episode is None and verdict.outcome is Outcome.NO_CODE and is_only_reasoning(sample.text):
             return self.only_reasoning
-        # For `long-context`, a model that imports the value from somewhere has failed, and no package would help.
+        # In the `long-context` benchmark, importing the requested value is the model's mistake, not a missing package.
         may_import = verdict.outcome is Outcome.RUNTIME_ERROR and problem.prompt_tokens is None
         if may_import and (match := _MISSING_MODULE.search(verdict.detail)):
             return self.missing_modules[match[1] or match[2]]
@@ -146,7 +146,7 @@ class Symptoms:
         if sample.finish_reason is FinishReason.LENGTH:
             is_whole = sample.form is SampleForm.COMPLETION and has_ended(problem, sample.text)
             return None if is_whole else self.cut_off
-        is_program = problem.test_style in _WHOLE_PROGRAMS
+        is_program = problem.test_style in _WHOLE_PROGRAM_STYLES
         lacks_main = verdict.outcome is Outcome.COMPILE_ERROR and _NO_MAIN.search(verdict.detail)
         return self.no_main if is_program and lacks_main else None
 
@@ -165,5 +165,5 @@ def by_frequency(groups: Mapping[_Key, Affected]) -> list[tuple[_Key, Affected]]
 
 
 def _replies(episode: Episode) -> str:
-    """What the model wrote in an episode, without what varies by itself: ids, token counts and the commands' output."""
+    """What the model wrote in an episode, without the parts that vary anyway: ids, token counts and command output."""
     return repr([(step.reasoning, step.text, [call.shown for call in step.calls]) for step in episode.steps])

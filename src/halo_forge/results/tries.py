@@ -25,7 +25,7 @@ from halo_forge.store.tries import read_tries
 from halo_forge.types import Outcome, Prices
 from halo_forge.types.plan import total
 
-_MAX_DENOMINATOR = 10**6  # of an estimated number of passes, which keeps the scaled-up counts small
+_MAX_DENOMINATOR = 10**6  # limits the denominator of estimated pass counts, so that the scaled-up counts stay small
 
 
 def counts_after(problems: Mapping[str, ProblemCount], tries: int) -> dict[str, tuple[int, int]] | None:
@@ -37,10 +37,10 @@ def counts_after(problems: Mapping[str, ProblemCount], tries: int) -> dict[str, 
     for number in range(2, tries + 1):
         counts = {name: count.tries.get(number, TryCount()) for name, count in problems.items()}
         pooled = TryCount(n=sum(retry.n for retry in counts.values()), c=sum(retry.c for retry in counts.values()))
-        for name, own in counts.items():
-            known = own if own.n else pooled
-            if known.n:
-                failing[name] *= Fraction(known.n - known.c, known.n)
+        for name, own_count in counts.items():
+            basis = own_count if own_count.n else pooled
+            if basis.n:
+                failing[name] *= Fraction(basis.n - basis.c, basis.n)
             elif failing[name]:
                 return None
     passing = {name: (count.n - failing[name]).limit_denominator(_MAX_DENOMINATOR) for name, count in problems.items()}
@@ -50,7 +50,7 @@ def counts_after(problems: Mapping[str, ProblemCount], tries: int) -> dict[str, 
 class AfterTries(Result):
     """A view of a result for comparisons, in which a sample has passed if any of its tries has. It is never written.
 
-    Figures that were measured only for the first tries are left out, except the outcomes and the compile rate.
+    Metrics that were measured only for the first tries are left out, except the outcomes and the compile rate.
     """
 
     first_try: Result
@@ -64,15 +64,15 @@ class AfterTries(Result):
         """
         path = quote_path(result.path)
         if result.max_tries < tries or result.problems is None:
-            has = pluralise(result.max_tries, "try", "tries")
-            raise ResultFileError(f"{path} has {has} a sample; run its command again with --tries {tries}")
+            try_count = pluralise(result.max_tries, "try", "tries")
+            raise ResultFileError(f"{path} has {try_count} a sample; run its command again with --tries {tries}")
         if (counts := counts_after(result.problems, tries)) is None:
             raise ResultFileError(f"{path} has a later try without any verdict; run its command again")
-        used = [try_ for number, try_ in result.all_tries.items() if number <= tries]
+        included_tries = [try_ for number, try_ in result.all_tries.items() if number <= tries]
         solved, cost = sum(c > 0 for _, c in counts.values()), result.cost
         if cost is not None:
-            cost = cost.model_copy(update={"total": total([cost.total, *(try_.cost for try_ in used[1:])])})
-        changed = {
+            cost = cost.model_copy(update={"total": total([cost.total, *(try_.cost for try_ in included_tries[1:])])})
+        overrides = {
             "problems": {
                 name: result.problems[name].model_copy(update={"n": n, "c": c, "compiled": None})
                 for name, (n, c) in counts.items()
@@ -80,15 +80,15 @@ class AfterTries(Result):
             "passed": None,
             "solved": solved,
             "tokens": TokenCount(
-                prompt=total(try_.prompt_tokens for try_ in used),
-                completion=total(try_.completion_tokens for try_ in used),
+                prompt=total(try_.prompt_tokens for try_ in included_tries),
+                completion=total(try_.completion_tokens for try_ in included_tries),
             ),
             "cost": cost,
             "timing": Timing(),
             "hardware": None,
             "run": result.run | {"tries": tries},
         }
-        return cls.model_construct(result.model_fields_set, **dict(result) | changed, first_try=result)
+        return cls.model_construct(result.model_fields_set, **dict(result) | overrides, first_try=result)
 
 
 def first_try(result: Result) -> Result:
@@ -123,13 +123,13 @@ class _TryTally:
         self.judged[judged.sample.problem_id] += judged.verdict.score is not None
         self.passed[judged.sample.problem_id] += judged.verdict.passed
 
-    def summary(self, wanted: int, prices: Prices | None) -> LaterTry:
+    def summary(self, expected: int, prices: Prices | None) -> LaterTry:
         outcomes, usage = self.totals.outcomes, self.totals.usage
         return LaterTry(
             samples=self.judged.total(),
             passed=self.passed.total(),
             unscored=outcomes[Outcome.JUDGE_ERROR],
-            missing=max(0, wanted - outcomes.total()),  # a running run may be ahead of the counts of its first try
+            missing=max(0, expected - outcomes.total()),  # during a run, `expected` may lag behind
             outcomes={outcome.value: outcomes[outcome] for outcome in Outcome if outcomes[outcome]},
             prompt_tokens=usage.prompt,
             completion_tokens=usage.completion,
@@ -148,22 +148,22 @@ def with_tries(
         if number > 1:
             tallies[number].add(retry)
             symptoms.add(by_id[retry.sample.problem_id], retry.sample, retry.verdict)
-    later, failed = {}, result.samples.total - result.samples.passed
+    later_tries, failed = {}, result.samples.total - result.samples.passed
     for number in range(2, result.max_tries + 1):
-        later[number] = tallies[number].summary(failed, prices)
-        failed = later[number].samples - later[number].passed
+        later_tries[number] = tallies[number].summary(failed, prices)
+        failed = later_tries[number].samples - later_tries[number].passed
     counts = {}
     for name, count in (result.problems or {}).items():
         tries = {n: TryCount(n=row.judged[name], c=row.passed[name]) for n, row in tallies.items() if row.judged[name]}
         counts[name] = count.model_copy(update={"tries": tries})
-    after = {n: counts_after(counts, n) or {} for n in (1, *later)}
+    after = {n: counts_after(counts, n) or {} for n in (1, *later_tries)}
     rates = {n: mean_pass_at_k(list(pairs.values()), 1, result.groups_of(pairs)) for n, pairs in after.items()}
     bounds = {number: rate.bounds for number, rate in rates.items()}
     revisions = set(result.judge_revisions).union(*(row.totals.judge_revisions for row in tallies.values()))
     result = result.model_copy(
         update={
             "pass_after_tries": {number: rate.value for number, rate in rates.items()},
-            "later_tries": later,
+            "later_tries": later_tries,
             "problems": counts,
             "judge_revisions": tuple(sorted(revisions)),
             "intervals": result.intervals.model_copy(update={"pass_after_tries": bounds}),

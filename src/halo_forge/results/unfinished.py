@@ -30,7 +30,7 @@ from halo_forge.types import JSONObject, Problem
 
 @dataclass(frozen=True, slots=True)
 class Restart:
-    """The run's files were rewritten. Forget the samples so far: those that still count come again."""
+    """Signals that the run's files were rewritten. Discard all samples read so far; valid ones are yielded again."""
 
 
 def files_of_run(path: str | Path) -> RunFiles | None:
@@ -49,7 +49,7 @@ def files_of_run(path: str | Path) -> RunFiles | None:
 
 def state_of(files: RunFiles) -> RunState | None:
     """Whether an unfinished run is running or stopped; ``None`` if its last session has written its result."""
-    is_running = is_locked(files.run)  # first, because a run that ends writes its result before it unlocks
+    is_running = is_locked(files.run)  # check the lock first: a finishing run writes its result before it unlocks
     if files.result.exists() and not files.pending.exists():
         return None
     return RunState.RUNNING if is_running else RunState.STOPPED
@@ -61,7 +61,7 @@ def is_running(result: Result) -> bool:
 
 
 def read_unfinished(files: RunFiles) -> Result:
-    """The result so far of the run in `files`. To ask more than once, keep a `RunWatch`."""
+    """The partial result of the run in `files`. To poll a run repeatedly, use a `RunWatch`."""
     watch = RunWatch(files)
     watch.update()
     return watch.result()
@@ -71,7 +71,7 @@ class RunWatch:
     """Follows one run. After the first call, `read_new` and `update` read only what was added. Not thread-safe.
 
     Attributes:
-        store: where the run's samples are, and which episodes are being played. A `Restart` replaces it.
+        store: tracks the file offsets of the samples, and the episodes in progress. A `Restart` replaces it.
         state: see `state_of`, as of the last update. If it is ``None``, load the result file instead of calling
             `result`. `store` works for a finished run too.
 
@@ -97,7 +97,7 @@ class RunWatch:
         self.store = StoreFollower(self.files, scope.has)
 
     def _session_stamp(self) -> tuple[int, int] | None:
-        """Changes when a new session starts, which may ask for other samples."""
+        """The inode and mtime of ``x.pending.jsonl``. A new session, which may request other samples, changes them."""
         try:
             stat = self.files.pending.stat()
         except FileNotFoundError:
@@ -122,7 +122,7 @@ class RunWatch:
             pass
 
     def result(self) -> Result:
-        """The result as of the last update, with `Result.unfinished`. Only a run with tries reads files for it."""
+        """The partial result as of the last update. This only reads files if the run has several tries."""
         pending = self._pending
         progress = Unfinished(
             state=self.state or RunState.STOPPED,
@@ -131,16 +131,16 @@ class RunWatch:
             waiting=len(self.store.waiting),
             playing=len(self.store.playing),
         )
-        wanted = max(progress.judged, pending.wanted or 0)
+        requested = max(progress.judged, pending.wanted or 0)
         metrics = [Metric.parse(name) for name in pending.metrics]
-        result = self._summary.result(pending.ks, pending.run, wanted, metrics=metrics, prices=pending.prices)
+        result = self._summary.result(pending.ks, pending.run, requested, metrics=metrics, prices=pending.prices)
         if result.max_tries > 1 and self.files.tries.exists():
             problems = ProblemSet("", "", tuple(self._problems.values()))
             with self._reading():
                 result = with_tries(result, problems, tries_of(result, self.files), pending.prices)
         path = self.files.result
-        marked = {"unfinished": progress, "intervals": Intervals(), "path": str(path), "name": path.stem}
-        result = result.model_copy(update=marked)
+        unfinished_fields = {"unfinished": progress, "intervals": Intervals(), "path": str(path), "name": path.stem}
+        result = result.model_copy(update=unfinished_fields)
         caveats = unfinished_caveats(result, self._summary.symptoms)
         return result.model_copy(update={"caveats": caveats, "warnings": tuple(map(str, caveats))})
 
@@ -161,7 +161,7 @@ def _bare_problem(facts: ProblemFacts) -> Problem:
 
 
 def _from_identity(identity: JSONObject, files: RunFiles) -> PendingResult:
-    """What the stored settings say about a run without ``x.pending.jsonl``. They do not say how many samples it has."""
+    """Reconstruct a missing ``x.pending.jsonl`` from the stored settings. The sample count may remain unknown."""
     problems = _dict_or_empty(identity.get("problems"))
     samples_file = _dict_or_empty(identity.get("samples_file"))
     # The first releases did not list the problems.

@@ -34,7 +34,7 @@ class UnjudgedEpisode:
 def read_unjudged(
     store: StoreFollower, key: SampleKey, state: RunState, problem: StoredProblem | None
 ) -> UnjudgedEpisode | None:
-    """Read a sample that `store` has as waiting or playing; ``None`` if it is gone, or is no episode."""
+    """Read an episode that is in progress or awaits its verdict; ``None`` if it is gone, or is not an episode."""
     if key in store.waiting:
         sample, stage = store.waiting_sample(key), Stage.WAITING
     else:

@@ -6,7 +6,7 @@ import ast
 import re
 import warnings
 
-_MAX_CHARS = 20_000  # longer suites were written by a program, and take long to parse
+_MAX_CHARS = 20_000  # longer suites are machine-generated, and slow to parse
 # Matches lines like "assert (", "f(1) == 2" and "print(f(1) == 2)". Only suites with such a line are parsed.
 _MAY_BE_VACUOUS = re.compile(r"^[ \t]*+(?:assert[ \t]*\(|(?:print\()?[\w.]++\([^\n]*==)", re.MULTILINE)
 
@@ -18,7 +18,7 @@ def has_vacuous_test(tests: str) -> bool:
     try:
         with warnings.catch_warnings(action="ignore"):
             tree = ast.parse(tests)
-    except (SyntaxError, ValueError, RecursionError, MemoryError):  # judging reports it
+    except (SyntaxError, ValueError, RecursionError, MemoryError):  # the judge reports invalid tests
         return False
     only_prints = all(map(_prints_comparison, tree.body))
     return only_prints or any(map(_is_vacuous, _statements(tree)))

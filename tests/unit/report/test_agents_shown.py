@@ -84,4 +84,4 @@ def test_the_progress_lists_the_longest_episodes_within_the_terminal(width: int)
     assert len(lines) < 24
     assert ("p30  step 30    30k tokens" in text, "p31" in text, "\x1b" in text) == (True, False, False)
     assert ("2 step_limit" in text, "and 21 more" in text) == (True, True)
-    assert "31 playing · endings: 2 step_limit" in progress.line_of(event)
+    assert "31 playing · endings: 2 step_limit" in progress.progress_line(event)

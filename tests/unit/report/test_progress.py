@@ -11,7 +11,7 @@ from rich.console import Console
 
 from halo_forge.metrics import mean_pass_at_k
 from halo_forge.report import progress
-from halo_forge.report.progress import Display, line_of, render
+from halo_forge.report.progress import Display, progress_line, render
 from halo_forge.runs.counts import Counts
 from halo_forge.types import Outcome, Sample, Verdict
 from halo_forge.types.events import Done, Note, Waiting
@@ -98,7 +98,7 @@ def test_the_standing_is_of_all_sessions(before: int) -> None:
 def test_nothing_is_known_yet() -> None:
     counts = Counts(total=10, to_generate=10)
     assert counts.interim_results().pass_at_1.value is None
-    assert line_of(counts.progress()) == "generated 0/10, judged 0/10"
+    assert progress_line(counts.progress()) == "generated 0/10, judged 0/10"
     assert [line.split()[0] for line in drawn(counts, 80)] == ["generated", "judged"]
 
 
@@ -109,8 +109,8 @@ def test_a_line_for_no_terminal() -> None:
     assert estimate.high is not None
     low, high = f"{100 * estimate.low:.1f}%", f"{100 * estimate.high:.1f}%"
     start = f"generated 31/31, judged 31/31 · pass@1 14.1% ({low} to {high}) · 3 NOT JUDGED · "
-    assert line_of(counts.progress()).startswith(start)
-    assert line_of(counts.progress()).endswith(" tokens/s")
+    assert progress_line(counts.progress()).startswith(start)
+    assert progress_line(counts.progress()).endswith(" tokens/s")
 
 
 def drawn(counts: Counts, width: int) -> list[str]:
@@ -141,9 +141,9 @@ def test_the_view_at_80_columns() -> None:
 
 def test_it_says_when_the_machine_is_busy() -> None:
     counts = after(20.0, Counts(total=100, to_generate=0), 0, 40)
-    assert "busy" not in line_of(counts.progress())
+    assert "busy" not in progress_line(counts.progress())
     counts.is_busy = lambda: True
-    assert line_of(counts.progress()).endswith("the machine is busy")
+    assert progress_line(counts.progress()).endswith("the machine is busy")
 
 
 @pytest.mark.parametrize("is_terminal", [False, True])
@@ -179,9 +179,9 @@ def test_while_the_server_is_down_the_wait_replaces_the_pace() -> None:
     counts = after(50.0, Counts(total=100, to_generate=100, outage_s=lambda: 65.0), 25, 1)
     console = Console(file=io.StringIO(), width=100, record=True)
     console.print(render(counts.progress(), 100))
-    for shown in (line_of(counts.progress()), console.export_text()):
+    for shown in (progress_line(counts.progress()), console.export_text()):
         assert "waiting for the server … 1:05" in shown
         assert "tokens/s" not in shown
         assert "left" not in shown
     counts.outage_s = lambda: None
-    assert "tokens/s" in line_of(counts.progress())
+    assert "tokens/s" in progress_line(counts.progress())

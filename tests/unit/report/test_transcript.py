@@ -8,7 +8,7 @@ import pytest
 
 from halo_forge.report.fact_text import FACT_LABELS
 from halo_forge.report.samples_terminal import ProblemView
-from halo_forge.report.transcript import failure_of, repetitions
+from halo_forge.report.transcript import failure_text, repetitions
 from halo_forge.results.failure_facts import Fact
 from halo_forge.results.inspecting import ProblemSamples
 from halo_forge.store import JudgedSample, Times
@@ -47,7 +47,7 @@ def test_a_step_with_another_result_or_another_rejected_reply_is_not_folded() ->
 
 def test_only_a_command_that_is_known_to_have_failed_is_marked() -> None:
     calls = [Call("", "x", "", 2), Call("", "x", ""), Call("", "x", "", 0), Call("", "x"), Call("", "x", "", tool="sh")]
-    assert list(map(failure_of, calls)) == ["exit status 2", "stopped at a limit", None, None, None]
+    assert list(map(failure_text, calls)) == ["exit status 2", "stopped at a limit", None, None, None]
 
 
 def shown(samples: int, *, is_full: bool = False) -> str:

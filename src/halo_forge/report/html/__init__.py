@@ -1,7 +1,7 @@
 """Builds a single HTML file with results and samples. It needs no network, no other file and no server.
 
-- `build`: the page's content, from a `Comparison` (of one or several results) and the `ResultEvidence` behind it
-- `leaderboard`: the same for models by benchmarks
+- `build`: the page's content, from a `Comparison` (of one or several results) and their stored samples
+- `leaderboard`: the content for several models on several benchmarks
 - `raft`: the same for a RAFT run; such a page has no list of samples
 - `runs`: the list of runs, for `halo-forge view`, which serves the same pages without the texts of the samples
 - `episodes`: an agent's sections, and its episodes as data
@@ -115,9 +115,9 @@ def _page(
     pause_s: float | None = None,
 ) -> bytes:
     """The complete HTML file. Without an `index`, the page has no list of samples."""
-    style = _read("style.css")
-    parts = "\n".join(_read("app", f"{name}.js") for name in scripts)
-    script = f'"use strict";\n(() => {{\n{parts}\ndocument.documentElement.dataset.ready = "";\n}})();\n'
+    style = _read_asset("style.css")
+    sources = "\n".join(_read_asset("app", f"{name}.js") for name in scripts)
+    script = f'"use strict";\n(() => {{\n{sources}\ndocument.documentElement.dataset.ready = "";\n}})();\n'
     text = _template().render(
         colour=colour,
         Severity=Severity,
@@ -129,7 +129,7 @@ def _page(
         blocks=_Verbatim("\n".join(blocks)),  # base64 only, so it needs no escaping
         style=_Verbatim(style),
         script=_Verbatim(script),
-        policy=_policy(style, script, is_served=is_served),
+        policy=_content_security_policy(style, script, is_served=is_served),
         version=__version__,
     )
     return text.encode("utf-8", "replace")
@@ -147,11 +147,11 @@ def _template() -> jinja2.Template:
     environment.policies["json.dumps_kwargs"] = {"separators": (",", ":")}
     environment.filters["without_empty_columns"] = without_empty_columns
     environment.tests["cell"] = lambda value: isinstance(value, Cell)
-    return environment.from_string(_read("page.html.j2"))
+    return environment.from_string(_read_asset("page.html.j2"))
 
 
 class _Verbatim(Markup):
-    """Code or encoded data, in which nothing may be replaced."""
+    """Markup that `_sanitized` must leave unchanged: code or encoded data."""
 
 
 def _sanitized(value: object) -> object:
@@ -162,11 +162,8 @@ def _sanitized(value: object) -> object:
     return Markup(public) if isinstance(value, Markup) else printable(public)
 
 
-def _policy(style: str, script: str, *, is_served: bool) -> str:
-    """A Content Security Policy (CSP) that blocks `eval`, every script and style but these, and requests.
-
-    A served page may ask its own server.
-    """
+def _content_security_policy(style: str, script: str, *, is_served: bool) -> str:
+    """A policy that blocks `eval`, all other scripts and styles, and all requests except a served page's own."""
     requests = "connect-src 'self'; form-action 'self'" if is_served else "form-action 'none'"
     return (
         f"default-src 'none'; script-src '{_hash(script)}'; style-src '{_hash(style)}'; img-src data:; "
@@ -179,5 +176,5 @@ def _hash(text: str) -> str:
 
 
 @functools.cache
-def _read(*path: str) -> str:
+def _read_asset(*path: str) -> str:
     return resources.files("halo_forge.report.html").joinpath(*path).read_text("utf-8")

@@ -33,7 +33,7 @@ from halo_forge.report.gate_text import gate_lines
 from halo_forge.report.html import charts
 from halo_forge.report.html.effort import effort_section, hardware_section, resource_section
 from halo_forge.report.html.episodes import endings_section, failure_section
-from halo_forge.report.html.parts import MAX_COLUMNS, Section, Table, filter_link, in_columns
+from halo_forge.report.html.parts import MAX_COLUMNS, Section, Table, filter_link, transposed
 from halo_forge.report.numbers import NO_ESTIMATE, format_interval, format_percent, format_points
 from halo_forge.report.tries_text import gain_lines
 from halo_forge.results.companion_files import ResultEvidence
@@ -43,16 +43,16 @@ from halo_forge.results.tries import first_try, solved_in_any_try
 from halo_forge.results.unfinished import is_running
 from halo_forge.types import Caveat, Outcome
 
-_LONGEST_SETTING = 160
-_MIN_STAGES = 3  # for a curve
+_MAX_SETTING_CHARS = 160
+_MIN_STAGES = 3  # the fewest training stages for which a curve is drawn
 _MAX_TABLE_KS = 12  # maximum number of k values in the table of a curve
 _HASH = re.compile(r"(?:^| )[0-9a-f]{16}$")  # at the end of a setting, as in "humaneval 3fa9c2d10b7e4a55"
-_NOT_SET = ("", "null", "[]", "{}")
+_UNSET_VALUES = ("", "null", "[]", "{}")
 
 
 @dataclass(frozen=True, slots=True)
 class RunProgress:
-    """How far a run is that is still running, in numbers of samples and in a sentence."""
+    """The progress of a running run: the numbers of judged and requested samples, and a sentence about them."""
 
     judged: int
     wanted: int | None
@@ -68,12 +68,12 @@ class Content:
         verdicts: (direction, sentence) pairs for the findings that neither the headline nor the summary states.
         runs: the table of a page that lists runs.
         gate: the outcome of ``--require`` for each model, with its sentence.
-        caveats: what qualifies the numbers. Only those that make them wrong or incomplete are red.
-        running: the runs that are still running. That is no fault, so it is not among the caveats.
+        caveats: warnings about the numbers. Only those that make the numbers wrong or incomplete are red.
+        running: the progress of running runs, which is shown separately from the caveats.
         remarks: notes for readers of the numbers.
         notes: notes for readers of the samples.
         after_samples: the sections that follow the list of samples. `sections` come before it.
-        settings: how the results were created. Rows in which they differ are marked.
+        settings: for each setting, its name, its value for each model, and whether these values differ.
     """
 
     title: str
@@ -103,21 +103,21 @@ def build(comparison: Comparison, evidences: Sequence[ResultEvidence], cuts: Seq
     `evidences` has one entry per row. `cuts` has a sentence for each thing that the page leaves out.
     """
     rows = comparison.rows
-    several = len(rows) > 1
+    has_several_results = len(rows) > 1
     names = [row.result.name for row in rows]
     problems = rows[0].result.setting("problems", "name")
     title = " and ".join(names[:2]) + (" …" if len(rows) > 2 else "")
     subject = f"{title} on {problems}" if isinstance(problems, str) else title
-    has_verdict = several and comparison.gate is None  # a gate's sentences replace the verdict
+    has_verdict = has_several_results and comparison.gate is None  # a gate's sentences replace the verdict
     has_evidence = has_verdict and len(rows) == 2 and not comparison.unfinished
-    gaps = [(name, gap) for name, evidence in zip(names, evidences, strict=True) for gap in evidence.gaps]
+    missing_data = [(name, gap) for name, evidence in zip(names, evidences, strict=True) for gap in evidence.gaps]
     after_samples = (
         outcome_section(results_by_model(comparison), evidences),
-        _tries(rows),
+        _tries_section(rows),
         endings_section(rows),
         failure_section([row.result for row in rows], evidences),
-        _categories(comparison),
-        _curves(comparison),
+        _category_section(comparison),
+        _pass_at_k_section(comparison),
         resource_section(comparison),
         effort_section(rows, evidences),
         hardware_section(rows),
@@ -126,17 +126,17 @@ def build(comparison: Comparison, evidences: Sequence[ResultEvidence], cuts: Seq
         title=title,
         headline=_headline(comparison) if has_verdict else subject,
         subline=" · ".join(_subline(rows)),
-        tiles=() if several else list(_tiles(rows[0])),
-        summary=_summary(comparison) if several else (),
+        tiles=() if has_several_results else list(_tiles(rows[0])),
+        summary=_summary(comparison) if has_several_results else (),
         evidence=_evidence(*against_baseline(comparison)[0]) if has_evidence else "",
         gate=gate_lines(comparison),
         details=list(_details(comparison)),
         caveats=list(_caveats(comparison)),
         running=list(progress_of_running({row.result.name: row.result for row in rows})),
         remarks=comparison.remarks,
-        notes=[*(f"{name}: {gap}" if several else gap for name, gap in gaps), *cuts],
+        notes=[*(f"{name}: {gap}" if has_several_results else gap for name, gap in missing_data), *cuts],
         models=names,
-        sections=list(_stages(comparison)),
+        sections=list(_stage_sections(comparison)),
         after_samples=[section for section in after_samples if section is not None],
         settings=list(setting_rows([dict(flat_settings(row.result.run)) for row in rows])),
     )
@@ -157,7 +157,7 @@ def _headline(comparison: Comparison) -> str:
 
 
 def _evidence(pair: Pair, sentence: str) -> str:
-    """The sentence on the only pair, without the difference and the verdict, which the headline has."""
+    """The sentence about the only pair, without the difference and the verdict, which the headline already states."""
     if pair.difference is None:
         return sentence
     _, shorter = badge_and_sentence(pair, sentence)
@@ -256,19 +256,18 @@ def no_sandbox_line(name: str) -> CaveatLine:
     return CaveatLine(Severity.FAULT, f"{name}: NO SANDBOX was used; these programs ran with their user's own rights")
 
 
-def _tries(rows: Sequence[Row]) -> Section | None:
-    """The section with each result's pass rate after each try; ``None`` if no result has later tries."""
+def _tries_section(rows: Sequence[Row]) -> Section | None:
     table: list[dict[str, str | Cell]] = []
     verdicts = []
     for position, row in enumerate(rows):
         result = first_try(row.result)
-        named = {"result": row.result.name} if len(rows) > 1 else {}
+        name_cell = {"result": row.result.name} if len(rows) > 1 else {}
         for number, counts in result.all_tries.items() if result.later_tries else ():
             rate = result.rates.get(f"pass_after_{number}", NO_ESTIMATE)
             tokens = {"tokens in": counts.prompt_tokens, "tokens out": counts.completion_tokens}
             table.append(
                 {
-                    **named,
+                    **name_cell,
                     "try": str(number),
                     "passed": f"{counts.passed:,} of {counts.samples:,}",
                     "pass so far": rate_cell(rate),
@@ -277,13 +276,12 @@ def _tries(rows: Sequence[Row]) -> Section | None:
                 }
             )
         if lines := " ".join(gain_lines(result)):
-            verdicts.append(f"{row.result.name}: {lines}" if named else lines)
+            verdicts.append(f"{row.result.name}: {lines}" if name_cell else lines)
     note = " ".join(["A sample that failed got feedback and answered again.", *verdicts])
     return Section("tries", "Tries", note=note, table=table, open_table=True) if table else None
 
 
-def _stages(comparison: Comparison) -> Iterator[Section]:
-    """The score after each stage of a training, as one curve."""
+def _stage_sections(comparison: Comparison) -> Iterator[Section]:
     numbers = stage_numbers([row.result for row in comparison.rows])
     numbered = [(number, row) for number, row in zip(numbers, comparison.rows, strict=True) if number is not None]
     rows = [row for _, row in sorted(numbered, key=itemgetter(0))]
@@ -295,20 +293,20 @@ def _stages(comparison: Comparison) -> Iterator[Section]:
         yield Section("stages", "Stages of training", [chart], note)
 
 
-def _curves(comparison: Comparison) -> Section | None:
-    drawn = curves(comparison)
-    ks = sorted({k for curve in drawn for k in curve.points})
-    if len(ks) < 2:  # the top of the page has this number
+def _pass_at_k_section(comparison: Comparison) -> Section | None:
+    lines = curves(comparison)
+    ks = sorted({k for curve in lines for k in curve.points})
+    if len(ks) < 2:  # a single pass@k is already shown at the top of the page
         return None
     if len(ks) > _MAX_TABLE_KS:
         ks = sorted({ks[round(i * (len(ks) - 1) / (_MAX_TABLE_KS - 1))] for i in range(_MAX_TABLE_KS)})
     table: Table = [
-        {"": curve.name, **{f"pass@{k}": rate_cell(curve.points.get(k, NO_ESTIMATE)) for k in ks}} for curve in drawn
+        {"": curve.name, **{f"pass@{k}": rate_cell(curve.points.get(k, NO_ESTIMATE)) for k in ks}} for curve in lines
     ]
     note = "The chance that at least one of k samples is right, with 95% intervals for new problems of this kind."
     if len(ks) < charts.MIN_POINTS:
-        return Section("curves", "pass@k", note=note, table=in_columns(table), open_table=True)
-    return Section("curves", "pass@k", [charts.pass_at_k_chart(drawn)], note, in_columns(table), has_model_colours=True)
+        return Section("curves", "pass@k", note=note, table=transposed(table), open_table=True)
+    return Section("curves", "pass@k", [charts.pass_at_k_chart(lines)], note, transposed(table), has_model_colours=True)
 
 
 def outcome_section(results: Sequence[Result], evidences: Sequence[ResultEvidence]) -> Section | None:
@@ -327,12 +325,12 @@ def outcome_section(results: Sequence[Result], evidences: Sequence[ResultEvidenc
         "Outcomes",
         [charts.outcome_chart(bars)],
         "How the first tries were judged." if has_tries else "How the samples were judged.",
-        in_columns(table),
+        transposed(table),
         legend=[(f"o-{outcome.value}", filter_link(name, outcome=outcome)) for outcome, name in present.items()],
     )
 
 
-def _categories(comparison: Comparison) -> Section | None:
+def _category_section(comparison: Comparison) -> Section | None:
     if not comparison.categories:
         return None
     table: list[dict[str, str | Cell]] = []
@@ -361,14 +359,14 @@ def _categories(comparison: Comparison) -> Section | None:
 
 
 def setting_rows(settings: Sequence[Mapping[str, str]]) -> Iterator[tuple[str, Sequence[str], bool]]:
-    """Each setting with its value for every model, and whether these differ. A hash is shown only if they do."""
+    """Yield (name, value for each model, whether the values differ). Hashes are only shown if they differ."""
     for name in dict.fromkeys(name for model_settings in settings for name in model_settings):
         values = [model_settings.get(name, "") for model_settings in settings]
         if len(set(values)) > 1:
             yield name, values, True
             continue
         value = _HASH.sub("", values[0]) if name.endswith(("hash", "prompts")) else values[0]
-        if value not in _NOT_SET:
+        if value not in _UNSET_VALUES:
             yield name, [value] * len(values), False
 
 
@@ -379,4 +377,4 @@ def flat_settings(value: Mapping[str, Any], prefix: str = "") -> Iterator[tuple[
             yield from flat_settings(inner, f"{prefix}{key}.")
         else:
             text = inner if isinstance(inner, str) else json.dumps(inner, ensure_ascii=False)
-            yield prefix + key, text if len(text) <= _LONGEST_SETTING else f"{text[:_LONGEST_SETTING]}…"
+            yield prefix + key, text if len(text) <= _MAX_SETTING_CHARS else f"{text[:_MAX_SETTING_CHARS]}…"

@@ -1,7 +1,7 @@
 """Draws the report's charts as SVG. Colours come from the page's style sheet (light and dark).
 
 Colours are CSS classes: ``m0`` to ``m7`` for results in their order, and ``o-OUTCOME`` for outcomes. A ninth result has
-the first colour again, dashed. Measures are grey (``r0`` to ``r2``), so that no colour has two meanings.
+the first colour again, dashed. Metrics are grey (``r0`` to ``r2``), so that no colour has two meanings.
 A table beside each chart has the same data.
 """
 
@@ -22,14 +22,14 @@ from halo_forge.report.resource_text import format_amount
 from halo_forge.report.terminal import OUTCOME_MEANINGS
 from halo_forge.types import Estimate
 
-MIN_POINTS = 5  # with fewer, a table says the same in less space
+MIN_POINTS = 5  # with fewer points than this, a table says the same in less space
 _WIDTH, _HEIGHT = 480, 300
 _LEFT, _RIGHT, _TOP, _BOTTOM = 46, 14, 24, 40  # margins around the axes
-_COLOURS = 8
+_COLOUR_COUNT = 8
 _MAX_SOLID_BANDS = 4  # with more results, the bands hide each other
 _LONGEST_LABEL = 44
 _MAX_STAGE_LABELS, _AXIS_CHARACTERS = 7, 64
-_BAR_ROW, _BAR = 46, 20  # the heights of a bar with its label, and without
+_BAR_ROW_HEIGHT, _BAR_HEIGHT = 46, 20  # the row includes the bar's label
 _TICKS_OF_K = (1, 2, 5, 10, 20, 50, 100, 200, 500, 1000, 2000, 5000)
 
 
@@ -62,7 +62,7 @@ class _Frame:
 
 def colour(number: int) -> str:
     """The CSS class of the result with this number."""
-    return f"m{number % _COLOURS}{' again' if number >= _COLOURS else ''}"
+    return f"m{number % _COLOUR_COUNT}{' again' if number >= _COLOUR_COUNT else ''}"
 
 
 def pass_at_k_chart(curves: Sequence[Curve]) -> Markup:
@@ -70,11 +70,11 @@ def pass_at_k_chart(curves: Sequence[Curve]) -> Markup:
     ks = sorted({k for curve in curves for k in curve.points})
     if not ks:
         return Markup("")
-    frame = _Frame(ks[0], ks[-1], _top_of(e for curve in curves for e in curve.points.values()), log_x=True)
+    frame = _Frame(ks[0], ks[-1], _axis_maximum(e for curve in curves for e in curve.points.values()), log_x=True)
     body = _axes(frame, [(k, str(k)) for k in _k_ticks(ks)], "k (samples)")
     for number, curve in enumerate(curves):
         body += _curve(frame, curve, number, len(curves))
-    return _picture("pass@k for each k, with 95% intervals", body)
+    return _svg("pass@k for each k, with 95% intervals", body)
 
 
 def _k_ticks(ks: Sequence[int]) -> list[int]:
@@ -91,34 +91,34 @@ def _curve(frame: _Frame, curve: Curve, number: int, curve_count: int) -> list[M
         x_offset = 18.0 * (number - (curve_count - 1) / 2)  # so that results with a single k do not hide each other
         k, estimate = known[0]
         return _with_interval(frame.x(k) + x_offset, frame, estimate, f"{curve.name}, pass@{k}", colour(number))
-    drawn, faint = [], " faint" if curve_count > _MAX_SOLID_BANDS else ""
+    elements, faint = [], " faint" if curve_count > _MAX_SOLID_BANDS else ""
     if bounded:
         edge = [(frame.x(k), frame.y(high)) for k, _, high in bounded]
         edge += [(frame.x(k), frame.y(low)) for k, low, _ in reversed(bounded)]
-        drawn.append(element("polygon", points=points(edge), class_=f"band {colour(number)}{faint}"))
+        elements.append(element("polygon", points=points(edge), class_=f"band {colour(number)}{faint}"))
     path = points((frame.x(k), frame.y(e.value)) for k, e in known if e.value is not None)
-    drawn.append(element("polyline", points=path, class_=f"curve {colour(number)}"))
-    return drawn + [_dot(frame.x(k), frame, e, f"{curve.name}, pass@{k}", colour(number)) for k, e in known]
+    elements.append(element("polyline", points=path, class_=f"curve {colour(number)}"))
+    return elements + [_dot(frame.x(k), frame, e, f"{curve.name}, pass@{k}", colour(number)) for k, e in known]
 
 
-def _with_interval(x: float, frame: _Frame, e: Estimate, name: str, shade: str) -> list[Markup]:
-    dot = _dot(x, frame, e, name, shade)
-    if e.low is None or e.high is None:
+def _with_interval(x: float, frame: _Frame, rate: Estimate, name: str, style: str) -> list[Markup]:
+    dot = _dot(x, frame, rate, name, style)
+    if rate.low is None or rate.high is None:
         return [dot]
-    return [element("line", x1=x, x2=x, y1=frame.y(e.low), y2=frame.y(e.high), class_=f"curve {shade}"), dot]
+    return [element("line", x1=x, x2=x, y1=frame.y(rate.low), y2=frame.y(rate.high), class_=f"curve {style}"), dot]
 
 
-def _dot(x: float, frame: _Frame, e: Estimate, name: str, shade: str) -> Markup:
-    label_text = f"{name}: {format_percent(e)} ({format_interval(e)})"
-    y = frame.y(0.0 if e.value is None else e.value)
-    return element("circle", element("title", label_text), cx=x, cy=y, r=3.2, class_=f"dot {shade}")
+def _dot(x: float, frame: _Frame, estimate: Estimate, name: str, style: str) -> Markup:
+    label_text = f"{name}: {format_percent(estimate)} ({format_interval(estimate)})"
+    y = frame.y(0.0 if estimate.value is None else estimate.value)
+    return element("circle", element("title", label_text), cx=x, cy=y, r=3.2, class_=f"dot {style}")
 
 
 def outcome_chart(bars: Sequence[OutcomeCounts]) -> Markup:
     """A bar for each result, divided by outcome."""
     body: list[Markup] = []
     for number, bar in enumerate(bars):
-        top, x = number * _BAR_ROW, 0.0
+        top, x = number * _BAR_ROW_HEIGHT, 0.0
         name = bar.name if len(bar.name) <= _LONGEST_LABEL else f"{bar.name[: _LONGEST_LABEL - 1]}…"
         body.append(_text(0, top + 14, name, "label"))
         body.append(_text(_WIDTH, top + 14, f"{bar.total:,} samples", "tick", "end"))
@@ -128,24 +128,24 @@ def outcome_chart(bars: Sequence[OutcomeCounts]) -> Markup:
             title = element(
                 "title", f"{bar.name}, {OUTCOME_MEANINGS[outcome]}: {count:,} of {bar.total:,} ({share:.1%})"
             )
-            shade = f"seg o-{outcome.value}"
-            body.append(element("rect", title, x=x, y=top + 20, width=width, height=_BAR, class_=shade))
+            style = f"seg o-{outcome.value}"
+            body.append(element("rect", title, x=x, y=top + 20, width=width, height=_BAR_HEIGHT, class_=style))
             if width > 38:  # wide enough for its label
                 body.append(_text(x + width / 2, top + 34, f"{share:.0%}", f"on-{outcome.value}", "middle"))
             x += width
-    return _picture("samples by outcome", body, len(bars) * _BAR_ROW)
+    return _svg("samples by outcome", body, len(bars) * _BAR_ROW_HEIGHT)
 
 
-def interval_bar(e: Estimate, number: int) -> Markup:
+def interval_bar(estimate: Estimate, number: int) -> Markup:
     """A rate from 0 to 1 with its interval, small enough for a table cell."""
-    if e.value is None:
+    if estimate.value is None:
         return Markup("")
     width, middle = 120, 7
     body = [element("line", x1=0, x2=width, y1=middle, y2=middle, class_="track")]
-    if e.bounds is not None:
-        left, right = (width * bound for bound in e.bounds)
+    if estimate.bounds is not None:
+        left, right = (width * bound for bound in estimate.bounds)
         body.append(element("line", x1=left, x2=right, y1=middle, y2=middle, class_=f"whisker {colour(number)}"))
-    body.append(element("circle", cx=width * e.value, cy=middle, r=4, class_=f"dot {colour(number)}"))
+    body.append(element("circle", cx=width * estimate.value, cy=middle, r=4, class_=f"dot {colour(number)}"))
     return element("svg", *body, viewBox=f"-5 0 {width + 10} 14", class_="bar", aria_hidden="true")
 
 
@@ -158,7 +158,7 @@ def rates_chart(title: str, groups: Sequence[tuple[str, Sequence[tuple[str, Esti
     known = [e for _, rates in groups for _, e in rates if e.value is not None]
     if not known:
         return Markup("")
-    frame = _Frame(0.0, len(groups), _top_of(known))
+    frame = _Frame(0.0, len(groups), _axis_maximum(known))
     ticks = [(i + 0.5, name) for i, (name, _) in enumerate(groups)]
     body = _axes(frame, ticks, x_label, title)
     for i, (group, rates) in enumerate(groups):
@@ -166,7 +166,7 @@ def rates_chart(title: str, groups: Sequence[tuple[str, Sequence[tuple[str, Esti
             if e.value is not None:
                 x = frame.x(i + (number + 1) / (len(rates) + 1))
                 body += _with_interval(x, frame, e, f"{group}, {name}", f"r{number}")
-    return _picture(title, body)
+    return _svg(title, body)
 
 
 def stages_chart(title: str, scores: Sequence[tuple[str, Estimate]]) -> Markup:
@@ -174,17 +174,17 @@ def stages_chart(title: str, scores: Sequence[tuple[str, Estimate]]) -> Markup:
     known = [(place + 0.5, name, e) for place, (name, e) in enumerate(scores) if e.value is not None]
     if not known:
         return Markup("")
-    frame = _Frame(0.0, len(scores), _top_of(e for _, _, e in known))
+    frame = _Frame(0.0, len(scores), _axis_maximum(e for _, _, e in known))
     # With many stages, only every second or third one gets a label.
-    every = math.ceil(len(scores) / _MAX_STAGE_LABELS)
-    max_chars = _AXIS_CHARACTERS * every // len(scores)
-    ticks = [(x, _shortened(name, max_chars)) for x, name, _ in known[::every]]
+    label_stride = math.ceil(len(scores) / _MAX_STAGE_LABELS)
+    max_chars = _AXIS_CHARACTERS * label_stride // len(scores)
+    ticks = [(x, _shortened(name, max_chars)) for x, name, _ in known[::label_stride]]
     body = _axes(frame, ticks, "stage", title)
     path = points((frame.x(x), frame.y(e.value or 0.0)) for x, _, e in known)
     body.append(element("polyline", points=path, class_="curve r0"))
     for x, name, e in known:
         body += _with_interval(frame.x(x), frame, e, name, "r0")
-    return _picture(f"{title} after each stage of training", body)
+    return _svg(f"{title} after each stage of training", body)
 
 
 def _shortened(name: str, max_chars: int) -> str:
@@ -197,7 +197,7 @@ def trade_off_chart(trade_off: TradeOff, names: Sequence[str], score: str) -> Ma
     """A chart of the score against a resource. Models on the Pareto front are filled dots, joined by a step line."""
     resource, models = trade_off.resource, list(trade_off.points.values())
     right = _round_up(max(model.amount for model in models) * resource.scale)
-    frame = _Frame(0.0, right, _top_of(model.score for model in models))
+    frame = _Frame(0.0, right, _axis_maximum(model.score for model in models))
     position = {m.name: (frame.x(m.amount * resource.scale), frame.y(m.score.value or 0.0)) for m in models}
     front = sorted((position[model.name] for model in models if model.unbeaten), reverse=resource.more_is_better)
     steps = [front[0]]
@@ -205,16 +205,16 @@ def trade_off_chart(trade_off: TradeOff, names: Sequence[str], score: str) -> Ma
         steps += [(x, previous_y), (x, y)]
     title = f"{score} by {resource.title}"
     x_label = f"{resource.unit} ({'more' if resource.more_is_better else 'less'} is better)"
-    body = _axes(frame, [(value, f"{value:g}") for value in _steps(right)], x_label, title)
+    body = _axes(frame, [(value, f"{value:g}") for value in _tick_values(right)], x_label, title)
     body.append(element("polyline", points=points(steps), class_="front"))
     for model in models:
-        (x, y), shade, e = position[model.name], colour(names.index(model.name)), model.score
+        (x, y), style, e = position[model.name], colour(names.index(model.name)), model.score
         if e.low is not None and e.high is not None:
-            body.append(element("line", x1=x, x2=x, y1=frame.y(e.low), y2=frame.y(e.high), class_=f"whisker {shade}"))
+            body.append(element("line", x1=x, x2=x, y1=frame.y(e.low), y2=frame.y(e.high), class_=f"whisker {style}"))
         label_text = element("title", f"{model.name}: {format_percent(e)}, {format_amount(resource, model.amount)}")
         beaten = "" if model.unbeaten else " beaten"
-        body.append(element("circle", label_text, cx=x, cy=y, r=6, class_=f"dot {shade}{beaten}"))
-    return _picture(title, body)
+        body.append(element("circle", label_text, cx=x, cy=y, r=6, class_=f"dot {style}{beaten}"))
+    return _svg(title, body)
 
 
 def line_chart(title: str, lines: Sequence[Line], x_label: str, limit: float = math.inf) -> Markup:
@@ -224,16 +224,16 @@ def line_chart(title: str, lines: Sequence[Line], x_label: str, limit: float = m
         return Markup("")
     xs = [x for line in shown for x, _ in line.points]
     frame = _Frame(0.0, max(xs), _round_up(max(y for line in shown for _, y in line.points), limit))
-    ticks = [(value, f"{value:g}") for value in _steps(max(xs))]
+    ticks = [(value, f"{value:g}") for value in _tick_values(max(xs))]
     body = _axes(frame, ticks, x_label, title, as_percent=False)
     for number, line in enumerate(lines):
         if len(line.points) > 1:
             path = points((frame.x(x), frame.y(y)) for x, y in line.points)
             body.append(element("polyline", element("title", line.name), points=path, class_=f"curve {colour(number)}"))
-    return _picture(title, body)
+    return _svg(title, body)
 
 
-def _picture(title: str, body: Sequence[Markup], height: float = _HEIGHT) -> Markup:
+def _svg(title: str, body: Sequence[Markup], height: float = _HEIGHT) -> Markup:
     return element("svg", *body, viewBox=f"0 0 {_WIDTH} {height}", role="img", aria_label=title, class_="chart")
 
 
@@ -246,21 +246,21 @@ def _axes(
     as_percent: bool = True,
 ) -> list[Markup]:
     """A chart's title, the grid lines and labels of its y axis, and the `ticks` and the label of its x axis."""
-    drawn = [] if title is None else [_text(0, 12, title, "heading")]
-    for value in _steps(frame.y_high):
+    elements = [] if title is None else [_text(0, 12, title, "heading")]
+    for value in _tick_values(frame.y_high):
         y = frame.y(value)
         label_text = f"{100 * value:g}%" if as_percent else f"{value:g}"
-        drawn.append(element("line", x1=_LEFT, x2=_WIDTH - _RIGHT, y1=y, y2=y, class_="grid"))
-        drawn.append(_text(_LEFT - 6, y + 4, label_text, "tick", "end"))
-    drawn += [_text(frame.x(value), _HEIGHT - _BOTTOM + 17, label, "tick", "middle") for value, label in ticks]
-    return [*drawn, _text((_LEFT + _WIDTH - _RIGHT) / 2, _HEIGHT - 4, x_label, "tick", "middle")]
+        elements.append(element("line", x1=_LEFT, x2=_WIDTH - _RIGHT, y1=y, y2=y, class_="grid"))
+        elements.append(_text(_LEFT - 6, y + 4, label_text, "tick", "end"))
+    elements += [_text(frame.x(value), _HEIGHT - _BOTTOM + 17, label, "tick", "middle") for value, label in ticks]
+    return [*elements, _text((_LEFT + _WIDTH - _RIGHT) / 2, _HEIGHT - 4, x_label, "tick", "middle")]
 
 
 def _text(x: float, y: float, label_text: str, class_: str, anchor: str = "start") -> Markup:
     return element("text", label_text, x=x, y=y, class_=class_, text_anchor=anchor)
 
 
-def _steps(high: float) -> list[float]:
+def _tick_values(high: float) -> list[float]:
     """Round numbers from 0 to `high`, about five of them."""
     if high <= 0:
         return [0.0]
@@ -270,8 +270,7 @@ def _steps(high: float) -> list[float]:
     return [round(i * step, 12) for i in range(int(high / step + 1e-9) + 1)]
 
 
-def _top_of(rates: Iterable[Estimate]) -> float:
-    """The upper end of an axis that shows these rates with their intervals."""
+def _axis_maximum(rates: Iterable[Estimate]) -> float:
     return _round_up(max((max(rate.value or 0.0, rate.high or 0.0) for rate in rates), default=0.0), limit=1.0)
 
 
@@ -279,5 +278,5 @@ def _round_up(value: float, limit: float = math.inf) -> float:
     """The upper end of an axis: the next round number above `value`, so that nothing touches the edge."""
     if value <= 0:
         return 1.0
-    step = _steps(value * 1.02)[1]
+    step = _tick_values(value * 1.02)[1]
     return min(limit, math.ceil(value * 1.02 / step) * step)

@@ -12,7 +12,7 @@ from markupsafe import Markup
 
 from halo_forge.comparison import Comparison, Leaderboard, Row
 from halo_forge.report.html import charts
-from halo_forge.report.html.parts import Section, in_columns
+from halo_forge.report.html.parts import Section, transposed
 from halo_forge.report.numbers import format_seconds, format_significant
 from halo_forge.report.resource_text import model_names, resource_table, score_title
 from halo_forge.results.companion_files import ResultEvidence
@@ -21,7 +21,7 @@ from halo_forge.results.tries import AfterTries
 
 _BINS = 24
 _AXIS_QUANTILE = 0.99  # share of the values that the axis covers; the last bin has the rest
-_NOT_DRAWN = ("session", "at", "seconds")
+_TIME_AXIS_COLUMNS = ("session", "at", "seconds")
 _SERIES_TITLES = {
     "gpu_power_w": "GPU power (W)",
     "gpu_memory_gb": "GPU memory (GiB)",
@@ -37,10 +37,10 @@ _SERIES_TITLES = {
 def resource_section(compared: Comparison | Leaderboard) -> Section | None:
     """The score against size, memory, speed, energy and cost; ``None`` if the models differ in none of them."""
     names, table = model_names(compared), resource_table(compared)
-    choices = [one for one in compared.trade_offs if one.amounts_differ and len(one.points) >= charts.MIN_POINTS]
-    drawn = [charts.trade_off_chart(one, names, score_title(compared)) for one in choices]
-    note = f"{'A filled dot, and * in the table' if drawn else '*'}: no other model beats this one in both."
-    return _section("resources", "Score against cost", drawn, table, note=note, open_table=True)
+    plottable = [item for item in compared.trade_offs if item.amounts_differ and len(item.points) >= charts.MIN_POINTS]
+    svg_charts = [charts.trade_off_chart(item, names, score_title(compared)) for item in plottable]
+    note = f"{'A filled dot, and * in the table' if svg_charts else '*'}: no other model beats this one in both."
+    return _section("resources", "Score against cost", svg_charts, table, note=note, open_table=True)
 
 
 def effort_section(rows: Sequence[Row], evidences: Sequence[ResultEvidence]) -> Section | None:
@@ -58,14 +58,13 @@ def effort_section(rows: Sequence[Row], evidences: Sequence[ResultEvidence]) -> 
         charts.line_chart("Samples (%) by CPU time", _histogram(rows, cpu), "CPU seconds of a program"),
     ]
     has_agent = any(row.result.agent is not None for row in rows)
-    shown = in_columns(table, even_single_row=has_agent) if names else []  # an agent has too many figures for a row
+    shown = transposed(table, even_single_row=has_agent) if names else []  # too many metrics for one row
     note = "Episodes can differ even with the same seed, because cached prompts and the output of commands vary."
     return _section("effort", "Tokens and time", histograms, shown, note=note if has_agent else "", open_table=True)
 
 
-def _section(id_: str, title: str, drawn: Sequence[Markup], table: Any, **more: Any) -> Section | None:
-    """A report section with the non-empty charts of `drawn` and `table`; ``None`` if it would have neither."""
-    shown = [chart for chart in drawn if chart]
+def _section(id_: str, title: str, svg_charts: Sequence[Markup], table: Any, **more: Any) -> Section | None:
+    shown = [chart for chart in svg_charts if chart]
     if not shown and not table:
         return None
     return Section(id_, title, shown, table=table, has_model_colours=bool(shown), **more)
@@ -121,19 +120,19 @@ def _effort_of_agent(result: Result) -> Iterator[tuple[str, str]]:
 
 def _histogram(rows: Sequence[Row], values_by_row: Sequence[Sequence[float]]) -> list[charts.Line]:
     """The share of each result's samples in each bin, as a step line."""
-    everything = sorted(itertools.chain(*values_by_row))
+    all_values = sorted(itertools.chain(*values_by_row))
     if max(map(len, values_by_row), default=0) < _BINS:  # most bins would be empty
         return []
-    width = everything[min(len(everything) - 1, math.ceil(_AXIS_QUANTILE * len(everything)))] / _BINS
-    if width <= 0:
+    bin_width = all_values[min(len(all_values) - 1, math.ceil(_AXIS_QUANTILE * len(all_values)))] / _BINS
+    if bin_width <= 0:
         return []
     lines = []
     for row, values in zip(rows, values_by_row, strict=True):
         counts = [0] * _BINS
         for value in values:
-            counts[min(_BINS - 1, int(value / width))] += 1
+            counts[min(_BINS - 1, int(value / bin_width))] += 1
         shares = [100 * count / len(values) for count in counts] if values else []
-        steps = [(edge * width, share) for bin_, share in enumerate(shares) for edge in (bin_, bin_ + 1)]
+        steps = [(edge * bin_width, share) for bin_, share in enumerate(shares) for edge in (bin_, bin_ + 1)]
         lines.append(charts.Line(row.result.name, steps))
     return lines
 
@@ -142,19 +141,19 @@ def hardware_section(rows: Sequence[Row]) -> Section | None:
     """All numbers under ``hardware``, and charts over time; ``None`` if no file has any."""
     models = [row.result.name for row in rows]
     hardware = [row.result.hardware or Hardware() for row in rows]
-    numbers = [dict(_flat_measurements(measured.model_dump(exclude_unset=True))) for measured in hardware]
+    numbers = [dict(_flat_measurements(usage.model_dump(exclude_unset=True))) for usage in hardware]
     table = [
         {"": name, **{model: values.get(name, "n/a") for model, values in zip(models, numbers, strict=True)}}
         for name in dict.fromkeys(itertools.chain(*numbers))
     ]
-    series = [_series(measured.series) for measured in hardware]
-    drawn = []
+    series = [_series(usage.series) for usage in hardware]
+    svg_charts = []
     for name in dict.fromkeys(itertools.chain(*series)):
         lines = [charts.Line(model, points.get(name, [])) for model, points in zip(models, series, strict=True)]
         y_limit = 100.0 if name.endswith("_pct") else math.inf
-        drawn.append(charts.line_chart(_SERIES_TITLES.get(name, name), lines, "measured seconds", y_limit))
-    remarks = list(dict.fromkeys(line for measured in hardware for line in _remarks(measured)))
-    return _section("hardware", "Hardware", drawn, table, remarks=remarks)
+        svg_charts.append(charts.line_chart(_SERIES_TITLES.get(name, name), lines, "measured seconds", y_limit))
+    remarks = list(dict.fromkeys(line for usage in hardware for line in _remarks(usage)))
+    return _section("hardware", "Hardware", svg_charts, table, remarks=remarks)
 
 
 def _flat_measurements(value: Mapping[str, Any], prefix: str = "") -> Iterator[tuple[str, str]]:
@@ -185,5 +184,5 @@ def _series(columns: Mapping[str, Sequence[float | None] | None]) -> dict[str, l
     return {
         name: [(x, y) for x, y in zip(times, values, strict=False) if y is not None and y >= 0]
         for name, values in columns.items()
-        if times and values is not None and name not in _NOT_DRAWN
+        if times and values is not None and name not in _TIME_AXIS_COLUMNS
     }

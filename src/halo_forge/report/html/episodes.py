@@ -12,7 +12,7 @@ from halo_forge.report.caveat_text import ending_of
 from halo_forge.report.comparison_text import UNKNOWN, Cell
 from halo_forge.report.fact_text import FACT_LABELS
 from halo_forge.report.html.parts import Section, filter_link
-from halo_forge.report.transcript import failure_of, missing_reply, repetitions, text_without_command
+from halo_forge.report.transcript import failure_text, missing_reply, repetitions, text_without_command
 from halo_forge.results.companion_files import ResultEvidence
 from halo_forge.results.failure_facts import EpisodeOutline, Fact, FactCount, count_facts
 from halo_forge.results.schema import Result
@@ -46,17 +46,17 @@ def endings_section(rows: Sequence[Row]) -> Section | None:
 
 
 def failure_section(results: Sequence[Result], evidences: Sequence[ResultEvidence]) -> Section | None:
-    """The section that counts each fact among failed and passed episodes; ``None`` if no episode has failed."""
+    """The section that counts observations such as "repeated itself" in failed and passed episodes, if any failed."""
     counts = {}
-    outcomes = set()
+    failed_outcomes = set()
     for result, evidence in zip(results, evidences, strict=True):
         episodes = [(answer.outline, answer.verdict) for answer in evidence.answers if answer.outline is not None]
-        outcomes |= {verdict.outcome for _, verdict in episodes if verdict.score == 0}
+        failed_outcomes |= {verdict.outcome for _, verdict in episodes if verdict.score == 0}
         if episodes:
             counts[result.name] = count_facts(episodes)
-    if not outcomes:
+    if not failed_outcomes:
         return None
-    failures = [outcome.value for outcome in Outcome if outcome in outcomes]
+    failures = [outcome.value for outcome in Outcome if outcome in failed_outcomes]
     table = []
     for fact in Fact:
         if not any(fact in by_fact and by_fact[fact].occurs for by_fact in counts.values()):
@@ -71,7 +71,7 @@ def failure_section(results: Sequence[Result], evidences: Sequence[ResultEvidenc
 
 
 def _fact_cells(fact: Fact, count: FactCount | None, failures: Sequence[str], model: str | None) -> dict[str, Cell]:
-    """One result's cells: two for a single result, and one under the name of `model` in a comparison."""
+    """One result's cells: "failed" and "passed" if it is the only result, otherwise one cell titled `model`."""
     if count is None:
         return {str(model): Cell(UNKNOWN)}
     failed = f"{count.failed:,} of {count.of_failed:,}"
@@ -142,7 +142,7 @@ def _step_fields(step: Step, form: AgentFormat) -> JSONObject:
 
 
 def _call_fields(call: Call) -> JSONObject:
-    fields = {"command": call.shown, "output": call.output, "exitCode": call.exit_code, "failure": failure_of(call)}
+    fields = {"command": call.shown, "output": call.output, "exitCode": call.exit_code, "failure": failure_text(call)}
     if call.tool is None:
         return fields
     command = call.command if call.is_command else _argument_lines(call)

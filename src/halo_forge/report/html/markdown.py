@@ -1,7 +1,7 @@
 """Parses Markdown with markdown-it-py into a tree of texts, from which ``app/markdown.js`` builds elements.
 
-No HTML is ever produced. The rules for HTML, links and images are off, so these stay the text that they are. So do
-backslashes, entities, ``>>>`` and the ``_`` and ``*`` within names, because models write much code outside of fences.
+No HTML is ever produced. The rules for HTML, links and images are off, so these remain literal text. So do backslashes,
+entities, ``>>>`` and the ``_`` and ``*`` within names, because models write much code outside of code fences.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 Tree = list[Any]
 """Nodes, each a text or ``[tag, *nodes]``: ``a *b*`` is ``[["p", "a ", ["em", "b"]]]``.
 
-``pre`` has its language as its first node, and ``li`` its number or an empty text.
+The first child of ``pre`` is its language. The first child of ``li`` is its number, or an empty string.
 """
 
 _LONGEST_TEXT = 30_000  # characters; this bounds the time that a hostile text can take
@@ -53,9 +53,9 @@ def _add_trees(fields: JSONObject, *keys: str) -> JSONObject:
     return {**fields, **trees}
 
 
-@functools.lru_cache(1024)  # a served page asks for a growing episode again and again
+@functools.lru_cache(1024)  # cached, because a served page repeatedly requests a growing episode
 def tree_of(text: str) -> Tree | None:
-    """The tree of a text; ``None`` if the parser would lose some of it, so that it has to be shown as it is."""
+    """Parse a text; ``None`` if parsing would lose some of it, in which case it is shown as plain text."""
     if len(text) > _LONGEST_TEXT or text.endswith(CUT) or "\0" in text:
         return None
     tokens = list(_flat(_parser().parse(text)))
@@ -78,7 +78,7 @@ def _flat(tokens: Sequence[Token]) -> Iterator[Token]:
 def _has_uneven_rows(text: str, tokens: Sequence[Token]) -> bool:
     """Whether a table's rows differ from its head, as after ``a | b`` in code. Markdown drops the surplus cells."""
     lines = text.replace("\r\n", "\n").replace("\r", "\n").split("\n")
-    unread = 0
+    unread = 0  # cells in the row's source line that the parser has not yet produced
     for token in tokens:
         if token.type == "tr_open" and token.map:
             unread = lines[token.map[0]].replace("\\|", "_").strip().removeprefix("|").removesuffix("|").count("|") + 1
@@ -109,7 +109,7 @@ def _tree(tokens: Sequence[Token]) -> Tree:
 
 
 def _open_node(token: Token, parent: Tree) -> Tree:
-    """The node into which the content of `token` goes. That is `parent` itself if its marks are no emphasis."""
+    """Open a node for the content of `token`. If its ``*`` or ``_`` is code and not emphasis, return `parent`."""
     if token.tag in ("em", "strong"):
         before = parent[-1] if len(parent) > 1 else ""
         follows_operand = isinstance(before, str) and (before[-1:].isalnum() or before.endswith((")", "]", "/", ".")))

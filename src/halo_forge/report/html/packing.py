@@ -6,7 +6,7 @@ element.
 
 Limits: a page has at most about `LARGEST_BYTES`. To fit, long texts are cut first, then the last problems
 lose their texts. An output loses its middle, because its end often has the error. `Packed.cuts` says what is missing.
-Outcomes are never left out. A served page has only the index, and asks for each `problem_content`, which is not cut.
+Outcomes are never left out. A served page has only the index, and fetches each `problem_content` untruncated.
 """
 
 from __future__ import annotations
@@ -40,11 +40,11 @@ from halo_forge.results.unjudged import Stage, UnjudgedEpisode
 from halo_forge.types import JSONObject, Outcome
 
 LARGEST_BYTES = 28_000_000  # for all blocks; the rest of the page is small
-_LENGTHS = (64_000, 32_000, 16_000, 8_000, 4_000, 2_000, 1_000)  # maximum characters of a text, tried in this order
+_TEXT_LIMITS = (64_000, 32_000, 16_000, 8_000, 4_000, 2_000, 1_000)  # characters per text, tried in this order
 _SAMPLE_EVERY = 20  # one in this many blocks is used to estimate the total size
-_LETTERS = dict(zip(Outcome, "AWRTMOCNEJ", strict=True))  # the index has one letter per sample
+_OUTCOME_LETTERS = dict(zip(Outcome, "AWRTMOCNEJ", strict=True))  # the index has one letter per sample
 _STAGE_LETTERS = {Stage.RUNNING: "P", Stage.INTERRUPTED: "S", Stage.WAITING: "Q"}
-_CUT_IN_THE_MIDDLE = ("episode", "detail", "feedback")  # the keys of an answer whose texts lose their middle
+_KEYS_CUT_IN_MIDDLE = ("episode", "detail", "feedback")  # the keys of an answer whose texts lose their middle
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,16 +81,16 @@ def page_index(comparison: Comparison | Leaderboard, evidences: Sequence[ResultE
     unjudged = unjudged_rows(evidences)
     by_result = (result.problems or {} for result in results)
     names = dict.fromkeys(chain(*by_result, *answers, (row["id"] for row in unjudged)))
-    # Also of the problems that have no sample yet, because a served page adds their episodes when they start.
+    # Include problems that have no sample yet, because a served page adds their episodes when they start.
     prompts = {name: problem.prompt for evidence in evidences[::-1] for name, problem in evidence.problems.items()}
     return {
         "models": [result.name for result in results],
         "hasBenchmarks": isinstance(comparison, Leaderboard),
-        "letters": {letter: outcome.value for outcome, letter in _LETTERS.items()},
+        "letters": {letter: outcome.value for outcome, letter in _OUTCOME_LETTERS.items()},
         "words": OUTCOME_MEANINGS,
         "endings": ENDING_MEANINGS,
         "facts": FACT_LABELS,
-        "problems": [_entry(name, _stored_problem(name, evidences), results, answers) for name in names],
+        "problems": [_index_entry(name, _stored_problem(name, evidences), results, answers) for name in names],
         "tasks": task_starts(prompts),
         "unjudged": unjudged,
     }
@@ -117,7 +117,7 @@ def problem_content(name: str, evidences: Sequence[ResultEvidence]) -> JSONObjec
 
 
 def _stored_problem(name: str, evidences: Sequence[ResultEvidence]) -> StoredProblem | None:
-    """A problem as one of the results has stored it. Those of earlier releases lack the reference."""
+    """A problem as stored by one of the results. Prefer a copy with the reference solution, which old releases omit."""
     stored = [evidence.problems[name] for evidence in evidences if name in evidence.problems]
     return min(stored, key=lambda problem: problem.reference is None, default=None)
 
@@ -131,7 +131,7 @@ def _by_problem(evidence: ResultEvidence) -> dict[str, list[StoredAnswer]]:
     return by_problem
 
 
-def _entry(
+def _index_entry(
     name: str,
     problem: StoredProblem | None,
     results: Sequence[Result],
@@ -143,22 +143,22 @@ def _entry(
     """
     counts = [(result.problems or {}).get(name) for result in results]
     category = next((count.category for count in counts if count is not None and count.category), None)
-    stored = [column.get(name, []) for column in answers]
-    repaired = [[position for position, answer in enumerate(column) if _is_repaired(answer)] for column in stored]
-    indices = [[answer.sample.index for answer in column] for column in stored]
-    has_gaps = any(column != list(range(len(column))) for column in indices)
-    episodes = [[answer.outline and outline_fields(answer.outline) for answer in column] for column in stored]
-    later = [0 if count is None else sum(retry.c for retry in count.tries.values()) for count in counts]
+    columns = [column.get(name, []) for column in answers]
+    repaired = [[position for position, answer in enumerate(column) if _is_repaired(answer)] for column in columns]
+    indices = [[answer.sample.index for answer in column] for column in columns]
+    skips_indices = any(column != list(range(len(column))) for column in indices)
+    episodes = [[answer.outline and outline_fields(answer.outline) for answer in column] for column in columns]
+    later_passes = [0 if count is None else sum(retry.c for retry in count.tries.values()) for count in counts]
     return {
         **({"repaired": repaired} if any(repaired) else {}),
-        **({"later": later} if any(later) else {}),
-        **({"indices": indices} if has_gaps else {}),
+        **({"later": later_passes} if any(later_passes) else {}),
+        **({"indices": indices} if skips_indices else {}),
         **({"episodes": episodes} if any(chain(*episodes)) else {}),
         "id": name,
         "category": category,
         "language": None if problem is None else problem.language,
         "counts": [None if count is None else [count.c, count.n] for count in counts],
-        "outcomes": ["".join(_LETTERS[answer.verdict.outcome] for answer in column) for column in stored],
+        "outcomes": ["".join(_OUTCOME_LETTERS[answer.verdict.outcome] for answer in column) for column in columns],
     }
 
 
@@ -202,7 +202,7 @@ def _answer(answer: StoredAnswer) -> JSONObject:
     sample, verdict = answer.sample, answer.verdict
     fields: JSONObject = {
         "index": sample.index,
-        "letter": _LETTERS[verdict.outcome],
+        "letter": _OUTCOME_LETTERS[verdict.outcome],
         "text": sample.text,
         "reasoning": sample.reasoning,
         "form": sample.form.value,
@@ -225,34 +225,33 @@ def _answer(answer: StoredAnswer) -> JSONObject:
     return {name: value for name, value in fields.items() if value is not None}
 
 
-def _cut_to_fit(index: JSONObject, contents: Sequence[JSONObject], largest: int) -> Packed:
+def _cut_to_fit(index: JSONObject, contents: Sequence[JSONObject], max_bytes: int) -> Packed:
     sampled = contents[::_SAMPLE_EVERY]
-    for length in _LENGTHS:
+    for length in _TEXT_LIMITS:
         estimate = sum(len(_block(_shortened(content, length))) for content in sampled) * len(contents) / len(sampled)
-        if length != _LENGTHS[-1] and estimate > largest:
+        if length != _TEXT_LIMITS[-1] and estimate > max_bytes:
             continue
         blocks = [_block(_shortened(content, length)) for content in contents]
-        if sum(map(len, blocks)) <= largest:
+        if sum(map(len, blocks)) <= max_bytes:
             break
     cuts = []
     answers = [answer for content in contents for column in content["answers"] for answer in column]
     cut = sum(len(answer["text"]) > length or answer["text"].endswith(CUT) for answer in answers)
     if cut:
         cuts.append(f"{cut:,} {'answer is' if cut == 1 else 'answers are'} cut after {length:,} characters.")
-    outputs = (text for answer in answers for key in _CUT_IN_THE_MIDDLE for text in _texts(answer.get(key)))
+    outputs = (text for answer in answers for key in _KEYS_CUT_IN_MIDDLE for text in _texts(answer.get(key)))
     if cut := sum(len(text) > length for text in outputs):
         what = pluralise(cut, "output or message keeps", "outputs and messages keep")
         cuts.append(f"{what} only the first and the last {length // 2:,} characters; halo-forge view shows all.")
-    fits = sum(size <= largest for size in accumulate(map(len, blocks)))
-    if fits < len(blocks):
+    fitting_count = sum(size <= max_bytes for size in accumulate(map(len, blocks)))
+    if fitting_count < len(blocks):
         what = "The texts of the last problems are left out so that the file stays small"
-        cuts.append(f"{what}: {len(blocks) - fits:,} of {len(blocks):,} problems.")
-        blocks[fits:] = [""] * (len(blocks) - fits)
+        cuts.append(f"{what}: {len(blocks) - fitting_count:,} of {len(blocks):,} problems.")
+        blocks[fitting_count:] = [""] * (len(blocks) - fitting_count)
     return Packed(index, tuple(blocks), tuple(cuts))
 
 
 def _shortened(value: Any, length: int, *, keeps_end: bool = False) -> Any:
-    """The same value with all texts in it shortened."""
     match value:
         case str() if keeps_end:
             return _without_middle(value, length)
@@ -262,7 +261,7 @@ def _shortened(value: Any, length: int, *, keeps_end: bool = False) -> Any:
             return [_shortened(inner, length, keeps_end=keeps_end) for inner in value]
         case dict():
             return {
-                name: _shortened(inner, length, keeps_end=keeps_end or name in _CUT_IN_THE_MIDDLE)
+                name: _shortened(inner, length, keeps_end=keeps_end or name in _KEYS_CUT_IN_MIDDLE)
                 for name, inner in value.items()
             }
         case _:
@@ -285,6 +284,6 @@ def _texts(value: object) -> Iterator[str]:
 
 
 def _block(content: JSONObject) -> str:
-    """Compress and encode one problem. Its Markdown is parsed after the cuts, so that no tree has a text in full."""
+    """Compress and encode one problem. Markdown is parsed after truncation, so that the trees are truncated too."""
     raw = json.dumps(with_trees(content), separators=(",", ":")).encode("ascii")  # lone surrogates are kept as escapes
     return base64.b64encode(zlib.compress(raw, 6)).decode("ascii")

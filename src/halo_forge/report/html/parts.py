@@ -23,7 +23,7 @@ class Section:
 
     Attributes:
         keyed: whether the table has a row for each result, in order, which is marked with that result's colour.
-        has_model_colours: whether the charts use the results' colours, so that these need a key.
+        has_model_colours: whether the charts use the results' colours, and so need a legend of the results.
         legend: CSS classes of other colours, with their meaning.
         remarks: details that few readers want, such as why something was not measured.
         open_table: whether the table is shown at once, not only on request.
@@ -51,7 +51,7 @@ def element(name: str, *content: str, **attributes: str | float) -> Markup:
     Args:
         attributes: ``class_`` becomes ``class``, and other ``_`` become ``-``. Numbers get at most two decimals.
     """
-    attributes_ = Markup("").join(
+    attribute_markup = Markup("").join(
         Markup(' {}="{}"').format(
             key.rstrip("_").replace("_", "-"),
             value if isinstance(value, str) else f"{value:.2f}".rstrip("0").rstrip("."),
@@ -59,7 +59,7 @@ def element(name: str, *content: str, **attributes: str | float) -> Markup:
         for key, value in attributes.items()
     )
     inner = Markup("").join(text if isinstance(text, Markup) else printable(text) for text in content)
-    return Markup("<{0}{1}>{2}</{0}>").format(Markup(name), attributes_, inner)
+    return Markup("<{0}{1}>{2}</{0}>").format(Markup(name), attribute_markup, inner)
 
 
 def filter_link(text: str, **filters: str | Sequence[str]) -> Markup:
@@ -67,7 +67,7 @@ def filter_link(text: str, **filters: str | Sequence[str]) -> Markup:
     return element("a", text, href=f"#{urlencode(filters, doseq=True, errors='replace')}")
 
 
-def in_columns(table: Table, *, even_single_row: bool = False) -> Table:
+def transposed(table: Table, *, even_single_row: bool = False) -> Table:
     """Transpose a table that has a row for each result. It is left as it is with one row, or with too many."""
     if len(table) > MAX_COLUMNS or len(table) < (1 if even_single_row else 2):
         return table

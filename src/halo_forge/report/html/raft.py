@@ -33,7 +33,7 @@ _LONGEST_TEXT = 4_000  # characters of a sample
 
 
 def raft_content(run: RaftRun) -> Content:
-    """The complete content of the page."""
+    """The content of a RAFT run's page. The "sham" in it is a control model that was trained on random samples."""
     counts = run.problems
     subline = [f"{pluralise(counts['train'], 'problem')} to train on"]
     subline += [f"{counts['dev']} to choose the cycle"] if counts["dev"] else []
@@ -86,20 +86,20 @@ def _sections(run: RaftRun) -> Iterator[Section]:
         "Loss": [charts.Line(row.name, list(enumerate(row.training.losses, 1))) for row in run.trainings],
         "Gradient norm": [charts.Line(row.name, list(enumerate(row.training.grad_norms, 1))) for row in run.trainings],
     }
-    drawn = [chart for title, lines in curves.items() if (chart := charts.line_chart(title, lines, "step"))]
-    if drawn:
+    training_charts = [chart for title, lines in curves.items() if (chart := charts.line_chart(title, lines, "step"))]
+    if training_charts:
         legend = [(charts.colour(number), row.name) for number, row in enumerate(run.trainings)]
-        yield Section("training", "Training", drawn, legend=legend)
+        yield Section("training", "Training", training_charts, legend=legend)
 
 
 def _rates(run: RaftRun) -> Iterator[Section]:
     """The rates of the baseline, of the dev problems after each cycle, of the final model and of the sham."""
-    measured = {name: run.tests[name] for name in (BASELINE,) if name in run.tests}
-    measured |= {str(cycle.cycle): cycle.dev for cycle in run.cycles if cycle.dev is not None}
-    measured |= {name: run.tests[name] for name in (FINAL, SHAM) if name in run.tests}
+    metrics_by_label = {name: run.tests[name] for name in (BASELINE,) if name in run.tests}
+    metrics_by_label |= {str(cycle.cycle): cycle.dev for cycle in run.cycles if cycle.dev is not None}
+    metrics_by_label |= {name: run.tests[name] for name in (FINAL, SHAM) if name in run.tests}
     groups = [
         (name, [("pass@1", row.pass_at_1), ("strict pass@1", row.strict_pass_at_1), ("compile rate", row.compile_rate)])
-        for name, row in measured.items()
+        for name, row in metrics_by_label.items()
     ]
     chart = charts.rates_chart("Rates, with 95% intervals", groups, "a number: dev problems after that cycle")
     if chart:

@@ -51,7 +51,7 @@ def page_address(*names: str) -> str:
 
 
 def runs_content(folder: str, runs: Sequence[ListedRun]) -> Content:
-    """The content of the page: the running runs first, and then the newest."""
+    """The content of the page. Running runs come first, and within each group the most recently changed."""
     running = [run for run in runs if _is_running(run)]
     ordered = sorted(runs, key=lambda run: (not _is_running(run), -(run.changed_at or 0)))
     subline = pluralise(len(runs), "run") + (f" · {len(running)} running" if running else "")

@@ -9,7 +9,7 @@ from itertools import dropwhile
 
 from halo_forge._util.privacy import without_home
 
-READ_CHARS = 2_000  # of a prompt
+READ_CHARS = 2_000  # only this many characters of a prompt are examined
 _SHOWN_CHARS = 200
 # A line without letters, a code fence, or an import such as "#include <vector>" or "from math import pi".
 _BOILERPLATE = re.compile(r"\W*$|```|(?:import|#include|using|package|use) |from \S+ import ")
@@ -21,10 +21,10 @@ def task_starts(prompts: Mapping[str, str]) -> dict[str, str]:
     heads = {name: without_home(prompt[:READ_CHARS]).strip().splitlines() for name, prompt in prompts.items()}
     counts = Counter(line for lines in heads.values() for line in set(lines))
 
-    def is_preamble(line: str) -> bool:
+    def is_boilerplate(line: str) -> bool:
         return counts[line] > max(1, len(heads) / 2) or _BOILERPLATE.match(line) is not None
 
-    return {name: _one_line(list(dropwhile(is_preamble, lines)) or lines) for name, lines in heads.items()}
+    return {name: _one_line(list(dropwhile(is_boilerplate, lines)) or lines) for name, lines in heads.items()}
 
 
 def _one_line(lines: list[str]) -> str:

@@ -1,6 +1,6 @@
 """The record that trackers log, and the available trackers.
 
-To add one, write a module in this package with a function ``log(record)``, its name in `TRACKERS` and an extra. The
+To add a tracker, write a module here with a function ``log(record)``, and add it to `TRACKERS` and to the extras. The
 function logs to the run ``record.id``, which is created if needed, and returns when everything is delivered. It runs in
 a separate process (`child`), so it may print, block and raise any exception. The tracker's own
 environment variables set the server and the account.
@@ -12,7 +12,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 PROJECT = "halo-forge"  # default project or experiment, if the tracker's environment variables name none
-TRACKERS = ("mlflow", "tensorboard", "trackio", "wandb")  # names of the module, of the package and of the extra
+TRACKERS = ("mlflow", "tensorboard", "trackio", "wandb")  # each is also the name of a module and of a pip extra
 
 Setting = str | int | float | bool
 
@@ -28,7 +28,7 @@ class TrackerRecord:
         metrics: a flat mapping. Rates are fractions, times are seconds. Logging a metric again at a step replaces it.
         step: the number of the cycle in training; 0 if there is only one step.
         file: the absolute path of a file to store with the run.
-        folder: the absolute path of the folder in which trackers without storage of their own keep their files.
+        folder: an absolute path where trackers without their own storage keep their files.
 
     Names consist of letters, digits and ``_ . - /``, and have no empty part. Every tracker accepts such names.
     """

@@ -17,9 +17,9 @@ from importlib import import_module
 from halo_forge.errors import first_line
 from halo_forge.report.tracking.base import TrackerRecord
 
-_QUIET = {  # defaults that the user's environment overrides: no data is sent to anyone but the tracker
+_ENVIRONMENT_DEFAULTS = {  # mainly to turn off telemetry; the user's environment overrides them
     "MLFLOW_DISABLE_TELEMETRY": "true",
-    "MLFLOW_HTTP_REQUEST_MAX_RETRIES": "3",  # the default retries for longer than `post` waits
+    "MLFLOW_HTTP_REQUEST_MAX_RETRIES": "3",  # MLflow's default would outlast `post.TIMEOUT_S`
     "WANDB_ERROR_REPORTING": "false",
     "HF_HUB_DISABLE_TELEMETRY": "1",
 }
@@ -28,16 +28,16 @@ _QUIET = {  # defaults that the user's environment overrides: no data is sent to
 def main(name: str) -> None:
     """Log the record from standard input, and print whether that worked."""
     real_stdout = os.fdopen(os.dup(1), "w")
-    os.dup2(2, 1)
-    for variable, value in _QUIET.items():
+    os.dup2(2, 1)  # redirect standard output to standard error
+    for variable, value in _ENVIRONMENT_DEFAULTS.items():
         os.environ.setdefault(variable, value)
-    failed = None
+    error_text = None
     try:
         import_module(f"halo_forge.report.tracking.{name}").log(TrackerRecord(**json.load(sys.stdin)))
     except BaseException as error:  # a tracker may raise anything, and may call sys.exit()
         kind, message = type(error).__name__, first_line(error)
-        failed = kind if message == kind else f"{kind}: {message}"
-    print(json.dumps({"failed": failed}), file=real_stdout, flush=True)
+        error_text = kind if message == kind else f"{kind}: {message}"
+    print(json.dumps({"failed": error_text}), file=real_stdout, flush=True)
 
 
 if __name__ == "__main__":

@@ -34,9 +34,9 @@ class LoggedRecords:
             digests.pop(None, None)
             return cls(path, lines[0]["run"], digests)
         except (OSError, ValueError, LookupError, TypeError):
-            logged = cls(path, secrets.token_hex(6), {})
-            logged._write()
-            return logged
+            records = cls(path, secrets.token_hex(6), {})
+            records._write()
+            return records
 
     def has(self, tracker: str, record: TrackerRecord) -> bool:
         """Whether `tracker` has logged exactly this record."""

@@ -17,9 +17,9 @@ from halo_forge.report.tracking.base import TrackerRecord
 TIMEOUT_S = 120.0  # enough to upload a result's few megabytes over a slow connection
 _POLL_S = 0.1
 _MAX_REASON_CHARS = 300
-_SECRET = re.compile(r"KEY|TOKEN|PASSWORD|SECRET|CREDENTIAL", re.IGNORECASE)  # in the names of environment variables
+_SECRET_NAME = re.compile(r"KEY|TOKEN|PASSWORD|SECRET|CREDENTIAL", re.IGNORECASE)  # matches environment variables
 _MIN_SECRET_CHARS = 6  # a shorter value, such as 1 or true, would mask harmless text
-_LOGIN = re.compile(r"//[^/\s@]+@")  # "//user:password@" in a URL
+_URL_CREDENTIALS = re.compile(r"//[^/\s@]+@")  # "//user:password@" in a URL
 
 
 def post(tracker: str, record: TrackerRecord, cancel: threading.Event, timeout_s: float = TIMEOUT_S) -> str | None:
@@ -49,16 +49,15 @@ def _run_child(tracker: str, record: TrackerRecord, cancel: threading.Event, tim
                     return f"no answer within {timeout_s:g} s"
         stdout.seek(0)
         try:
-            failed: str | None = json.load(stdout)["failed"]
+            error_text: str | None = json.load(stdout)["failed"]
         except ValueError:
             return f"its process ended with status {child.process.returncode}"
-        return failed
+        return error_text
 
 
 def _without_secrets(reason: str) -> str:
-    """The reason as one line, with everything removed that could be a password."""
     for name, value in os.environ.items():
-        if _SECRET.search(name) and len(value) >= _MIN_SECRET_CHARS:
+        if _SECRET_NAME.search(name) and len(value) >= _MIN_SECRET_CHARS:
             reason = reason.replace(value, "***")
-    line = " ".join(_LOGIN.sub("//***@", reason).split())
+    line = " ".join(_URL_CREDENTIALS.sub("//***@", reason).split())
     return line if len(line) <= _MAX_REASON_CHARS else f"{line[:_MAX_REASON_CHARS]}…"

@@ -29,8 +29,8 @@ _METRIC_FIELDS = {
     "feedback_gain",
 }
 _REPLACEMENTS = {"@": "_at_", "^": "_hat_", "+": "p"}
-_LONGEST_NAME = 60  # of one part; MLflow allows 250 in all
-_LONGEST_TEXT = 500  # the result file has the full text
+_MAX_NAME_PART_CHARS = 60  # per part between slashes; MLflow allows 250 characters for a whole name
+_MAX_SETTING_CHARS = 500  # the result file has the full text
 
 
 def record_of(result: Result, run_id: str, path: Path) -> TrackerRecord:
@@ -47,7 +47,7 @@ def settings_of(result: Result) -> dict[str, Setting]:
 
 def flat_settings(settings: Mapping[str, Any]) -> dict[str, Setting]:
     """Settings with flat names such as ``sampling/top_p``, without ``None`` values. Long texts are cut."""
-    return {name: _setting(value) for name, value in _flat(settings)}
+    return {name: _setting(value) for name, value in _flatten(settings)}
 
 
 def rate_metrics(name: str, estimate: Estimate) -> Iterator[tuple[str, float]]:
@@ -60,7 +60,7 @@ def rate_metrics(name: str, estimate: Estimate) -> Iterator[tuple[str, float]]:
 def metrics_of(result: Result) -> dict[str, float]:
     """Every number of the result as a flat metric, without ``None`` values."""
     metrics = {key: value for name, rate in result.rates.items() for key, value in rate_metrics(_safe_name(name), rate)}
-    for name, value in _flat(result.model_dump(include=_METRIC_FIELDS, exclude_none=True, exclude_unset=True)):
+    for name, value in _flatten(result.model_dump(include=_METRIC_FIELDS, exclude_none=True, exclude_unset=True)):
         if isinstance(value, int | float) and not isinstance(value, bool):
             metrics[name] = value
     for tries, gain in result.feedback_gain.items():
@@ -69,7 +69,7 @@ def metrics_of(result: Result) -> dict[str, float]:
     return metrics
 
 
-def _flat(value: Mapping[str, Any], prefix: str = "") -> Iterator[tuple[str, Any]]:
+def _flatten(value: Mapping[str, Any], prefix: str = "") -> Iterator[tuple[str, Any]]:
     """The values in nested mappings, with unique names such as ``sampling/top_p``. ``None`` values are left out."""
     taken: set[str] = set()
     for key, inner in value.items():
@@ -78,7 +78,7 @@ def _flat(value: Mapping[str, Any], prefix: str = "") -> Iterator[tuple[str, Any
             part += "_"
         taken.add(part)
         if isinstance(inner, Mapping):
-            yield from _flat(inner, f"{prefix}{part}/")
+            yield from _flatten(inner, f"{prefix}{part}/")
         elif inner is not None:
             yield f"{prefix}{part}", inner
 
@@ -87,7 +87,7 @@ def _safe_name(key: str) -> str:
     """Convert `key` to a part of a name that every tracker accepts: ``pass@1`` becomes ``pass_at_1``."""
     for sign, replacement in _REPLACEMENTS.items():
         key = key.replace(sign, replacement)
-    key = re.sub(r"[^A-Za-z0-9_.-]", "_", key)[:_LONGEST_NAME]
+    key = re.sub(r"[^A-Za-z0-9_.-]", "_", key)[:_MAX_NAME_PART_CHARS]
     return key if key.strip(".") else "_" + key.replace(".", "_")
 
 
@@ -95,7 +95,7 @@ def _setting(value: Any) -> Setting:
     if isinstance(value, bool | int | float):
         return value
     text = ", ".join(map(str, value)) if isinstance(value, list | tuple) else str(value)
-    return text if len(text) <= _LONGEST_TEXT else f"{text[:_LONGEST_TEXT]}…"
+    return text if len(text) <= _MAX_SETTING_CHARS else f"{text[:_MAX_SETTING_CHARS]}…"
 
 
 def raft_records(run: RaftRun, run_id: str, summary: Path) -> list[TrackerRecord]:
@@ -109,16 +109,16 @@ def raft_records(run: RaftRun, run_id: str, summary: Path) -> list[TrackerRecord
 
 
 def _metrics(run: RaftRun, step: int) -> Iterator[tuple[str, float]]:
-    """Every metric that is known at a step."""
+    """The metrics of a step. Step 0 is the baseline, step N is cycle N, and the last step adds the final tests."""
     if step:
         yield from _cycle_metrics(run.cycles[step - 1], "cycle")
     elif BASELINE in run.tests:
         yield from _sample_metrics(run.tests[BASELINE], BASELINE)
     if step < len(run.cycles):
         return
-    for name, figures in run.tests.items():
+    for name, sample_metrics in run.tests.items():
         if name != BASELINE:
-            yield from _sample_metrics(figures, name)
+            yield from _sample_metrics(sample_metrics, name)
     if run.sham is not None:
         yield from _cycle_metrics(run.sham, "sham/training")
     for pair, differences in run.differences.items():
@@ -130,31 +130,31 @@ def _metrics(run: RaftRun, step: int) -> Iterator[tuple[str, float]]:
 
 
 def _cycle_metrics(cycle: Cycle, prefix: str) -> Iterator[tuple[str, float]]:
-    trained = cycle.training
+    training = cycle.training
     if cycle.drawn is not None:
         yield f"{prefix}/generated", cycle.drawn.generated
         yield from rate_metrics(f"{prefix}/pass_rate", cycle.drawn.pass_at_1)
         yield from rate_metrics(f"{prefix}/compile_rate", cycle.drawn.compile_rate)
     yield f"{prefix}/kept", cycle.kept
     yield f"{prefix}/kept_problems", cycle.problems
-    yield f"{prefix}/steps", trained.steps
-    yield f"{prefix}/training_seconds", trained.seconds
-    yield f"{prefix}/loss_start", trained.loss_start
-    yield f"{prefix}/loss_end", trained.loss_end
-    yield f"{prefix}/grad_norm_median", trained.grad_norm_median
-    yield f"{prefix}/grad_norm_max", trained.grad_norm_max
+    yield f"{prefix}/steps", training.steps
+    yield f"{prefix}/training_seconds", training.seconds
+    yield f"{prefix}/loss_start", training.loss_start
+    yield f"{prefix}/loss_end", training.loss_end
+    yield f"{prefix}/grad_norm_median", training.grad_norm_median
+    yield f"{prefix}/grad_norm_max", training.grad_norm_max
     if cycle.energy_wh is not None:
         yield f"{prefix}/energy_wh", cycle.energy_wh
     if cycle.dev is not None:
         yield from _sample_metrics(cycle.dev, "dev")
 
 
-def _sample_metrics(figures: SampleFigures, prefix: str) -> Iterator[tuple[str, float]]:
-    yield from rate_metrics(f"{prefix}/compile_rate", figures.compile_rate)
-    for k, estimate in figures.pass_at_k.items():
+def _sample_metrics(sample_metrics: SampleFigures, prefix: str) -> Iterator[tuple[str, float]]:
+    yield from rate_metrics(f"{prefix}/compile_rate", sample_metrics.compile_rate)
+    for k, estimate in sample_metrics.pass_at_k.items():
         yield from rate_metrics(f"{prefix}/pass_at_{k}", estimate)
-    for tries, estimate in figures.pass_after_tries.items():
+    for tries, estimate in sample_metrics.pass_after_tries.items():
         yield from rate_metrics(f"{prefix}/pass_after_{tries}", estimate)
-    yield from rate_metrics(f"{prefix}/strict_pass_at_1", figures.strict_pass_at_1)
-    if figures.format_rate is not None:
-        yield from rate_metrics(f"{prefix}/format_rate", figures.format_rate)
+    yield from rate_metrics(f"{prefix}/strict_pass_at_1", sample_metrics.strict_pass_at_1)
+    if sample_metrics.format_rate is not None:
+        yield from rate_metrics(f"{prefix}/format_rate", sample_metrics.format_rate)

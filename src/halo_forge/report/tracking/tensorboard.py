@@ -29,26 +29,25 @@ def log(record: TrackerRecord) -> None:
     folder.mkdir(parents=True, exist_ok=True)
     is_new = not any(folder.glob("*.tfevents.*"))
     path = folder / f"events.out.tfevents.{time.time_ns()}"
-    staged = path.with_name("unfinished")
-    with staged.open("wb") as file:
+    temporary_path = path.with_name("unfinished")
+    with temporary_path.open("wb") as file:
         writer = RecordWriter(file)
         for event in _events(record, is_new=is_new):
             event.wall_time = time.time()
             writer.write(event.SerializeToString())
-    staged.rename(path)
+    temporary_path.rename(path)
 
 
 def _events(record: TrackerRecord, *, is_new: bool) -> Iterator[Event]:
     yield Event(file_version=_FILE_VERSION)
     if is_new:
         yield Event(summary=hparams_pb(dict(record.settings)))  # for the HPARAMS tab
-        yield Event(summary=text_pb("settings", _table(record)))
+        yield Event(summary=text_pb("settings", _settings_markdown(record)))
     scalars = (Summary.Value(tag=name, simple_value=value) for name, value in record.metrics.items())
     yield Event(step=record.step, summary=Summary(value=scalars))
 
 
-def _table(record: TrackerRecord) -> str:
-    """The settings as a Markdown table."""
+def _settings_markdown(record: TrackerRecord) -> str:
     settings = {**record.settings, "result": record.file}
     cells = {name: " ".join(str(value).replace("|", "\\|").split()) for name, value in settings.items()}
     return "| setting | value |\n|---|---|\n" + "".join(f"| {name} | {cell} |\n" for name, cell in cells.items())

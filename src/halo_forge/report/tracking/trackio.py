@@ -9,7 +9,7 @@ import trackio
 
 from halo_forge.report.tracking.base import PROJECT, TrackerRecord
 
-_FAILURES = ("fail", "could not", "unable")  # in the text of a warning
+_FAILURE_WORDS = ("fail", "could not", "unable")  # a Trackio warning with one of these words reports a failure
 
 
 def log(record: TrackerRecord) -> None:
@@ -34,5 +34,5 @@ def log(record: TrackerRecord) -> None:
         trackio.finish()
     for warning in caught:
         message = str(warning.message)
-        if warning.category is UserWarning and any(word in message.lower() for word in _FAILURES):
+        if warning.category is UserWarning and any(word in message.lower() for word in _FAILURE_WORDS):
             raise RuntimeError(message)

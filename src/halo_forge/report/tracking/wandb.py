@@ -34,7 +34,7 @@ def log(record: TrackerRecord) -> None:
         settings=settings,
     )
     run.log(dict(record.metrics), step=record.step)
-    run.summary.update(dict(record.metrics))  # logging an earlier step again does not change it
+    run.summary.update(dict(record.metrics))  # logging an earlier step again would not update it
     artifact = wandb.Artifact(f"result-{record.id}", type="result")
     artifact.add_file(record.file)
     run.log_artifact(artifact)

@@ -6,5 +6,5 @@
 - `site`: the pages and the data that they ask for
 - `server`: HTTP, the token, and the check of the host
 
-The page is that of `halo_forge.report.html`. Only its source of texts differs: the server instead of the file.
+The page comes from `halo_forge.report.html`, but loads its texts from the server instead of embedding them.
 """

@@ -20,7 +20,7 @@ RAFT_SUMMARY = "summary.json"
 
 _MAX_DEPTH = 4  # levels of folders below the named one, as for `benchmark compare`
 _MAX_FILES = 50_000  # the folder may be a home directory
-_MAX_RESULT_BYTES = 16 * 1024 * 1024  # a larger file is a result only if a run's other files are beside it
+_MAX_RESULT_BYTES = 16 * 1024 * 1024  # a larger file counts as a result only if its run's other files exist
 _RAFT_KEY = b'"chosen_cycle"'
 
 
@@ -43,24 +43,24 @@ class Catalogue:
         if files is None and not os.path.isfile(real):
             raise ResultFileError(f"{quote_path(path)}: there is no such result, run or folder; check the path")
         result = real if files is None else files.result
-        if not self._is_inside(result):
+        if not self._has_only_safe_files(result):
             why = "one of its files is a link out of its folder, or no regular file"
             raise ResultFileError(f"{quote_path(path)}: {why}; name the result where its files are")
         self._paths[result.name] = result
 
     def names(self) -> list[str]:
-        """The names of the runs that there are now."""
+        """The names of the runs that currently exist."""
         if not self.is_one_run:
             results = filter(None, map(self._result_of, islice(self._files(), _MAX_FILES)))
             self._paths = {path.relative_to(self.folder).as_posix(): path for path in results}
-        return [name for name, path in self._paths.items() if self._is_inside(path)]
+        return [name for name, path in self._paths.items() if self._has_only_safe_files(path)]
 
     def path(self, name: str) -> Path | None:
         """The result file of a run, which may not exist yet; ``None`` if there is no run of this name."""
         if name not in self._paths:
             self.names()
         path = self._paths.get(name)
-        return path if path is not None and self._is_inside(path) else None
+        return path if path is not None and self._has_only_safe_files(path) else None
 
     def _files(self) -> Iterator[Path]:
         for folder, subfolders, names in os.walk(self.folder):
@@ -73,7 +73,7 @@ class Catalogue:
         """The path of the result, if `file` is a result or a run's ``.run.json``; otherwise ``None``."""
         if file.name.endswith(".run.json"):
             return None if (files := files_of_run(file)) is None else files.result
-        if not file.name.endswith((".json", "_results.jsonl")) or not self._is_plain_file(file):
+        if not file.name.endswith((".json", "_results.jsonl")) or not self._is_safe_file(file):
             return None
         if file.suffix == ".jsonl" or os.path.exists(file.with_suffix(".samples.jsonl")):
             return file
@@ -83,15 +83,15 @@ class Catalogue:
             return None
         return file if looks_like_result(content) or (file.name == RAFT_SUMMARY and _RAFT_KEY in content) else None
 
-    def _is_inside(self, result: Path) -> bool:
+    def _has_only_safe_files(self, result: Path) -> bool:
         try:
             files = RunFiles.of(result.with_name(result.name.removesuffix(".samples.jsonl")))
         except (StoreError, ValueError):
-            return self._is_plain_file(result)
+            return self._is_safe_file(result)
         paths = [result, *files.all(), *files.tries.glob("*.samples.jsonl")]
-        return all(self._is_plain_file(path) for path in paths if os.path.lexists(path))
+        return all(self._is_safe_file(path) for path in paths if os.path.lexists(path))
 
-    def _is_plain_file(self, path: Path) -> bool:
-        # A file that a run has just removed is harmless.
+    def _is_safe_file(self, path: Path) -> bool:
+        # Safe means a regular file inside the folder. A file that a run has just removed is harmless too.
         is_regular = os.path.isfile(path) or not os.path.lexists(path)
         return is_regular and Path(os.path.realpath(path)).is_relative_to(self.folder)

@@ -14,7 +14,14 @@ from halo_forge.errors import ResultFileError, StoreError, quote_path
 from halo_forge.problems.jsonl import StoredProblem, parse_stored
 from halo_forge.report.html.task_starts import READ_CHARS
 from halo_forge.report.view.search import SearchTerm, searched_texts
-from halo_forge.results.companion_files import ResultEvidence, StoredAnswer, mismatch, no_prompts, no_samples, scope_of
+from halo_forge.results.companion_files import (
+    ResultEvidence,
+    StoredAnswer,
+    mismatch_messages,
+    no_prompts_message,
+    no_samples_message,
+    scope_of,
+)
 from halo_forge.results.failure_facts import outline_of
 from halo_forge.results.find import load_results
 from halo_forge.results.schema import Result, RunState
@@ -27,7 +34,7 @@ from halo_forge.types import Sample, SampleKey, Verdict
 from halo_forge.types.episode import EpisodeProgress
 
 Stamp = tuple[int, int, int] | None
-"""Changes when a file does; ``None`` for a missing one."""
+"""A file's inode, size and mtime, for detecting changes; ``None`` if the file is missing."""
 
 
 class _Try:
@@ -55,23 +62,24 @@ class RunReader:
         self._tries: list[_Try] = []
         self._problems: dict[str, StoredProblem] = {}
         self._problem_offsets: dict[str, int] = {}
+        # Cached episodes without a verdict, each with its progress at the time when it was read.
         self._unjudged: dict[SampleKey, tuple[EpisodeProgress | None, UnjudgedEpisode | None]] = {}
 
     def results_version(self) -> object:
-        """A value that changes with the run's state and with each verdict. It costs no reading."""
+        """A value that changes with the run's state and with each new verdict. No file content is read."""
         files = self._files
         samples = [files.samples, *sorted(files.tries.glob("*.samples.jsonl"))]
         return self._current_state(), [_stamp_of(path) for path in (self.path, files.pending, files.problems, *samples)]
 
     def steps_version(self) -> object:
-        """A value that changes with each step of an episode. It costs no reading."""
+        """A value that changes with each new step of an episode. No file content is read."""
         return _stamp_of(self._files.steps), _stamp_of(self._files.generated)
 
     def _current_state(self) -> RunState | None:
         return None if files_of_run(self.path) is None else state_of(self._files)
 
     def update(self, *, samples: bool = True) -> None:
-        """Read what is new. Without `samples`, those of a finished run are not read, because its result needs none."""
+        """Read new data. With ``samples=False``, skip a finished run's samples, which its result does not need."""
         state = self._current_state()
         stamp = (state, _stamp_of(self.path), _stamp_of(self._files.problems))
         is_outdated = any(try_.store.is_outdated() for try_ in self._tries)
@@ -124,8 +132,8 @@ class RunReader:
     def _add(self, try_: _Try, judged: JudgedSample) -> None:
         sample, verdict = judged.sample, judged.verdict
         outline = outline_of(sample, verdict, self._problems.get(sample.problem_id))
-        bare = Verdict(*sample.key, verdict.outcome, verdict.compiled, cpu_s=verdict.cpu_s)
-        try_.answers[sample.key] = StoredAnswer(_without_texts(sample), bare, outline=outline)
+        slim_verdict = Verdict(*sample.key, verdict.outcome, verdict.compiled, cpu_s=verdict.cpu_s)
+        try_.answers[sample.key] = StoredAnswer(_without_texts(sample), slim_verdict, outline=outline)
 
     def _read_problems(self) -> None:
         self._problems = {}
@@ -156,13 +164,17 @@ class RunReader:
         answers = tuple(self._with_later_tries(key) for key in self._tries[0].answers)
         gaps: list[str] = []
         if self._state is None:
-            gaps += mismatch(self.result(), answers) if self._files.samples.exists() else [no_samples(self._files)]
+            gaps += (
+                mismatch_messages(self.result(), answers)
+                if self._files.samples.exists()
+                else [no_samples_message(self._files)]
+            )
         if answers and not self._problems:
-            gaps.append(no_prompts(self._files))
+            gaps.append(no_prompts_message(self._files))
         return ResultEvidence(answers, self._problems, tuple(gaps), self.unjudged())
 
     def _tries_of(self, key: SampleKey) -> Iterator[_Try]:
-        """The tries of a sample. A stored try counts only if the one before it failed."""
+        """The tries of a sample. A stored try counts only if the previous try failed."""
         for try_ in self._tries:
             if key not in try_.answers:
                 return
@@ -178,13 +190,13 @@ class RunReader:
         """The episodes without a verdict, without their texts. Only those that have changed are read again."""
         store = self._tries[0].store
         progress: dict[SampleKey, EpisodeProgress | None] = {**store.playing, **dict.fromkeys(store.waiting)}
-        before, self._unjudged = self._unjudged, {}
-        for key, now in progress.items():
-            if key in before and before[key][0] == now:
-                self._unjudged[key] = before[key]
+        cache, self._unjudged = self._unjudged, {}
+        for key, current in progress.items():
+            if key in cache and cache[key][0] == current:
+                self._unjudged[key] = cache[key]
             else:
-                whole = self._read_unjudged(key)
-                self._unjudged[key] = now, whole and replace(whole, sample=_without_texts(whole.sample))
+                full = self._read_unjudged(key)
+                self._unjudged[key] = current, full and replace(full, sample=_without_texts(full.sample))
         return tuple(episode for _, episode in self._unjudged.values() if episode is not None)
 
     def _read_unjudged(self, key: SampleKey) -> UnjudgedEpisode | None:
@@ -219,10 +231,10 @@ class RunReader:
         for try_ in self._tries:
             keys = term.lines_with(try_.files.samples, try_.store.judged, _texts_of_line)
             yield from (key for key in keys if try_ in self._tries_of(key))
-        for outlined in self.unjudged():
-            whole = self._read_unjudged(outlined.sample.key)
-            if whole is not None and term.is_in(searched_texts(whole.sample)):
-                yield whole.sample.key
+        for episode in self.unjudged():
+            full = self._read_unjudged(episode.sample.key)
+            if full is not None and term.is_in(searched_texts(full.sample)):
+                yield full.sample.key
 
     def problem_ids(self) -> set[str]:
         """The ids of all problems that the run has, or has samples of."""

@@ -11,7 +11,7 @@ from halo_forge.types import Sample, Verdict
 
 Key = TypeVar("Key")
 
-_PLAIN = re.compile(r"[ !#-\[\]-~]+")  # characters that JSON does not escape, and that `bytes.lower` knows
+_UNESCAPED_ASCII = re.compile(r"[ !#-\[\]-~]+")  # printable ASCII that JSON does not escape
 _BUFFER_BYTES = 1 << 20
 
 
@@ -20,16 +20,16 @@ class SearchTerm:
 
     def __init__(self, text: str) -> None:
         self._text = text.lower()
-        self._plain_part = max(_PLAIN.findall(self._text), key=len, default="").encode()
+        self._plain_part = max(_UNESCAPED_ASCII.findall(self._text), key=len, default="").encode()
 
     def is_in(self, texts: Iterable[str | None]) -> bool:
-        """Whether one of `texts` contains it."""
+        """Whether any of `texts` contains the search term."""
         return any(text and self._text in text.lower() for text in texts)
 
     def lines_with(
         self, path: Path, offsets: Mapping[Key, int], texts_of: Callable[[bytes], Iterable[str | None]]
     ) -> Iterator[Key]:
-        """The keys of the lines at `offsets` whose texts contain it. Most lines are ruled out without decoding them."""
+        """The keys of the lines at `offsets` that match. A byte search rules out most lines before they are decoded."""
         if not offsets:
             return
         with path.open("rb", _BUFFER_BYTES) as file:
@@ -44,7 +44,7 @@ class SearchTerm:
 
 
 def searched_texts(sample: Sample, verdict: Verdict | None = None) -> Iterator[str | None]:
-    """What the model wrote and was told. The system message and the task are left out, since they match everywhere."""
+    """The searchable texts of a sample. The system message and the task are omitted: they match in every sample."""
     yield from (sample.text, sample.reasoning, sample.feedback)
     if verdict is not None:
         yield from (verdict.detail, verdict.stdout)

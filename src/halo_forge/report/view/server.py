@@ -1,9 +1,9 @@
-"""Serves a `Site` over HTTP, on loopback and only to those who have its address.
+"""Serves a `Site` over HTTP on the loopback interface. Every request needs the random token from the printed URL.
 
 It uses the standard library's server, because `view` has one user and has to work without the extra ``serve``.
 
-The token is the first part of every path. A cookie would be sent to all other servers on localhost too. The ``Host``
-has to name loopback, which defeats DNS rebinding; its port may be any, because an SSH tunnel may change that.
+The token is the first segment of every path, because a cookie would also be sent to other servers on localhost. The
+``Host`` header must name loopback, which defeats DNS rebinding. Any port is allowed, as an SSH tunnel may change it.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ HOST = "127.0.0.1"
 _LOOPBACK_NAME = re.compile(r"(?:localhost|127\.0\.0\.1|\[::1\])(?::\d{1,5})?", re.IGNORECASE)
 _HEADERS = {
     "Cache-Control": "no-store",
-    # Each page has its own, stricter policy, which can't say who may frame it.
+    # Each page has its own, stricter policy in a <meta> tag, where frame-ancestors has no effect.
     "Content-Security-Policy": "frame-ancestors 'none'",
     "Cross-Origin-Resource-Policy": "same-origin",
     "Referrer-Policy": "no-referrer",
@@ -64,10 +64,10 @@ def _redirect(location: str) -> _Response:
 
 
 class ViewServer(socketserver.ThreadingTCPServer):
-    """Listens once it is created, and answers during `serve_forever`. Port 0 takes any free port."""
+    """Listens as soon as it is created, and answers during `serve_forever`. Port 0 picks a free port."""
 
     daemon_threads = True
-    allow_reuse_address = sys.platform != "win32"  # there it would let two servers share a port
+    allow_reuse_address = sys.platform != "win32"  # on Windows, it would let two servers share a port
 
     def __init__(self, site: Site, port: int) -> None:
         self._site = site
@@ -86,7 +86,7 @@ class ViewServer(socketserver.ThreadingTCPServer):
         return f"http://{HOST}:{self.port}/{self._token}/"
 
     def read_ahead(self) -> None:
-        """Read the samples of a single run while the user is still opening the address."""
+        """If there is only one run, load its samples while the user is still opening the URL."""
         with self._lock:
             names = self._site.catalogue.names()
         if len(names) == 1:
@@ -115,7 +115,7 @@ class ViewServer(socketserver.ThreadingTCPServer):
 
     def _route(self, route: str, query: Mapping[str, Sequence[str]]) -> _Response:
         site, runs = self._site, query.get("run", ())
-        first = {name: values[0] for name, values in query.items()}
+        params = {name: values[0] for name, values in query.items()}
         match route:
             case "":
                 names = site.catalogue.names()
@@ -124,14 +124,14 @@ class ViewServer(socketserver.ThreadingTCPServer):
                 return _html(site.list_of_runs())
             case "page":
                 return _html(site.page(runs)) if runs else _redirect("runs")
-            case "compare":  # the order goes into the address, so that it stays as it is while the runs change
+            case "compare":  # fix the order in the URL, so that it stays the same while the runs change
                 return _redirect(page_address(*site.oldest_first(runs)) if runs else "runs")
             case "changes":
-                return _json(site.selection(runs).changes(first.get("seen")))
+                return _json(site.selection(runs).changes(params.get("seen")))
             case "problem":
-                return _json(site.selection(runs).problem(first.get("id", "")))
+                return _json(site.selection(runs).problem(params.get("id", "")))
             case "search":
-                return _json(site.selection(runs).search(first.get("text", "")))
+                return _json(site.selection(runs).search(params.get("text", "")))
         return _text(HTTPStatus.NOT_FOUND, "there is no such page")
 
 
@@ -139,7 +139,7 @@ class _Handler(LimitedHandler):
     """Answers GET. The base class refuses every other method."""
 
     server: ViewServer
-    timeout = 60  # seconds for which a silent client keeps its thread
+    timeout = 60  # seconds before an idle connection is closed
     disable_nagle_algorithm = True
 
     def do_GET(self) -> None:
@@ -162,4 +162,4 @@ class _Handler(LimitedHandler):
             super().handle()
 
     def log_message(self, format: str, *args: object) -> None:
-        """Log nothing: every path has the token."""
+        """Log nothing, because every path contains the token."""

@@ -30,24 +30,24 @@ from halo_forge.store.lines import decode_judged
 from halo_forge.types import JSONObject
 
 INTERVAL_S = 2.0  # between two polls of a page
-_PATIENCE = 100  # a page waits this many times as long as its last update took, which limits the cost of watching
+_PAUSE_FACTOR = 100  # a page waits this many times as long as its last update took
 _LONGEST_PAUSE_S = 60.0
-_KEPT_SELECTIONS = 4  # their runs stay in memory
+_MAX_CACHED_SELECTIONS = 4  # the runs of this many recently viewed pages stay in memory
 
 
 class UnknownRun(HaloForgeError):
-    """A request names something that is no run of the catalogue."""
+    """A request names a run that is not in the catalogue."""
 
 
 class Site:
-    """The runs of a catalogue. Not thread-safe."""
+    """Builds the pages for the runs of a catalogue. Not thread-safe."""
 
     def __init__(self, catalogue: Catalogue) -> None:
         self.catalogue = catalogue
         self._readers = WeakValueDictionary[Path, RunReader]()
-        self._unfinished: list[RunReader] = []  # kept, because the list of runs needs all their samples
-        self._list_s = 0.0  # the CPU time of the last list of runs
-        self._selection = functools.lru_cache(_KEPT_SELECTIONS)(self._new_selection)
+        self._unfinished: list[RunReader] = []  # keeps these readers alive, since they are expensive to rebuild
+        self._list_cpu_s = 0.0  # CPU time spent on the previous list of runs
+        self._selection = functools.lru_cache(_MAX_CACHED_SELECTIONS)(self._new_selection)
 
     def _reader(self, path: Path) -> RunReader:
         reader = self._readers.get(path)
@@ -93,9 +93,9 @@ class Site:
         unfinished: list[RunReader] = []
         runs = [self._listed(name, unfinished) for name in self.catalogue.names()]
         self._unfinished = unfinished
-        # The faster of two, because the first list also pays for reading the unfinished runs.
-        before, self._list_s = self._list_s, time.thread_time() - started
-        return runs_to_html(self.catalogue.folder.name, runs, _pause_after(min(before, self._list_s)))
+        # Use the faster of the last two calls, because the first call also has to read the unfinished runs.
+        previous_s, self._list_cpu_s = self._list_cpu_s, time.thread_time() - started
+        return runs_to_html(self.catalogue.folder.name, runs, _pause_after(min(previous_s, self._list_cpu_s)))
 
     def _listed(self, name: str, unfinished: list[RunReader]) -> ListedRun:
         try:
@@ -119,7 +119,7 @@ class Selection:
         self._catalogue = catalogue
         self._by_path = {str(reader.path): reader for reader in readers}
         self._compared: Comparison | Leaderboard | None = None
-        self._page_s = 0.0  # the CPU time of the last page
+        self._page_cpu_s = 0.0  # CPU time spent on the previous page
 
     def _update(self) -> None:
         for reader in self.readers:
@@ -136,36 +136,36 @@ class Selection:
 
     def page(self) -> bytes:
         """The report, with the index of the samples but without their texts."""
-        version = self._results_version()  # first, so that whatever is stored meanwhile counts as a change
+        version = self._results_version()  # before reading, so that data stored meanwhile counts as a change
         self._update()
         started = time.thread_time()
         compared = self._compare()
         evidences = evidences_of(compared, lambda result: self._by_path[result.path].evidence())
 
         def server() -> JSONObject:
-            # The faster of two, because one page also pays for importing scipy.
-            before, self._page_s = self._page_s, time.thread_time() - started
-            pause = _PATIENCE * min(before, self._page_s)
-            return {"results": version, "interval": INTERVAL_S, "pause": pause, "patience": _PATIENCE}
+            # Use the faster of the last two calls, because the first call also imports scipy.
+            previous_s, self._page_cpu_s = self._page_cpu_s, time.thread_time() - started
+            pause = _PAUSE_FACTOR * min(previous_s, self._page_cpu_s)
+            return {"results": version, "interval": INTERVAL_S, "pause": pause, "patience": _PAUSE_FACTOR}
 
         has_list = not self._catalogue.is_one_run
         return to_served_html(compared, evidences, server, has_list=has_list, baseline=self._baseline(compared))
 
     def _baseline(self, compared: Comparison | Leaderboard) -> Baseline | None:
         paths = [reader.path for reader in self.readers]
-        others = {}
+        links = {}
         for model, column in zip(model_names(compared), self._columns(), strict=True):
             if model != compared.baseline:
                 first = column[0][1].path
                 ordered = [first, *(path for path in paths if path != first)]
-                others[model] = page_address(*(path.relative_to(self._catalogue.folder).as_posix() for path in ordered))
-        if not others:
+                links[model] = page_address(*(path.relative_to(self._catalogue.folder).as_posix() for path in ordered))
+        if not links:
             return None
-        own, *later = map(_started_at, paths)
-        return Baseline(compared.baseline, own < min(later), others)
+        baseline_start, *other_starts = map(_started_at, paths)
+        return Baseline(compared.baseline, baseline_start < min(other_starts), links)
 
     def changes(self, seen: str | None) -> JSONObject:
-        """Answers a poll with the runs' version and, unless the page has `seen` it, the episodes without a verdict."""
+        """Answer a poll with the runs' version. If that differs from `seen`, add the episodes without a verdict."""
         started = time.thread_time()
         results = self._results_version()
         version = _digest([results, *(reader.steps_version() for reader in self.readers)])
@@ -186,22 +186,22 @@ class Selection:
         return problem_content(shown_id, self._evidences(texts))
 
     def search(self, text: str) -> list[tuple[str, bool | list[list[int]]]]:
-        """The matching problems: ``True`` if the id or the prompt matches, or else the samples of each result."""
+        """Pairs of a problem id and ``True`` (its id or prompt matches), or the matching sample indices by model."""
         self._update()
         term = SearchTerm(text)
         columns = list(self._columns())
-        whole: set[str] = set()
+        matched_problems: set[str] = set()
         samples: dict[str, list[list[int]]] = {}
         for model, column in enumerate(columns):
             for prefix, reader in column:
-                whole |= {prefix + name for name in reader.problem_ids() if term.is_in([prefix + name])}
-                whole |= {prefix + name for name in reader.problems_with(term)}
+                matched_problems |= {prefix + name for name in reader.problem_ids() if term.is_in([prefix + name])}
+                matched_problems |= {prefix + name for name in reader.problems_with(term)}
                 for name, index in reader.samples_with(term):
                     samples.setdefault(prefix + name, [[] for _ in columns])[model].append(index)
-        return [(name, True if name in whole else samples[name]) for name in {*whole, *samples}]
+        return [(name, True if name in matched_problems else samples[name]) for name in {*matched_problems, *samples}]
 
     def _columns(self) -> Iterator[list[tuple[str, RunReader]]]:
-        """For each model of the page its runs, each with the prefix that the page gives to the ids of its problems."""
+        """For each model on the page, its runs, each with the prefix that the page adds to its problem ids."""
         compared = self._compared or self._compare()
         if isinstance(compared, Comparison):
             yield from ([("", self._by_path[row.result.path])] for row in compared.rows)
@@ -228,7 +228,7 @@ def _changed_at(result: Path) -> float:
 
 
 def _started_at(result: Path) -> float:
-    """When a run made its first sample, or else `_changed_at`. Copying or resuming a run changes its files' times."""
+    """When a run started its first sample, or else `_changed_at`. File times change on copying or resuming."""
     with suppress(OSError, ValueError), _companion_file(result, ".samples.jsonl").open("rb") as samples:
         times = decode_judged(samples.readline()).times
         if (started := times.generation_started_at or times.judging_started_at) is not None:
@@ -245,12 +245,11 @@ def _digest(value: object) -> str:
 
 
 def _pause_after(cpu_s: float) -> float:
-    """How long a page waits after a request that took this much CPU time."""
-    return min(_LONGEST_PAUSE_S, max(INTERVAL_S, _PATIENCE * cpu_s))
+    return min(_LONGEST_PAUSE_S, max(INTERVAL_S, _PAUSE_FACTOR * cpu_s))
 
 
 def _raft_run(path: Path) -> RaftRun | None:
-    """The run of RAFT whose summary `path` is; ``None`` for a result."""
+    """Read `path` as the summary of a RAFT run; ``None`` if it is not one."""
     if path.name != RAFT_SUMMARY or not path.exists():
         return None
     try:

@@ -1,4 +1,4 @@
-"""Combines a run's sessions: which devices count, whether the whole run was measured, and columns for a chart.
+"""Combines the hardware measurements of a run's sessions: which devices count, coverage, and chart data.
 
 A GPU counts if a process of the run was observed on it. If none was observed on any GPU (because the model runs on the
 CPU, or the driver does not list processes), all GPUs of the machine count, and a note says so. CPU packages always
@@ -25,7 +25,7 @@ from halo_forge.types import JSONObject
 GIB = 2**30
 J_PER_WH = 3600.0
 MIN_COVERAGE = 0.99  # the share of the time that has to be measured for a figure to be reported
-MAX_POINTS = 120  # of a chart; or one for each session, if there are more sessions
+MAX_POINTS = 120  # points per chart; a run with more sessions gets one point per session
 _DIGITS = 3
 _Column = list[float | None]
 
@@ -36,12 +36,12 @@ def counted_devices(session: Session, kind: DeviceKind) -> list[int]:
     These are the devices of this kind that the run was seen to use, or all of this kind if it was seen on none.
     """
     all_of_kind = [index for index, log in enumerate(session.devices) if log.info.kind is kind]
-    ours = [index for index in all_of_kind if session.devices[index].ours]
-    return ours or all_of_kind
+    used_by_run = [index for index in all_of_kind if session.devices[index].ours]
+    return used_by_run or all_of_kind
 
 
 def energy_source(log: DeviceLog) -> EnergySource | None:
-    """The source of a device's energy figure."""
+    """The source of a device's energy value: its counter if that ever advanced, otherwise its power readings."""
     return log.info.counter if log.counted else log.info.power
 
 
@@ -69,7 +69,7 @@ def device_summaries(sessions: Sequence[Session]) -> tuple[JSONObject, ...]:
         counted = {index for kind in DeviceKind for index in counted_devices(session, kind)}
         for index, log in enumerate(session.devices):
             source = energy_source(log)
-            new: JSONObject = {
+            empty_summary: JSONObject = {
                 "kind": log.info.kind.value,
                 "name": log.info.name,
                 "energy_source": None if source is None else source.value,
@@ -79,7 +79,7 @@ def device_summaries(sessions: Sequence[Session]) -> tuple[JSONObject, ...]:
                 "peak_memory_gb": None,
                 "others": [],
             }
-            summary = by_id.setdefault(log.info.id, new)
+            summary = by_id.setdefault(log.info.id, empty_summary)
             usages = [period.devices[index] for period in session.slices]
             peaks = [_in_gb(usage.memory_bytes) for usage in usages]
             summary["counted"] = summary["counted"] or index in counted
@@ -124,18 +124,18 @@ def _notes(session: Session) -> Iterator[str]:
 def coverage_gap(sessions: Sequence[Session], spans: PhaseSpans) -> str | None:
     """A message that says which part of the run was not measured; ``None`` if the whole run was."""
     for number in sorted({*spans.generation, *spans.judging}):
-        measured = [session for session in sessions if session.number == number]
-        if not measured:
+        measured_sessions = [session for session in sessions if session.number == number]
+        if not measured_sessions:
             return f"session {number} of this run was not measured"
-        worked = [span for phase in (spans.generation, spans.judging) if (span := phase.get(number)) is not None]
-        first, last = min(start for start, _ in worked), max(end for _, end in worked)
+        work_spans = [span for phase in (spans.generation, spans.judging) if (span := phase.get(number)) is not None]
+        first, last = min(start for start, _ in work_spans), max(end for _, end in work_spans)
         missing_s = last - first
-        if slices := [period for session in measured for period in session.slices]:
+        if slices := [period for session in measured_sessions for period in session.slices]:
             start, end = min(period.start for period in slices), max(period.end for period in slices)
             missing_s = max(0.0, start - first) + max(0.0, last - end)
         if missing_s > (1 - MIN_COVERAGE) * (last - first):
             why = "the run was killed, or measuring failed"
-            if all(session.complete for session in measured):
+            if all(session.complete for session in measured_sessions):
                 why = "a driver took long to answer, or the clock was set"
             return f"{missing_s:.1f} of {last - first:.1f} s of session {number} were not measured; {why}"
     return None
@@ -143,12 +143,12 @@ def coverage_gap(sessions: Sequence[Session], spans: PhaseSpans) -> str | None:
 
 def chart_columns(sessions: Sequence[Session]) -> dict[str, _Column | None]:
     """The time series for the hardware chart, by name. A series without any data is ``None``."""
-    kept: list[tuple[Session, Sequence[Slice]]] = [(session, session.slices) for session in sessions]
-    while sum(len(slices) for _, slices in kept) > MAX_POINTS and any(len(slices) > 1 for _, slices in kept):
-        kept = [(session, merge_pairs(slices)) for session, slices in kept]
+    timelines: list[tuple[Session, Sequence[Slice]]] = [(session, session.slices) for session in sessions]
+    while sum(len(slices) for _, slices in timelines) > MAX_POINTS and any(len(slices) > 1 for _, slices in timelines):
+        timelines = [(session, merge_pairs(slices)) for session, slices in timelines]
     columns: dict[str, _Column] = {}
-    for name, value_of in _SERIES.items():
-        values = (value_of(session, period) for session, slices in kept for period in slices)
+    for name, value_of in _SERIES_FUNCTIONS.items():
+        values = (value_of(session, period) for session, slices in timelines for period in slices)
         columns[name] = [None if value is None else round(value, _DIGITS) for value in values]
     return {name: None if all(v is None for v in column) else column for name, column in columns.items()}
 
@@ -183,7 +183,7 @@ def _in_gb(used_bytes: int | None) -> float | None:
     return None if used_bytes is None else used_bytes / GIB
 
 
-_SERIES: dict[str, Callable[[Session, Slice], float | None]] = {
+_SERIES_FUNCTIONS: dict[str, Callable[[Session, Slice], float | None]] = {
     "session": lambda session, period: session.number,
     "at": lambda session, period: period.start,
     "seconds": lambda session, period: period.seconds,

@@ -1,4 +1,4 @@
-"""Calculates a run's hardware figures from the stored sessions, with reasons for missing ones. Pure functions.
+"""Calculates a run's hardware metrics ("figures") from its stored sessions, with a reason for each missing one.
 
 A figure that does not cover the whole run is ``None``. The helpers return either a number or, as a string, the reason
 why there is none; `MissingReasons.record` tells the two apart.
@@ -47,7 +47,6 @@ class SessionSpan:
 
     @property
     def seconds(self) -> float:
-        """The number of seconds for which the hardware was measured in this part of a session."""
         return sum(period.seconds * weight for period, weight in self.periods())
 
 
@@ -105,15 +104,15 @@ def _energy_wh(parts: Sequence[SessionSpan], kind: DeviceKind) -> float | str:
 
 
 def _gpu_peak(
-    parts: Sequence[SessionSpan], name: str, value: Callable[[Sequence[DeviceUsage]], float | None]
+    parts: Sequence[SessionSpan], attribute: str, aggregate: Callable[[Sequence[DeviceUsage]], float | None]
 ) -> float | str:
     peaks: list[float] = []
     for part in parts:
         devices = counted_devices(part.session, DeviceKind.GPU)
-        seen = [value([period.devices[index] for index in devices]) for period, _ in part.periods()]
-        highest = max_known(*seen)
+        values = [aggregate([period.devices[index] for index in devices]) for period, _ in part.periods()]
+        highest = max_known(*values)
         if highest is None:
-            return _with_session(parts, part, _why_unknown(part.session, devices, name))
+            return _with_session(parts, part, _why_unknown(part.session, devices, attribute))
         peaks.append(highest)
     return max(peaks, default=_TOO_SHORT)
 
@@ -153,7 +152,7 @@ def _peak_gb(parts: Sequence[SessionSpan], value: Callable[[Slice], int | None])
 
 
 def _with_session(parts: Sequence[SessionSpan], part: SessionSpan, why: str) -> str:
-    """Prefix `why`, the reason for a missing figure, with its session's number if there are several sessions."""
+    """Prefix the reason `why` with the session's number if there are several sessions."""
     return why if len(parts) == 1 else f"session {part.session.number}: {why}"
 
 
@@ -166,8 +165,6 @@ def summarize_hardware(
         spans: when the run's sessions generated and judged.
         tokens: generated tokens of all samples; ``None`` if not counted. Ignored for samples from a file, which were
             not generated here.
-        solved: number of solved problems.
-        notes: further notes for the reader.
     """
     if not sessions:
         return None
@@ -218,8 +215,8 @@ def _phase(
 ) -> HardwareFigures | None:
     parts = [SessionSpan(session, spans[session.number]) for session in sessions if session.number in spans]
     if gap is not None or not parts:
-        nothing = "its duration is not known" if spans else "this run had no such phase"
-        reasons[f"phases.{name}"] = nothing if gap is None else gap
+        reason = "its duration is not known" if spans else "this run had no such phase"
+        reasons[f"phases.{name}"] = reason if gap is None else gap
         return None
     phase_reasons = MissingReasons()
     figures = compute_figures(parts, phase_reasons)

@@ -8,10 +8,10 @@ Halo) it is nearly all of it. amdsmi is only used for energy and power, if it is
 the sysfs files of the amdgpu driver. Limit: only processes that use ROCm (kfd) are known.
 
 NVIDIA, limits: NVML reports figures for the whole GPU, even if it is partitioned (MIG). In a container it may list no
-processes, or processes that are not visible from inside.
+processes, or the ids of processes that are not visible inside the container.
 
-CPUs: many systems let only root read RAPL, and virtual machines seldom have it. It covers only memory that is
-inside the CPU package.
+CPUs: many systems let only root read RAPL, and virtual machines seldom have it. Its energy includes only memory that
+is inside the CPU package.
 """
 
 from __future__ import annotations
@@ -98,8 +98,8 @@ def amd_gpus(sys: Path = Path("/sys"), smi_of: Callable[[str], Smi | None] = fin
 
 def _amd_gpu(device: Path, sys: Path, smi_of: Callable[[str], Smi | None]) -> Device:
     address = device.resolve().name
-    power = _first(device, "hwmon/hwmon*/power1_average", "hwmon/hwmon*/power1_input")
-    name = _text_or(device / "product_name", f"AMD GPU {address}")
+    power = _first_match(device, "hwmon/hwmon*/power1_average", "hwmon/hwmon*/power1_input")
+    name = _read_text_or(device / "product_name", f"AMD GPU {address}")
     info = DeviceInfo(
         DeviceKind.GPU,
         f"amd-{address}",
@@ -108,7 +108,7 @@ def _amd_gpu(device: Path, sys: Path, smi_of: Callable[[str], Smi | None]) -> De
         EnergySource.AMD_POWER,
         in_package=_is_in_package(device),
     )
-    temperature = _first(device, "hwmon/hwmon*/temp1_input")
+    temperature = _first_match(device, "hwmon/hwmon*/temp1_input")
     return AmdGpu(info, device, power, temperature, _kfd_id(device, sys), sys, smi_of(address))
 
 
@@ -131,7 +131,6 @@ class AmdGpu:
     smi: Smi | None
 
     def read(self) -> Reading:
-        """Read the GPU's current energy, power, memory, load, temperature and processes."""
         if not self.device.is_dir():
             raise FileNotFoundError(f"{self.device} is gone")
         attempt = ValueReader()
@@ -160,8 +159,9 @@ class AmdGpu:
         if self.kfd_id is None:
             return frozenset()
         files = _glob(self.sys / "class/kfd/kfd/proc", f"*/vram_{self.kfd_id}")
-        held = [file for file in files if self.info.in_package or _text_or(file, "0") != "0"]
-        return frozenset(int(file.parent.name) for file in held)  # unified memory is not counted in any process's VRAM
+        # Unified memory is not counted as any process's VRAM, so on an APU every listed process counts.
+        in_use = [file for file in files if self.info.in_package or _read_text_or(file, "0") != "0"]
+        return frozenset(int(file.parent.name) for file in in_use)
 
 
 def _is_in_package(device: Path) -> bool:
@@ -170,7 +170,7 @@ def _is_in_package(device: Path) -> bool:
     Only an APU reports a second voltage, for the part that CPU and GPU share. Also, the third byte of its metrics table
     is the table's format. In the kernel's ``kgd_pp_interface.h`` 1 is for a card, and 2 and 3 are for APUs.
     """
-    if _first(device, "hwmon/hwmon*/in1_input", "hwmon/hwmon*/in1_label") is not None:
+    if _first_match(device, "hwmon/hwmon*/in1_input", "hwmon/hwmon*/in1_label") is not None:
         return True
     try:
         return (device / "gpu_metrics").read_bytes()[2] in (2, 3)
@@ -179,16 +179,15 @@ def _is_in_package(device: Path) -> bool:
 
 
 def _kfd_id(device: Path, sys: Path) -> str | None:
-    """The GPU's id in ROCm's driver, found through its render node."""
     for render in _glob(device / "drm", "renderD*"):
         line = f"drm_render_minor {render.name.removeprefix('renderD')}"
         for node in _glob(sys / "class/kfd/kfd/topology/nodes", "*"):
-            if line in _text_or(node / "properties", "").splitlines():
-                return _text_or(node / "gpu_id", "")
+            if line in _read_text_or(node / "properties", "").splitlines():
+                return _read_text_or(node / "gpu_id", "")
     return None
 
 
-def _first(device: Path, *patterns: str) -> Path | None:
+def _first_match(device: Path, *patterns: str) -> Path | None:
     return next((path for pattern in patterns for path in _glob(device, pattern)), None)
 
 
@@ -202,7 +201,7 @@ def _number(path: Path | None, why_none: str = "") -> int:
     return int(path.read_text())
 
 
-def _text_or(path: Path, default: str) -> str:
+def _read_text_or(path: Path, default: str) -> str:
     try:
         return path.read_text().strip() or default
     except (OSError, UnicodeDecodeError):
@@ -210,15 +209,15 @@ def _text_or(path: Path, default: str) -> str:
 
 
 def nvidia_gpus() -> Sequence[Device]:
-    """The NVIDIA GPUs of this machine; see `gpus_of`."""
+    """The NVIDIA GPUs of this machine; see `nvml_gpus`."""
     try:
         nvml = importlib.import_module("pynvml")
     except ImportError as error:
         raise NoDevices("nvidia-ml-py is not installed") from error
-    return gpus_of(nvml)
+    return nvml_gpus(nvml)
 
 
-def gpus_of(nvml: Any) -> Sequence[Device]:
+def nvml_gpus(nvml: Any) -> Sequence[Device]:
     """The GPUs that `nvml` reports. It is a module with NVML's functions by their own names, such as ``pynvml``."""
     try:
         nvml.nvmlInit()
@@ -237,7 +236,7 @@ def _nvidia_gpu(nvml: Any, index: int) -> Device:
         handle = nvml.nvmlDeviceGetHandleByIndex(index)
     except Exception as error:  # the GPU exists but is broken, which every reading will report
         return _BrokenGpu(info, describe_error(error))
-    attempt = ValueReader()  # under WSL, some drivers give a name that is not UTF-8, and all readings work
+    attempt = ValueReader()  # under WSL, some drivers return a non-UTF-8 name but otherwise work
     name = attempt("name", lambda: str(nvml.nvmlDeviceGetName(handle)))
     uuid = attempt("id", lambda: str(nvml.nvmlDeviceGetUUID(handle)))
     return NvidiaGpu(nvml, handle, replace(info, id=uuid or info.id, name=name or info.name))
@@ -252,7 +251,6 @@ class NvidiaGpu:
     info: DeviceInfo
 
     def read(self) -> Reading:
-        """Read the GPU's current energy, power, memory, load, temperature and processes."""
         nvml, handle, attempt = self.nvml, self.handle, ValueReader()
         return Reading(
             energy_j=attempt("energy_j", lambda: float(nvml.nvmlDeviceGetTotalEnergyConsumption(handle)) * _MILLI),
@@ -275,7 +273,7 @@ class NvidiaGpu:
         sensor = self.nvml.NVML_TEMPERATURE_GPU
         try:
             return float(self.nvml.nvmlDeviceGetTemperature(self.handle, sensor))
-        except Exception:  # CUDA 14 removes that call, and older drivers lack this one
+        except Exception:  # CUDA 14 removes the call above, and older drivers lack the call below
             return float(self.nvml.nvmlDeviceGetTemperatureV(self.handle, sensor))
 
 
@@ -296,9 +294,9 @@ class _BrokenGpu:
 
 def cpu_packages(powercap: Path = Path("/sys/class/powercap")) -> Sequence[Device]:
     """The CPU packages whose energy can be read."""
-    # Only whole packages: ``intel-rapl:0:0`` is a part of one, and psys is more than one.
+    # Only whole packages: ``intel-rapl:0:0`` is a part of a package, and ``psys`` covers the whole platform.
     top_zones = [zone for zone in _glob(powercap, "intel-rapl:*") if zone.name.count(":") == 1]
-    names = {zone: _text_or(zone / "name", "") for zone in top_zones}
+    names = {zone: _read_text_or(zone / "name", "") for zone in top_zones}
     zones = [zone for zone, name in names.items() if name.startswith("package")]
     if not zones:
         raise NoDevices("this system has no RAPL (/sys/class/powercap/intel-rapl:*)")
@@ -308,7 +306,7 @@ def cpu_packages(powercap: Path = Path("/sys/class/powercap")) -> Sequence[Devic
             wraps_at_j = int((zone / "max_energy_range_uj").read_text()) * _MICRO
             info = DeviceInfo(DeviceKind.CPU, zone.name, names[zone], EnergySource.RAPL, wraps_at_j=wraps_at_j)
             packages.append(CpuPackage(info, zone))
-            packages[-1].read()  # raises if it may not be read
+            packages[-1].read()  # raises if we lack permission
         return packages
     except PermissionError as error:
         raise NoDevices(f"only root may read {error.filename}") from error

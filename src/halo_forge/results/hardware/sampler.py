@@ -1,9 +1,9 @@
 """Measures all devices of this machine in one thread, behind one context manager.
 
-The thread reads the devices about once a second, or less often if a reading is expensive: it uses less than a hundredth
-of one CPU in any case. The differences between readings become slices. Measuring never harms the run. If a driver
-hangs, its thread is abandoned. A probe may call third-party code that raises anything. Its value is then unknown, the
-reason is recorded, and the next reading tries again.
+The thread reads the devices about once a second, or less often if reading is expensive, so that it uses under 1% of one
+CPU. The difference between two readings is stored as a time `Slice`. Measuring never harms the run: if a driver
+hangs, the thread is abandoned. If a vendor's library raises an exception, the value is unknown, the reason is
+recorded, and the next reading tries again.
 
 Limits: resident memory is summed over processes, so shared pages are counted once for each process. Programs that start
 and end between two readings are missed.
@@ -36,21 +36,21 @@ from halo_forge.results.hardware.session import (
     describe_error,
     max_known,
     merge_pairs,
-    merged,
+    merge_slices,
 )
 from halo_forge.sandbox.proc import stat, tree
 
 _log = logging.getLogger(__name__)
 
 _INTERVAL_S = 1.0
-_MAX_S = 10.0  # longest time between two readings
-_MAX_LOAD = 0.005  # CPU seconds per second, for reading and for storing each
-_STORE_INTERVAL_S = 5.0  # initially; a killed session loses this much at its end
-_STORE_SHARE = 0.005  # or this share of the session's length, whichever is more
-_TIMEOUT_S = 10.0  # for drivers
-_COUNTER_LAG_S = 1.0  # a counter may update this rarely, and then by everything that has accumulated
-_MAX_GAP_S = 30.0  # between two power readings; a longer gap cannot be interpolated
-_MAX_OTHERS = 8  # number of foreign process ids to remember
+_MAX_INTERVAL_S = 10.0
+_MAX_LOAD = 0.005  # the fraction of one CPU that reading may use; storing may use as much again
+_STORE_INTERVAL_S = 5.0  # minimum time between saves; a killed session loses the data since the last save
+_STORE_SHARE = 0.005  # the time between saves grows to this fraction of the session's length
+_TIMEOUT_S = 10.0  # how long to wait for a driver that may hang
+_COUNTER_LAG_S = 1.0  # an energy counter may update only this often
+_MAX_GAP_S = 30.0  # power is not interpolated between readings that are further apart
+_MAX_FOREIGN_PIDS = 8
 
 
 @dataclass(frozen=True, slots=True)
@@ -120,7 +120,6 @@ class _Sampler:
     store_at: float = 0.0
 
     def run(self) -> None:
-        """Read the devices until the session is over."""
         try:
             collector = self.find_devices()
             collector.collect(time.time(), time.monotonic())
@@ -130,7 +129,7 @@ class _Sampler:
             while not self.stop.wait(self.interval_s):
                 cpu_before = time.thread_time()
                 collector.collect(time.time(), time.monotonic())
-                self.interval_s = min(_MAX_S, max(_INTERVAL_S, (time.thread_time() - cpu_before) / _MAX_LOAD))
+                self.interval_s = min(_MAX_INTERVAL_S, max(_INTERVAL_S, (time.thread_time() - cpu_before) / _MAX_LOAD))
                 if time.monotonic() >= self.store_at:
                     self._store(collector, started, complete=False)
             collector.collect(time.time(), time.monotonic())
@@ -166,18 +165,18 @@ def energy_between(before: Reading, after: Reading, seconds: float, wraps_at_j: 
     Returns:
         ``None`` if the energy is unknown.
     """
-    counted = None
+    counter_j = None
     if before.energy_j is not None and after.energy_j is not None:
-        counted = _counter_increase(before.energy_j, after.energy_j, seconds, wraps_at_j)
-        if counted:
-            return counted
+        counter_j = _counter_increase(before.energy_j, after.energy_j, seconds, wraps_at_j)
+        if counter_j:
+            return counter_j
     powers = [reading.power_w for reading in (before, after) if reading.power_w is not None]
     if len(powers) == 2 and seconds <= _MAX_GAP_S and all(0 <= power_w <= MAX_W for power_w in powers):
         return sum(powers) / 2 * seconds
-    return None if _stands_still(before, after, seconds) else counted
+    return None if _is_counter_stuck(before, after, seconds) else counter_j
 
 
-def _stands_still(before: Reading, after: Reading, seconds: float) -> bool:
+def _is_counter_stuck(before: Reading, after: Reading, seconds: float) -> bool:
     """Whether the energy counter is broken, as in some virtual machines. Every device that is on draws some power."""
     return before.energy_j is not None and before.energy_j == after.energy_j and seconds >= _COUNTER_LAG_S
 
@@ -188,8 +187,8 @@ def _counter_increase(before_j: float, after_j: float, seconds: float, wraps_at_
         return after_j - before_j if 0 <= after_j - before_j <= max_j else None
     if seconds > _MAX_GAP_S and max_j > wraps_at_j:
         return None  # it may have wrapped more than once
-    counted = (after_j - before_j) % wraps_at_j
-    return counted if counted <= max_j else None
+    increase_j = (after_j - before_j) % wraps_at_j
+    return increase_j if increase_j <= max_j else None
 
 
 PROBES: dict[DeviceKind, tuple[Callable[[], Sequence[Device]], ...]] = {
@@ -241,7 +240,7 @@ class Collector:
     _logs: list[DeviceLog] = field(default_factory=list)
     _slices: list[Slice] = field(default_factory=list)
     _last: _Snapshot | None = None
-    _per_slice: int = 1
+    _readings_per_slice: int = 1
     _snapshots: int = 0
     _faults: list[str] = field(default_factory=list)
 
@@ -263,21 +262,21 @@ class Collector:
             if fault not in self._faults:
                 self._faults.append(fault)
         readings = tuple(self._read(index, device) for index, device in enumerate(self.devices))
-        self._note_users(readings, host)
+        self._record_processes(readings, host)
         now = _Snapshot(at, clock_s, readings, host)
         before, self._last = self._last, now
         if before is not None and clock_s > before.clock_s:
             # Merge into the last slice until it covers as many readings as the others, then start a new one.
-            self._note_counters(before, now)
-            period = self._between(before, now)
-            if self._snapshots % self._per_slice and self._slices:
-                self._slices[-1] = merged(self._slices[-1], period)
+            self._record_counter_state(before, now)
+            period = self._slice_between(before, now)
+            if self._snapshots % self._readings_per_slice and self._slices:
+                self._slices[-1] = merge_slices(self._slices[-1], period)
             else:
                 self._slices.append(period)
             self._snapshots += 1
-            if len(self._slices) == MAX_SLICES and self._snapshots % self._per_slice == 0:
+            if len(self._slices) == MAX_SLICES and self._snapshots % self._readings_per_slice == 0:
                 self._slices = merge_pairs(self._slices)
-                self._per_slice *= 2
+                self._readings_per_slice *= 2
 
     def session(self, number: int, *, complete: bool) -> Session:
         """The measurements so far."""
@@ -295,39 +294,39 @@ class Collector:
         self._logs[index] = replace(log, faults={**log.faults, **reading.faults})
         return reading
 
-    def _note_counters(self, before: _Snapshot, now: _Snapshot) -> None:
+    def _record_counter_state(self, before: _Snapshot, now: _Snapshot) -> None:
         for index, (old, new) in enumerate(zip(before.readings, now.readings, strict=True)):
             log = self._logs[index]
             if old is None or new is None or old.energy_j is None or new.energy_j is None:
                 continue
             if old.energy_j != new.energy_j:
                 self._logs[index] = replace(log, counted=True)
-            elif _stands_still(old, new, now.clock_s - before.clock_s):
+            elif _is_counter_stuck(old, new, now.clock_s - before.clock_s):
                 faults = {**log.faults, "energy_j": "its energy counter stands still"}
                 self._logs[index] = replace(log, faults=faults)
 
-    def _note_users(self, readings: Sequence[Reading | None], host: HostReading | None) -> None:
+    def _record_processes(self, readings: Sequence[Reading | None], host: HostReading | None) -> None:
         if host is None:
             return
         for index, reading in enumerate(readings):
             if reading is None or not (reading.pids or reading.drawing):
                 continue
-            log, foreign = self._logs[index], reading.pids - host.pids
-            known = {pid for pid in foreign if os.path.exists(f"/proc/{pid}")}
+            log, foreign_pids = self._logs[index], reading.pids - host.pids
+            visible_pids = {pid for pid in foreign_pids if os.path.exists(f"/proc/{pid}")}
             self._logs[index] = replace(
                 log,
                 ours=log.ours or bool((reading.pids | reading.drawing) & host.pids),
-                others=tuple(sorted(known.union(log.others))[:_MAX_OTHERS]),
-                strangers=log.strangers or len(known) < len(foreign),
+                others=tuple(sorted(visible_pids.union(log.others))[:_MAX_FOREIGN_PIDS]),
+                strangers=log.strangers or len(visible_pids) < len(foreign_pids),
             )
 
-    def _between(self, before: _Snapshot, now: _Snapshot) -> Slice:
+    def _slice_between(self, before: _Snapshot, now: _Snapshot) -> Slice:
         seconds = now.clock_s - before.clock_s
         a, b = before.host, now.host
         busy_s = total_s = 0.0
         if a is not None and b is not None and b.total_s > a.total_s:
             total_s = b.total_s - a.total_s
-            # The kernel may decrease the time spent waiting for disks.
+            # Clamp, because the kernel's iowait counter can decrease.
             busy_s = min(max(0.0, b.busy_s - a.busy_s), total_s)
         return Slice(
             start=before.at,
@@ -345,14 +344,14 @@ class Collector:
 
 
 def _usage(before: Reading | None, now: Reading | None, seconds: float, wraps_at_j: float | None) -> DeviceUsage:
-    seen = [reading for reading in (before, now) if reading is not None]
+    readings = [reading for reading in (before, now) if reading is not None]
     energy_j = energy_between(before, now, seconds, wraps_at_j) if before is not None and now is not None else None
-    busy = [reading.busy_pct for reading in seen if reading.busy_pct is not None]
+    busy = [reading.busy_pct for reading in readings if reading.busy_pct is not None]
     return DeviceUsage(
         energy_j=0.0 if energy_j is None else energy_j,
         known_s=0.0 if energy_j is None else seconds,
-        memory_bytes=max_known(*(reading.memory_bytes for reading in seen)),
+        memory_bytes=max_known(*(reading.memory_bytes for reading in readings)),
         busy_s=sum(busy) / len(busy) / 100 * seconds if busy else 0.0,
         load_known_s=seconds if busy else 0.0,
-        temperature_c=max_known(*(reading.temperature_c for reading in seen)),
+        temperature_c=max_known(*(reading.temperature_c for reading in readings)),
     )

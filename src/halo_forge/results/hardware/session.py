@@ -70,7 +70,7 @@ class Slice:
         return max(0.0, min(end, self.end) - max(start, self.start)) / (self.end - self.start)
 
 
-def merged(a: Slice, b: Slice) -> Slice:
+def merge_slices(a: Slice, b: Slice) -> Slice:
     """Combine the measurements of two consecutive time slices into one slice."""
     return Slice(
         start=a.start,
@@ -86,7 +86,7 @@ def merged(a: Slice, b: Slice) -> Slice:
 
 def merge_pairs(slices: Sequence[Slice]) -> list[Slice]:
     """Merge neighbouring slices in pairs. If their number is odd, the last one is unchanged."""
-    pairs = [merged(a, b) for a, b in zip(slices[::2], slices[1::2], strict=False)]
+    pairs = [merge_slices(a, b) for a, b in zip(slices[::2], slices[1::2], strict=False)]
     return pairs + list(slices[len(pairs) * 2 :])
 
 
@@ -111,7 +111,7 @@ class DeviceLog:
     """What is known of one device in a session.
 
     Attributes:
-        counted: whether its energy counter moved at least once.
+        counted: whether its energy counter advanced at least once.
         ours: whether a process of the run was observed on it.
         others: ids of observed processes that do not belong to the run.
         strangers: whether a process was observed whose owner is unknown, because it is in a different PID namespace.
@@ -160,11 +160,7 @@ def encode_session(session: Session) -> JSONObject:
 
 
 def decode_session(data: JSONObject) -> Session:
-    """Read a session from JSON.
-
-    Raises:
-        ValueError: the data is not a measured session.
-    """
+    """Read a session from JSON. Raises `ValueError` if the data is not a valid session."""
     try:
         slices = tuple(_slice(row, len(data["devices"])) for row in data["slices"])
         return _SESSION.validate_python({**data, "number": data["session"], "slices": slices})
@@ -180,22 +176,22 @@ def _row(one: Slice) -> list[Any]:
 
     The fields are written out, because `dataclasses.astuple` copies everything and sessions are stored often.
     """
-    shares = [
-        [share.energy_j, share.known_s, share.memory_bytes, share.busy_s, share.load_known_s, share.temperature_c]
-        for share in one.devices
+    usages = [
+        [usage.energy_j, usage.known_s, usage.memory_bytes, usage.busy_s, usage.load_known_s, usage.temperature_c]
+        for usage in one.devices
     ]
-    return [one.start, one.end, one.seconds, shares, one.memory_bytes, one.system_bytes, one.busy_s, one.total_s]
+    return [one.start, one.end, one.seconds, usages, one.memory_bytes, one.system_bytes, one.busy_s, one.total_s]
 
 
-def _slice(row: Sequence[Any], devices: int) -> Slice:
-    start, end, seconds, shares, *rest = row
-    surplus = {len(row) - len(fields(Slice)), *(len(share) - len(fields(DeviceUsage)) for share in shares)}
-    if len(shares) != devices or surplus != {0}:
+def _slice(row: Sequence[Any], device_count: int) -> Slice:
+    start, end, seconds, usages, *rest = row
+    length_differences = {len(row) - len(fields(Slice)), *(len(usage) - len(fields(DeviceUsage)) for usage in usages)}
+    if len(usages) != device_count or length_differences != {0}:
         raise ValueError("not a measured session: a slice is too long or too short")
-    numbers = [start, end, seconds, *rest, *(value for share in shares for value in share)]
+    numbers = [start, end, seconds, *rest, *(value for usage in usages for value in usage)]
     if not all(value is None or (type(value) in (int, float) and math.isfinite(value)) for value in numbers):
         raise ValueError("not a measured session: a slice has something else than numbers")
-    return Slice(start, end, seconds, tuple(DeviceUsage(*share) for share in shares), *rest)
+    return Slice(start, end, seconds, tuple(DeviceUsage(*usage) for usage in usages), *rest)
 
 
 class DeviceKind(StrEnum):
@@ -273,12 +269,12 @@ class NoDevices(Exception):
     """A probe found nothing to measure on this machine. The message is the reason for the result file."""
 
 
-# Drivers report a value that has wrapped around, or all bits set for "unknown". By attribute of `Reading`.
+# Valid ranges by attribute of `Reading`. Drivers may report a wrapped-around value, or all bits set for "unknown".
 _VALID_RANGES = {"memory_bytes": (0, 2**44), "busy_pct": (0, 100), "temperature_c": (-100, 200), "power_w": (0, MAX_W)}
 
 
 class ValueReader:
-    """Reads values one by one and records why one could not be read."""
+    """Calls functions that read one value each. If one fails, the reason is recorded in `faults`."""
 
     def __init__(self) -> None:
         self.faults: dict[str, str] = {}
