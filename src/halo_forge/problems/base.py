@@ -19,7 +19,7 @@ from halo_forge.problems.selection import ALL, Selection, Selector
 from halo_forge.problems.spill import Spill, size_of_tests
 from halo_forge.types import Caveat, JSONObject, Limits, Problem
 
-LARGE_BYTES = 16 * 1024 * 1024  # beyond this much of a file, only the chosen records are read
+LARGE_BYTES = 16 * 1024 * 1024  # once this much of a file has been read, only the selected records are parsed
 
 
 def problems_hash(problems: Iterable[Problem]) -> str:
@@ -64,7 +64,6 @@ class ProblemSet:
 
     @property
     def hash(self) -> str:
-        """The `problems_hash` of the problems."""
         return problems_hash(self.problems)
 
     def summary(self) -> JSONObject:
@@ -82,56 +81,53 @@ class ProblemSet:
             return self
         selector = Selector(selection, Source(self.name, ProblemFileError))
         chosen = [position for position in range(len(self.problems)) if selector.admits(position, None)]
-        return self._with(tuple(self.problems[position] for position in selector.ordered(chosen)))
+        return self._subset(tuple(self.problems[position] for position in selector.ordered(chosen)))
 
     def shard(self, number: int, count: int) -> ProblemSet:
         """One of `count` parts, numbered from 1, which together have every problem once.
 
-        Adjacent problems go to different parts, because sets are often sorted by difficulty.
-
-        Raises:
-            ProblemFileError: there are fewer problems than parts.
+        Adjacent problems go to different parts, because sets are often sorted by difficulty. Raises `ProblemFileError`
+        if there are fewer problems than parts.
         """
         if count > len(self.problems):
-            selected = pluralise(len(self.problems), "problem")
-            raise ProblemFileError(f"the selection from {self.name} has {selected}, too few for {count} parts")
-        return self._with(self.problems[number - 1 :: count])
+            problem_count = pluralise(len(self.problems), "problem")
+            raise ProblemFileError(f"the selection from {self.name} has {problem_count}, too few for {count} parts")
+        return self._subset(self.problems[number - 1 :: count])
 
     def only(self, ids: Collection[str]) -> ProblemSet:
-        """The problems with these ids, in any spelling (`halo_forge.problems.ids`), in the set's order.
+        """The problems with these ids, in the set's order. `halo_forge.problems.ids` lists the accepted spellings.
 
-        Raises:
-            ProblemFileError: the set has no problem with one of the ids, or several, or `ids` is empty.
+        Raises `ProblemFileError` if an id is unknown or ambiguous, or if `ids` is empty.
         """
-        spellings = IdIndex((problem.id for problem in self.problems), self.earlier_ids)
-        matching = {name: spellings.matches(name) for name in ids}
-        if unknown := sorted(name for name, matches in matching.items() if not matches):
-            similar = closest(unknown[0], (problem.id for problem in self.problems))
+        id_index = IdIndex((problem.id for problem in self.problems), self.earlier_ids)
+        matches_by_id = {name: id_index.matches(name) for name in ids}
+        if unknown := sorted(name for name, matches in matches_by_id.items() if not matches):
+            suggestion = closest(unknown[0], (problem.id for problem in self.problems))
             others = f", nor {pluralise(len(unknown) - 1, 'other id')}" if unknown[1:] else ""
-            advice = "" if similar is None else f"; did you mean {quote(similar)}?"
+            advice = "" if suggestion is None else f"; did you mean {quote(suggestion)}?"
             raise ProblemFileError(f"{self.name} has no problem {quote(unknown[0])}{others}{advice}")
-        if several := next((name for name, matches in matching.items() if len(matches) > 1), None):
-            listed = " or ".join(map(quote, matching[several][:2]))
-            raise ProblemFileError(f"{quote(several)} may be {listed} of {self.name}; write the whole id")
-        if not matching:
+        if ambiguous_id := next((name for name, matches in matches_by_id.items() if len(matches) > 1), None):
+            listed = " or ".join(map(quote, matches_by_id[ambiguous_id][:2]))
+            raise ProblemFileError(f"{quote(ambiguous_id)} may be {listed} of {self.name}; write the whole id")
+        if not matches_by_id:
             raise ProblemFileError(f"no id is given, so no problem of {self.name} is left")
-        chosen = {matches[0] for matches in matching.values()}
-        return self._with(tuple(problem for problem in self.problems if problem.id in chosen))
+        chosen = {matches[0] for matches in matches_by_id.values()}
+        return self._subset(tuple(problem for problem in self.problems if problem.id in chosen))
 
     def fitting(self, max_tokens: int) -> ProblemSet:
         """The set without the problems whose `Problem.prompt_tokens` exceed `max_tokens`. It may be empty."""
-        return self._with(tuple(problem for problem in self.problems if (problem.prompt_tokens or 0) <= max_tokens))
+        return self._subset(tuple(problem for problem in self.problems if (problem.prompt_tokens or 0) <= max_tokens))
 
-    def _with(self, problems: tuple[Problem, ...]) -> ProblemSet:
-        """A copy of the set that has only `problems`."""
+    def _subset(self, problems: tuple[Problem, ...]) -> ProblemSet:
         ids = tuple(problem.id for problem in self.problems)
-        counted = caveats_of(self.findings, self.problems)
-        others = (caveat for caveat in self.caveats if caveat not in counted)
+        finding_caveats = caveats_of(self.findings, self.problems)
+        other_caveats = (caveat for caveat in self.caveats if caveat not in finding_caveats)
         return replace(
             self,
             problems=problems,
             left_out=self.left_out | set(ids) - {problem.id for problem in problems},
-            caveats=(*others, *caveats_of(self.findings, problems)),
+            caveats=(*other_caveats, *caveats_of(self.findings, problems)),
+            # Record the original order when problems are first dropped or reordered, and keep it from then on.
             order=self.order or (() if tuple(problem.id for problem in problems) == ids else ids),
         )
 
@@ -176,50 +172,49 @@ class Format:
 def build_set(
     name: str, origin: str, records: Iterable[Record], form: Format, source: Source, selection: Selection = ALL
 ) -> ProblemSet:
-    """The problem set `name`, with one problem per chosen record; `origin` becomes `ProblemSet.source`.
+    """The problem set `name`, with one problem per selected record; `origin` becomes `ProblemSet.source`.
 
-    Raises:
-        ProblemFileError: a record is invalid, an id is used twice, there is no record, or no problem can be judged.
+    Raises `ProblemFileError` if a record is invalid, an id is used twice, or there is no problem that can be judged.
     """
     selector, builder = Selector(selection, source), _SetBuilder(source)
-    admitted, size = [], 0
+    admitted_positions, bytes_read = [], 0
     for position, record in enumerate(records):
-        is_large = size > LARGE_BYTES
-        size += record.size
-        own_form = form if form.of_record is None else form.of_record(record.data)
-        if (untested := own_form.without_tests(record)) is not None:
-            builder.untested.add(untested)
+        is_large = bytes_read > LARGE_BYTES
+        bytes_read += record.size
+        record_form = form if form.of_record is None else form.of_record(record.data)
+        if (untested_id := record_form.without_tests(record)) is not None:
+            builder.untested.add(untested_id)
         elif (is_chosen := selector.admits(position, record)) or not is_large:
             if is_chosen:
-                admitted.append(position)
-            problem = builder.add(position, record, own_form, spills=is_large)
-            size += max(0, size_of_tests(problem) - record.size)  # the tests may have been compressed
+                admitted_positions.append(position)
+            problem = builder.add(position, record, record_form, spills=is_large)
+            bytes_read += max(0, size_of_tests(problem) - record.size)  # the tests may have been compressed
             if form.of_record is not None and "id" not in record.data and problem.id != positional_id(record):
                 builder.earlier_ids[positional_id(record)] = problem.id
         else:
             builder.is_read_whole = False
         builder.records = position + 1
-        if size > LARGE_BYTES and selector.is_complete(builder.places.keys()):
+        if bytes_read > LARGE_BYTES and selector.is_complete(builder.places.keys()):
             builder.is_read_whole = False
             break
-    whole = builder.problem_set(name, origin, form.limits)
+    full_set = builder.problem_set(name, origin, form.limits)
     if selection == ALL:
-        return whole
-    return whole._with(tuple(builder.problems[index] for index in selector.ordered(admitted)))
+        return full_set
+    return full_set._subset(tuple(builder.problems[index] for index in selector.ordered(admitted_positions)))
 
 
 class _SetBuilder:
     """Collects the problems, notes and findings of a file while its records are read."""
 
     def __init__(self, source: Source) -> None:
-        self.records = 0
+        self.records = 0  # the number of records read so far
         self.problems: dict[int, Problem] = {}  # by position
-        self.untested: set[str] = set()
+        self.untested: set[str] = set()  # ids of the records that have no tests
         self.earlier_ids: dict[str, str] = {}
         self.is_read_whole = True
         self._source = source
-        self.places: dict[str, str] = {}  # by id, where in the file the problem is
-        self._findings: dict[int, FindingCollector] = {}  # by the identity of their format
+        self.places: dict[str, str] = {}  # maps each id to its location in the file, for error messages
+        self._findings: dict[int, FindingCollector] = {}  # keyed by `id(format)`, because a file may mix formats
         self._spill = Spill()
 
     def add(self, position: int, record: Record, form: Format, *, spills: bool) -> Problem:
@@ -239,7 +234,6 @@ class _SetBuilder:
         return problem
 
     def problem_set(self, name: str, origin: str, limits: Limits) -> ProblemSet:
-        """The set of all problems that were read."""
         problems, notes = tuple(self.problems.values()), list(self._source.notes)
         if not problems and self.untested:
             raise self._source.bad(
@@ -273,10 +267,10 @@ def read_problem(record: Record, form: Format, source: Source) -> Problem:
     if isinstance(suffix := record.data.get("suffix"), str) and suffix and "suffix" not in form.keys:
         what = "'suffix' makes this a fill-in-the-middle problem, which needs halo-forge's own keys or HumanEval's"
         raise source.bad(f"{what}; if the key means something else, rename it", record)
-    if "suffix" in form.keys and "suffix" in record.columns:  # a spreadsheet has no other way to write an empty one
+    if "suffix" in form.keys and "suffix" in record.columns:  # in a spreadsheet, an empty cell is an empty suffix
         record = replace(record, data={"suffix": ""} | record.data)
-    if names := form.renamed(record.data):
-        kept = {key: value for key, value in record.data.items() if key not in names}
-        record = replace(record, data=kept | {new: record.data[old] for old, new in names.items()})
+    if new_key_by_old := form.renamed(record.data):
+        other_fields = {key: value for key, value in record.data.items() if key not in new_key_by_old}
+        record = replace(record, data=other_fields | {new: record.data[old] for old, new in new_key_by_old.items()})
     problem = form.to_problem(record, source)
     return escape_invalid_characters(problem, source.at(record)) if may_have_invalid_characters(problem) else problem

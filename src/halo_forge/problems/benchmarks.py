@@ -30,7 +30,8 @@ _MULTIPL_E = {
     "sh": (158, 382),
     "ts": (159, 390),
 }
-# Files, problems and sizes of LiveCodeBench's updates. ``v6`` is the sixth alone, ``release_v6`` all up to it.
+# File name, problem count and size in MB of each LiveCodeBench update.
+# The set ``v6`` is the sixth update alone, and ``release_v6`` is updates 1 to 6.
 _UPDATES = (
     ("test.jsonl", 400, 1250.0),
     ("test2.jsonl", 111, 713.0),

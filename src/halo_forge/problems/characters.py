@@ -5,7 +5,7 @@ JSON can encode NUL and halves of surrogate pairs, as ``\u0000`` and ``\ud800``.
 - In string literals of code, they become equivalent escapes of the problem's language. So does a carriage return that
   would end the line.
 - In a prompt, they become ``\ufffd``.
-- In tests outside a string literal, they make it impossible to judge the problem, and `Problem.fault` says so. The same
+- In tests outside a string literal, they make the problem unjudgeable, and `Problem.fault` holds the reason. The same
   holds for half of a surrogate pair in an input or an expected output, where NUL is allowed.
 """
 
@@ -22,9 +22,9 @@ _INVALID_IN_CODE = re.compile(r"[\0\ud800-\udfff]|\r(?!\n)")
 _REPLACEMENT = "\ufffd"
 # These languages need \000 for NUL: Python's bytes have no \u0000, C does not allow it, and \0 followed by a digit is a
 # different character.
-_OCTAL = frozenset({Language.C, Language.CPP, Language.GO, Language.JAVA, Language.PYTHON})
-_UTF_16 = frozenset({Language.CSHARP, Language.JAVA, Language.JAVASCRIPT, Language.PYTHON, Language.TYPESCRIPT})
-_RETURN_ENDS_LINE = _UTF_16 | {Language.RUST}
+_OCTAL_ESCAPES = frozenset({Language.C, Language.CPP, Language.GO, Language.JAVA, Language.PYTHON})
+_UTF_16_ESCAPES = frozenset({Language.CSHARP, Language.JAVA, Language.JAVASCRIPT, Language.PYTHON, Language.TYPESCRIPT})
+_CR_ENDS_LINE = _UTF_16_ESCAPES | {Language.RUST}
 _RAW_PREFIX = re.compile(r"(?:\b[bB]?[rR][bB]?|@\$?)\Z")  # prefix of a raw string, which has no escapes
 
 
@@ -34,11 +34,11 @@ def escape_invalid_characters(problem: Problem, location: str) -> Problem:
     If that breaks its tests, `Problem.fault` is set to a message that starts with `location`.
     """
     codes = (problem.tests, problem.preamble, problem.solution)
-    tests, preamble, solution = (None if code is None else _escaped(code, problem.language) for code in codes)
+    tests, preamble, solution = (None if code is None else _escape_literals(code, problem.language) for code in codes)
     if problem.solution_form is SampleForm.PATCH:
         solution = problem.solution  # git needs its exact bytes
     cases = tuple(
-        replace(case, stdin=_replaced(case.stdin), expected_output=_replaced(case.expected_output))
+        replace(case, stdin=_replace_surrogates(case.stdin), expected_output=_replace_surrogates(case.expected_output))
         for case in problem.cases
     )
     fault = problem.fault
@@ -46,24 +46,24 @@ def escape_invalid_characters(problem: Problem, location: str) -> Problem:
         fault = f"{location}: the tests hold a NUL character, or half of a surrogate pair, outside of a string"
     elif cases != problem.cases:
         fault = f"{location}: an input or an expected output holds half of a surrogate pair, which is no text"
-    prompt = _escaped(problem.prompt, problem.language) if problem.prompt_is_code else problem.prompt
+    prompt = _escape_literals(problem.prompt, problem.language) if problem.prompt_is_code else problem.prompt
     return replace(
         problem,
         prompt=_INVALID.sub(_REPLACEMENT, prompt),
         cases=cases,
-        tests=None if tests is None else _replaced(tests),
-        preamble=None if preamble is None else _replaced(preamble),
+        tests=None if tests is None else _replace_surrogates(tests),
+        preamble=None if preamble is None else _replace_surrogates(preamble),
         solution=solution,
         fault=fault,
     )
 
 
-def _replaced(text: str) -> str:
+def _replace_surrogates(text: str) -> str:
     return _SURROGATE.sub(_REPLACEMENT, text)
 
 
 def may_have_invalid_characters(problem: Problem) -> bool:
-    """Whether a problem may contain an invalid character. This is a fast first check; almost none does."""
+    """A fast check that rules out almost every problem, so that `escape_invalid_characters` can be skipped."""
     cases = (text for case in problem.cases for text in (case.stdin, case.expected_output))
     texts = (problem.prompt, problem.tests, problem.preamble, problem.solution, *cases)
     return any(
@@ -73,27 +73,27 @@ def may_have_invalid_characters(problem: Problem) -> bool:
     )
 
 
-def _escaped(text: str, language: Language) -> str:
+def _escape_literals(text: str, language: Language) -> str:
     """The source code with invalid characters in string literals escaped, where the language has a suitable escape."""
 
     def escape(match: re.Match[str]) -> str:
         line = text[text.rfind("\n", 0, match.start()) + 1 : match.start()]
         quote = _open_quote(line)
         if match[0] == "\r":
-            return r"\r" if len(quote) == 1 and language in _RETURN_ENDS_LINE else "\r"
-        return _escape(match[0], language) if quote else match[0]
+            return r"\r" if len(quote) == 1 and language in _CR_ENDS_LINE else "\r"
+        return _escape_character(match[0], language) if quote else match[0]
 
     return _INVALID_IN_CODE.sub(escape, text)
 
 
-def _escape(character: str, language: Language) -> str:
-    if character == "\0" and language in _OCTAL:
+def _escape_character(character: str, language: Language) -> str:
+    if character == "\0" and language in _OCTAL_ESCAPES:
         return r"\000"
-    if language in _UTF_16:
+    if language in _UTF_16_ESCAPES:
         return f"\\u{ord(character):04x}"
     if character == "\0" and language is Language.RUST:
         return r"\u{0}"
-    if language in _OCTAL:
+    if language in _OCTAL_ESCAPES:
         return "".join(f"\\{byte:03o}" for byte in character.encode("utf-8", "surrogatepass"))
     return character
 

@@ -1,6 +1,6 @@
-"""Recognises a prompt that is plainly code, and its language, where the problem's file says neither.
+"""Detects whether a prompt is source code, and in which language, if the problem file does not say.
 
-In doubt, a prompt is a request in prose.
+An unclear prompt is treated as a natural-language request.
 """
 
 from __future__ import annotations
@@ -14,15 +14,15 @@ from halo_forge.problems.fields import is_prose
 from halo_forge.types import JSONObject
 from halo_forge.types.languages import ENDINGS, Language
 
-_MAX_CHARACTERS = 200_000  # of a prompt that is parsed
-_FUNCTIONS = (ast.FunctionDef, ast.AsyncFunctionDef)
+_MAX_CHARACTERS = 200_000  # longer prompts are not parsed
+_FUNCTION_NODES = (ast.FunctionDef, ast.AsyncFunctionDef)
 # A line that only Python has: "def f(", "class A(B):", "from a import b", "import numpy as np"
 _PYTHON_LINE = re.compile(
     r"^(?:(?:async )?def \w+\(|class \w+(?:\(.*\))?:\s*$|from [\w.]+ import |import [\w.]+(?: as \w+|, .*)?\s*$)",
     re.MULTILINE,
 )
-_NAMES_CPP = re.compile(r"#\s*include|\bc\+\+|\bcpp\b", re.IGNORECASE)  # as in "translate this to C++"
-_FENCED = re.compile(r"^```[^\n]*\n(.*?)^```", re.MULTILINE | re.DOTALL)
+_MENTIONS_CPP = re.compile(r"#\s*include|\bc\+\+|\bcpp\b", re.IGNORECASE)  # as in "translate this to C++"
+_FENCED_BLOCK = re.compile(r"^```[^\n]*\n(.*?)^```", re.MULTILINE | re.DOTALL)
 
 
 def parse_python(source: str) -> ast.Module | None:
@@ -41,7 +41,7 @@ def language_of_code(prompt: str, row: JSONObject) -> Language | None:
     match row:
         case {"metadata": {"file": str(path)}}:  # CrossCodeEval names the file that the prompt is the start of
             return ENDINGS.get(PurePosixPath(path).suffix.removeprefix("."))
-    return Language.PYTHON if _PYTHON_LINE.search(prompt) and not _NAMES_CPP.search(prompt) else None
+    return Language.PYTHON if _PYTHON_LINE.search(prompt) and not _MENTIONS_CPP.search(prompt) else None
 
 
 def ends_in_empty_function(prompt: str, language: Language, entry_point: str | None) -> bool:
@@ -69,23 +69,23 @@ def _last_function(prompt: str) -> ast.FunctionDef | ast.AsyncFunctionDef | None
     """The function or method with which a Python prompt ends; ``None`` if it ends otherwise, or is not Python."""
     if len(prompt) > _MAX_CHARACTERS or "def " not in prompt:
         return None
-    for end in ("", "\n    pass\n", "\n        pass\n"):
+    for end in ("", "\n    pass\n", "\n        pass\n"):  # a bare signature parses only once it has a body
         if (tree := parse_python(prompt + end)) is None:
             continue
         last = tree.body[-1] if tree.body else None
         if isinstance(last, ast.ClassDef):
             last = last.body[-1]
-        return last if isinstance(last, _FUNCTIONS) else None
+        return last if isinstance(last, _FUNCTION_NODES) else None
     return None
 
 
 def code_in_message(message: str, language: Language, entry_point: str | None) -> str | None:
     """The code that a chat message asks to complete: a code block of it, or all of it; ``None`` if it has none.
 
-    Python code without a fence may also follow instructions, and precede them if it ends with a docstring.
+    Unfenced Python code may have instructions before it. If it ends with a docstring, they may also come after it.
     """
     message = message[:_MAX_CHARACTERS]
-    candidates = [*reversed(_FENCED.findall(message)), message]
+    candidates = [*reversed(_FENCED_BLOCK.findall(message)), message]
     if language is Language.PYTHON and (first_line := _PYTHON_LINE.search(message)):
         rest = message[first_line.start() :]
         candidates += [rest, *("".join(rest.rpartition(quotes)[:2]) + "\n" for quotes in ('"""', "'''"))]

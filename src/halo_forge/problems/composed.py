@@ -27,7 +27,7 @@ DEFAULT_COUNT, MAX_COUNT = 200, 2000
 
 def load(number: str | None = None) -> ProblemSet:
     """The first `number` problems, or the first `DEFAULT_COUNT` if `number` is ``None``."""
-    count = DEFAULT_COUNT if number is None else _count(number)
+    count = DEFAULT_COUNT if number is None else _parse_count(number)
     name = NAME if number is None else f"{NAME}-{count}"
     source = Source(name, ProblemFileError)
     file = resources.files("halo_forge.problems") / "data" / "composed.jsonl.gz"
@@ -36,7 +36,7 @@ def load(number: str | None = None) -> ProblemSet:
         return build_set(name, f"halo-forge {__version__}", records, jsonl.FORMAT, source)
 
 
-def _count(number: str) -> int:
+def _parse_count(number: str) -> int:
     if number.isascii() and number.isdigit() and len(number) <= len(str(MAX_COUNT)) and 1 <= int(number) <= MAX_COUNT:
         return int(number)
     raise ProblemFileError(

@@ -45,8 +45,8 @@ from halo_forge.types import JSONObject, Language, Limits, Problem, SampleForm
 REMARKS = {"test": "the tests are EvalPlus's 'base_input' and 'plus_input'; those under 'test' are left aside"}
 IGNORED = frozenset({"contract", "assertion"})
 
-_MANY_RESULTS = 255  # the number of the one MBPP task with results that no answer can return
-_MAX_RESULT_ITEMS = 1_000_000  # of a result that an answer has to send to the tests' process
+_HUGE_RESULT_TASK = 255  # Mbpp/255 has inputs whose results are too large for any answer to return
+_MAX_RESULT_ITEMS = 1_000_000  # the largest result that an answer must send to the test process
 
 Inputs = list[list[Any]]
 
@@ -84,10 +84,10 @@ def to_problem(record: Record, source: Source) -> Problem:
     )
 
 
-def _is_too_large(name: str, arguments: list[Any]) -> bool:
+def _is_too_large(problem_id: str, arguments: list[Any]) -> bool:
     """Whether an input's result is too large for any answer to pass. Mbpp/255 asks for up to 128 million strings."""
     match arguments:
-        case [list(items), int(length)] if number_in_mbpp(name) == _MANY_RESULTS and items and length > 0:
+        case [list(items), int(length)] if number_in_mbpp(problem_id) == _HUGE_RESULT_TASK and items and length > 0:
             return math.comb(len(items) + length - 1, length) * length > _MAX_RESULT_ITEMS
     return False
 
@@ -113,7 +113,7 @@ MBPP_FORMAT = replace(
 )
 
 
-_LOOP = re.compile(  # the lines "inputs = […]", "results = […]", "for i, … :" and "assertion(f(*inp), exp, 0)"
+_HUB_TEST_LOOP = re.compile(  # the lines "inputs = […]", "results = […]", "for i, … :" and "assertion(f(*inp), exp, 0)"
     r"^(?P<indent>[ \t]*)inputs = (?P<inputs>\[.*\])\n"
     r"(?:(?P=indent)results = (?P<results>\[.*\])\n)?"
     r"(?P=indent)for i, .*:\n"
@@ -135,7 +135,7 @@ def hub_to_problem(record: Record, source: Source) -> Problem:
         problem = replace(problem, texts={"evalplus_prompt": docstring})
     else:
         problem = humaneval.to_problem(record, source)
-    loop = _LOOP.search(str(record.data.get("test")))
+    loop = _HUB_TEST_LOOP.search(str(record.data.get("test")))
     if loop is None:
         return problem
     name = problem.entry_point if loop["function"] in _PLACEHOLDERS else loop["function"]
@@ -154,22 +154,22 @@ def hub_to_problem(record: Record, source: Source) -> Problem:
         f"_results = {_with_hex_numbers(results)}",
         f'_agrees = _helper["result_comparer"]({name!r}, {task}, {float(loop["atol"])!r}, _inputs, _results)',
     )
-    too_large = _too_large_inputs(problem.id, inputs) if task == _MANY_RESULTS else ()
-    asserts = (f"assert _agrees({name}, {number})" for number in range(_length(inputs)) if number not in too_large)
+    too_large = _too_large_inputs(problem.id, inputs) if task == _HUGE_RESULT_TASK else ()
+    asserts = (f"assert _agrees({name}, {number})" for number in range(_list_length(inputs)) if number not in too_large)
     suite = build_suite("evalplus", setup, asserts, "evalplus_results")
     return replace(problem, entry_point=name, tests=suite, limit_per_test=True)
 
 
-def _too_large_inputs(name: str, inputs: str) -> set[int]:
-    """The positions of those inputs, given as Python source, whose result `_is_too_large`."""
+def _too_large_inputs(problem_id: str, inputs: str) -> set[int]:
+    """The indices of the inputs, given as Python source, whose results are too large."""
     try:
         values = ast.literal_eval(inputs)
-    except (ValueError, SyntaxError, TypeError, RecursionError):  # not the published row, so nothing is known of it
+    except (ValueError, SyntaxError, TypeError, RecursionError):  # the row differs from the published one; skip nothing
         return set()
-    return {number for number, arguments in enumerate(values) if _is_too_large(name, arguments)}
+    return {number for number, arguments in enumerate(values) if _is_too_large(problem_id, arguments)}
 
 
-def _length(inputs: str) -> int:
+def _list_length(inputs: str) -> int:
     """The number of items in a list of lists, given as Python source."""
     depth = count = 0
     for token in _STRINGS_AND_BRACKETS.finditer(inputs):
@@ -187,7 +187,7 @@ def _with_hex_numbers(source: str) -> str:
 
 
 def _is_hub_file(first: JSONObject) -> bool:
-    return _LOOP.search(str(first.get("test"))) is not None
+    return _HUB_TEST_LOOP.search(str(first.get("test"))) is not None
 
 
 HUB_FORMAT = Format(

@@ -57,14 +57,15 @@ def number_as_text(value: object) -> object:
 
 
 def whole_number(value: object) -> object:
-    """A float without a fraction as an integer: pandas writes 1.0 for 1 in a column that has gaps."""
+    """Convert a float without a fraction to an integer. pandas writes 1.0 for 1 in a column with missing values."""
     return int(value) if isinstance(value, float) and value.is_integer() and abs(value) < 2**53 else value
 
 
 Identifier = Annotated[str, AfterValidator(_identifier)]
 EntryPoint = Annotated[str, AfterValidator(_entry_point)]
 TaskId = Annotated[Label, BeforeValidator(lambda value: number_as_text(whole_number(value)))]  # often a number
-Printed = Annotated[str, BeforeValidator(number_as_text)]  # no float, because 2.50 can't be told from 2.5
+# A program's input or output. Integers are converted to text. Floats are refused, because 2.50 would become 2.5.
+Printed = Annotated[str, BeforeValidator(number_as_text)]
 
 # pydantic's error type -> our message. {kind} describes the invalid value; other placeholders are pydantic's context.
 MESSAGES: Mapping[str, str] = {
@@ -92,62 +93,60 @@ def checked(model: type[Model], record: Record, source: Source) -> Model:
     except ValidationError as error:
         if (data := _with_parsed_cells(record, error)) != record.data:
             return checked(model, replace(record, data=data, is_text=False), source)
-        message, fault = error_message(error), error.errors()[0]
-        if fault["type"] == "missing" and len(fault["loc"]) == 1:
-            similar = closest(str(fault["loc"][0]), record.data, cutoff=0.8)
+        message, first_error = error_message(error), error.errors()[0]
+        if first_error["type"] == "missing" and len(first_error["loc"]) == 1:
+            similar = closest(str(first_error["loc"][0]), record.data, cutoff=0.8)
             message += "" if similar is None else f" (is {quote(similar)} meant to be it?)"
-        if fault["type"] in ("int_type", "float_type") and isinstance(text := fault["input"], str):
+        if first_error["type"] in ("int_type", "float_type") and isinstance(text := first_error["input"], str):
             message += f" ({quote(text)}); write it without units and without a separator of thousands"
         raise source.bad(message, record) from None
 
 
 def _with_parsed_cells(record: Record, error: ValidationError) -> JSONObject:
-    """The record's data, with strings converted where a number is required (in a spreadsheet, any other type)."""
+    """The record's data with strings parsed where a number is required, or in a spreadsheet any non-string type."""
     cells, values = record.data, {}
-    for fault in error.errors():
-        name = str(fault["loc"][0])
-        is_read = fault["type"].endswith("_type") if record.is_text else fault["type"] in ("int_type", "float_type")
-        if len(fault["loc"]) == 1 and is_read and isinstance(cells[name], str):
+    for detail in error.errors():
+        name = str(detail["loc"][0])
+        parses = detail["type"].endswith("_type") if record.is_text else detail["type"] in ("int_type", "float_type")
+        if len(detail["loc"]) == 1 and parses and isinstance(cells[name], str):
             with contextlib.suppress(ValueError, RecursionError):
-                values[name] = _value(str(cells[name]).strip(), fault["type"])
+                values[name] = _parse_cell(str(cells[name]).strip(), detail["type"])
     return {**cells, **values}
 
 
-_TRUTH = {
+_BOOLEAN_WORDS = {
     **dict.fromkeys(["true", "yes", "y", "1", "wahr", "vrai", "verdadero", "vero", "waar", "verdadeiro"], True),
     **dict.fromkeys(["false", "no", "n", "0", "falsch", "faux", "falso", "onwaar"], False),
 }
 _NUMBER = re.compile(r"[+-]?(?:[0-9]+[.,]?[0-9]*|[.,][0-9]+)(?:[eE][+-]?[0-9]+)?")
-_THOUSANDS = re.compile(r"[1-9][0-9]{0,2}[.,][0-9]{3}")  # 1,024 or 1.024
+_AMBIGUOUS = re.compile(r"[1-9][0-9]{0,2}[.,][0-9]{3}")  # 1,024 or 1.024
 
 
-def _value(text: str, error_type: str) -> object:
+def _parse_cell(text: str, error_type: str) -> object:
     """Parse a spreadsheet cell in any locale. `error_type` is pydantic's error type, which names the required type.
 
-    ``1,024`` may be about one or about a thousand, so it is rejected.
-
-    Raises:
-        ValueError: it is not of that type.
+    Raises ValueError if the text is not of that type. ``1,024`` is rejected: it may mean 1.024 or 1024.
     """
     if error_type == "bool_type":
-        return _TRUTH.get(text.lower(), text)
+        return _BOOLEAN_WORDS.get(text.lower(), text)
     if error_type not in ("int_type", "float_type"):
         return json.loads(text)
-    if not _NUMBER.fullmatch(text) or (_THOUSANDS.fullmatch(text) and ("," in text or error_type == "int_type")):
+    if not _NUMBER.fullmatch(text) or (_AMBIGUOUS.fullmatch(text) and ("," in text or error_type == "int_type")):
         raise ValueError(text)
     return int(text) if text.isdecimal() else whole_number(float(text.replace(",", ".")))
 
 
 def error_message(error: ValidationError) -> str:
     """The message for the first error: the field, such as ``'cases[0].stdin'``, and what is wrong with it."""
-    fault = error.errors()[0]
-    template = MESSAGES.get(fault["type"], "{message}")
-    context = {"message": fault["msg"], "kind": json_type(fault["input"]), **fault.get("ctx", {})}
-    first, *rest = fault["loc"]
+    detail = error.errors()[0]
+    template = MESSAGES.get(detail["type"], "{message}")
+    context = {"message": detail["msg"], "kind": json_type(detail["input"]), **detail.get("ctx", {})}
+    first, *rest = detail["loc"]
     field = str(first) + "".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in rest)
     return f"{quote(field)} {template.format(**context)}"
 
 
+# Whitespace, comments (#, //, /* */) and triple-quoted strings at the start of a text.
 _LEADING_COMMENTS = re.compile(
     r"""(?:\s+|(?:\#|//).*|/\*(?s:.*?)(?:\*/|\Z)|[rR]?(?P<quote>"{3}|'{3})(?s:.*?)(?:(?P=quote)|\Z))*+"""
 )

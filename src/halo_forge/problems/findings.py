@@ -21,20 +21,20 @@ if TYPE_CHECKING:
 
 MAX_LISTED_KEYS = 8  # a note lists at most this many ignored keys
 _MIN_SIMILARITY = 0.8  # similarity, from 0 to 1, at which a key counts as a misspelling of a known key
-_MAX_FAULTS = 3  # a caveat quotes the faults of at most this many problems
+_MAX_FAULTS = 3  # a caveat quotes the errors of at most this many unjudgeable problems
 _CODE_AFTER_THE_ANSWER = "right_context"  # CrossCodeEval's key
-_NO_TESTS = ", and no tests: every answer that compiles passes"
+_NO_TESTS_WARNING = ", and no tests: every answer that compiles passes"
 
 _WORD = re.compile(r"[A-Z]+(?![a-z])|[A-Z]?[a-z]+")  # splits camelCase and snake_case
-_TESTS = r"(unit|py)?tests?|(test)?cases|testcase|assert(s|ions?)?|expected|checker|interactor"
-_INPUT = r"inputs?|stdin|args|arguments"
+_TEST_WORDS = r"(unit|py)?tests?|(test)?cases|testcase|assert(s|ions?)?|expected|checker|interactor"
+_INPUT_WORDS = r"inputs?|stdin|args|arguments"
 # ``hidden_tests`` and ``test_code`` hold tests, while ``num_tests`` and ``test_type`` describe them.
 _PREFIX_WORDS = r"(?!(n|num|number|count|total|is|has|max|min|passed|failed) )(\w+ )*"
-_CONTENT = r"( (case|code|list|data|suite|script|files?|text|outputs?|results?|answers?|stdout|values?))?"
-_LIKE_TESTS = re.compile(f"{_PREFIX_WORDS}({_TESTS}){_CONTENT}")
-_LIKE_INPUT = re.compile(f"{_PREFIX_WORDS}({_INPUT}){_CONTENT}")
+_CONTENT_WORDS = r"( (case|code|list|data|suite|script|files?|text|outputs?|results?|answers?|stdout|values?))?"
+_LIKE_TESTS = re.compile(f"{_PREFIX_WORDS}({_TEST_WORDS}){_CONTENT_WORDS}")
+_LIKE_INPUT = re.compile(f"{_PREFIX_WORDS}({_INPUT_WORDS}){_CONTENT_WORDS}")
 _REFORMATTED = re.compile(r"-?[0-9]([.,][0-9]+)?E[+-][0-9]{2,3}|TRUE|FALSE")  # 1.2E+12
-# What is left of a text that begins with "=", "+" or "-", and the formula with which exports protect 007.
+# Errors that a spreadsheet shows for text starting with "=", "+" or "-", and the ="007" that protects leading zeros.
 _FORMULA = re.compile(r'#(NAME\?|VALUE!|REF!|DIV/0!|NUM!|N/A|ERROR!)|Err:5[0-9]{2}|="[^"]*"')
 _DECIMAL_COMMA = re.compile(r"-?[0-9]+,[0-9]+")
 
@@ -49,7 +49,7 @@ class FileFinding:
     ids: frozenset[str] = frozenset()
 
 
-Finding = FileFinding  # the released name
+Finding = FileFinding  # alias for the name in earlier releases
 
 
 def caveats_of(findings: Sequence[FileFinding], problems: Sequence[Problem]) -> tuple[Caveat, ...]:
@@ -67,7 +67,7 @@ def caveats_of(findings: Sequence[FileFinding], problems: Sequence[Problem]) -> 
     return tuple(caveats)
 
 
-def is_like_tests(key: str) -> bool:
+def is_test_key_name(key: str) -> bool:
     """Whether the name of a key suggests that it holds tests."""
     return _LIKE_TESTS.fullmatch(_words(key)) is not None
 
@@ -82,41 +82,41 @@ class FindingCollector:
     def __init__(self, form: Format) -> None:
         self._form = form
         self._known = form.keys | form.remarks.keys()
-        self._similar: dict[str, str | None] = {}
-        self._ignored: set[str] = set()
-        self._remarked: set[str] = set()
-        self._ids: defaultdict[FileFinding, set[str]] = defaultdict(set)
+        self._suggestions: dict[str, str | None] = {}
+        self._ignored_keys: set[str] = set()
+        self._keys_with_remarks: set[str] = set()
+        self._ids_by_finding: defaultdict[FileFinding, set[str]] = defaultdict(set)
 
     def add(self, record: Record, problem: Problem) -> None:
         """Record the findings and ignored keys of one record, given the problem that was made from it."""
         data = record.data
-        self._remarked.update(key for key in self._form.remarks if data.get(key))
+        self._keys_with_remarks.update(key for key in self._form.remarks if data.get(key))
         for key in data.keys() - self._known - self._form.renamed(data).keys() - self._form.read_keys(data):
-            self._ignored.add(key)
-            if data[key] not in (None, "", [], {}) and (finding := self._unread(key, record, problem)) is not None:
-                self._ids[finding].add(problem.id)
+            self._ignored_keys.add(key)
+            if data[key] not in (None, "", [], {}) and (finding := self._check_key(key, record, problem)) is not None:
+                self._ids_by_finding[finding].add(problem.id)
         if record.is_text:
             for finding in _changed_cells(record):
-                self._ids[finding].add(problem.id)
+                self._ids_by_finding[finding].add(problem.id)
 
-    def _unread(self, key: str, record: Record, problem: Problem) -> FileFinding | None:
+    def _check_key(self, key: str, record: Record, problem: Problem) -> FileFinding | None:
         """The finding about a key that is not read; ``None`` if the key cannot affect the score."""
-        meant, untested = self.similar(key), problem.test_style is TestStyle.COMPILE
+        intended_key, untested = self.similar(key), problem.test_style is TestStyle.COMPILE
         what = f"the {'column' if record.is_text else 'key'} {quote(key)}, which is not read"
         if key == _CODE_AFTER_THE_ANSWER:
             what += ": the program ends with the answer, so a right one may not compile"
             return FileFinding("unread_key", what, "halo-forge does not fill gaps in code")
-        if meant is not None and record.data.get(meant) is None:
-            advice = f"{quote(meant)} was probably meant"
-            if meant in self._form.tests and untested:
-                return FileFinding("unread_key", what + _NO_TESTS, advice)
-            if meant not in self._form.tests or key not in self._form.other_names:
+        if intended_key is not None and record.data.get(intended_key) is None:
+            advice = f"{quote(intended_key)} was probably meant"
+            if intended_key in self._form.tests and untested:
+                return FileFinding("unread_key", what + _NO_TESTS_WARNING, advice)
+            if intended_key not in self._form.tests or key not in self._form.other_names:
                 return FileFinding("unread_key", what, advice)
         if isinstance(record.data[key], bool):
             return None
-        if is_like_tests(key):
+        if is_test_key_name(key):
             advice = "if it holds tests, move them to a key that is read (docs/reference/formats.md)"
-            return FileFinding("unread_key", what + _NO_TESTS if untested else what, advice)
+            return FileFinding("unread_key", what + _NO_TESTS_WARNING if untested else what, advice)
         if _LIKE_INPUT.fullmatch(_words(key)):
             advice = "if it is the program's input, call it 'stdin' (docs/reference/formats.md)"
             return FileFinding("unread_key", what, advice)
@@ -124,14 +124,13 @@ class FindingCollector:
 
     def similar(self, key: str) -> str | None:
         """The known key that `key` probably stands for, or ``None``."""
-        if key not in self._similar:
+        if key not in self._suggestions:
             meant = self._form.other_names.get(key)
-            self._similar[key] = meant or closest(key, sorted(self._known), cutoff=_MIN_SIMILARITY)
-        return self._similar[key]
+            self._suggestions[key] = meant or closest(key, sorted(self._known), cutoff=_MIN_SIMILARITY)
+        return self._suggestions[key]
 
     def findings(self) -> tuple[FileFinding, ...]:
-        """All findings, with the problems that have them."""
-        ordered = sorted(self._ids.items(), key=lambda item: item[0].what)
+        ordered = sorted(self._ids_by_finding.items(), key=lambda item: item[0].what)
         return tuple(replace(finding, ids=frozenset(ids)) for finding, ids in ordered)
 
     def notes(self) -> tuple[str, ...]:
@@ -139,13 +138,13 @@ class FindingCollector:
 
         A key that resembles a known one is listed with that suggestion.
         """
-        remarks = tuple(remark for key, remark in self._form.remarks.items() if key in self._remarked)
+        remarks = tuple(remark for key, remark in self._form.remarks.items() if key in self._keys_with_remarks)
         listed = [
             quote(key) + ("" if (similar := self.similar(key)) is None else f" (did you mean {quote(similar)}?)")
-            for key in sorted(self._ignored)[:MAX_LISTED_KEYS]
+            for key in sorted(self._ignored_keys)[:MAX_LISTED_KEYS]
         ]
-        if len(self._ignored) > MAX_LISTED_KEYS:
-            listed.append(f"and {len(self._ignored) - MAX_LISTED_KEYS} more")
+        if len(self._ignored_keys) > MAX_LISTED_KEYS:
+            listed.append(f"and {len(self._ignored_keys) - MAX_LISTED_KEYS} more")
         return (*remarks, f"keys that are not read: {', '.join(listed)}") if listed else remarks
 
 

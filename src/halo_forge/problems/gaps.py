@@ -15,8 +15,8 @@ _TEMPLATE_START = re.compile(r"\s*(?:<[^<>\s]{0,3}(?:fim|code_prefix)[^<>\s]*>|<
 
 
 def with_suffix(problem: Problem, suffix: str, record: Record, source: Source) -> Problem:
-    """The problem with a gap after its prompt. Its solution fills the gap, and the gaps of one concept form a group."""
-    if token := _TEMPLATE_START.match(problem.prompt):  # as a trainer passes it to a reward
+    """Turn a problem into a fill-in-the-middle one. Problems with the same `Problem.concept` form a group."""
+    if token := _TEMPLATE_START.match(problem.prompt):  # a trainer may pass the templated prompt to a reward function
         raise source.bad(
             f"'prompt' starts with {quote(token[0])}; put the plain code before the gap in 'prefix'", record
         )
@@ -37,11 +37,11 @@ def prefix_as_prompt(data: JSONObject) -> dict[str, str]:
 
 
 def shown_prompt(problem: Problem) -> str:
-    """The prompt for a reader, with the gap and the suffix if it has them."""
+    """The prompt as reports show it. A fill-in-the-middle prompt is followed by `GAP` and the suffix."""
     return problem.prompt if problem.suffix is None else GAP.join((problem.prompt, problem.suffix))
 
 
 def refuse_gaps(problems: Iterable[Problem], what: str) -> None:
-    """Raise `UserError` if a problem has a suffix. `what` names something that cannot handle one."""
+    """Raise `UserError` if any problem is fill-in-the-middle. `what` names the feature that does not support it."""
     if (first := next((problem for problem in problems if problem.suffix is not None), None)) is not None:
         raise UserError(f"{what} is not for fill-in-the-middle, and problem {quote(first.id)} has a suffix")

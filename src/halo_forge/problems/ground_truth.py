@@ -1,7 +1,7 @@
 """A problem's tests as one JSON text, the ``ground_truth`` of a row that ``data export`` writes for RL trainers.
 
-The object has the keys of halo-forge's own format, and ``"format": "halo-forge"``. That mark tells the reader to take
-the keys exactly, without the guesses that it makes about the tests of published data sets.
+The object has the keys of halo-forge's own format, plus ``"format": "halo-forge"``. That marker tells the row reader
+to use the keys unchanged, without the heuristics that it applies to the tests of published data sets.
 """
 
 from __future__ import annotations
@@ -15,13 +15,13 @@ from typing import Any
 from halo_forge._util.files import Record, Source
 from halo_forge.errors import ProblemFileError
 from halo_forge.problems import jsonl
-from halo_forge.problems.datasets.unpack import Unreadable, unpacked
+from halo_forge.problems.datasets.unpack import Unreadable, decode_value
 from halo_forge.types import Checker, JSONObject, Language, Limits, Match, Problem, SampleForm, TestStyle
 from halo_forge.types.languages import NAMES
 from halo_forge.types.project import Project
 
-_MARK = {"format": "halo-forge"}
-_FLAGS = ("any_language", "limit_per_test")  # fields of a problem that only the readers of data sets set otherwise
+_FORMAT_MARKER = {"format": "halo-forge"}
+_FLAGS = ("any_language", "limit_per_test")  # `Problem` fields that have no key in the JSONL format
 _SAME_FIELDS = ("language", "cases", "comparison", "tests", "framework", "entry_point", "custom", "preamble", *_FLAGS)
 
 
@@ -29,17 +29,17 @@ class NotExpressible(ValueError):
     """A row cannot hold a problem's tests. The message says why."""
 
 
-def marked_keys(value: Any) -> JSONObject | None:
+def exported_fields(value: Any) -> JSONObject | None:
     """The keys in a ground truth that `ground_truth_of` wrote; ``None`` for any other value."""
     with suppress(Unreadable):
-        keys = unpacked(value)
-        if isinstance(keys, dict) and keys.get("format") == _MARK["format"]:
+        keys = decode_value(value)
+        if isinstance(keys, dict) and keys.get("format") == _FORMAT_MARKER["format"]:
             return keys
     return None
 
 
 def problem_of_keys(keys: JSONObject, record: Record, source: Source) -> Problem:
-    """The problem that `marked_keys` describe, together with an id and a prompt."""
+    """The problem that `exported_fields` describe, together with an id and a prompt."""
     problem = jsonl.to_problem(Record(record.number, keys, record.unit), source)
     return replace(
         problem, any_language=keys.get("any_language") is True, limit_per_test=keys.get("limit_per_test") is True
@@ -47,13 +47,10 @@ def problem_of_keys(keys: JSONObject, record: Record, source: Source) -> Problem
 
 
 def ground_truth_of(problem: Problem, limits: Limits) -> str:
-    """The JSON text of a problem's tests. It is read again, to prove that it judges as the problem does.
+    """Serialise a problem's tests as JSON, and parse the text again to verify that it judges answers the same way.
 
-    Args:
-        limits: the default limits of the problem's set.
-
-    Raises:
-        NotExpressible: the problem has no usable tests, or its tests have a part for which the format has no key.
+    `limits` are the defaults of the problem's set. Raises `NotExpressible` if the problem has no usable tests, or if
+    the format has no key for some part of them.
     """
     if problem.fault is not None:
         raise NotExpressible("its tests cannot be used")
@@ -62,7 +59,7 @@ def ground_truth_of(problem: Problem, limits: Limits) -> str:
     if problem.is_tree and (problem.needs_agent or not isinstance(problem.work, Project)):
         raise NotExpressible("its tests need the repository's directory")
     limits = problem.limits.apply(limits)
-    text = json.dumps(_MARK | _keys(problem, limits))
+    text = json.dumps(_FORMAT_MARKER | _problem_keys(problem, limits))
     try:
         keys = {"id": "-", "prompt": "-"} | json.loads(text)
         is_same = _judges_alike(problem, problem_of_keys(keys, Record(1, keys), Source("row", ProblemFileError)))
@@ -73,17 +70,17 @@ def ground_truth_of(problem: Problem, limits: Limits) -> str:
     return text
 
 
-def _keys(problem: Problem, limits: Limits) -> JSONObject:
-    usual = Limits()
+def _problem_keys(problem: Problem, limits: Limits) -> JSONObject:
+    defaults = Limits()
     keys: JSONObject = {
         "language": problem.language.value,
         "prompt": problem.given_code(SampleForm.SOLUTION),
         "prompt_is_code": problem.prompt_starts_program,
         **{name: getattr(problem, name) for name in ("tests", "entry_point", "preamble", *_FLAGS)},
         "in_process": problem.in_process,
-        "time_limit": None if limits.cpu_s == usual.cpu_s else limits.cpu_s,
-        "memory_limit": None if limits.memory_mb == usual.memory_mb else limits.memory_mb,
-        "process_limit": None if limits.processes == usual.processes else limits.processes,
+        "time_limit": None if limits.cpu_s == defaults.cpu_s else limits.cpu_s,
+        "memory_limit": None if limits.memory_mb == defaults.memory_mb else limits.memory_mb,
+        "process_limit": None if limits.processes == defaults.processes else limits.processes,
         "cases": [{"stdin": case.stdin, "expected_output": case.expected_output} for case in problem.cases],
         "checker": _checker_keys(problem.checker),
         "interactor": _checker_keys(problem.interactor),
@@ -138,9 +135,11 @@ def _project_keys(project: Project) -> JSONObject:
     }
 
 
-def _judges_alike(problem: Problem, read: Problem) -> bool:
-    # A row has no key for a larger output limit, which matters only if a right answer needs it.
-    longest = max((len(case.expected_output.encode(errors="replace")) for case in problem.cases), default=0)
-    is_checked = problem.checker is not None or problem.interactor is not None  # then no comparison is used
-    names = [name for name in _SAME_FIELDS if not (is_checked and name == "comparison")]
-    return longest < Limits().output_bytes and all(getattr(problem, name) == getattr(read, name) for name in names)
+def _judges_alike(problem: Problem, reloaded: Problem) -> bool:
+    # A row cannot raise the output limit, so the longest expected output must fit into the default limit.
+    max_output = max((len(case.expected_output.encode(errors="replace")) for case in problem.cases), default=0)
+    has_checker = problem.checker is not None or problem.interactor is not None  # then no comparison is used
+    names = [name for name in _SAME_FIELDS if not (has_checker and name == "comparison")]
+    return max_output < Limits().output_bytes and all(
+        getattr(problem, name) == getattr(reloaded, name) for name in names
+    )

@@ -29,12 +29,12 @@ from halo_forge.types import JSONObject
 
 _log = logging.getLogger(__name__)
 
-_NAME = re.compile(  # owner/name@revision:config:split
+_DATA_SET_NAME = re.compile(  # owner/name@revision:config:split
     r"(?P<repository>[\w-][\w.-]*/[\w-][\w.-]*)(@(?P<revision>[^:]+))?(?P<parts>(:[\w.+-]+){0,2})", re.ASCII
 )
-_ENTRY = "files.json"
+_PIN_FILE = "files.json"
 _TIMEOUT_S = 20
-_LARGE_BYTES = 200_000_000  # a download of this size is announced
+_ANNOUNCE_BYTES = 200_000_000  # larger downloads are announced to the user
 _HOW_TO_FETCH_FEWER = "; --limit without --shuffle, --since or --until fetches only the first files"
 
 
@@ -60,26 +60,26 @@ class HubSet:
     def records(self, columns: frozenset[str] = frozenset(), *, reads_all: bool = True) -> Iterator[Record]:
         """Yield the records, numbered across all files. A file that is not cached is downloaded when it is reached.
 
-        `reads_all` says that the caller is sure to read them all, so that the disk needs space for all files.
+        If `reads_all` is true, the caller will read every record, so disk space is checked for all files up front.
         """
         earlier_records = 0
         for file, path in self._fetched_files(reads_all=reads_all):
             source = Source(f"{self.repository}/{file}", ProblemFileError, columns, limits_lines=False)
-            in_file = 0
+            records_in_file = 0
             with open_file(path, source) as stream:
                 for record in read_records(stream, source):
-                    in_file = record.number
+                    records_in_file = record.number
                     record.number += earlier_records
                     yield record
-            earlier_records += in_file
+            earlier_records += records_in_file
 
     def _fetched_files(self, *, reads_all: bool) -> Iterator[tuple[str, str]]:
-        """Yield each file's name and its path in the hub's cache, and download it only then."""
+        """Yield each file's name and its path in the hub's cache. Each file is downloaded just before it is yielded."""
         are_all_checked = False
         for position, file in enumerate(self.files):
             advice = "try again with a network, or give a file"
             with hub_errors(f"data set '{self.repository}'", ProblemFileError, advice):
-                if (path := self._cached(file)) is None:
+                if (path := self._cached_path(file)) is None:
                     if not are_all_checked:
                         self._check_download(self.files[position:] if reads_all else [file])
                         are_all_checked = reads_all
@@ -87,13 +87,12 @@ class HubSet:
             yield file, path
 
     def _download(self, file: str, *, only_cached: bool = False) -> str:
-        """The path of a file in the hub's cache."""
         from huggingface_hub import hf_hub_download
 
         location = {"repo_type": "dataset", "revision": self.revision}
         return str(hf_hub_download(self.repository, file, **location, local_files_only=only_cached))
 
-    def _cached(self, file: str) -> str | None:
+    def _cached_path(self, file: str) -> str | None:
         from huggingface_hub.errors import LocalEntryNotFoundError
 
         try:
@@ -111,19 +110,19 @@ class HubSet:
         mention_leftovers(self.repository, "dataset")
         info = HfApi().dataset_info(self.repository, revision=self.revision, timeout=_TIMEOUT_S, files_metadata=True)
         sizes = {file.rfilename: file.size or 0 for file in info.siblings or ()}
-        missing = [file for file in files if self._cached(file) is None]
-        needed = sum(sizes.get(file, 0) for file in missing)
+        missing = [file for file in files if self._cached_path(file) is None]
+        needed_bytes = sum(sizes.get(file, 0) for file in missing)
         cache = Path(constants.HF_HUB_CACHE).absolute()
         free = free_bytes(cache)
-        what = f"{needed / 1e9:.1f} GB of data set '{self.repository}'"
-        fewer = _HOW_TO_FETCH_FEWER if len(missing) > 1 else ""
-        if needed > free:
+        what = f"{needed_bytes / 1e9:.1f} GB of data set '{self.repository}'"
+        hint = _HOW_TO_FETCH_FEWER if len(missing) > 1 else ""
+        if needed_bytes > free:
             raise ProblemFileError(
                 f"{what} have to be fetched, and {cache} has room for {free / 1e9:.1f} GB; make room, or set "
-                f"HF_HUB_CACHE{fewer}"
+                f"HF_HUB_CACHE{hint}"
             )
-        if needed >= _LARGE_BYTES:
-            _log.warning("fetching %s into %s, which has room for %.0f GB%s", what, cache, free / 1e9, fewer)
+        if needed_bytes >= _ANNOUNCE_BYTES:
+            _log.warning("fetching %s into %s, which has room for %.0f GB%s", what, cache, free / 1e9, hint)
 
 
 @dataclass(frozen=True, slots=True)
@@ -135,7 +134,7 @@ class DataSet:
         configs: the configurations that are read unless the user names one; if empty, the data set's own default.
         split: the split that is read unless the user names one.
         files: a pattern for the files of ``{split}``, where the card does not list them.
-        questions: the data set whose rows have the statements, by ``pid``.
+        questions: a second data set that has the problem statements. Its rows are joined on the column ``pid``.
     """
 
     repository: str
@@ -147,12 +146,12 @@ class DataSet:
 
     def find(self, suffix: str = "") -> HubSet:
         """The commit and files of this data set. `suffix` is the ``[@REVISION][:CONFIG][:SPLIT]`` after its name."""
-        match = _NAME.fullmatch(self.repository + suffix)
+        match = _DATA_SET_NAME.fullmatch(self.repository + suffix)
         if match is None:
             raise ProblemFileError(
                 f"{quote(suffix)} can't follow the name of a set; write NAME[@COMMIT][:CONFIG][:SPLIT]"
             )
-        return _pinned(self.repository, match["revision"], match["parts"].split(":")[1:], self)
+        return _pinned_set(self.repository, match["revision"], match["parts"].split(":")[1:], self)
 
     def with_questions(self, records: Iterator[Record]) -> Iterator[Record]:
         """The records, joined to their statements if those are in another data set."""
@@ -161,51 +160,55 @@ class DataSet:
             return
         keys = ("question_content", "time_limit", "memory_limit")
         rows = (record.data for record in DataSet(self.questions, self.content).find().records())
-        known = {row.get("pid"): {key: row[key] for key in keys if key in row} for row in rows}
+        questions_by_pid = {row.get("pid"): {key: row[key] for key in keys if key in row} for row in rows}
         for record in records:
-            if (question := known.get(record.data.get("pid"), {})).get("question_content"):
+            if (question := questions_by_pid.get(record.data.get("pid"), {})).get("question_content"):
                 record.data |= question
                 yield record
 
 
 def find(name: str) -> HubSet | None:
     """The data set that ``OWNER/DATASET[@REVISION][:CONFIG][:SPLIT]`` names; ``None`` if `name` names a file."""
-    match = _NAME.fullmatch(name)
-    # ``data/problems.jsonl`` and ``data/problems`` have the form of a data set too
+    match = _DATA_SET_NAME.fullmatch(name)
+    # A path such as ``data/problems.jsonl`` matches too, so rule out local directories and data file extensions.
     if match is None or os.path.isdir(os.path.dirname(name)) or stem(name) != os.path.basename(name):
         return None
-    return _pinned(match["repository"], match["revision"], match["parts"].split(":")[1:], None)
+    return _pinned_set(match["repository"], match["revision"], match["parts"].split(":")[1:], None)
 
 
-def _pinned(repository: str, revision: str | None, parts: list[str], named: DataSet | None) -> HubSet:
+def _pinned_set(repository: str, revision: str | None, parts: list[str], data_set: DataSet | None) -> HubSet:
     """The commit and files of a data set. The hub is asked only once, and its answer is cached."""
 
-    def ask(directory: Path) -> None:
-        (directory / _ENTRY).write_text(json.dumps(_query_hub(repository, revision, parts, named)), encoding="utf-8")
+    def write_entry(directory: Path) -> None:
+        (directory / _PIN_FILE).write_text(
+            json.dumps(_query_hub(repository, revision, parts, data_set)), encoding="utf-8"
+        )
 
-    defaults = () if named is None else (named.configs, named.split)
-    directory = cached_directory("datasets", (repository, revision, parts, *defaults), ask, _not_writable)
-    entry = json.loads((directory / _ENTRY).read_text(encoding="utf-8"))
+    defaults = () if data_set is None else (data_set.configs, data_set.split)
+    directory = cached_directory("datasets", (repository, revision, parts, *defaults), write_entry, _not_writable)
+    entry = json.loads((directory / _PIN_FILE).read_text(encoding="utf-8"))
     return HubSet(repository, entry["revision"], tuple(entry["files"]))
 
 
-def _not_writable(directory: Path, fault: OSError) -> UserError:
-    return ProblemFileError(f"{directory}: {fault.strerror}; make room there, or set XDG_CACHE_HOME")
+def _not_writable(directory: Path, error: OSError) -> UserError:
+    return ProblemFileError(f"{directory}: {error.strerror}; make room there, or set XDG_CACHE_HOME")
 
 
-def _query_hub(repository: str, revision: str | None, parts: Sequence[str], named: DataSet | None) -> JSONObject:
-    """The commit that the hub has now, and the files of the wanted configuration and split."""
+def _query_hub(repository: str, revision: str | None, parts: Sequence[str], data_set: DataSet | None) -> JSONObject:
+    """Ask the hub for the commit, and for the files of the requested configuration and split."""
     from huggingface_hub import HfApi
 
     try:
         with hub_errors(f"data set '{repository}'", ProblemFileError, "check the name"):
             info = HfApi().dataset_info(repository, revision=revision, timeout=_TIMEOUT_S)
-    except ProblemFileError as fault:
-        raise ProblemFileError(f"no such file, and {fault}" if named is None else str(fault)) from fault
+    except ProblemFileError as error:
+        raise ProblemFileError(f"no such file, and {error}" if data_set is None else str(error)) from error
     files = [file.rfilename for file in info.siblings or ()]
     card = info.card_data.to_dict() if info.card_data is not None else {}
     configs = card.get("configs")
-    if named is not None and named.files is not None:
-        configs = [{"data_files": [{"split": one, "path": named.files.format(split=one)} for one in ("train", "test")]}]
-    usual_configs, usual_split = ((), "test") if named is None else (named.configs, named.split)
+    if data_set is not None and data_set.files is not None:
+        configs = [
+            {"data_files": [{"split": one, "path": data_set.files.format(split=one)} for one in ("train", "test")]}
+        ]
+    usual_configs, usual_split = ((), "test") if data_set is None else (data_set.configs, data_set.split)
     return {"revision": info.sha, "files": Layout(repository, files, configs).choose(parts, usual_configs, usual_split)}

@@ -46,21 +46,20 @@ class HumanEvalRecord(StrictRecord):
 
 
 class InfillingRecord(HumanEvalRecord):
-    """One line of a file of HumanEval-Infilling. A random span may be white space alone."""
+    """One line of a HumanEval-Infilling file. The solution of a random span may consist only of whitespace."""
 
     canonical_solution: Characters | None = None
     suffix: Characters
 
 
 def load() -> ProblemSet:
-    """The 164 problems of the installed package."""
     source = Source(NAME, ProblemFileError)
     try:
         version = metadata.version(PACKAGE)
-        packed = (resources.files("human_eval") / "data" / "HumanEval.jsonl.gz").open("rb")
+        gzip_file = (resources.files("human_eval") / "data" / "HumanEval.jsonl.gz").open("rb")
     except (ImportError, OSError):  # metadata.version raises a subclass of ImportError
         raise source.bad(f"its data file is not there; install it with: pip install {PACKAGE}") from None
-    with packed, gzip.GzipFile(fileobj=packed) as stream:
+    with gzip_file, gzip.GzipFile(fileobj=gzip_file) as stream:
         return build_set(NAME, f"{PACKAGE} {version}", read_records(stream, source), FORMAT, source)
 
 

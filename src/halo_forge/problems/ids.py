@@ -22,7 +22,6 @@ def positional_id(item: Item) -> str:
 
 
 def is_positional(name: str) -> bool:
-    """Whether an id has the form of `positional_id`."""
     return _POSITIONAL.fullmatch(name) is not None
 
 
@@ -32,21 +31,21 @@ class IdIndex:
     def __init__(self, ids: Iterable[str], earlier: Mapping[str, str]) -> None:
         """Index `ids`. `earlier` maps ids of earlier versions to current ones (`ProblemSet.earlier_ids`)."""
         self._ids = frozenset(ids)
-        self._earlier = earlier
-        self._known: dict[str, list[str]] = {}
-        for known in sorted(self._ids):
-            for spelling in _spellings(known):
-                self._known.setdefault(spelling, []).append(known)
+        self._renamed_ids = earlier
+        self._ids_by_spelling: dict[str, list[str]] = {}
+        for problem_id in sorted(self._ids):
+            for spelling in _spellings(problem_id):
+                self._ids_by_spelling.setdefault(spelling, []).append(problem_id)
 
     def matches(self, name: str) -> list[str]:
         """The ids that `name` may stand for."""
-        exact = name if name in self._ids else self._earlier.get(name)
-        return [str(exact)] if exact in self._ids else self._known.get(_normalized(name), [])
+        exact = name if name in self._ids else self._renamed_ids.get(name)
+        return [str(exact)] if exact in self._ids else self._ids_by_spelling.get(_normalized(name), [])
 
 
-def _spellings(known: str) -> set[str]:
-    number = None if is_positional(known) else re.search(r"[/_ -]([0-9]{1,18})$", known)
-    return {_normalized(known), *([] if number is None else [number[1].lstrip("0") or "0"])}
+def _spellings(problem_id: str) -> set[str]:
+    number = None if is_positional(problem_id) else re.search(r"[/_ -]([0-9]{1,18})$", problem_id)
+    return {_normalized(problem_id), *([] if number is None else [number[1].lstrip("0") or "0"])}
 
 
 def _normalized(name: str) -> str:

@@ -34,8 +34,8 @@ _PINNED = PinnedRepository(
 def load(name: str, selection: Selection) -> ProblemSet:
     """The set ``humaneval-infilling``, or a variant such as ``humaneval-infilling:random-span``."""
     source = Source(name, ProblemFileError)
-    _, colon, typed = name.partition(":")
-    variant = typed if colon else next(iter(VARIANTS))
+    _, colon, requested_variant = name.partition(":")
+    variant = requested_variant if colon else next(iter(VARIANTS))
     if variant not in VARIANTS:
         raise source.bad(f"it has no variant {quote(variant)}; there are: {', '.join(VARIANTS)}")
     file = _PINNED.root(source) / "data" / f"HumanEval-{VARIANTS[variant]}.jsonl.gz"

@@ -7,8 +7,8 @@ expected output, tests or command, its answer only has to compile. ``null`` mean
 must not be empty, except ``stdin``, ``expected_output``, ``system_prompt`` and the contents of ``files``. Unknown keys
 are ignored, with a warning if one resembles a known key.
 
-A run stores its problems in the same format, shortened, so that people can read its samples later. Long texts are cut,
-which `CUT` marks, and only the first cases are stored if there are many. So they cannot be used for judging.
+A run also stores a shortened copy of its problems in this format, so that people can read its samples later. Long
+texts are truncated, and only the first cases are kept. That copy therefore cannot be used for judging.
 """
 
 from __future__ import annotations
@@ -45,7 +45,7 @@ from halo_forge.problems.fields import (
 from halo_forge.problems.gaps import prefix_as_prompt, shown_prompt, with_suffix
 from halo_forge.problems.ids import positional_id
 from halo_forge.problems.projects.commits import CommitRecord, with_commit
-from halo_forge.problems.projects.keys import ProjectRecord, named_tree, read_project
+from halo_forge.problems.projects.keys import ProjectRecord, load_tree, read_project
 from halo_forge.problems.projects.masked_functions import MaskedFunctionRecord, with_masked_function
 from halo_forge.problems.projects.objects import objects_of
 from halo_forge.problems.references import stored_work
@@ -139,8 +139,8 @@ def to_problem(record: Record, source: Source) -> Problem:
     cases = [Case(case.stdin, case.expected_output or "") for case in fields.cases or ()]
     if fields.expected_output is not None or fields.stdin is not None:
         cases = [Case(fields.stdin or "", fields.expected_output or "")]
-    if (fault := _contradiction(fields, language)) is not None:
-        raise source.bad(fault, record)
+    if (contradiction := _find_contradiction(fields, language)) is not None:
+        raise source.bad(contradiction, record)
     checker, interactor = _checkers(fields, record, source)
     problem = Problem(
         id=positional_id(record) if fields.id is None else fields.id,
@@ -151,7 +151,7 @@ def to_problem(record: Record, source: Source) -> Problem:
         cases=tuple(cases),
         comparison=_comparison(fields, record, source),
         tests=fields.tests,
-        framework=_member(Framework, "framework", fields.framework, Framework.ASSERTS, record, source),
+        framework=_to_enum(Framework, "framework", fields.framework, Framework.ASSERTS, record, source),
         entry_point=fields.entry_point,
         custom=None if fields.command is None else CustomTest(fields.command, fields.files or {}),
         preamble=fields.preamble,
@@ -172,7 +172,7 @@ def to_problem(record: Record, source: Source) -> Problem:
         if fields.repo_commit is not None:
             return with_commit(problem, fields.repo_commit, objects_of(source))
         if fields.repo_function is not None:
-            return with_masked_function(problem, fields.repo_function, named_tree(fields.repo_function.tree, source))
+            return with_masked_function(problem, fields.repo_function, load_tree(fields.repo_function.tree, source))
         return problem if fields.project is None else read_project(problem, fields.project, source)
     except ValueError as error:
         raise source.bad(str(error), record) from None
@@ -182,24 +182,24 @@ def _language(fields: ProblemRecord, record: Record, source: Source) -> Language
     if fields.language is None and fields.project is not None:
         extensions = (PurePosixPath(path).suffix.removeprefix(".") for path in fields.project.editable)
         headers_last = sorted(extensions, key="h".__eq__)  # both C and C++ have headers
-        named = [NAMES[extension] for extension in headers_last if extension in NAMES]
-        if not named:
+        languages = [NAMES[extension] for extension in headers_last if extension in NAMES]
+        if not languages:
             raise source.bad("the extensions of 'project.editable' show no language; add 'language'", record)
-        return named[0]
+        return languages[0]
     if fields.language is None and (fields.tests is not None or fields.repo_function is not None):
         return Language.PYTHON
     if fields.language is None:
         return language_of_code(fields.prompt, record.data) or Language.CPP
     language = NAMES.get(fields.language.strip().lower())
     if language is None:
-        meant = closest(fields.language, NAMES)
-        advice = "use" if meant is None else f"did you mean {quote(meant)}? Use"
+        suggestion = closest(fields.language, NAMES)
+        advice = "use" if suggestion is None else f"did you mean {quote(suggestion)}? Use"
         raise source.bad(f"unknown language {quote(fields.language)}; {advice} one of: {', '.join(Language)}", record)
     return language
 
 
 def _seems_code(fields: ProblemRecord, language: Language, record: Record) -> bool:
-    """Whether the prompt is the start of the program, if the record does not say."""
+    """Whether the prompt looks like the start of the program. False if one of the record's keys settles that."""
     deciding_fields = (fields.prompt_is_code, fields.project, fields.repo_function, fields.repo_commit)
     if any(value is not None for value in deciding_fields):
         return False
@@ -209,8 +209,7 @@ def _seems_code(fields: ProblemRecord, language: Language, record: Record) -> bo
     return ends_in_empty_function(fields.prompt, language, fields.entry_point)
 
 
-def _contradiction(fields: ProblemRecord, language: Language) -> str | None:
-    """The first contradiction between fields, or ``None``."""
+def _find_contradiction(fields: ProblemRecord, language: Language) -> str | None:
     test_keys = [key for key in TEST_KEYS if getattr(fields, key) is not None]
     if len(test_keys) > 1:
         return f"both {test_keys[0]!r} and {test_keys[1]!r}; keep the one that is to decide"
@@ -227,11 +226,11 @@ def _contradiction(fields: ProblemRecord, language: Language) -> str | None:
                 return f"both {key!r} and {other!r}; keep the one that is to decide"
     elif fields.stdin is not None and fields.expected_output is None:
         return "'stdin' without 'expected_output'; add what the program has to print, or remove 'stdin'"
-    elif bare := [index for index, case in enumerate(fields.cases or ()) if case.expected_output is None]:
-        return f"'cases[{bare[0]}].expected_output' is missing; add it"
-    for key, needed in _REQUIRED_KEYS.items():
-        if getattr(fields, key) is not None and all(getattr(fields, other) is None for other in needed):
-            return f"{key!r} without {' or '.join(map(repr, needed))}; add it, or remove {key!r}"
+    elif incomplete := [index for index, case in enumerate(fields.cases or ()) if case.expected_output is None]:
+        return f"'cases[{incomplete[0]}].expected_output' is missing; add it"
+    for key, prerequisites in _REQUIRED_KEYS.items():
+        if getattr(fields, key) is not None and all(getattr(fields, other) is None for other in prerequisites):
+            return f"{key!r} without {' or '.join(map(repr, prerequisites))}; add it, or remove {key!r}"
     if fields.files is not None and (name := next(filterfalse(_is_plain_name, fields.files), None)) is not None:
         return f"{quote(name)} in 'files' is not the bare name of a file; write one such as 'check.py'"
     for key in ("framework", "preamble", "in_process"):
@@ -241,14 +240,14 @@ def _contradiction(fields: ProblemRecord, language: Language) -> str | None:
         return None
     if language is Language.BASH:
         return "'tests' for bash without an 'entry_point'; add the name of the function"
-    asserts = language is Language.PYTHON and fields.framework in (None, Framework.ASSERTS)
-    if asserts and defines_check(fields.tests):
+    uses_asserts = language is Language.PYTHON and fields.framework in (None, Framework.ASSERTS)
+    if uses_asserts and defines_check(fields.tests):
         return "'tests' defines check(candidate) without an 'entry_point'; add the name of the function"
     return None
 
 
-_WITH_TOLERANCE = (Match.NUMERIC, Match.FLOATS, Match.FRACTIONS)
-_REQUIRED_KEYS = {
+_TOLERANT_MATCHES = (Match.NUMERIC, Match.FLOATS, Match.FRACTIONS)
+_REQUIRED_KEYS = {  # each key is valid only together with at least one of the listed keys
     "entry_point": ("tests", "command"),
     "framework": ("tests",),
     "in_process": ("tests", "project", "repo_function"),
@@ -274,7 +273,7 @@ def with_defaults(keys: JSONObject, defaults: JSONObject, other_fields: JSONObje
     unusable |= set() if is_python else {"framework", "preamble"}
     if "checker" in merged or "interactor" in merged:
         unusable |= {"comparison", "case_sensitive"}
-    is_exact = "comparison" not in defaults and merged.get("comparison", Match.NUMERIC) not in _WITH_TOLERANCE
+    is_exact = "comparison" not in defaults and merged.get("comparison", Match.NUMERIC) not in _TOLERANT_MATCHES
     if "comparison" in keys or "comparison" in unusable or is_exact:
         unusable.add("tolerance")
     return {key: value for key, value in defaults.items() if key not in unusable} | keys
@@ -296,9 +295,9 @@ def _checkers(fields: ProblemRecord, record: Record, source: Source) -> tuple[Ch
 
 
 def _comparison(fields: ProblemRecord, record: Record, source: Source) -> OutputComparison:
-    match = _member(Match, "comparison", fields.comparison, Match.LINES, record, source)
+    match = _to_enum(Match, "comparison", fields.comparison, Match.LINES, record, source)
     case_sensitive = fields.case_sensitive is not False
-    if match in _WITH_TOLERANCE:
+    if match in _TOLERANT_MATCHES:
         tolerance = DEFAULT_TOLERANCE if fields.tolerance is None else fields.tolerance
         return OutputComparison(match, tolerance, case_sensitive, 0.0 if match is Match.NUMERIC else tolerance)
     if fields.tolerance is not None:
@@ -306,8 +305,9 @@ def _comparison(fields: ProblemRecord, record: Record, source: Source) -> Output
     return OutputComparison(match, case_sensitive=case_sensitive)
 
 
-def _member(kind: type[Choice], key: str, value: str | None, default: Choice, record: Record, source: Source) -> Choice:
-    """The member of the enum `kind` that the field `key` names."""
+def _to_enum(
+    kind: type[Choice], key: str, value: str | None, default: Choice, record: Record, source: Source
+) -> Choice:
     if value is None:
         return default
     if value.strip().lower() not in list(kind):
@@ -315,7 +315,7 @@ def _member(kind: type[Choice], key: str, value: str | None, default: Choice, re
     return kind(value.strip().lower())
 
 
-def _renamed(data: JSONObject) -> dict[str, str]:
+def _key_aliases(data: JSONObject) -> dict[str, str]:
     """Map the key names of other tools that this record uses to halo-forge's names."""
     names = {}
     if data.get("id") is None and (key := next((key for key in ID_KEYS if data.get(key) is not None), None)):
@@ -342,7 +342,7 @@ FORMAT = Format(
     to_problem,
     tests=frozenset(TEST_KEYS),
     other_names=OTHER_NAMES,
-    renamed=_renamed,
+    renamed=_key_aliases,
 )
 
 
@@ -358,7 +358,7 @@ class StoredProblem:
         cases_left_out: the number of cases that are not stored; they are the last ones.
         original: the function as its repository has it, for a problem that was made from one.
         reference, reference_files: the reference solution as a patch or a program, and the files that it changes.
-        tests_to_fix: the tests of an instance of SWE-bench that fail before the change. Its other tests pass then.
+        tests_to_fix: SWE-bench's ``FAIL_TO_PASS``: the tests that fail before the change. The others pass then.
     """
 
     id: str
@@ -376,7 +376,6 @@ class StoredProblem:
 
 
 def to_stored(problem: Problem) -> JSONObject:
-    """The JSON object that a run stores for `problem`."""
     cases = list(_first_cases(problem))
     work = stored_work(problem)
     fields: JSONObject = {
@@ -385,11 +384,11 @@ def to_stored(problem: Problem) -> JSONObject:
         "language": problem.language.value,
         "category": problem.category,
         "difficulty": problem.difficulty,
-        "tests": _shortened(work.tests),
+        "tests": _truncate_optional(work.tests),
         "cases": cases,
         "cases_left_out": len(problem.cases) - len(cases),
-        "original": _shortened(work.original),
-        "reference": _shortened(work.reference),
+        "original": _truncate_optional(work.original),
+        "reference": _truncate_optional(work.reference),
         "reference_files": list(work.reference_files or ()),
         "tests_to_fix": list(work.tests_to_fix),
     }
@@ -397,25 +396,23 @@ def to_stored(problem: Problem) -> JSONObject:
 
 
 def parse_stored(fields: JSONObject) -> StoredProblem:
-    """The problem in a JSON object that `to_stored` returned.
-
-    Raises:
-        ValueError: the object has a different structure.
-    """
+    """The inverse of `to_stored`. Raises ValueError if the object has a different structure."""
     try:
-        texts: JSONObject = {name: _text(fields[name]) for name in ("id", "prompt", "language")}
+        texts: JSONObject = {name: _as_str(fields[name]) for name in ("id", "prompt", "language")}
         for name in ("category", "difficulty", "tests", "original", "reference"):
             if fields.get(name) is not None:
-                texts[name] = _text(fields[name])
+                texts[name] = _as_str(fields[name])
         for name in ("reference_files", "tests_to_fix"):
-            texts[name] = tuple(map(_text, fields.get(name, ())))
-        cases = tuple(Case(_text(case["stdin"]), _text(case["expected_output"])) for case in fields.get("cases", ()))
+            texts[name] = tuple(map(_as_str, fields.get(name, ())))
+        cases = tuple(
+            Case(_as_str(case["stdin"]), _as_str(case["expected_output"])) for case in fields.get("cases", ())
+        )
         return StoredProblem(**texts, cases=cases, cases_left_out=int(fields.get("cases_left_out", 0)))
     except (KeyError, TypeError, AttributeError) as error:
         raise ValueError(f"not a problem of a run: {error}") from error
 
 
-def _shortened(text: str | None) -> str | None:
+def _truncate_optional(text: str | None) -> str | None:
     return None if text is None else truncate(text, _MAX_TEXT_CHARS)
 
 
@@ -429,7 +426,7 @@ def _first_cases(problem: Problem) -> Iterator[JSONObject]:
         yield shown
 
 
-def _text(value: object) -> str:
+def _as_str(value: object) -> str:
     if not isinstance(value, str):
         raise TypeError(f"{type(value).__name__} instead of a text")
     return value

@@ -30,7 +30,7 @@ from typing import Any
 
 from halo_forge._util.files import Record, Source
 from halo_forge.problems.base import Format
-from halo_forge.problems.datasets.unpack import unpickled
+from halo_forge.problems.datasets.unpack import unpickle
 from halo_forge.problems.fields import Characters, Code, Identifier, Label, StrictRecord, TaskId, checked
 from halo_forge.problems.suites import build_suite, star_imports
 from halo_forge.types import Case, Language, Limits, Match, OutputComparison, Problem
@@ -42,8 +42,8 @@ _MODULES = (
     "builtins typing"
 )
 _PREAMBLE = star_imports(_MODULES) + "sys.set_int_max_str_digits(50000)\n"
-_PROGRAM = "Read the input from standard input and write the answer to standard output."
-_FUNCTION = "Use this starter code:"
+_PROGRAM_INSTRUCTION = "Read the input from standard input and write the answer to standard output."
+_STARTER_INSTRUCTION = "Use this starter code:"
 
 
 class LiveCodeBenchRecord(StrictRecord):
@@ -69,15 +69,11 @@ class MetadataRecord(StrictRecord):
 
 
 def to_problem(record: Record, source: Source) -> Problem:
-    """The problem that a record describes.
-
-    Invalid tests do not raise. They become the problem's `Problem.fault`, because users cannot correct a published
-    file.
-    """
+    """Convert a record. Users cannot correct a published file, so invalid tests set `Problem.fault` and don't raise."""
     fields = checked(LiveCodeBenchRecord, record, source)
-    task = _PROGRAM
+    task = _PROGRAM_INSTRUCTION
     if fields.starter_code.strip():
-        task = f"{_FUNCTION}\n\n```python\n{fields.starter_code.rstrip()}\n```"
+        task = f"{_STARTER_INSTRUCTION}\n\n```python\n{fields.starter_code.rstrip()}\n```"
     problem = Problem(
         id=fields.question_id,
         prompt=f"{fields.question_content.strip()}\n\n{task}",
@@ -89,16 +85,16 @@ def to_problem(record: Record, source: Source) -> Problem:
     )
     try:
         return _with_tests(problem, record, source)
-    except source.error as fault:
-        return replace(problem, fault=str(fault))
+    except source.error as error:
+        return replace(problem, fault=str(error))
 
 
 def _with_tests(problem: Problem, record: Record, source: Source) -> Problem:
-    tests = [*_tests("public_test_cases", record, source), *_tests("private_test_cases", record, source)]
+    tests = [*_read_tests("public_test_cases", record, source), *_read_tests("private_test_cases", record, source)]
     if not tests:
         raise source.bad("there is no test in 'public_test_cases' or 'private_test_cases'; add one", record)
-    metadata = _value("metadata", record, source)
-    function = checked(MetadataRecord, _part(metadata or {}, "metadata", record, source), source).func_name
+    metadata = _decode_field("metadata", record, source)
+    function = checked(MetadataRecord, _nested_record(metadata or {}, "metadata", record, source), source).func_name
     if function is not None:
         for test in tests:
             try:
@@ -117,24 +113,24 @@ def _with_tests(problem: Problem, record: Record, source: Source) -> Problem:
     return replace(problem, cases=cases, comparison=OutputComparison(Match.DECIMALS))
 
 
-def _tests(key: str, record: Record, source: Source) -> Iterator[TestCaseRecord]:
-    value = _value(key, record, source)
+def _read_tests(key: str, record: Record, source: Source) -> Iterator[TestCaseRecord]:
+    value = _decode_field(key, record, source)
     if value is None:
         return
     if not isinstance(value, list):
         raise source.bad(f"{key!r} must be a list of tests; correct it", record)
     for test in value:
-        yield checked(TestCaseRecord, _part(test, f"a test of {key!r}", record, source), source)
+        yield checked(TestCaseRecord, _nested_record(test, f"a test of {key!r}", record, source), source)
 
 
-def _part(value: Any, name: str, record: Record, source: Source) -> Record:
+def _nested_record(value: Any, name: str, record: Record, source: Source) -> Record:
     """Wrap a JSON object nested in `record` as a `Record`, so that its errors cite the same place in the file."""
     if not isinstance(value, dict):
         raise source.bad(f"{name} must be an object; correct it", record)
     return Record(record.number, value, record.unit)
 
 
-def _value(key: str, record: Record, source: Source) -> Any:
+def _decode_field(key: str, record: Record, source: Source) -> Any:
     """The value of a field, decoded if it is a string of JSON or a compressed pickle of one."""
     value = record.data.get(key)
     if not isinstance(value, str):
@@ -146,7 +142,7 @@ def _value(key: str, record: Record, source: Source) -> Any:
     except ValueError:
         pass
     try:
-        return json.loads(unpickled(value))
+        return json.loads(unpickle(value))
     except (ValueError, TypeError, RecursionError):
         message = f"{key!r} is neither JSON nor a zipped pickle of JSON in base64; fetch the file again"
         raise source.bad(message, record) from None

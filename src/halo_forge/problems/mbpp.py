@@ -58,31 +58,30 @@ def to_problem(record: Record, source: Source) -> Problem:
         prompt=f"{task.strip()}\n\nYour code should pass these tests:\n\n" + "\n".join(fields.test_list),
         language=Language.PYTHON,
         tests="\n".join([*setup, *fields.test_list]) + "\n",
-        entry_point=_called(fields.test_list[0], _defined("\n".join(setup)), fields.code),
+        entry_point=_tested_function(fields.test_list[0], _defined_names("\n".join(setup)), fields.code),
         solution=fields.code,
     )
 
 
-def _called(test: str, setup: frozenset[str], code: str | None) -> str | None:
+def _tested_function(test: str, setup_names: frozenset[str], code: str | None) -> str | None:
     """The function that an assert tests, or ``None`` if it cannot be determined. Outer calls take precedence."""
-    calls = (node.func for node in ast.walk(_parsed(test)) if isinstance(node, ast.Call))
+    calls = (node.func for node in ast.walk(_parse_or_empty(test)) if isinstance(node, ast.Call))
     called = [function.id for function in calls if isinstance(function, ast.Name)]  # no methods
-    defined = _defined(code or "")
-    ours = [name for name in called if name in defined]
-    others = [name for name in called if name not in setup and not hasattr(builtins, name)]
-    return next(iter(ours or others), None)
+    defined = _defined_names(code or "")
+    in_reference = [name for name in called if name in defined]
+    unknown = [name for name in called if name not in setup_names and not hasattr(builtins, name)]
+    return next(iter(in_reference or unknown), None)
 
 
-def _defined(code: str) -> frozenset[str]:
+def _defined_names(code: str) -> frozenset[str]:
     """The functions and classes that `code` defines at the top level, and the names that it imports with ``from``."""
-    body = _parsed(code).body
+    body = _parse_or_empty(code).body
     names = [getattr(node, "name", None) for node in body]
     imported = [alias.asname or alias.name for node in body if isinstance(node, ast.ImportFrom) for alias in node.names]
     return frozenset(name for name in [*names, *imported] if name is not None)
 
 
-def _parsed(code: str) -> ast.Module:
-    """The syntax tree of `code`, which is empty if Python cannot parse it."""
+def _parse_or_empty(code: str) -> ast.Module:
     return parse_python(code) or ast.Module(body=[], type_ignores=[])
 
 

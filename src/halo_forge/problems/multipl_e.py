@@ -74,10 +74,7 @@ def _entry_point(name: str, prompt: str) -> str | None:
 
 
 def _recognises(first: JSONObject) -> bool:
-    """Whether the file is MultiPL-E's. Keys that only published files have are not required.
-
-    Without any of them, a file that has keys of halo-forge's own format is not taken for MultiPL-E's.
-    """
+    """Whether the file is MultiPL-E's: it has a key that only MultiPL-E uses, or no key that only halo-forge uses."""
     return not {*IGNORED, "stop_tokens"}.isdisjoint(first) or OWN_KEYS.isdisjoint(first)
 
 

@@ -20,7 +20,7 @@ class PinnedRepository:
     Attributes:
         name: the name of its problem set.
         digest: the hash of the unpacked files, not of the archive, which GitHub may compress differently each time.
-        by_path: what a user without a network can name instead, in a copy of the repository.
+        by_path: for the offline error message: what the user can pass instead, from a clone of the repository.
     """
 
     name: str

@@ -33,7 +33,7 @@ def changed_files(patch: str) -> list[str]:
 def _paths_of(names: str) -> list[str]:
     """The two paths in ``a/OLD b/NEW``. git puts a path in quotes if it has special characters."""
     middle = len(names) // 2
-    old, new = names[:middle], names[middle + 1 :]  # equal paths may contain the separator themselves
+    old, new = names[:middle], names[middle + 1 :]  # split in the middle first: equal paths may contain " b/"
     if old.replace("a/", "b/", 1) != new:
         separator = ' "b/' if names.endswith('"') else " b/"
         old, _, rest = names.partition(separator)

@@ -1,8 +1,8 @@
 """Finds a problem set by its name, and detects the format of a file.
 
-`BUILT_IN` lists the built-in sets, and `halo_forge.problems.rows` the formats. Built-in names, including
-``composed:N``, take precedence over those of plug-ins, then come the benchmarks by name, files, and the data sets of
-the Hugging Face hub. The first object of a file determines its format.
+`BUILT_IN` lists the built-in sets, and `halo_forge.problems.rows` lists the formats. A name is looked up in this order:
+built-in sets (including ``composed:N``), plug-ins, named benchmarks, files, and data sets of the Hugging Face hub.
+The first object of a file determines its format.
 
 Plug-ins register entry points in two groups:
 
@@ -53,7 +53,6 @@ _PLUGIN_SETS, _PLUGIN_FORMATS = "halo_forge.problems", "halo_forge.formats"
 
 
 def _plugin_set(name: str) -> ProblemSet | None:
-    """The plug-in's set with this name, or ``None``."""
     entry = next(iter(metadata.entry_points(group=_PLUGIN_SETS, name=name)), None)
     if entry is None:
         return None
@@ -62,8 +61,8 @@ def _plugin_set(name: str) -> ProblemSet | None:
         loaded = entry.load()()
     except UserError:
         raise
-    except Exception as fault:
-        raise _failed(entry, fault, source) from fault
+    except Exception as error:
+        raise _failure(entry, error, source) from error
     if not isinstance(loaded, ProblemSet) or not loaded.problems:
         raise source.bad(f"the plug-in {entry.value} gave no problems; ask its author")
     if len({problem.id for problem in loaded.problems}) < len(loaded.problems):
@@ -77,28 +76,28 @@ def _plugin_format(first: JSONObject, source: Source) -> Format | None:
         try:
             form = entry.load()
             recognised = form.recognises(first)
-        except Exception as fault:
-            raise _failed(entry, fault, source) from fault
+        except Exception as error:
+            raise _failure(entry, error, source) from error
         if recognised:
-            checked: Format = replace(form, to_problem=partial(_to_problem, entry, form))
-            return checked
+            guarded_form: Format = replace(form, to_problem=partial(_convert_with_plugin, entry, form))
+            return guarded_form
     return None
 
 
-def _to_problem(entry: metadata.EntryPoint, form: Format, record: Record, source: Source) -> Problem:
+def _convert_with_plugin(entry: metadata.EntryPoint, form: Format, record: Record, source: Source) -> Problem:
     try:
         problem = form.to_problem(record, source)
     except UserError:
         raise
-    except Exception as fault:
-        raise _failed(entry, fault, source, record) from fault
+    except Exception as error:
+        raise _failure(entry, error, source, record) from error
     if not isinstance(problem, Problem):
         raise source.bad(f"the plug-in {entry.value} made no problem of it; ask its author", record)
     return problem
 
 
-def _failed(entry: metadata.EntryPoint, fault: Exception, source: Source, record: Record | None = None) -> UserError:
-    message = f"the plug-in {entry.value} failed: {type(fault).__name__} {quote(str(fault))}; ask its author"
+def _failure(entry: metadata.EntryPoint, error: Exception, source: Source, record: Record | None = None) -> UserError:
+    message = f"the plug-in {entry.value} failed: {type(error).__name__} {quote(str(error))}; ask its author"
     return source.bad(message, record)
 
 
@@ -140,7 +139,7 @@ def load(name_or_path: str, selection: Selection = ALL) -> ProblemSet:
     if name == infilling.NAME:
         return infilling.load(name_or_path, selection)
     if name_or_path in swe_bench.SETS:
-        source = Source(name_or_path, ProblemFileError, _columns())
+        source = Source(name_or_path, ProblemFileError, _known_columns())
         records = swe_bench.records(name, source)
         problems = _build(name, OFFICIAL_REPOSITORY, records, source, selection, swe_bench.FORMAT)
         return replace(problems, revision=RECORDS_COMMIT)
@@ -157,33 +156,33 @@ def load_rows(given: Sequence[Mapping[str, Any]], selection: Selection = ALL) ->
     first = [row.get("prompt", row) for row in given[:1]]
     name = f"problems-{hashlib.sha256(ascii(first).encode()).hexdigest()[:6]}"
     records = (Record(number, dict(row), "item") for number, row in enumerate(given, 1))
-    return _build(name, "a list", records, Source("prompts", ProblemFileError, _columns()), selection)
+    return _build(name, "a list", records, Source("prompts", ProblemFileError, _known_columns()), selection)
 
 
 def _load_from_hub(name: str, selection: Selection) -> ProblemSet | None:
     """The benchmark or data set with this name, fetched if needed; ``None`` if `name` can only be a file."""
-    family = [known for known in BENCHMARKS if known.startswith(f"{name.partition(':')[0]}:")]
-    if family and name not in BENCHMARKS:
-        raise ProblemFileError(f"there is no benchmark {quote(name)}; there are: {', '.join(family)}")
+    variants = [known for known in BENCHMARKS if known.startswith(f"{name.partition(':')[0]}:")]
+    if variants and name not in BENCHMARKS:
+        raise ProblemFileError(f"there is no benchmark {quote(name)}; there are: {', '.join(variants)}")
     hub_set = BENCHMARKS.get(name)
-    short = re.split("[@:]", name)[0]
-    data_set = DATA_SETS.get(short)
+    base_name = re.split("[@:]", name)[0]
+    data_set = DATA_SETS.get(base_name)
     if hub_set is None and not os.path.exists(name):
-        hub_set = hub.find(name) if data_set is None else data_set.find(name.removeprefix(short))
+        hub_set = hub.find(name) if data_set is None else data_set.find(name.removeprefix(base_name))
     if hub_set is None:
         return None
-    source = Source(name, ProblemFileError, _columns())
+    source = Source(name, ProblemFileError, _known_columns())
     records = hub_set.records(source.columns, reads_all=selection.reads_all)
     records = records if data_set is None else data_set.with_questions(records)
     problems = _build(name.replace("+", "-plus"), hub_set.repository, records, source, selection, hub_set.form)
     notes = problems.notes
     if name not in BENCHMARKS:
-        stays = f"{hub_set.repository} stays at the commit {hub_set.revision[:12]} that was fetched first"
-        notes += (f"{stays}; for another one: {short}@COMMIT",)
+        pinned_note = f"{hub_set.repository} stays at the commit {hub_set.revision[:12]} that was fetched first"
+        notes += (f"{pinned_note}; for another one: {base_name}@COMMIT",)
     return replace(problems, revision=hub_set.revision, notes=notes)
 
 
-def _columns() -> frozenset[str]:
+def _known_columns() -> frozenset[str]:
     """The column names that any format reads, including the formats of plug-ins."""
     keys = set(rows.COLUMNS).union(*(form.keys for form in FORMATS.values()))
     for entry in metadata.entry_points(group=_PLUGIN_FORMATS):
@@ -193,14 +192,14 @@ def _columns() -> frozenset[str]:
 
 
 def _read_file(path: str, selection: Selection) -> ProblemSet:
-    source = Source(path, ProblemFileError, _columns())
+    source = Source(path, ProblemFileError, _known_columns())
     if os.path.isdir(path):
         name = set_name(os.path.basename(os.path.abspath(path)))
         packages = kattis.load(name, source, selection)
         if packages is not None:
             return packages
-        if os.path.isfile(inside := os.path.join(path, SET_FILE)):
-            return replace(_read_file(inside, selection), name=name, source=path)
+        if os.path.isfile(set_file := os.path.join(path, SET_FILE)):
+            return replace(_read_file(set_file, selection), name=name, source=path)
         if (exercises := exercism.load(name, Path(path), source, selection)) is not None:
             return exercises
     if os.path.isfile(path):
@@ -219,7 +218,7 @@ def _build(
     selection: Selection,
     file_format: Format | None = None,
 ) -> ProblemSet:
-    """The problem set of some records, whose format is that of the first one if it is not given."""
+    """Build a set from records. Unless `file_format` is given, it is detected from the first record."""
     first = list(itertools.islice(records, 1))
     if first and file_format is None:
         file_format = _plugin_format(first[0].data, source) or rows.known_format(first[0].data)

@@ -18,19 +18,19 @@ from halo_forge.problems import bigcodebench, evalplus, humaneval, jsonl, liveco
 from halo_forge.problems.base import Format, read_problem
 from halo_forge.problems.code_prompts import code_in_message
 from halo_forge.problems.datasets import convert
-from halo_forge.problems.datasets.encodings import seems_tests
+from halo_forge.problems.datasets.encodings import holds_tests
 from halo_forge.problems.datasets.shapes import SHAPES, USUAL, Shape, first_value, is_for_a_trainer, shape_of
 from halo_forge.problems.datasets.unpack import is_source, plain
 from halo_forge.problems.fields import is_prose
-from halo_forge.problems.findings import FindingCollector, is_like_tests
+from halo_forge.problems.findings import FindingCollector, is_test_key_name
 from halo_forge.problems.gaps import prefix_as_prompt
 from halo_forge.types import JSONObject, Limits, Problem, TestStyle
 from halo_forge.types.languages import NAMES, Language
 
 JUDGING_KEYS = convert.JUDGING_KEYS
 _SOURCE = Source("judge", UserError)
-_ALWAYS_TESTS = ("reward_model", "ground_truth", "input_output", "verification_info", "verifier_metadata")
-_CHAT_MARKER = re.compile(r"<[|\uff5c]|<(?:s|bos|start_of_turn)>|\[INST\]")  # starts a text that a chat template made
+_TEST_HOLDERS = ("reward_model", "ground_truth", "input_output", "verification_info", "verifier_metadata")
+_CHAT_MARKER = re.compile(r"<[|\uff5c]|<(?:s|bos|start_of_turn)>|\[INST\]")  # the start of a chat template's output
 
 
 def _has_own_tests(row: JSONObject) -> bool:
@@ -41,21 +41,22 @@ def _has_own_tests(row: JSONObject) -> bool:
     )
 
 
-def _shape(row: JSONObject) -> Shape | None:
-    """The shape of a data set's row; ``None`` for one in halo-forge's own format."""
+def _data_set_shape(row: JSONObject) -> Shape | None:
+    """The column layout (`Shape`) of a published data set's row; ``None`` if the row is in halo-forge's own format."""
     if _has_own_tests(row):
         return None
     shape = shape_of(row)
     has_only_statement = not isinstance(row.get("prompt"), str) and first_value(row, USUAL.statement)
-    is_published = any(key in row for key in _ALWAYS_TESTS) or has_only_statement
+    is_published = any(key in row for key in _TEST_HOLDERS) or has_only_statement
     return shape if shape is not USUAL or is_published or convert.tests_of(row, shape) else None
 
 
 def _data_set_format(shape: Shape) -> Format:
     def read_keys(row: JSONObject) -> set[str]:
-        """The keys not to report as unread: all except unused tests, as data sets have many irrelevant columns."""
+        """The keys that need no "unread key" note. Data sets have many irrelevant columns, so only tests get one."""
         used = {path.partition(".")[0] for path in convert.tests_of(row, shape)} | set(jsonl.TEST_KEYS)
-        unread = (key for key in row.keys() - used if is_like_tests(key) and seems_tests(row[key]))
+        unread = (key for key in row.keys() - used if is_test_key_name(key) and holds_tests(row[key]))
+        # The empty path in `used` means that the row itself holds the tests.
         return row.keys() - (set(unread) if shape is USUAL and "" not in used else set())
 
     return Format(
@@ -72,10 +73,10 @@ def _data_set_format(shape: Shape) -> Format:
 
 _FORMAT_BY_SHAPE = {id(shape): _data_set_format(shape) for shape in (*SHAPES.values(), USUAL)}
 
-FORMAT = replace(jsonl.FORMAT, of_record=lambda row: _FORMAT_BY_SHAPE.get(id(_shape(row)), jsonl.FORMAT))
+FORMAT = replace(jsonl.FORMAT, of_record=lambda row: _FORMAT_BY_SHAPE.get(id(_data_set_shape(row)), jsonl.FORMAT))
 """The format that reads each record as halo-forge's own or as a data set's, whichever fits it."""
 
-COLUMNS = frozenset({*jsonl.ID_KEYS, *jsonl.OTHER_NAMES, *USUAL.statement, *_ALWAYS_TESTS, "input", "inputs", "prefix"})
+COLUMNS = frozenset({*jsonl.ID_KEYS, *jsonl.OTHER_NAMES, *USUAL.statement, *_TEST_HOLDERS, "input", "inputs", "prefix"})
 """Keys that are read in addition to those of `FORMATS`."""
 TEST_COLUMNS = frozenset(
     {*jsonl.TEST_KEYS, *(path.partition(".")[0] for shape in (*SHAPES.values(), USUAL) for path in shape.tests)}
@@ -100,7 +101,7 @@ FORMATS: dict[str, Format] = {
 
 def known_format(row: JSONObject) -> Format:
     """The built-in format that recognises a file by its first record."""
-    has_data_as_tests = "tests" in row and not is_source(row["tests"]) and seems_tests(row["tests"])
+    has_data_as_tests = "tests" in row and not is_source(row["tests"]) and holds_tests(row["tests"])
     # Some data sets have the keys of a benchmark, with other meanings.
     if shape_of(row) is not USUAL or has_data_as_tests or is_for_a_trainer(row):
         return FORMAT
@@ -110,7 +111,8 @@ def known_format(row: JSONObject) -> Format:
 def read_row(row: Mapping[str, Any], defaults: Mapping[str, Any] | None = None, number: int = 1) -> Problem:
     """The problem of a row, for judging alone: the row needs neither a question nor an id.
 
-    If the tests of a data set's row are invalid or missing, the problem has a `Problem.fault`.
+    If a data set's row has invalid or missing tests, `Problem.fault` holds the error. ``"-"`` stands in for a missing
+    prompt or id.
 
     Args:
         defaults: values for `JUDGING_KEYS`. Each is used if the row lacks the key and the key applies to it.
@@ -131,7 +133,7 @@ def read_row(row: Mapping[str, Any], defaults: Mapping[str, Any] | None = None, 
     if is_benchmark and (isinstance(data.get("prompt"), str) or "prompt" not in form.keys or form is mbpp.FORMAT):
         problem = read_problem(Record(number, data, "problem"), form, _SOURCE)
         return _with_limits(problem, form.limits, settings)
-    if (shape := _shape(data)) is not None:
+    if (shape := _data_set_shape(data)) is not None:
         missing = {} if isinstance(first_value(data, shape.statement), str) else {shape.statement[0]: "-"}
         record = Record(number, {shape.id[0]: "-", **missing} | data, "problem")
         to_problem = partial(convert.to_problem, shape=shape, defaults=settings)
@@ -141,17 +143,17 @@ def read_row(row: Mapping[str, Any], defaults: Mapping[str, Any] | None = None, 
     record = Record(number, {"id": "-"} | jsonl.with_defaults(data, settings), "problem")
     problem = read_problem(record, jsonl.FORMAT, _SOURCE)
     if problem.test_style is TestStyle.COMPILE:
-        _refuse_unread_tests(record)
+        _reject_misnamed_test_keys(record)
     return problem
 
 
 def _with_original_prompt(row: JSONObject, form: Format, defaults: JSONObject) -> JSONObject:
-    """The row with its data set's original code prompt, if that can be recovered from the prompt of a trainer.
+    """Restore a benchmark's original code prompt from the prompt that a trainer passes, if that is possible.
 
-    People put a code prompt into an instruction or a chat message. The tests still need its imports and helpers.
+    Users often wrap the code prompt in an instruction or a chat message, but the tests need its imports and helpers.
     """
     prompt = row.get("prompt")
-    request = _last_request(prompt) if isinstance(prompt, list) else prompt
+    request = _last_user_message(prompt) if isinstance(prompt, list) else prompt
     if not isinstance(request, str) or not request.strip():
         return row
     if "test_list" in row:  # MBPP, whose prompts are prose
@@ -166,8 +168,7 @@ def _with_original_prompt(row: JSONObject, form: Format, defaults: JSONObject) -
     return row if code is None else row | {"prompt": code}
 
 
-def _last_request(messages: list[Any]) -> str | None:
-    """The text of the last message of the user; ``None`` if there is none."""
+def _last_user_message(messages: list[Any]) -> str | None:
     for message in reversed(messages):
         match message:
             case {"role": "user", "content": str(text)}:
@@ -179,19 +180,19 @@ def _last_request(messages: list[Any]) -> str | None:
 
 def _with_limits(problem: Problem, benchmark: Limits, settings: JSONObject) -> Problem:
     """The problem with its missing limits taken from `settings` or its benchmark, as they would be in a run."""
-    usual = Limits()
-    cpu_s = settings.get("time_limit", None if benchmark.cpu_s == usual.cpu_s else benchmark.cpu_s)
-    memory = settings.get("memory_limit", None if benchmark.memory_mb == usual.memory_mb else benchmark.memory_mb)
-    own = problem.limits
-    return replace(problem, limits=replace(own, cpu_s=own.cpu_s or cpu_s, memory_mb=own.memory_mb or memory))
+    defaults = Limits()
+    cpu_s = settings.get("time_limit", None if benchmark.cpu_s == defaults.cpu_s else benchmark.cpu_s)
+    memory = settings.get("memory_limit", None if benchmark.memory_mb == defaults.memory_mb else benchmark.memory_mb)
+    limits = problem.limits
+    return replace(problem, limits=replace(limits, cpu_s=limits.cpu_s or cpu_s, memory_mb=limits.memory_mb or memory))
 
 
-def _refuse_unread_tests(record: Record) -> None:
+def _reject_misnamed_test_keys(record: Record) -> None:
     findings = FindingCollector(jsonl.FORMAT)
     for key in sorted(record.data.keys() - jsonl.FORMAT.keys):
-        meant = findings.similar(key)
-        if meant in jsonl.FORMAT.tests or (is_like_tests(key) and not isinstance(record.data[key], bool)):
-            advice = f"did you mean {quote(meant or 'tests')}? Without tests, every answer that compiles passes"
+        intended_key = findings.similar(key)
+        if intended_key in jsonl.FORMAT.tests or (is_test_key_name(key) and not isinstance(record.data[key], bool)):
+            advice = f"did you mean {quote(intended_key or 'tests')}? Without tests, every answer that compiles passes"
             raise _SOURCE.bad(f"{quote(key)} is not a key; {advice}", record)
 
 
@@ -199,8 +200,8 @@ def row_of(ground_truth: Any, extra_info: Mapping[str, Any] | None = None) -> JS
     """Build a row from the ground truth and the optional extra information that a trainer passes."""
     truth, extra = plain(ground_truth), plain(extra_info or {})
     if is_source(truth) and not extra.keys().isdisjoint({"entry_point", "framework"}):
-        extra["tests"] = truth  # in any language, and so perhaps without an assert
-    if (not seems_tests(truth) or extra.get("tests") is truth) and _has_own_tests(extra):
+        extra["tests"] = truth  # trust it: tests in other languages may have no "assert"
+    if (not holds_tests(truth) or extra.get("tests") is truth) and _has_own_tests(extra):
         fields = extra | truth if isinstance(truth, dict) else extra
         return {key: value for key, value in fields.items() if key in JUDGING_KEYS}
     return {"ground_truth": truth, "extra_info": extra}

@@ -29,7 +29,7 @@ class Selection:
         limit: at most this many, the first ones.
         since, until: the first and the last day of the contest dates.
         shuffle: the seed of a random order. It does not depend on the limit, so a higher limit extends the sample.
-        needed: if only the problems with these ids will be used, a large file is not read beyond them.
+        needed: the only ids that will be used, if known. Reading a large file stops once all of them are found.
     """
 
     limit: int | None = None
@@ -54,17 +54,17 @@ class Selection:
     @classmethod
     def of(cls, limit: int | None, since: str | None, until: str | None, shuffle: int | None) -> Selection:
         """Build a selection from the user's options. A date may be a day or a whole month."""
-        first = None if since is None else _days("--since", since)[0]
-        last = None if until is None else _days("--until", until)[1]
+        first = None if since is None else _parse_date_range("--since", since)[0]
+        last = None if until is None else _parse_date_range("--until", until)[1]
         return cls(limit, first, last, shuffle)
 
 
 ALL = Selection()
 
 
-def _days(option: str, typed: str) -> tuple[date, date]:
+def _parse_date_range(option: str, text: str) -> tuple[date, date]:
     """The first and the last day of ``2025-01`` or ``2025-01-31``."""
-    if match := _MONTH_OR_DAY.fullmatch(typed.strip()):
+    if match := _MONTH_OR_DAY.fullmatch(text.strip()):
         year = int(match["year"])
         month = int(match["month"])
         with suppress(ValueError):  # there is no such month or day
@@ -73,16 +73,19 @@ def _days(option: str, typed: str) -> tuple[date, date]:
                 return day, day
             _, days_in_month = calendar.monthrange(year, month)
             return date(year, month, 1), date(year, month, days_in_month)
-    raise ProblemFileError(f"{option} {quote(typed)} is no date; write a day such as 2025-01-31, or a month: 2025-01")
+    raise ProblemFileError(f"{option} {quote(text)} is no date; write a day such as 2025-01-31, or a month: 2025-01")
 
 
 class Selector:
-    """Applies a selection to records as they are read, without knowing how many will follow."""
+    """Applies a selection to a stream of records of unknown length.
+
+    Each record gets a rank: its position, or with a shuffle a hash of that. The `limit` lowest ranks are selected.
+    """
 
     def __init__(self, selection: Selection, source: Source) -> None:
         self._selection = selection
         self._source = source
-        self._best: list[int] = []  # a heap of the lowest ranks so far, negated
+        self._lowest_ranks: list[int] = []  # negated, so that the heap's top is the highest rank that is still selected
         self._dates: set[date] = set()
 
     def admits(self, position: int, record: Record | None) -> bool:
@@ -93,10 +96,10 @@ class Selector:
         if limit is None:
             return True
         key = -self._rank(position)
-        if len(self._best) < limit:
-            heapq.heappush(self._best, key)
+        if len(self._lowest_ranks) < limit:
+            heapq.heappush(self._lowest_ranks, key)
             return True
-        displaced = heapq.heappushpop(self._best, key)
+        displaced = heapq.heappushpop(self._lowest_ranks, key)
         return displaced != key
 
     def _is_within_dates(self, record: Record | None) -> bool:
@@ -109,19 +112,15 @@ class Selector:
         return (since or date.min) <= day <= (until or date.max)
 
     def is_complete(self, seen: Set[str]) -> bool:
-        """Whether no further record is wanted, given the ids that were `seen` so far."""
+        """Whether reading can stop, given the ids that were `seen` so far."""
         if self._selection.shuffle is not None:
             return False  # any later record may have a lower rank
         needed = self._selection.needed
         has_needed = needed is not None and seen >= needed
-        return has_needed or len(self._best) == self._selection.limit
+        return has_needed or len(self._lowest_ranks) == self._selection.limit
 
     def ordered(self, admitted: Iterable[int]) -> list[int]:
-        """The positions of the finally chosen records, in the order in which they are used.
-
-        Raises:
-            ProblemFileError: no record is within the dates.
-        """
+        """The positions of the selected records, by rank. Raises `ProblemFileError` if none is within the dates."""
         chosen = sorted(admitted, key=self._rank)[: self._selection.limit]
         if not chosen:
             first = min(self._dates)

@@ -22,7 +22,7 @@ from halo_forge.types import Problem, TestStyle
 
 _MIN_BYTES = 2048  # smaller tests stay in memory
 _CACHE_BYTES = 64 * 1024 * 1024  # recently used tests stay in memory, because a problem's samples come together
-_SPILLED = ("cases", "tests")
+_SPILLED_FIELDS = ("cases", "tests")
 
 
 def size_of_tests(problem: Problem) -> int:
@@ -41,12 +41,13 @@ class Spill:
         """Write a problem's tests to disk unless they are small. Returns an equal problem that loads them on demand."""
         if size_of_tests(problem) < _MIN_BYTES:
             return problem
-        stored = object.__new__(_SpilledProblem)
-        vars(stored).update(vars(problem), hash=problem.hash, style=problem.test_style)
-        for name in _SPILLED:
+        spilled = object.__new__(_SpilledProblem)
+        # Cache the hash and the test style, so that using them does not load the tests.
+        vars(spilled).update(vars(problem), hash=problem.hash, style=problem.test_style)
+        for name in _SPILLED_FIELDS:
             if value := getattr(problem, name):
-                vars(stored)[name] = self._append(pickle.dumps(value))
-        return stored
+                vars(spilled)[name] = self._append(pickle.dumps(value))
+        return spilled
 
     def _append(self, content: bytes) -> _OnDisk:
         directory = part_directory("tests")
@@ -59,8 +60,8 @@ class Spill:
             offset = self._file.tell()
             self._file.write(content)
             self._file.flush()
-        except OSError as fault:
-            what = f"{directory}: no place for the tests of a large set: {fault.strerror}"
+        except OSError as error:
+            what = f"{directory}: no place for the tests of a large set: {error.strerror}"
             raise ProblemFileError(f"{what}; make room there, set XDG_CACHE_HOME, or use --limit") from None
         return _OnDisk(self._load, offset, len(content))
 
@@ -82,14 +83,14 @@ def _on_demand(name: str) -> Any:
     """A property that loads the field `name` from disk, unless it is in memory, as after `dataclasses.replace`."""
 
     def get(problem: Problem) -> Any:
-        held = vars(problem)[name]
-        return held.load(held.offset, held.size) if isinstance(held, _OnDisk) else held
+        entry = vars(problem)[name]
+        return entry.load(entry.offset, entry.size) if isinstance(entry, _OnDisk) else entry
 
     return property(get, lambda problem, value: vars(problem).update({name: value}))
 
 
 class _SpilledProblem(Problem):
-    """A problem whose tests are on disk. Pickling gives an ordinary one."""
+    """A problem whose tests are on disk. It is pickled as an ordinary `Problem`, with its tests."""
 
     cases = _on_demand("cases")
     tests = _on_demand("tests")

@@ -108,7 +108,7 @@ def to_problem(record: Record, source: Source) -> Problem:
 
 
 def _with_unix_lines(script: str) -> str:
-    """A script that was saved on Windows, with LF. A CR in only some lines belongs to the test patch."""
+    """Convert CRLF to LF if every line has it. A CR in only some lines belongs to the embedded test patch."""
     return script.replace("\r\n", "\n") if script.count("\r\n") == script.count("\n") else script
 
 

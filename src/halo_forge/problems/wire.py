@@ -1,7 +1,7 @@
 """Converts a problem to and from the JSON that a run sends to a judge server's ``/verdicts``. It reads no file.
 
-Released servers and clients know this form, so it does not follow `Problem`: an instance of SWE-bench travels as a key
-of an otherwise empty project.
+This wire format must stay compatible with released servers and clients, so it differs from `Problem`: newer fields
+are omitted when unused, and a SWE-bench instance is sent as a key of an otherwise empty project.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ def to_wire(problem: Problem) -> JSONObject:
     """The problem as JSON for a request. A project's files are sent separately in Base64, because JSON has no bytes.
 
     Raises:
-        JudgeError: the form has no place for the problem's work.
+        JudgeError: the wire format cannot express this kind of task.
     """
     if problem.own_work is not None:
         raise JudgeError("no judge server knows this kind of task; judge it here, or on a Ray cluster")
@@ -53,7 +53,7 @@ def to_wire(problem: Problem) -> JSONObject:
 class WireProblem(BaseModel):
     """The keys of a request that `to_wire` has written."""
 
-    model_config = ConfigDict(arbitrary_types_allowed=True)  # so `Problem.own_work` takes nothing but null
+    model_config = ConfigDict(arbitrary_types_allowed=True)  # `Problem.own_work` then accepts only null
 
     problem: Problem
     tree: dict[str, Base64Bytes] = {}
@@ -67,11 +67,7 @@ class WireProblem(BaseModel):
         return fields
 
     def whole_problem(self) -> Problem:
-        """The problem, with its project's files.
-
-        Raises:
-            UserError: a path leads out of the project.
-        """
+        """The problem with its project's files put back. Raises `UserError` if a path leads out of the project."""
         if self.problem.project is None:
             return self.problem
         project = replace(self.problem.project, tree=Tree(self.tree, self.executable))

@@ -12,7 +12,7 @@ import pytest
 
 from halo_forge import Judge
 from halo_forge.problems import load_problems
-from halo_forge.problems.datasets.tolerance import stated
+from halo_forge.problems.datasets.tolerance import from_statement
 from halo_forge.problems.rows import read_row
 
 J = json.dumps
@@ -53,7 +53,7 @@ def judge() -> Iterator[Judge]:
     ],
 )
 def test_the_error_that_a_statement_allows(statement: str, error: float) -> None:
-    assert float(stated(statement)) == error
+    assert float(from_statement(statement)) == error
 
 
 def calls(question: str, result: Any, **more: Any) -> dict[str, Any]:

@@ -1,7 +1,7 @@
 """Converts a data set's row to a problem, by way of halo-forge's own format, which validates it.
 
-Users can't correct a published set, so tests that can't be read do not stop the loading. They become the problem's
-`Problem.fault`.
+Users cannot correct a published set, so unreadable tests do not stop the loading. Instead, the error message is stored
+in `Problem.fault`, which marks the problem as unjudgeable. A `Shape` is the column layout of one data set.
 """
 
 from __future__ import annotations
@@ -14,46 +14,48 @@ from typing import Any
 from halo_forge._util.files import Record, Source
 from halo_forge.problems import ground_truth, jsonl
 from halo_forge.problems.datasets import judging, parts
-from halo_forge.problems.datasets.encodings import RowTests, read_tests, seems_tests
+from halo_forge.problems.datasets.encodings import RowTests, holds_tests, read_tests
 from halo_forge.problems.datasets.shapes import USES_FILES, USUAL, Shape, first_value, value_at
 from halo_forge.problems.datasets.unpack import Unreadable
-from halo_forge.problems.findings import is_like_tests
+from halo_forge.problems.findings import is_test_key_name
 from halo_forge.problems.ids import positional_id
 from halo_forge.types import JSONObject, Language, Problem
 from halo_forge.types.languages import NAMES
 
-_FOR_SAMPLING = frozenset({"stop", "temperature", "top_p", "max_tokens", "system_prompt", "prompt_is_code"})
-_FOR_READERS = frozenset({"id", "prompt", "category", "concept", "difficulty", "solution"})
+_SAMPLING_KEYS = frozenset({"stop", "temperature", "top_p", "max_tokens", "system_prompt", "prompt_is_code"})
+_DESCRIPTIVE_KEYS = frozenset({"id", "prompt", "category", "concept", "difficulty", "solution"})
 # The keys of halo-forge's own format that a row may set directly. In a data set, the others may mean something else.
-JUDGING_KEYS = (jsonl.FORMAT.keys | {"prefix"}) - _FOR_SAMPLING - _FOR_READERS
-_SETTINGS = JUDGING_KEYS - {*jsonl.TEST_KEYS, "stdin", "time_limit", "memory_limit", "prefix", "suffix"}
+JUDGING_KEYS = (jsonl.FORMAT.keys | {"prefix"}) - _SAMPLING_KEYS - _DESCRIPTIVE_KEYS
+_JUDGING_OPTION_KEYS = JUDGING_KEYS - {*jsonl.TEST_KEYS, "stdin", "time_limit", "memory_limit", "prefix", "suffix"}
 _VERL_TESTS = "reward_model.ground_truth"
 _TOP_LEVEL_TEST_KEYS = ("inputs", "assert_case", "functional", "pytest")  # the row itself holds the tests
 
 
 def tests_of(row: JSONObject, shape: Shape) -> dict[str, Any]:
     """The values of a data set's row that seem to be its tests, each under its dotted path in the row."""
-    own = {key: row[key] for key in (*_TOP_LEVEL_TEST_KEYS, "outputs", "fn_name", "remote") if key in row}
-    if seems_tests(own):
-        return {"": own}
-    by_path = {path: value for path in shape.tests if seems_tests(value := value_at(row, path))}
+    top_level_tests = {key: row[key] for key in (*_TOP_LEVEL_TEST_KEYS, "outputs", "fn_name", "remote") if key in row}
+    if holds_tests(top_level_tests):
+        return {"": top_level_tests}  # the empty path stands for the row itself
+    by_path = {path: value for path in shape.tests if holds_tests(value := value_at(row, path))}
     if by_path:
         return by_path if shape.joins_tests else dict(list(by_path.items())[:1])
     if shape is not USUAL:
         return {}
-    # Keys such as ``public_tests`` and ``hidden_tests``. Plain text there may not be tests, and only gets a caveat.
-    others = {key: value for key, value in row.items() if is_like_tests(key) or key == "examples"}
+    # Try keys such as ``hidden_tests``. Plain text under such a key may not be tests, so it only causes a warning.
+    candidates = {key: value for key, value in row.items() if is_test_key_name(key) or key == "examples"}
     return {
-        key: value for key, value in others.items() if _is_table(value) and (key != "examples" or seems_tests(value))
+        key: value
+        for key, value in candidates.items()
+        if _is_structured(value) and (key != "examples" or holds_tests(value))
     }
 
 
-def _is_table(value: Any) -> bool:
+def _is_structured(value: Any) -> bool:
     """Whether a value is structured like a list or object of tests, even if the tests turn out to be invalid."""
     if isinstance(value, str):
-        return re.match(r"\s*(\[\s*)?[\[{]\s*[\"']", value) is not None and (seems_tests(value) or "input" not in value)
+        return re.match(r"\s*(\[\s*)?[\[{]\s*[\"']", value) is not None and (holds_tests(value) or "input" not in value)
     if isinstance(value, list):
-        return seems_tests(value) or any(isinstance(item, dict | list) and item for item in value[:1])
+        return holds_tests(value) or any(isinstance(item, dict | list) and item for item in value[:1])
     return isinstance(value, dict) and any(value.values())
 
 
@@ -73,15 +75,16 @@ def to_problem(record: Record, source: Source, shape: Shape, defaults: JSONObjec
     if isinstance(difficulty := first_value(row, shape.difficulty), str | int) and str(difficulty).isprintable():
         keys["difficulty"] = keys["category"] = str(difficulty)
     keys |= {key: row[key] for key in ("category", "concept") if isinstance(row.get(key), str) and row[key].strip()}
-    if (exact := ground_truth.marked_keys(row.get("ground_truth") or value_at(row, _VERL_TESTS))) is not None:
-        own = keys | {"prompt": statement} | jsonl.with_defaults(exact, defaults or {})
-        return ground_truth.problem_of_keys(own, record, source)
+    # A row that ``data export`` wrote already has halo-forge's own keys, so nothing has to be inferred.
+    if (exported := ground_truth.exported_fields(row.get("ground_truth") or value_at(row, _VERL_TESTS))) is not None:
+        all_keys = keys | {"prompt": statement} | jsonl.with_defaults(exported, defaults or {})
+        return ground_truth.problem_of_keys(all_keys, record, source)
     extra_info = row["extra_info"] if isinstance(row.get("extra_info"), dict) else {}
     explicit = {key: value for key, value in extra_info.items() if key in JUDGING_KEYS}
-    explicit |= {key: value for key in _SETTINGS if (value := value_at(row, key)) is not None}
+    explicit |= {key: value for key in _JUDGING_OPTION_KEYS if (value := value_at(row, key)) is not None}
     explicit |= parts.limits(row, shape)
     try:
-        tests = _tests(row, shape)
+        tests = _read_row_tests(row, shape)
         explicit |= {key: value for key, value in tests.keys.items() if key in JUDGING_KEYS}
         judging_keys = _judging_keys(row, shape, tests, explicit, statement, defaults or {})
         keys["prompt"] = _full_prompt(statement, row, shape, tests, judging_keys, is_whole="prompt" in keys)
@@ -97,15 +100,15 @@ def to_problem(record: Record, source: Source, shape: Shape, defaults: JSONObjec
     )
 
 
-def _tests(row: JSONObject, shape: Shape) -> RowTests:
+def _read_row_tests(row: JSONObject, shape: Shape) -> RowTests:
     reasons = [reason for path, reason in shape.not_judged.items() if value_at(row, path)]
     if row.get("input_mode", "stdio") != "stdio":
         reasons.append(USES_FILES)
     if reasons:
         raise Unreadable(f"can't be run: {reasons[0]}")
     groups = [read_tests(value) for value in tests_of(row, shape).values()]
-    tests, *others = groups or [RowTests()]
-    for other in others:
+    tests, *other_groups = groups or [RowTests()]
+    for other in other_groups:
         if other.keys.keys() & set(jsonl.TEST_KEYS) or bool(other.pairs) != bool(tests.pairs):
             raise Unreadable("are under several keys, and of different kinds")
         tests = replace(tests, pairs=tests.pairs + other.pairs, statements=tests.statements + other.statements)
@@ -115,8 +118,8 @@ def _tests(row: JSONObject, shape: Shape) -> RowTests:
     if shape.argument_lists and any(_is_assertion(*pair) for pair in tests.pairs):
         return _as_statements(tests, function)
     if function is None and tests.pairs and (tests.are_calls or row.get("entry_point") is not None):
-        defined = re.findall(r"^[ \t]*def (?!__)(\w+)", _starter(row, shape), re.MULTILINE)
-        function = row.get("entry_point") or (defined[0] if len(defined) == 1 else None)
+        starter_functions = re.findall(r"^[ \t]*def (?!__)(\w+)", _starter_code(row, shape), re.MULTILINE)
+        function = row.get("entry_point") or (starter_functions[0] if len(starter_functions) == 1 else None)
         if function is None:
             raise Unreadable("call a function, and the row does not name it in 'fn_name'")
     return replace(tests, function=None if function is None else str(function).removeprefix("Solution()."))
@@ -134,7 +137,7 @@ def _as_statements(tests: RowTests, function: Any) -> RowTests:
     return replace(tests, pairs=(), statements=statements, function=None if function is None else str(function))
 
 
-def _starter(row: JSONObject, shape: Shape) -> str:
+def _starter_code(row: JSONObject, shape: Shape) -> str:
     value = first_value(row, shape.starter)
     return value if isinstance(value, str) else ""
 
@@ -146,7 +149,7 @@ def _judging_keys(
 
     The keys in `explicit` override the derived ones.
     """
-    starter, keys = _starter(row, shape), dict(explicit)
+    starter, keys = _starter_code(row, shape), dict(explicit)
     if isinstance(preamble := first_value(row, shape.preamble), str):
         keys["preamble"] = preamble
     if shape.checker is not None:
@@ -182,8 +185,9 @@ def _judging_keys(
     is_call = bool(tests.pairs and tests.function)
     if is_call and "language" in keys and language is not Language.PYTHON:
         raise Unreadable(f"call a function in {keys['language']}, and only Python's can be called")
-    usable = {key: value for key, value in defaults.items() if not (is_call and key == "language")}
-    return {"language": "python"} | derived | jsonl.with_defaults(keys, usable, other_fields=derived)
+    usable_defaults = {key: value for key, value in defaults.items() if not (is_call and key == "language")}
+    # Later operands win: the row's keys and the user's defaults override the derived keys.
+    return {"language": "python"} | derived | jsonl.with_defaults(keys, usable_defaults, other_fields=derived)
 
 
 def _has_bare_asserts(suite: str, tests: RowTests) -> bool:
@@ -200,7 +204,7 @@ def _full_prompt(
     language = NAMES.get(str(keys.get("language")).strip().lower())
     if language is None or (is_whole and (language.info.title.lower() in statement.lower() or not tests.pairs)):
         return statement
-    title, starter = language.info.title, _starter(row, shape).rstrip()
+    title, starter = language.info.title, _starter_code(row, shape).rstrip()
     if "cases" in keys:
         request = f"Write a {title} program that reads from standard input and writes to standard output."
     elif starter.strip() and starter.strip() not in statement:

@@ -18,23 +18,23 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from halo_forge.errors import json_type
-from halo_forge.problems.datasets.unpack import Unreadable, is_encoded, is_source, unpacked
-from halo_forge.problems.findings import is_like_tests
+from halo_forge.problems.datasets.unpack import Unreadable, decode_value, is_encoded, is_source
+from halo_forge.problems.findings import is_test_key_name
 from halo_forge.problems.jsonl import TEST_KEYS
 from halo_forge.types import JSONObject
 
 _NESTING_KEYS = ("test_cases", "unit_tests", "tests", "assert_case", "functional", "pytest", "test_code", "test")
-_LISTS = (("inputs", "outputs"), ("input", "output"), ("stdin", "stdout"))
+_PARALLEL_LIST_KEYS = (("inputs", "outputs"), ("input", "output"), ("stdin", "stdout"))
 _INPUT, _OUTPUT = ("input", "stdin", "inputs"), ("output", "expected_output", "outputs", "stdout", "expected")
 _CALL_TYPES = ("functional", "function_call")
-_CODE = re.compile(  # signs of test code: assert, def test, import, t.Fatal
+_TEST_CODE = re.compile(  # signs of test code: assert, def test, import, t.Fatal
     r"""(^|[;:{"']|\\n)[ \t]*assert\b|[Aa]ssert\w*([(!]|\.\w)|\braise \w*(Error|Exception)|\bdef (test|check)"""
     r"|^import \w|^from \S+ import |\bt\.(Error|Fatal)",
     re.MULTILINE,
 )
-_KEY = re.compile(r"""["'](\w{1,40})\\*["']\s*:""")  # a key in JSON text, even in an escaped one
+_JSON_KEY = re.compile(r"""["'](\w{1,40})\\*["']\s*:""")  # a key in JSON text, even in an escaped one
 # Tests without a case: {"inputs": [], "outputs": []}
-_EMPTY = re.compile(r"""\s*\{(\s*["'](fn_name["']: ["']\w*["']|(in|out)puts["']: \[\s*\]),?)*\s*\}\s*""")
+_EMPTY_TESTS = re.compile(r"""\s*\{(\s*["'](fn_name["']: ["']\w*["']|(in|out)puts["']: \[\s*\]),?)*\s*\}\s*""")
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,45 +60,41 @@ class RowTests:
         return bool(self.pairs or self.statements or self.keys.keys() & set(TEST_KEYS))
 
 
-def seems_tests(value: Any) -> bool:
+def holds_tests(value: Any) -> bool:
     """Whether a value seems to hold tests, and not for example the answer to a maths problem. Nothing is unpacked."""
     if isinstance(value, str):
         if not is_encoded(value):
-            return _CODE.search(value) is not None
-        keys = (match[1] for match in _KEY.finditer(value))
-        names_tests = any(key in _INPUT or _is_for_tests(key) for key in keys) and not _EMPTY.fullmatch(value)
-        return value.startswith("e") or names_tests or _CODE.search(value) is not None  # "e" starts zlib's Base64
+            return _TEST_CODE.search(value) is not None
+        keys = (match[1] for match in _JSON_KEY.finditer(value))
+        has_test_key = any(key in _INPUT or _is_test_key(key) for key in keys) and not _EMPTY_TESTS.fullmatch(value)
+        return value.startswith("e") or has_test_key or _TEST_CODE.search(value) is not None  # "e" starts zlib's Base64
     if isinstance(value, dict):
         has_pairs = all(any(value.get(key) not in (None, [], "[]") for key in keys) for keys in (_INPUT, _OUTPUT))
-        return has_pairs or any(_is_for_tests(key) and item not in (None, [], {}) for key, item in value.items())
-    return isinstance(value, list) and any(map(seems_tests, value[:20]))
+        return has_pairs or any(_is_test_key(key) and item not in (None, [], {}) for key, item in value.items())
+    return isinstance(value, list) and any(map(holds_tests, value[:20]))
 
 
-def _is_for_tests(key: object) -> bool:
+def _is_test_key(key: object) -> bool:
     return isinstance(key, str) and (
-        key in (*_NESTING_KEYS, *TEST_KEYS) or key.startswith("expected_") or is_like_tests(key)
+        key in (*_NESTING_KEYS, *TEST_KEYS) or key.startswith("expected_") or is_test_key_name(key)
     )
 
 
 def read_tests(value: Any) -> RowTests:
-    """The tests that a value holds.
-
-    Raises:
-        Unreadable: it has none of the encodings.
-    """
+    """Parse a value in any of the module's encodings. Raises `Unreadable` if it has none of them."""
     if is_source(value):
         return RowTests(keys={"tests": value})
-    value = unpacked(value)
+    value = decode_value(value)
     if isinstance(value, dict):
         return _from_object(value)
     if not isinstance(value, list | tuple):
         raise Unreadable(f"are {json_type(value)}")
     if len(value) == 1 and isinstance(value[0], str) and is_encoded(value[0]):
         return read_tests(value[0])
-    items = list(map(unpacked, value))
+    items = list(map(decode_value, value))
     if all(isinstance(item, dict) for item in items):
         return _from_objects(items)
-    if not all(isinstance(item, str) for item in items) or not any(map(_CODE.search, items)):
+    if not all(isinstance(item, str) for item in items) or not any(map(_TEST_CODE.search, items)):
         raise Unreadable("are a list, but not of asserts or of objects with 'input' and 'output'")
     return RowTests(statements=tuple(textwrap.dedent(item).strip() for item in items if item.strip()))
 
@@ -112,25 +108,25 @@ def _from_object(value: JSONObject) -> RowTests:
     function = keys.get("fn_name") or keys.get("func_name")
     if keys.keys() & set(TEST_KEYS) - {"tests"}:
         return RowTests(keys=keys)
-    for names in _LISTS:
+    for names in _PARALLEL_LIST_KEYS:
         if all(name in keys for name in names):
-            inputs, outputs = (unpacked(keys.pop(name)) for name in names)
+            inputs, outputs = (decode_value(keys.pop(name)) for name in names)
             if not isinstance(inputs, list) or not isinstance(outputs, list):
                 raise Unreadable(f"need lists in {names[0]!r} and {names[1]!r}")
             if len(inputs) != len(outputs):
                 raise Unreadable(f"have {len(inputs)} inputs and {len(outputs)} outputs")
             return RowTests(tuple(zip(inputs, outputs, strict=True)), function, keys=keys)
-    holder = next((key for key in (*_NESTING_KEYS, "test_list", "testcases") if key in keys), None)
-    if holder is None:
+    nesting_key = next((key for key in (*_NESTING_KEYS, "test_list", "testcases") if key in keys), None)
+    if nesting_key is None:
         raise Unreadable(f"are an object with unknown keys: {', '.join(map(str, list(value)[:8]))}")
-    tests = read_tests(keys.pop(holder))
+    tests = read_tests(keys.pop(nesting_key))
     keys = {key: item for key, item in keys.items() if key not in _NESTING_KEYS}
-    framework = {"framework": "pytest"} if holder == "pytest" else {}
+    framework = {"framework": "pytest"} if nesting_key == "pytest" else {}
     return replace(tests, function=tests.function or function, keys=keys | framework | tests.keys)
 
 
 def _from_objects(items: list[JSONObject]) -> RowTests:
-    pairs, functions, kinds = [], set(), set()
+    pairs, functions, is_call_values = [], set(), set()
     for item in items:
         input_key, output_key = (next((key for key in keys if key in item), None) for keys in (_INPUT, _OUTPUT))
         if input_key is None or output_key is None:
@@ -139,8 +135,8 @@ def _from_objects(items: list[JSONObject]) -> RowTests:
         metadata = item.get("metadata")
         function = item.get("fn_name") or (metadata.get("func_name") if isinstance(metadata, dict) else None)
         kind = item.get("type") or item.get("testtype")
-        kinds.add(kind in _CALL_TYPES if kind else bool(function))
+        is_call_values.add(kind in _CALL_TYPES if kind else bool(function))
         functions.add(str(function) if function else None)
-    if len(kinds) > 1 or len(functions) > 1:
+    if len(is_call_values) > 1 or len(functions) > 1:
         raise Unreadable("call several functions, or mix calls with standard input")
-    return RowTests(tuple(pairs), next(iter(functions), None), True in kinds)
+    return RowTests(tuple(pairs), next(iter(functions), None), True in is_call_values)

@@ -1,7 +1,7 @@
-"""Converts a data set's tests to halo-forge's own format, with the strictest comparison that is fair.
+"""Converts a data set's tests to halo-forge's own format, with the strictest comparison that accepts right answers.
 
-The sets' own judges import much of the standard library before an answer, so that ``List`` and ``deque`` work without
-an import. So do the preambles here.
+The sets' original judges import much of the standard library before they run an answer, so that ``List`` and ``deque``
+work without an import. The preambles here (code that runs before the answer) do the same.
 """
 
 from __future__ import annotations
@@ -23,9 +23,9 @@ from halo_forge.verifiers.inside.names import free_names
 
 Pairs = Sequence[tuple[Any, Any]]
 
-# Only modules that are loaded before a program starts, because each test starts one.
+# Each test starts a new program, so list only modules that are already loaded by then and cost nothing to import.
 _MODULES = "string re collections heapq bisect copy math itertools functools operator sys json builtins typing"
-_NODES = """\
+_NODE_CLASSES = """\
 class ListNode:
     def __init__(self, val=0, next=None):
         self.val, self.next = val, next
@@ -34,7 +34,7 @@ class TreeNode:
     def __init__(self, val=0, left=None, right=None):
         self.val, self.left, self.right = val, left, right
 """
-_NODE_TOOLS = """
+_NODE_HELPERS = """
 def list_node(values):
     head = None
     for value in reversed(values or []):
@@ -59,11 +59,11 @@ def is_same_tree(a, b):
         return a is None and b is None
     return a.val == b.val and is_same_tree(a.left, b.left) and is_same_tree(a.right, b.right)
 """
-_USES_NODE_TOOLS = re.compile(r"(?<!def )\b(list_node|tree_node)\(")
+_USES_NODE_HELPERS = re.compile(r"(?<!def )\b(list_node|tree_node)\(")
 _ASSERT_HELPER_NAMES = frozenset({"deque", "defaultdict", "Counter", "OrderedDict", "isclose"})
 _INSPECTED_CHARS = 10_000  # characters of each expected output that decide how it is compared
 _FRACTION = re.compile(r"(?<!\S)-?[0-9]+\.[0-9]+(?:[eE][+-]?[0-9]+)?(?!\S)")  # 0.5, -1.0e3
-_ABOUT_ZEROS = re.compile(r"leading (zero|0)|binary (string|representation|notation)", re.IGNORECASE)
+_MENTIONS_LEADING_ZEROS = re.compile(r"leading (zero|0)|binary (string|representation|notation)", re.IGNORECASE)
 _LEADING_ZERO = re.compile(r"(?<!\S)0[0-9]")
 _OTHER_WORD = re.compile(r"\b(?!(yes|no)\b)[a-z]", re.IGNORECASE)  # any word but yes and no
 _ANY_CASE = re.compile(r"\b(any|arbitrary|either) (letter )?case\b|case[- ]insensitive", re.IGNORECASE)
@@ -84,30 +84,30 @@ def _function_preamble(tested: Iterable[str]) -> str:
 
 def keys_for_program(pairs: Pairs, question: str, *, by_tokens: bool) -> JSONObject:
     """The problem's test keys (cases and comparison) for a program that reads standard input."""
-    cases = [{"stdin": _text(inputs), "expected_output": _text(expected)} for inputs, expected in pairs]
+    cases = [{"stdin": _as_text(inputs), "expected_output": _as_text(expected)} for inputs, expected in pairs]
     outputs = "\n".join(case["expected_output"][:_INSPECTED_CHARS] for case in cases)
     keys: JSONObject = {"cases": cases}
     if _FRACTION.search(outputs):
-        allowed = tolerance.stated(question)
-        # A relative tolerance would accept wrong integers that are close to such a large one.
+        allowed = tolerance.from_statement(question)
+        # A relative tolerance would accept a slightly wrong value for an expected integer with this many digits.
         large_digits = allowed.digits + 1 if allowed.factor == 1 else allowed.digits
         has_large_integer = re.search(rf"(?<!\S)-?[0-9]{{{large_digits},}}(?!\S)", outputs)
         comparison = "floats" if by_tokens else "numeric"
         if has_large_integer:
             comparison = "fractions"
-        if allowed != tolerance.USUAL:
+        if allowed != tolerance.DEFAULT:
             keys["tolerance"] = allowed.factor * 10.0**-allowed.digits
     else:
-        zeros_matter = _LEADING_ZERO.search(outputs) or _ABOUT_ZEROS.search(question)
+        zeros_matter = _LEADING_ZERO.search(outputs) or _MENTIONS_LEADING_ZEROS.search(question)
         comparison = "tokens" if by_tokens else "lines" if zeros_matter else "decimals"
     any_case = (by_tokens or _ANY_CASE.search(question) is not None) and _OTHER_WORD.search(outputs) is None
     return keys | {"comparison": comparison, "case_sensitive": not any_case}
 
 
-def _text(value: Any) -> str:
+def _as_text(value: Any) -> str:
     """A test's input or output as one string. The data set may give it as a list of lines."""
     if isinstance(value, list | tuple):
-        lines = (" ".join(map(_text, line)) if isinstance(line, list) else _text(line) for line in value)
+        lines = (" ".join(map(_as_text, line)) if isinstance(line, list) else _as_text(line) for line in value)
         return "".join(line.removesuffix("\n") + "\n" for line in lines)
     if value is None or isinstance(value, dict):
         raise Unreadable("have an input or an output that is no text, and name no function")
@@ -120,8 +120,8 @@ def keys_for_calls(
     """The problem's test keys for calls of a function or a method of ``Solution``, with one assert per call.
 
     Args:
-        origin: names the site that the problem is from, in lower case.
-        as_lists: see `Shape.argument_lists`.
+        origin: lower-case text, such as a URL, that names the site that the problem is from.
+        as_lists: whether a call given as text is one JSON list of arguments, instead of one argument per line.
     """
     is_leetcode = "codewars" not in origin and bool(re.search("leetcode|hackerrank|class Solution", origin + starter))
     if not function.isidentifier():
@@ -129,11 +129,11 @@ def keys_for_calls(
     signature = re.search(rf"^[ \t]*def {function}\((.*?)\)(.*?):[ \t]*$", starter, re.MULTILINE | re.DOTALL)
     parameters, returns = (signature[1], signature[2]) if signature else ("", "")
     types = [part for part in re.split(r",(?![^[]*\])", parameters) if part.strip() not in ("self", "")]
-    may_wrap = False
+    may_wrap = False  # whether the one-element lists around the expected results may be a part of the results
     if all(isinstance(inputs, dict) for inputs, _ in pairs):
-        pairs = [(_in_order(inputs, types), expected) for inputs, expected in pairs]
+        pairs = [(_as_positional(inputs, types), expected) for inputs, expected in pairs]
     if all(isinstance(inputs, str) for inputs, _ in pairs):
-        calls = _from_json(pairs, types, as_lists=as_lists)
+        calls = _parse_json_calls(pairs, types, as_lists=as_lists)
     elif all(isinstance(inputs, list | tuple) for inputs, _ in pairs):
         calls = [(list(inputs), expected) for inputs, expected in pairs]
         if _are_wrapped([expected for _, expected in calls], returns, is_leetcode=is_leetcode):
@@ -141,52 +141,54 @@ def keys_for_calls(
         calls = _unquoted(calls) if is_leetcode else calls
     else:
         raise Unreadable("need a list of arguments for each call")
-    nodes = [_node_kind(part) for part in (*types, returns)]
+    node_kinds = [_node_kind(part) for part in (*types, returns)]
     is_in_place = re.search(r"-> *None\b", returns) and types and any(expected is not None for _, expected in calls)
-    # By its bare name, the tests would get Python's own ``sum`` or ``filter``.
-    free = f"from solution import {function} as _function; _is_method = False" if function in vars(builtins) else None
-    error = tolerance.for_results([expected for _, expected in calls], question, is_leetcode=is_leetcode)
+    # If the function shadows a built-in such as ``sum``, import it explicitly, or the tests would call the built-in.
+    imported = (
+        f"from solution import {function} as _function; _is_method = False" if function in vars(builtins) else None
+    )
+    max_error = tolerance.for_expected([expected for _, expected in calls], question, is_leetcode=is_leetcode)
     setup = (
         f"try: _function, _is_method = Solution().{function}, True",
-        "except (NameError, AttributeError): " + (free or f"_function, _is_method = {function}, False"),
+        "except (NameError, AttributeError): " + (imported or f"_function, _is_method = {function}, False"),
         f'_agrees = _helper["Calls"](_function, {"_is_method" if may_wrap else False}).agrees',
-        *([f"_agrees.__self__.use_nodes({nodes!r}, ListNode, TreeNode)"] if any(nodes) else []),
+        *([f"_agrees.__self__.use_nodes({node_kinds!r}, ListNode, TreeNode)"] if any(node_kinds) else []),
         *(["_agrees.__self__.is_in_place = True"] if is_in_place else []),
-        *([] if error is None else [f'_helper["allow_error"]({error!r})']),
+        *([] if max_error is None else [f'_helper["allow_error"]({max_error!r})']),
     )
     asserts = (f"assert _agrees({as_json(inputs)!r}, {as_json(expected)!r})" for inputs, expected in calls)
-    preamble = _function_preamble([function]) + (_NODES if any(nodes) else "")
-    extra_helpers = () if error is None else ("tolerance",)
+    preamble = _function_preamble([function]) + (_NODE_CLASSES if any(node_kinds) else "")
+    extra_helpers = () if max_error is None else ("tolerance",)
     return {"tests": build_suite("calls", setup, asserts, *extra_helpers), "preamble": preamble}
 
 
-def _from_json(pairs: Pairs, parameters: Sequence[str], *, as_lists: bool) -> list[tuple[list[Any], Any]]:
+def _parse_json_calls(pairs: Pairs, parameters: Sequence[str], *, as_lists: bool) -> list[tuple[list[Any], Any]]:
     """Parse calls whose arguments are JSON: one value per line, one list, or (with `as_lists`) one object."""
     arguments = [[parsed(line) for line in inputs.split("\n") if line.strip()] for inputs, _ in pairs]
-    if as_lists and all(len(values) == 1 and _has_names(values[0], parameters) for values in arguments):
-        arguments = [[_in_order(values[0], parameters)] for values in arguments]
+    if as_lists and all(len(values) == 1 and _is_keyword_dict(values[0], parameters) for values in arguments):
+        arguments = [[_as_positional(values[0], parameters)] for values in arguments]
     is_packed = as_lists or len(parameters) > 1
     are_lists = is_packed and all(len(values) == 1 and isinstance(values[0], list) for values in arguments)
     calls = []
     for inputs, (_, expected) in zip(arguments, pairs, strict=True):
-        with suppress(Unreadable):  # a result that is a text may lack its quotes
+        with suppress(Unreadable):  # a string result may lack its quotes
             expected = parsed(expected) if isinstance(expected, str) else expected
         calls.append((inputs[0] if are_lists else inputs, expected))
     return calls
 
 
-def _names(parameters: Sequence[str]) -> list[str]:
+def _parameter_names(parameters: Sequence[str]) -> list[str]:
     return [re.split("[:=]", parameter)[0].strip() for parameter in parameters]
 
 
-def _has_names(inputs: Any, parameters: Sequence[str]) -> bool:
+def _is_keyword_dict(inputs: Any, parameters: Sequence[str]) -> bool:
     """Whether a test's input is a dict of keyword arguments, and not a dict that is the function's only argument."""
-    return isinstance(inputs, dict) and (len(parameters) != 1 or list(inputs) == _names(parameters))
+    return isinstance(inputs, dict) and (len(parameters) != 1 or list(inputs) == _parameter_names(parameters))
 
 
-def _in_order(inputs: JSONObject, parameters: Sequence[str]) -> list[Any]:
+def _as_positional(inputs: JSONObject, parameters: Sequence[str]) -> list[Any]:
     """Convert named arguments to a list, in the order of the function's signature if that is known."""
-    names = _names(parameters)[: len(inputs)] if parameters else list(inputs)
+    names = _parameter_names(parameters)[: len(inputs)] if parameters else list(inputs)
     if inputs.keys() != set(names):
         raise Unreadable(f"name arguments that the function does not have: {', '.join(map(str, list(inputs)[:8]))}")
     return [inputs[name] for name in names]
@@ -199,11 +201,11 @@ def _are_wrapped(results: Sequence[Any], returns: str, *, is_leetcode: bool) -> 
     if is_leetcode:
         return re.search(r"-> *(int|float|str|bool)\b", returns) is not None
     depth = len(re.findall(r"\b(?:list|tuple|sequence|listnode|treenode)\b", returns, re.IGNORECASE))
-    return max(map(_depth, results)) > depth
+    return max(map(_list_depth, results)) > depth
 
 
-def _depth(value: Any) -> int:
-    return 1 + max(map(_depth, value), default=0) if isinstance(value, list) else 0
+def _list_depth(value: Any) -> int:
+    return 1 + max(map(_list_depth, value), default=0) if isinstance(value, list) else 0
 
 
 def _unquoted(calls: list[tuple[list[Any], Any]]) -> list[tuple[list[Any], Any]]:
@@ -212,10 +214,10 @@ def _unquoted(calls: list[tuple[list[Any], Any]]) -> list[tuple[list[Any], Any]]
     if not all(len(text) > 1 and text[0] == text[-1] == '"' for text in texts):
         return calls
 
-    def bare(value: Any) -> Any:
+    def strip_quotes(value: Any) -> Any:
         return value[1:-1] if isinstance(value, str) else value
 
-    return [(list(map(bare, inputs)), bare(expected)) for inputs, expected in calls]
+    return [(list(map(strip_quotes, inputs)), strip_quotes(expected)) for inputs, expected in calls]
 
 
 def _node_kind(annotation: str) -> str:
@@ -228,7 +230,7 @@ def keys_for_asserts(statements: Sequence[str], question: str) -> JSONObject:
     """The problem's test keys (suite and preamble) for tests that are a list of asserts."""
     tests = "\n".join(statements) + "\n"
     called = set(re.findall(r"(?<![\w.])([A-Za-z_]\w*)\(", tests)) - _ASSERT_HELPER_NAMES
-    keys = {"tests": tests, "preamble": _function_preamble(called) + _nodes_for(tests)}
+    keys = {"tests": tests, "preamble": _function_preamble(called) + _node_source_for(tests)}
     tolerant = tolerance.tolerant_asserts(list(statements), question, is_leetcode="Solution()" in tests)
     keys["tests"] = "\n".join(tolerant) + "\n"
     return keys if (name := _tested_builtin(tests, question)) is None else keys | {"entry_point": name}
@@ -261,7 +263,7 @@ def keys_for_file(tests: str, entry_point: str | None, question: str) -> JSONObj
         tests, entry_point = tests[: call.start()], call[1]
     if entry_point is None or not entry_point.startswith("Solution()"):
         return {"tests": tests, "entry_point": entry_point}
-    preamble = _function_preamble([]) + _nodes_for(tests)
+    preamble = _function_preamble([]) + _node_source_for(tests)
     head, *body = filter(str.strip, tests.split("\n"))
     if head.strip() == "def check(candidate):" and all(re.fullmatch(r"    assert .*[^\\,([{]", line) for line in body):
         asserts = tolerance.tolerant_asserts(list(map(str.strip, body)), question, is_leetcode=True)
@@ -269,6 +271,6 @@ def keys_for_file(tests: str, entry_point: str | None, question: str) -> JSONObj
     return {"tests": tests, "entry_point": entry_point, "preamble": preamble}
 
 
-def _nodes_for(tests: str) -> str:
+def _node_source_for(tests: str) -> str:
     """Source of LeetCode's node classes and their helper functions, if the tests use them without defining them."""
-    return _NODES + _NODE_TOOLS if _USES_NODE_TOOLS.search(tests) else ""
+    return _NODE_CLASSES + _NODE_HELPERS if _USES_NODE_HELPERS.search(tests) else ""

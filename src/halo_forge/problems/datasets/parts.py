@@ -10,31 +10,31 @@ from contextlib import suppress
 from typing import Any
 
 from halo_forge.problems.datasets.shapes import Shape, first_value, value_at
-from halo_forge.problems.datasets.unpack import Unreadable, unpacked
+from halo_forge.problems.datasets.unpack import Unreadable, decode_value
 from halo_forge.problems.jsonl import MAX_MEMORY_MB, MAX_TIME_S
 from halo_forge.types import JSONObject, Outcome, Submission
 from halo_forge.types.languages import NAMES, Language
 
 _AMOUNT = re.compile(r"([0-9]+(?:\.[0-9]+)?)\s*([a-z]*)")  # "2 seconds", "256mb"
-_SECONDS = {"s": 1.0, "ms": 0.001, "mil": 0.001, "min": 60.0}  # by the beginning of the unit
-_MEGABYTES = {"b": 1e-6, "k": 1 / 1024, "m": 1.0, "g": 1024.0}
+_SECONDS_PER_UNIT = {"s": 1.0, "ms": 0.001, "mil": 0.001, "min": 60.0}  # keyed by the unit's prefix
+_MB_PER_UNIT = {"b": 1e-6, "k": 1 / 1024, "m": 1.0, "g": 1024.0}
 _MIN_MB = 32  # no interpreter starts with less; TACO sometimes has CodeChef's source size limit (50000 bytes) here
-_NUMBERED_LANGUAGES = {2: "cpp", 3: "python", 4: "java"}  # of CodeContests, where 1 is Python 2
-_MAX_WRONG = 5
-_FAILURES = tuple(outcome for outcome in Outcome if outcome not in (Outcome.ACCEPTED, Outcome.JUDGE_ERROR))
-_SUBMITTED = {**NAMES, "pypy3": Language.PYTHON}
+_NUMBERED_LANGUAGES = {2: "cpp", 3: "python", 4: "java"}  # CodeContests' codes; 1 is Python 2
+_MAX_WRONG_SUBMISSIONS = 5
+_FAILING_OUTCOMES = tuple(outcome for outcome in Outcome if outcome not in (Outcome.ACCEPTED, Outcome.JUDGE_ERROR))
+_LANGUAGES = {**NAMES, "pypy3": Language.PYTHON}
 
 
 def statement(row: JSONObject, shape: Shape) -> str | None:
-    """The problem as the row states it, with its sections."""
+    """The problem statement, followed by further sections such as the input format, each under a heading."""
     text = first_value(row, shape.statement)
     if not isinstance(text, str):
         return None
     sections = ((heading, value_at(row, path)) for path, heading in shape.sections.items())
-    return "\n\n".join([text.strip(), *(f"## {heading}\n{_section(part)}" for heading, part in sections if part)])
+    return "\n\n".join([text.strip(), *(f"## {heading}\n{_section_text(part)}" for heading, part in sections if part)])
 
 
-def _section(part: Any) -> str:
+def _section_text(part: Any) -> str:
     if not isinstance(part, list):
         return str(part).strip()
     examples = [example for example in part if isinstance(example, dict)]
@@ -47,18 +47,18 @@ def whole_prompt(row: JSONObject, shape: Shape) -> JSONObject:
     prompt = first_value(row, shape.prompt)
     if isinstance(prompt, str) and re.match(r"\s*\[\s*\{", prompt):  # messages in a CSV file
         with suppress(Unreadable):
-            prompt = unpacked(prompt)
+            prompt = decode_value(prompt)
     if isinstance(prompt, str):
         return {"prompt": prompt.removeprefix("user: ")}
     messages = [message for message in prompt if isinstance(message, dict)] if isinstance(prompt, list) else []
     texts = {
-        key: "\n\n".join(_content(message.get("content")) for message in messages if message.get("role") in roles)
+        key: "\n\n".join(_message_text(message.get("content")) for message in messages if message.get("role") in roles)
         for key, roles in (("prompt", ("user",)), ("system_prompt", ("system", "developer")))
     }
     return {key: text for key, text in texts.items() if text.strip()}
 
 
-def _content(content: Any) -> str:
+def _message_text(content: Any) -> str:
     if isinstance(content, list):
         return "".join(str(part.get("text") or "") for part in content if isinstance(part, dict))
     return content if isinstance(content, str) else ""
@@ -69,8 +69,8 @@ def limits(row: JSONObject, shape: Shape) -> JSONObject:
     time = row.get("time_limit")
     if isinstance(time, dict):
         time = f"{time.get('seconds') or 0}.{time.get('nanos') or 0:0>9} s"
-    seconds = _amount(time, shape.seconds, _SECONDS)
-    megabytes = _amount(row.get("memory_limit"), shape.megabytes, _MEGABYTES)
+    seconds = _parse_limit(time, shape.seconds, _SECONDS_PER_UNIT)
+    megabytes = _parse_limit(row.get("memory_limit"), shape.megabytes, _MB_PER_UNIT)
     if isinstance(in_bytes := row.get("memory_limit_bytes"), int):
         megabytes = in_bytes / 1e6  # CodeContests has 256000000 for 256 MB
     keys: JSONObject = {"time_limit": seconds} if 0 < seconds <= MAX_TIME_S else {}
@@ -79,15 +79,15 @@ def limits(row: JSONObject, shape: Shape) -> JSONObject:
     return keys
 
 
-def _amount(value: Any, unitless: float, units: dict[str, float]) -> float:
-    """Parse a limit such as ``2``, ``256 megabytes`` or ``0.5 - 1 seconds`` (the upper end); 0 if it is none."""
+def _parse_limit(value: Any, bare_factor: float, units: dict[str, float]) -> float:
+    """Parse a limit such as ``2``, ``256 megabytes`` or ``0.5 - 1 seconds`` (the upper end); 0 if it is invalid."""
     if isinstance(value, int | float):
-        return value * unitless
+        return value * bare_factor
     amounts = _AMOUNT.findall(str(value).lower())
     if not amounts:
         return 0.0
     number, unit = amounts[-1]
-    factor = next((factor for start, factor in units.items() if unit.startswith(start)), 0.0) if unit else unitless
+    factor = next((factor for start, factor in units.items() if unit.startswith(start)), 0.0) if unit else bare_factor
     return float(number) * factor
 
 
@@ -101,16 +101,17 @@ def reference(row: JSONObject, shape: Shape) -> str | None:
 
 def submissions(row: JSONObject, shape: Shape) -> tuple[Submission, ...]:
     """The first few programs that the row lists as wrong. Some rows have thousands."""
-    wrong = itertools.islice(_programs(first_value(row, shape.wrong)), _MAX_WRONG)
+    wrong = itertools.islice(_programs(first_value(row, shape.wrong)), _MAX_WRONG_SUBMISSIONS)
     return tuple(
-        Submission(f"incorrect/{number}", language, code, _FAILURES) for number, (language, code) in enumerate(wrong, 1)
+        Submission(f"incorrect/{number}", language, code, _FAILING_OUTCOMES)
+        for number, (language, code) in enumerate(wrong, 1)
     )
 
 
 def _programs(value: Any) -> Iterator[tuple[Language, str]]:
     """Yield the language and code of each program in a value, except for languages that cannot be judged."""
     with suppress(Unreadable):
-        value = unpacked(value)
+        value = decode_value(value)
     if isinstance(value, dict):  # CodeContests has a list of language numbers and a list of programs
         numbers, codes = value.get("language"), value.get("solution")
         if not (isinstance(numbers, list) and isinstance(codes, list)):
@@ -119,5 +120,5 @@ def _programs(value: Any) -> Iterator[tuple[Language, str]]:
         value = [{"language": name, "code": code} for name, code in zip(languages, codes, strict=False)]
     for item in value if isinstance(value, list) else [value]:
         name, code = (item.get("language", "python"), item.get("code")) if isinstance(item, dict) else ("python", item)
-        if (language := _SUBMITTED.get(str(name).lower())) is not None and isinstance(code, str) and code.strip():
+        if (language := _LANGUAGES.get(str(name).lower())) is not None and isinstance(code, str) and code.strip():
             yield language, code

@@ -18,13 +18,9 @@ _ITEMS_POPPED = {"APPEND": 1, "SETITEM": 2}  # APPENDS and SETITEMS pop everythi
 
 
 def plain_data(pickled: bytes, budget: int) -> Any:
-    """The value of a pickle.
+    """Decode a pickle. Raises ValueError if it is damaged, or holds anything but plain data.
 
-    Args:
-        budget: the maximum number of characters that references to earlier strings may add to the value.
-
-    Raises:
-        ValueError: it is damaged, or holds something other than plain data.
+    A pickle can repeat a string by referring to it. `budget` limits how many characters such references may add.
     """
     stack: list[Any] = []
     marks: list[int] = []
@@ -42,11 +38,11 @@ def plain_data(pickled: bytes, budget: int) -> Any:
                 memo[len(memo) if argument is None else argument] = stack[-1]
             elif name in ("BINGET", "LONG_BINGET"):
                 stack.append(memo[argument])
-                budget -= _size(stack[-1])
+                budget -= _repeated_string_length(stack[-1])
                 if budget < 0:
                     raise ValueError("it repeats too much")
             elif name.removesuffix("S") in _ITEMS_POPPED:
-                _fill(stack, len(stack) - _ITEMS_POPPED[name] if name in _ITEMS_POPPED else marks.pop(), name)
+                _fill_container(stack, len(stack) - _ITEMS_POPPED[name] if name in _ITEMS_POPPED else marks.pop(), name)
             elif name not in _IGNORED:
                 raise ValueError(f"it has the instruction {name}")
         (value,) = stack
@@ -55,7 +51,7 @@ def plain_data(pickled: bytes, budget: int) -> Any:
     return value
 
 
-def _size(repeated: Any) -> int:
+def _repeated_string_length(repeated: Any) -> int:
     """The length of a string that a pickle refers to again.
 
     Any other repeated value raises `ValueError`: a repeated list or dict could be cyclic or grow hugely.
@@ -65,7 +61,7 @@ def _size(repeated: Any) -> int:
     return len(repeated)
 
 
-def _fill(stack: list[Any], start: int, name: str) -> None:
+def _fill_container(stack: list[Any], start: int, name: str) -> None:
     """Move the top of the stack into the list or dict below it."""
     items, stack[start:] = stack[start:], []
     if name.startswith("APPEND"):

@@ -12,7 +12,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any
 
-from halo_forge.problems.datasets.unpack import Unreadable, unpacked
+from halo_forge.problems.datasets.unpack import Unreadable, decode_value
 from halo_forge.types import JSONObject
 
 Paths = tuple[str, ...]
@@ -24,21 +24,21 @@ class Shape:
 
     Attributes:
         fits: whether a row has this shape.
-        prompt: a whole prompt, as a text or as messages.
-        statement: otherwise, the problem alone, to which a request is added.
+        prompt: paths of a complete prompt, as text or as chat messages. Every `Paths` field lists alternatives.
+        statement: paths of the bare problem statement, used without a `prompt`. An instruction is appended to it.
         sections: maps the path of a further part of the statement to its heading.
-        tests: see `halo_forge.problems.datasets.encodings`.
+        tests: paths of the tests, in one of the encodings of `halo_forge.problems.datasets.encodings`.
         joins_tests: whether the tests at all paths are combined, instead of using the first path that has some.
         function: the name of the function that tests call.
         argument_lists: whether a call given as text is one JSON list of arguments, instead of one argument per line.
         wrong: programs that are known to be wrong.
         origin: names the site that the problem is from.
         seconds, megabytes: the factors that convert a limit without a unit to seconds and to megabytes.
-        framework: the test framework that runs a file of tests; ``None`` if the file need not be given one.
+        framework: the test framework that runs a file of tests; ``None`` for the default.
         by_tokens: whether output is compared word by word, with ``yes`` and ``no`` in any letter case.
         checker: the path of a checker's source, and the convention in which it is called.
         not_judged: maps a path to the reason why a row that has a value there can't be judged.
-        remarks: see `Format.remarks`.
+        remarks: maps a column to a note that the user sees if any row has a value there.
     """
 
     fits: Callable[[JSONObject], bool]
@@ -92,8 +92,8 @@ def _has_any_key(*keys: str) -> Callable[[JSONObject], bool]:
 
 
 USES_FILES = "it reads and writes files, and not standard input and output"
-_TRAINER_TESTS = ("reward_model.ground_truth", "reward_spec.ground_truth")
-_CONTESTS = ("public_tests", "private_tests", "generated_tests")
+_TRAINER_TEST_PATHS = ("reward_model.ground_truth", "reward_spec.ground_truth")
+_CODE_CONTESTS_TEST_KEYS = ("public_tests", "private_tests", "generated_tests")
 
 SHAPES: Mapping[str, Shape] = {
     "leetcode": Shape(
@@ -115,9 +115,9 @@ SHAPES: Mapping[str, Shape] = {
         remarks={"generated_tests": "only the official tests are run; the generated ones are in files of their own"},
     ),
     "code-contests": Shape(
-        lambda row: any(isinstance(row.get(key), dict) and "input" in row[key] for key in _CONTESTS),
+        lambda row: any(isinstance(row.get(key), dict) and "input" in row[key] for key in _CODE_CONTESTS_TEST_KEYS),
         id=("id", "name"),
-        tests=_CONTESTS,
+        tests=_CODE_CONTESTS_TEST_KEYS,
         joins_tests=True,
         difficulty=("cf_rating",),
         by_tokens=True,
@@ -140,7 +140,7 @@ SHAPES: Mapping[str, Shape] = {
     "kodcode": Shape(_has_any_key("test_info", "gpt_pass_percentage"), tests=("test", "test_code"), framework="pytest"),
     "opencodeinstruct": Shape({"unit_tests", "input", "output"}.issubset, statement=("input",), reference=("output",)),
 }
-USUAL = Shape(lambda row: True)
+USUAL = Shape(lambda row: True)  # the default layout, for rows that fit no entry of `SHAPES`
 
 
 def shape_of(row: JSONObject) -> Shape:
@@ -157,7 +157,7 @@ def shape_of(row: JSONObject) -> Shape:
 
 def is_for_a_trainer(row: JSONObject) -> bool:
     """Whether a row was converted for the trainer verl or SkyRL, which nest the tests under ``ground_truth``."""
-    return first_value(row, _TRAINER_TESTS) is not None
+    return first_value(row, _TRAINER_TEST_PATHS) is not None
 
 
 def value_at(row: JSONObject, path: str) -> Any:
@@ -165,7 +165,7 @@ def value_at(row: JSONObject, path: str) -> Any:
     value: Any = row
     for step in path.split("."):
         with suppress(Unreadable):
-            value = unpacked(value)
+            value = decode_value(value)
         if isinstance(value, list) and step.isdecimal():
             value = dict(enumerate(value)).get(int(step))
         else:

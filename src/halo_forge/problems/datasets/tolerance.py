@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 
 from halo_forge.problems.suites import build_suite
 
-_LEETCODE_DIGITS = 5  # LeetCode rounds the results that it shows to so many decimal places
+_LEETCODE_DIGITS = 5  # LeetCode rounds its published results to this many decimal places
 # 1e-5, 10^{-5}, 5 * 10^-5, 0.00001, 0.005, and 10-5, which is what remains of an exponent in HTML
 _NUMBER = (
     r"(?:\b(?:(?:(?P<times>[1-9]) ?(?:\\cdot|\\times|[*x\u00d7\u00b7]) ?)?10[\s^*{(]*(?:<sup>)?"
@@ -22,17 +22,17 @@ _MARKUP = r"(?:[\s$`*(){}\\]|</?\w+>|&nbsp;)*"
 _ACCURATE = r"(?:accurate(?:ly)?|correct(?:ly)?|precise(?:ly)?|exact)"
 _BOUND = r"(?: (?:at least|at most|about))?"
 _RESULT = r"(?:answer|solution|output|result)s?"
-_RIGHT = r"(?:actual|true|correct|exact|expected|real|right|jury|judge|reference)"
-_NOT_PRINTED = r"(?<![\"'`\u2018\u201c])(?<!print )"  # the word "error" as a program's output
-_STATEMENTS = tuple(  # "1e-6 absolute error", "answers within 10^-5", "correct to 0.001"
+_EXPECTED_ADJECTIVE = r"(?:actual|true|correct|exact|expected|real|right|jury|judge|reference)"
+_NOT_PRINTED = r"(?<![\"'`\u2018\u201c])(?<!print )"  # skips "error" where it is a word that the program must print
+_TOLERANCE_PHRASES = tuple(  # "1e-6 absolute error", "answers within 10^-5", "correct to 0.001"
     re.compile(pattern, re.IGNORECASE)
     for pattern in (
         rf"\b(?:{_NOT_PRINTED}error|precision|accuracy|tolerance|differs?)\b[^.]{{0,100}}?{_NUMBER}",  # error … 1e-6
         rf"{_NUMBER}{_MARKUP}(?:(?:absolute|relative|or|and)\s+)*(?:error|precision|accuracy|tolerance)\b",
         rf"\b{_RESULT} within{_MARKUP}{_NUMBER}",
         rf"\b{_ACCURATE}(?: up)? (?:to|within|to within){_BOUND}{_MARKUP}{_NUMBER}",
-        rf"\bwithin{_MARKUP}{_NUMBER}{_MARKUP}(?:of|from) (?:the )?{_RIGHT}",
-        rf"\bdifference\b[^.]{{0,60}}\b{_RIGHT}\S* {_RESULT}\b[^.]{{0,60}}?{_NUMBER}",
+        rf"\bwithin{_MARKUP}{_NUMBER}{_MARKUP}(?:of|from) (?:the )?{_EXPECTED_ADJECTIVE}",
+        rf"\bdifference\b[^.]{{0,60}}\b{_EXPECTED_ADJECTIVE}\S* {_RESULT}\b[^.]{{0,60}}?{_NUMBER}",
         rf"\|a ?- ?b\|[^.]{{0,12}}max[^.]{{0,30}}?(?:\\leq?|<=|\u2264){_MARKUP}{_NUMBER}",  # Codeforces' formula
     )
 )
@@ -48,32 +48,33 @@ class Tolerance(NamedTuple):
         return float(f"{self.factor}e-{self.digits}")
 
 
-USUAL = Tolerance(6)  # unless the statement allows more
+DEFAULT = Tolerance(6)  # the default, unless the statement allows a larger error
 
 
-def stated(question: str) -> Tolerance:
-    """The smallest error that a statement allows, but at least `USUAL`."""
+def from_statement(question: str) -> Tolerance:
+    """The strictest tolerance that a problem statement mentions, but never stricter than the default of 1e-6."""
     text = unicodedata.normalize("NFKC", question)  # superscripts become plain digits
-    matches = (match for statement in _STATEMENTS for match in statement.finditer(text))
-    smallest = min(map(_tolerance, matches), key=float, default=USUAL)
-    return max(USUAL, smallest, key=float)
+    matches = (match for phrase in _TOLERANCE_PHRASES for match in phrase.finditer(text))
+    smallest = min(map(_parse_tolerance, matches), key=float, default=DEFAULT)
+    return max(DEFAULT, smallest, key=float)
 
 
-def _tolerance(number: re.Match[str]) -> Tolerance:
+def _parse_tolerance(number: re.Match[str]) -> Tolerance:
     digits = int(number["power"] or len(number["zeros"]) + 1)
     return Tolerance(digits, factor=int(number["times"] or number["lead"] or number["last"] or 1))
 
 
-def for_results(results: Any, question: str, *, is_leetcode: bool) -> float | None:
+def for_expected(results: Any, question: str, *, is_leetcode: bool) -> float | None:
     """The tolerance for the expected `results` of calls; ``None`` if the default tolerance is enough."""
     floats = _floats(results)
     if not floats:
         return None
-    allowed = stated(question)
+    allowed = from_statement(question)
     is_rounded = all(round(number, _LEETCODE_DIGITS) == number for number in floats)
+    # Results with exactly five decimals were rounded by LeetCode, so allow for that rounding.
     if is_leetcode and is_rounded and any(round(number, _LEETCODE_DIGITS - 1) != number for number in floats):
         allowed = max(allowed, Tolerance(_LEETCODE_DIGITS), key=float)
-    return None if allowed == USUAL else float(allowed)
+    return None if allowed == DEFAULT else float(allowed)
 
 
 def _floats(value: Any) -> list[float]:
@@ -83,19 +84,19 @@ def _floats(value: Any) -> list[float]:
 
 
 def tolerant_asserts(lines: list[str], question: str, *, is_leetcode: bool) -> list[str]:
-    """Rewrite each ``assert CALL == LITERAL`` to allow the tolerance of `for_results`; keep the other lines."""
+    """Rewrite each ``assert CALL == LITERAL`` to allow the tolerance of `for_expected`; keep the other lines."""
     if not any(re.search(r"[0-9]\.[0-9]", line.rpartition("==")[2]) for line in lines):  # parsing is slow
         return lines
-    equalities = {number: sides for number, line in enumerate(lines) if (sides := _sides(line)) is not None}
-    tolerance = for_results([value for _, _, value in equalities.values()], question, is_leetcode=is_leetcode)
+    equalities = {number: sides for number, line in enumerate(lines) if (sides := _split_equality(line)) is not None}
+    tolerance = for_expected([value for _, _, value in equalities.values()], question, is_leetcode=is_leetcode)
     if tolerance is None:
         return lines
-    changed = {at: f"assert _near({call}, {literal}, {tolerance!r})" for at, (call, literal, _) in equalities.items()}
-    asserts = (changed.get(number, line) for number, line in enumerate(lines))
+    rewritten = {at: f"assert _near({call}, {literal}, {tolerance!r})" for at, (call, literal, _) in equalities.items()}
+    asserts = (rewritten.get(number, line) for number, line in enumerate(lines))
     return [build_suite("tolerance", ['_near = _helper["near"]'], asserts).removesuffix("\n")]
 
 
-def _sides(statement: str) -> tuple[str, str, Any] | None:
+def _split_equality(statement: str) -> tuple[str, str, Any] | None:
     """The sources of both sides of ``assert CALL == LITERAL``, and the literal's value."""
     with suppress(SyntaxError, ValueError, TypeError, RecursionError), warnings.catch_warnings(action="ignore"):
         match ast.parse(statement).body:

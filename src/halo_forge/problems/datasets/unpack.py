@@ -19,20 +19,21 @@ from halo_forge.problems.datasets.pickles import plain_data
 
 MAX_UNPACKED_BYTES = 512 * 1024 * 1024
 _MAX_LITERAL_CHARS = 64 * 1024 * 1024
-_MAX_LAYERS = 4
+_MAX_LAYERS = 4  # how many times a value may have been encoded
 # The start of a list or an object, such as {"a": or [1, or of one inside a JSON string
 _STRUCTURE = re.compile(r"""\s*(\{\s*(["'][\w ]*["']\s*:|\})|\[\s*([][{"'0-9-]|true|false|null))|"[\[{]""")
-_PACKED = re.compile(r"e[AFJN][A-Za-z0-9+/]{14,}={0,2}\s*\Z")  # zlib's header in base64
-_VALUES = frozenset({"input", "inputs", "output", "outputs"})  # of tests, in which ``None`` is a value like any other
+_BASE64_ZLIB = re.compile(r"e[AFJN][A-Za-z0-9+/]{14,}={0,2}\s*\Z")  # zlib's header in base64
+# Under these keys, ``None`` is a test's real input or output, so `plain` keeps it.
+_TEST_VALUE_KEYS = frozenset({"input", "inputs", "output", "outputs"})
 
 
 class Unreadable(ValueError):
-    """A row seems to hold tests, which can't be read. The message continues "the tests …"."""
+    """A row seems to hold tests that cannot be read. The message completes a sentence that starts "the tests"."""
 
 
 def is_encoded(text: str) -> bool:
     """Whether the start of a text looks like an encoded list or object."""
-    return _STRUCTURE.match(text) is not None or _PACKED.match(text, 0, 200) is not None
+    return _STRUCTURE.match(text) is not None or _BASE64_ZLIB.match(text, 0, 200) is not None
 
 
 def is_source(value: Any) -> bool:
@@ -41,25 +42,24 @@ def is_source(value: Any) -> bool:
         return False
     if not is_encoded(value):
         return True
-    if len(value) > 100_000:  # data, whose parsing would take long
+    if len(value) > 100_000:  # such a long text is data, and parsing it would be slow
         return False
     try:
-        unpacked(value)
+        decode_value(value)
     except Unreadable:
         return value.lstrip().startswith("[") and re.match(r'\s*\[\s*(\{|"\s*(\\n)?assert)', value) is None
     return False
 
 
-def unpacked(value: Any) -> Any:
-    """Decode an encoded text, repeatedly if it was encoded several times. Other values are returned unchanged.
+def decode_value(value: Any) -> Any:
+    """Decode JSON, a literal or a pickle, even if encoded several times. Values that are not encoded pass unchanged.
 
-    Raises:
-        Unreadable: the text starts like an encoded value, but cannot be decoded.
+    Raises `Unreadable` if a text starts like an encoded value, but cannot be decoded.
     """
     for _ in range(_MAX_LAYERS):
         if not isinstance(value, str) or not is_encoded(value):
             break
-        value = unpickled(value) if value.startswith("e") else parsed(value)
+        value = unpickle(value) if value.startswith("e") else parsed(value)  # base64 of zlib starts with "e"
     return value
 
 
@@ -67,8 +67,8 @@ def parsed(text: str) -> Any:
     """The value of JSON or of a Python literal. Integers may have any length."""
     try:
         return json.loads(text, parse_int=_integer, strict=False)
-    except (ValueError, RecursionError) as fault:
-        reason = str(fault)
+    except (ValueError, RecursionError) as error:
+        reason = str(error)
     try:
         if len(text) <= _MAX_LITERAL_CHARS:
             with warnings.catch_warnings(action="ignore"):  # about invalid escape sequences
@@ -86,15 +86,15 @@ def as_json(value: Any) -> str:
     """`value` as JSON on one line, also if it has integers that are too long for `json`."""
     try:
         return json.dumps(value)
-    except TypeError as fault:
-        raise Unreadable(f"hold a value that is no JSON: {fault}") from None
+    except TypeError as error:
+        raise Unreadable(f"hold a value that is no JSON: {error}") from None
     except ValueError:
         if isinstance(value, dict):
             return "{" + ", ".join(f"{json.dumps(str(key))}: {as_json(item)}" for key, item in value.items()) + "}"
         return str(Decimal(value)) if isinstance(value, int) else f"[{', '.join(map(as_json, value))}]"
 
 
-def unpickled(packed: str) -> Any:
+def unpickle(packed: str) -> Any:
     """The text or the plain data in a pickle that is compressed with zlib and encoded in base64."""
     try:
         zipped = base64.b64decode(packed.strip(), validate=True)
@@ -102,8 +102,8 @@ def unpickled(packed: str) -> Any:
         if len(pickled) > MAX_UNPACKED_BYTES:
             raise ValueError(f"it has more than {MAX_UNPACKED_BYTES // 1024**2} MB")
         return plain_data(pickled, MAX_UNPACKED_BYTES - len(pickled))
-    except (ValueError, zlib.error) as fault:
-        raise Unreadable(f"are no zipped pickle of plain data in base64: {fault}") from None
+    except (ValueError, zlib.error) as error:
+        raise Unreadable(f"are no zipped pickle of plain data in base64: {error}") from None
 
 
 def plain(value: Any, *, keeps_null: bool = False) -> Any:
@@ -113,7 +113,7 @@ def plain(value: Any, *, keeps_null: bool = False) -> Any:
     if hasattr(value, "tolist"):
         value = value.tolist()
     if isinstance(value, Mapping):
-        items = {key: plain(item, keeps_null=keeps_null or key in _VALUES) for key, item in value.items()}
+        items = {key: plain(item, keeps_null=keeps_null or key in _TEST_VALUE_KEYS) for key, item in value.items()}
         missing = {key for key, item in items.items() if item is None or item != item}  # pandas writes NaN for None
-        return {key: item for key, item in items.items() if keeps_null or key in _VALUES or key not in missing}
+        return {key: item for key, item in items.items() if keeps_null or key in _TEST_VALUE_KEYS or key not in missing}
     return [plain(item, keeps_null=keeps_null) for item in value] if isinstance(value, list | tuple) else value

@@ -21,14 +21,14 @@ from halo_forge.problems.selection import Selection
 from halo_forge.types import Language, LimitOverrides, Problem
 
 _MAX_DEPTH = 4  # LANGUAGE/exercises/practice/NAME
-_LESSONS = ("concept", "concepts")  # folders of a track that have a .meta too
-# These ask to refactor code that works, or to write tests, so an answer that changes nothing would pass.
-_STUB_PASSES = frozenset(
+_LESSON_FOLDERS = ("concept", "concepts")  # a track's lessons also have a .meta directory, but are skipped
+# These exercises ask for a refactoring or for tests, so an answer that changes nothing would pass.
+_PASSES_UNCHANGED = frozenset(
     {"go/counter", "java/tree-building"}
     | {f"{language}/{name}" for language in TRACKS for name in ("ledger", "markdown")}
 )
 _LIMITS = {"bank-account": LimitOverrides(processes=2048)}  # its tests start 1,000 threads
-_RULES = (
+_PROMPT_RULES = (
     "Hidden tests use the names that the files below declare, so keep them. "
     "Use only the standard library, and the packages that these files use already."
 )
@@ -36,10 +36,10 @@ _RULES = (
 
 def load(name: str, root: Path, source: Source, selection: Selection) -> ProblemSet | None:
     """The exercises in a directory, with ids such as ``go/bowling``; ``None`` if there is none."""
-    problems = [_problem(directory) for directory in directories_with(CONFIG, root, _MAX_DEPTH, _LESSONS)]
+    problems = [_read_exercise(directory) for directory in directories_with(CONFIG, root, _MAX_DEPTH, _LESSON_FOLDERS)]
     if not problems:
         return None
-    left_out = [problem.id for problem in problems if problem.id in _STUB_PASSES]
+    left_out = [problem.id for problem in problems if problem.id in _PASSES_UNCHANGED]
     note = f"{pluralise(len(left_out), 'exercise is', 'exercises are')} left out, because the untouched files pass"
     note = f"{note}: {', '.join(left_out)}"
     kept = [problem for problem in problems if problem.id not in left_out]
@@ -47,13 +47,13 @@ def load(name: str, root: Path, source: Source, selection: Selection) -> Problem
         raise source.bad(f"{note}; choose another one")
     # `build_set` applies the selection. The problems exist already, so its records are only their numbers.
     records = (Record(number, {}, "exercise") for number in range(1, len(kept) + 1))
-    form = Format(frozenset(), bool, lambda record, _: kept[record.number - 1])
+    form = Format(keys=frozenset(), recognises=bool, to_problem=lambda record, _: kept[record.number - 1])
     problem_set = build_set(name, source.name, records, form, source, selection)
     notes = (*problem_set.notes, note) if left_out else problem_set.notes
     return replace(problem_set, notes=notes, left_out=problem_set.left_out | set(left_out))
 
 
-def _problem(directory: Path) -> Problem:
+def _read_exercise(directory: Path) -> Problem:
     name = directory.resolve().name
     try:
         exercise = Exercise.read(directory)
@@ -66,11 +66,11 @@ def _problem(directory: Path) -> Problem:
         return Problem(problem_id, name, Language.PYTHON, fault=f"{directory}: {error}")
     problem = Problem(
         id=f"{language}/{name}",
-        prompt=f"{exercise.task}\n\n{_RULES}",
+        prompt=f"{exercise.task}\n\n{_PROMPT_RULES}",
         language=language,
         category=language.value,
         limits=_LIMITS.get(name, LimitOverrides()),
     )
-    framework = project.dependencies.setup_files
-    visible = tuple(path for path in project.paths() if path in framework or not exercise.is_test(path))
-    return with_project(problem, replace(project, shown=visible), exercise.helpers)
+    framework_files = project.dependencies.setup_files
+    visible_paths = tuple(path for path in project.paths() if path in framework_files or not exercise.is_test(path))
+    return with_project(problem, replace(project, shown=visible_paths), exercise.helpers)

@@ -14,11 +14,11 @@ from halo_forge.types.languages import NAMES, Language
 from halo_forge.types.project import Tree
 
 CONFIG = ".meta/config.json"
-_TASK = (".docs/introduction.md", ".docs/instructions.md", ".docs/instructions.append.md")
-_NOT_READ = LEFT_OUT | {"target", "build", ".gradle", "gradle", "gradlew", "gradlew.bat"}  # of build tools
+_TASK_FILES = (".docs/introduction.md", ".docs/instructions.md", ".docs/instructions.append.md")
+_IGNORED_NAMES = LEFT_OUT | {"target", "build", ".gradle", "gradle", "gradlew", "gradlew.bat"}  # build tools' files
 _BUILD_FILES = ("Cargo.toml", "CMakeLists.txt")  # not editable, because an answer could change the tests there
 _PARENT_IMPORT = re.compile(r"""(\b(?:from|import|require)\s*\(?\s*['"])\.\./""")
-_IS_TEST = re.compile(r"_test\.\w+$|\.spec\.\w+$|^(src/)?tests?/")
+_TEST_PATH = re.compile(r"_test\.\w+$|\.spec\.\w+$|^(src/)?tests?/")
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,10 +26,10 @@ class Exercise:
     """An exercise. All paths are relative to its directory.
 
     Attributes:
-        tree: the files that a student gets. Hidden folders such as ``.meta`` have solutions, and are no part of it.
+        tree: the files that a student gets. It excludes hidden folders such as ``.meta``, which contain solutions.
         stubs: the files that a student writes.
         helpers: the other files that a student reads, apart from tests.
-        example: the files of the right answer, by the paths that they have when they are tested.
+        example: the files of the reference solution, keyed by the paths that they get during the tests.
         all_files: `tree` and the hidden folders.
     """
 
@@ -44,13 +44,13 @@ class Exercise:
     @classmethod
     def read(cls, directory: Path) -> Exercise:
         """Read the exercise in a directory. Raises ValueError, with the reason, if the exercise is incomplete."""
-        all_files = read_tree(directory, _NOT_READ)
+        all_files = read_tree(directory, _IGNORED_NAMES)
         try:
-            named = json.loads(all_files.files[CONFIG])["files"]
-            stubs = tuple(path for path in named["solution"] if path not in _BUILD_FILES)
-            tests, examples = tuple(named["test"]), tuple(named.get("example") or named["exemplar"])
-            helpers = tuple(path for path in named.get("editor", ()) if not _IS_TEST.search(path))
-            missing = [path for path in (*stubs, *tests, *examples, _TASK[1]) if path not in all_files.files]
+            roles = json.loads(all_files.files[CONFIG])["files"]
+            stubs = tuple(path for path in roles["solution"] if path not in _BUILD_FILES)
+            tests, examples = tuple(roles["test"]), tuple(roles.get("example") or roles["exemplar"])
+            helpers = tuple(path for path in roles.get("editor", ()) if not _TEST_PATH.search(path))
+            missing = [path for path in (*stubs, *tests, *examples, _TASK_FILES[1]) if path not in all_files.files]
         except (ValueError, KeyError, TypeError, AttributeError, RecursionError):
             stubs = ()
         if not (stubs and tests and examples):
@@ -59,7 +59,7 @@ class Exercise:
             raise ValueError(f"the file {quote(missing[0])} is missing")
         visible = {path: content for path, content in all_files.files.items() if not path.startswith(".")}
         return cls(
-            task="\n\n".join(_text(all_files, path).strip() for path in _TASK if path in all_files.files),
+            task="\n\n".join(_text(all_files, path).strip() for path in _TASK_FILES if path in all_files.files),
             tree=Tree({path: content for path, content in visible.items() if path not in examples}),
             stubs=stubs,
             tests=tests,
@@ -74,7 +74,7 @@ class Exercise:
 
     def is_test(self, path: str) -> bool:
         """Whether a file belongs to the tests, which an agent must not see."""
-        return path in self.tests or _IS_TEST.search(path) is not None
+        return path in self.tests or _TEST_PATH.search(path) is not None
 
     def text(self, path: str) -> str:
         """The text of any file; empty if there is no such file."""
@@ -95,5 +95,5 @@ def _tested_path(example: str, stubs: tuple[str, ...]) -> str:
     file = PurePosixPath(example)
     if file.stem in ("example", "exemplar", "proof.ci"):
         return next((stub for stub in stubs if stub.endswith(file.suffix)), stubs[0])
-    same = (stub for stub in stubs if PurePosixPath(stub).name == file.name)
-    return next(same, str(PurePosixPath(stubs[0]).with_name(file.name)))
+    same_name_stubs = (stub for stub in stubs if PurePosixPath(stub).name == file.name)
+    return next(same_name_stubs, str(PurePosixPath(stubs[0]).with_name(file.name)))

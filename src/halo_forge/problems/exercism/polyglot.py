@@ -22,10 +22,10 @@ _PINNED = PinnedRepository(NAME, REPOSITORY, COMMIT, "197f2707ba360e9ce0e84a6ebe
 def load(name: str, selection: Selection) -> ProblemSet:
     """The set ``polyglot``, or one language of it: ``polyglot:go``."""
     source = Source(name, ProblemFileError)
-    _, colon, typed = name.partition(":")
-    language = NAMES.get(typed.lower())
+    _, colon, language_name = name.partition(":")
+    language = NAMES.get(language_name.lower())
     if colon and language not in TRACKS:
-        raise source.bad(f"it has no language {quote(typed)}; there are: {', '.join(TRACKS)}")
+        raise source.bad(f"it has no language {quote(language_name)}; there are: {', '.join(TRACKS)}")
     root = _PINNED.root(source)
     problems = exercism.load(f"{NAME}-{language}" if colon else NAME, root / (language or ""), source, selection)
     if problems is None:

@@ -1,7 +1,8 @@
 """Turns an exercise into a project, per language: its commands, its dependencies, and all its tests enabled.
 
 Compilers and test frameworks are called directly, with the track's flags. CMake and Gradle would add seconds to every
-answer, and Gradle needs a network. Every text here is part of a problem's hash.
+answer, and Gradle needs a network. The commands here are part of each problem's hash, so editing one changes the hash.
+``$PREBUILT`` is the directory with the output of a project's one-time setup, and ``$REPORT`` is for the test report.
 """
 
 from __future__ import annotations
@@ -30,7 +31,7 @@ _CATCH = ("test/catch.hpp", "test/tests-main.cpp")
 def _cpp(exercise: Exercise) -> Project:
     sources = shlex.join(path for path in (*exercise.tests, *exercise.stubs) if path.endswith(".cpp"))
     build = f'{_GXX} -Wall -Wextra -Wpedantic -Werror -DEXERCISM_RUN_ALL_TESTS {sources} "$PREBUILT/main.o" -o tests'
-    if "TBB" in exercise.text("CMakeLists.txt"):  # <execution> uses it if it is installed
+    if "TBB" in exercise.text("CMakeLists.txt"):  # <execution> needs the TBB library if that is installed
         build += " $(test -d /usr/include/tbb && echo -ltbb)"
     main = Dependencies(setup=f'{_GXX} -c {_CATCH[1]} -o "$PREBUILT/main.o"', setup_files=_CATCH)
     return replace(_project(exercise, build, './tests --reporter junit --out "$REPORT"'), dependencies=main)
@@ -44,12 +45,12 @@ echo 'module warm' >go.mod
   echo 'func TestNothing(t *testing.T) {{}}'; }} >warm_test.go
 go test -c -o tests && go tool test2json ./tests && cp -r "$GOCACHE" "$PREBUILT"
 """
-# The cache has links to the prepared files, because go writes new ones next to them. trim.txt postpones its clean-up.
+# Symlink the prebuilt cache's files, because go must add new ones beside them. A fresh trim.txt postpones its clean-up.
 _GO_BUILD = f"""{_GO}
 cp -rs "$PREBUILT/go-cache" "$GOCACHE"; rm -f "$GOCACHE/trim.txt"; date +%s >"$GOCACHE/trim.txt"
 go test -c -o tests
 """
-# test2json overlooks a result that follows, on the same line, what an answer has printed.
+# test2json misses a result line that comes right after the answer's own output, so sed inserts a line break first.
 _GO_TEST = rf"""{_GO}
 ./tests -test.v >output 2>&1; status=$?
 sed -E 's/([^ ]) *(--- (PASS|FAIL|SKIP): |=== [A-Z]+ )/\1\n\2/' output | go tool test2json >"$REPORT"
@@ -67,7 +68,7 @@ _JUNIT = (
     "org.assertj:assertj-core:3.25.1#620da4e4de03108c2f412ec17a7ed44b0112dc65e181bd0732dc96fa3b65356f",
     "net.bytebuddy:byte-buddy:1.14.11#62ae28187ed2b062813da6a9d567bfee733c341582699b62dd980230729a0313",
 )
-_JARS = {  # for a line of build.gradle
+_JARS = {  # maps a dependency in build.gradle to its pinned jars
     "io.reactivex.rxjava2:rxjava:2.2.12": (
         "io.reactivex.rxjava2:rxjava:2.2.12#f69f2bd31cbcdc94f05a4b5cf21532e4b76848eadc31f1e528df8c5dd48cd553",
         "org.reactivestreams:reactive-streams:1.0.2#cc09ab0b140e0d0496c2165d4b32ce24f4d6446c0a26c5dc77b06bdf99ee8fae",
@@ -95,15 +96,15 @@ echo 'class ATest { @org.junit.jupiter.api.Test void a() {
 
 def _java(exercise: Exercise) -> Project:
     tests = (path for path in exercise.tree.files if path.startswith("src/test/") and path.endswith(".java"))
-    enabled = {path: re.sub(r"(?m)^[ \t]*@Disabled\b(\(.*\))?", "", exercise.text(path)) for path in tests}
+    enabled_tests = {path: re.sub(r"(?m)^[ \t]*@Disabled\b(\(.*\))?", "", exercise.text(path)) for path in tests}
     libraries = re.findall(r"""(?m)^\s*implementation\W+([\w.-]+:[\w.-]+:[\w.-]+)""", exercise.text("build.gradle"))
     jars = (*_JUNIT, *(jar for library in libraries for jar in _JARS.get(library, (library,))))
-    project = _project(exercise, *_java_commands("-XX:SharedArchiveFile"), enabled)
+    project = _project(exercise, *_java_commands("-XX:SharedArchiveFile"), enabled_tests)
     # Each Java class needs its own file, so an answer may add files. That also lets it overwrite a helper.
-    may_add = not exercise.helpers or exercise.example.keys() - set(exercise.stubs)
+    may_add_files = not exercise.helpers or exercise.example.keys() - set(exercise.stubs)
     return replace(
         project,
-        editable=(*exercise.stubs, "src/main/java/*.java") if may_add else exercise.stubs,
+        editable=(*exercise.stubs, "src/main/java/*.java") if may_add_files else exercise.stubs,
         dependencies=Dependencies(maven=jars, setup=_JAVA_SETUP),
     )
 
@@ -114,7 +115,7 @@ def _jest_lock_file() -> str:
 
 
 def _javascript(exercise: Exercise) -> Project:
-    # `test.skip` stays: it marks optional tests, of which the track says that most solutions are too slow for them.
+    # Enable xtest and the like. `test.skip` stays: it marks optional tests for which most solutions are too slow.
     files = {path: re.sub(r"\bx(test|it|describe)(?=[.(])", r"\1", exercise.text(path)) for path in exercise.tests}
     files["package-lock.json"] = _jest_lock_file()
     test = 'node_modules/.bin/jest --runInBand --no-watchman --silent --json --outputFile="$REPORT"'
@@ -122,7 +123,7 @@ def _javascript(exercise: Exercise) -> Project:
     return replace(project, dependencies=Dependencies(npm="package-lock.json"))
 
 
-# The tests need only unittest, which every Python has, but which writes no report.
+# The tests need only unittest, but unittest writes no report. This script runs it and writes JUnit XML.
 _UNITTEST = """\
 import os, unittest
 from xml.etree import ElementTree

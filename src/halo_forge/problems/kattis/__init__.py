@@ -1,7 +1,7 @@
 """Reads problem packages in the format of Kattis and the ICPC, in its legacy version and in 2025-09.
 
 A directory is one package, which has a ``problem.yaml``, or it has packages below it. Nothing in it is run while it
-is read. A package that needs something which halo-forge lacks, such as several passes, gets a `Problem.fault`.
+is read. If a package needs an unsupported feature, such as multi-pass judging, `Problem.fault` holds the reason.
 """
 
 from __future__ import annotations
@@ -20,8 +20,8 @@ from halo_forge.problems.projects.tree import directories_with
 from halo_forge.problems.selection import Selection
 from halo_forge.types import Language, LimitOverrides, Limits, Outcome, Problem
 
-LIMITS = Limits(memory_mb=2048, output_bytes=8 * 1024 * 1024)  # the format's usual ones
-_MAX_DEPTH = 4  # of packages below the directory, which may be a home directory by mistake
+LIMITS = Limits(memory_mb=2048, output_bytes=8 * 1024 * 1024)  # the package format's default limits
+_MAX_DEPTH = 4  # how deep to search for packages; the user may have named a home directory by mistake
 _UNSUPPORTED = {
     "multi-pass": "multi-pass problems",
     "submit-answer": "problems of the type submit-answer",
@@ -52,7 +52,7 @@ def load(name: str, source: Source, selection: Selection) -> ProblemSet | None:
     def to_problem(record: Record, _: Source) -> Problem:
         problem_id = record.data["id"]
         try:
-            problem, findings = _read(problem_id, Package(paths[problem_id]))
+            problem, findings = _read_package(problem_id, Package(paths[problem_id]))
         except PackageError as error:
             return Problem(problem_id, problem_id, Language.PYTHON, fault=f"{paths[problem_id]}: {error}")
         for finding in findings:
@@ -60,13 +60,13 @@ def load(name: str, source: Source, selection: Selection) -> ProblemSet | None:
         return problem
 
     records = (Record(number, {"id": problem_id}, "package") for number, problem_id in enumerate(paths, 1))
-    form = Format(frozenset({"id"}), bool, to_problem, limits=LIMITS)
+    form = Format(keys=frozenset({"id"}), recognises=bool, to_problem=to_problem, limits=LIMITS)
     problems = build_set(name, source.name, records, form, source, selection)
     findings = tuple(replace(finding, ids=frozenset(ids)) for finding, ids in ids_by_finding.items())
     return replace(problems, findings=findings, caveats=caveats_of(findings, problems.problems))
 
 
-def _read(problem_id: str, package: Package) -> tuple[Problem, list[FileFinding]]:
+def _read_package(problem_id: str, package: Package) -> tuple[Problem, list[FileFinding]]:
     for name, what in _UNSUPPORTED.items():
         if name in package.types or package.files(package.path / name):
             raise PackageError(f"{what} are not supported")
@@ -96,9 +96,9 @@ def _read(problem_id: str, package: Package) -> tuple[Problem, list[FileFinding]
 
 def _with_default_validator(problem: Problem) -> Problem:
     """Turn each case's validator flags into an output comparison. The first case's is the problem's default."""
-    usual = default_comparison(problem.cases[0].args)
+    default = default_comparison(problem.cases[0].args)
     cases = []
     for case in problem.cases:
-        own = default_comparison(case.args)
-        cases.append(replace(case, args=(), full_score=None, comparison=None if own == usual else own))
-    return replace(problem, cases=tuple(cases), comparison=usual)
+        override = default_comparison(case.args)
+        cases.append(replace(case, args=(), full_score=None, comparison=None if override == default else override))
+    return replace(problem, cases=tuple(cases), comparison=default)

@@ -1,4 +1,4 @@
-"""Reads the test data of a package. Groups are flattened, because only an answer that passes all of them counts."""
+"""Reads the test cases of a Kattis package. Test groups are flattened, because an answer must pass all of them."""
 
 from __future__ import annotations
 
@@ -8,14 +8,14 @@ from pathlib import Path
 from halo_forge.problems.kattis.package import Package, PackageError, as_words, mapping, number
 from halo_forge.types import Case, JSONObject
 
-_MAX_DEPTH = 20  # of groups; links may form a loop
+_MAX_DEPTH = 20  # maximum nesting of test groups; symlinks may form a loop
 _SECRET_SCORE = 100  # the format's default maximum for data/secret
 
 
 def read_cases(package: Package) -> tuple[Case, ...]:
     """The samples and then the secret cases. A case that several groups share is listed once."""
     data = package.path / "data"
-    settings = _settings(package, data, {})
+    settings = _settings(package, data, inherited={})
     counts_samples = "ignore_sample" not in as_words(settings.get("grader_flags"))
     groups = ("sample", "secret") if counts_samples else ("secret",)
     cases = (case for group in groups for case in _group_cases(package, data / group, settings))
@@ -26,9 +26,9 @@ def read_cases(package: Package) -> tuple[Case, ...]:
 
 
 def _settings(package: Package, group: Path, inherited: JSONObject) -> JSONObject:
-    own = package.yaml(group / "testdata.yaml") | package.yaml(group / "test_group.yaml")
+    group_settings = package.yaml(group / "testdata.yaml") | package.yaml(group / "test_group.yaml")
     kept = {key: value for key, value in inherited.items() if key not in ("max_score", "score_aggregation", "scoring")}
-    return kept | own
+    return kept | group_settings
 
 
 def _group_cases(package: Package, group: Path, inherited: JSONObject) -> Iterator[Case]:
@@ -50,10 +50,10 @@ def _group_cases(package: Package, group: Path, inherited: JSONObject) -> Iterat
         if path.is_dir():
             yield from _group_cases(package, path, settings)
             continue
-        own = settings | package.yaml(path.with_suffix(".yaml"))
-        if own.get("args"):
+        case_settings = settings | package.yaml(path.with_suffix(".yaml"))
+        if case_settings.get("args"):
             raise PackageError(f"cases with arguments for the submission ({package.name(path)}) are not supported")
-        args = as_words(own.get("output_validator_args", own.get("output_validator_flags")))
+        args = as_words(case_settings.get("output_validator_args", case_settings.get("output_validator_flags")))
         answer = path.with_suffix(".ans")
         expected = "" if "interactive" in package.types and not answer.exists() else _text(package, answer)
         common_args = as_words(package.settings.get("validator_flags"))
@@ -67,9 +67,9 @@ def _text(package: Package, path: Path) -> str:
         raise PackageError(f"{package.name(path)} is not UTF-8, and binary test data are not supported") from None
 
 
-def _full_score(package: Package, group: Path, settings: JSONObject, members: int) -> float | None:
+def _full_score(package: Package, group: Path, settings: JSONObject, member_count: int) -> float | None:
     """The maximum score of one case of this group; ``None`` if cases are not scored or have no maximum."""
-    if not members or mapping(package.settings.get("grading")).get("objective") == "min":
+    if not member_count or mapping(package.settings.get("grading")).get("objective") == "min":
         return None
     if package.is_legacy:
         if "score" not in package.types:
@@ -81,4 +81,4 @@ def _full_score(package: Package, group: Path, settings: JSONObject, members: in
             return None
         maximum = number(settings.get("max_score", _SECRET_SCORE if group.name == "secret" else None))
         is_sum = settings.get("score_aggregation") != "min"
-    return maximum / members if maximum is not None and is_sum else maximum
+    return maximum / member_count if maximum is not None and is_sum else maximum

@@ -1,4 +1,4 @@
-"""The files and the settings of one problem package."""
+"""Reads the files, settings and limits of one Kattis problem package."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ _DOMJUDGE_TIME_LIMIT = re.compile(r"""^[ \t]*timelimit[ \t]*=[ \t]*['"]?([^'"\s]
 
 
 class PackageError(Exception):
-    """A package can't be judged. The message says why, with paths from the package's directory."""
+    """A package cannot be judged. The message says why, and its paths are relative to the package's directory."""
 
 
 class Package:
@@ -47,8 +47,8 @@ class Package:
     def files(self, directory: Path) -> list[Path]:
         """The sorted files at any depth below `directory`, without hidden ones; empty if there is no such directory."""
         paths = []
-        for parent, below, names in os.walk(directory):
-            below[:] = (name for name in below if not name.startswith("."))
+        for parent, subdirectories, names in os.walk(directory):
+            subdirectories[:] = (name for name in subdirectories if not name.startswith("."))
             paths += [Path(parent, name) for name in names if not name.startswith(".")]
         return sorted(paths)
 
@@ -89,25 +89,25 @@ class Package:
 
     def time_limit(self) -> float | None:
         """The time limit in seconds, from ``problem.yaml`` or the files of BAPCtools and DOMjudge."""
-        stated = mapping(self.settings.get("limits")).get("time_limit")
-        if stated is None and (path := self.path / ".timelimit").is_file():
-            stated = self.text(path).strip()
-        if stated is None and (path := self.path / "domjudge-problem.ini").is_file():
-            stated = next(iter(_DOMJUDGE_TIME_LIMIT.findall(self.text(path))), None)
-        return _limit(stated, "time", MAX_TIME_S, "seconds")
+        limit = mapping(self.settings.get("limits")).get("time_limit")
+        if limit is None and (path := self.path / ".timelimit").is_file():
+            limit = self.text(path).strip()
+        if limit is None and (path := self.path / "domjudge-problem.ini").is_file():
+            limit = next(iter(_DOMJUDGE_TIME_LIMIT.findall(self.text(path))), None)
+        return _parse_limit(limit, "time", MAX_TIME_S, "seconds")
 
     def memory_limit(self) -> int | None:
         """The memory limit in MiB, or ``None`` if the package states none."""
-        limit = _limit(mapping(self.settings.get("limits")).get("memory"), "memory", MAX_MEMORY_MB, "MiB")
+        limit = _parse_limit(mapping(self.settings.get("limits")).get("memory"), "memory", MAX_MEMORY_MB, "MiB")
         return None if limit is None else math.ceil(limit)
 
     def output_limit(self) -> int | None:
         """The output limit in bytes, or ``None`` if the package states none."""
-        limit = _limit(mapping(self.settings.get("limits")).get("output"), "output", MAX_MEMORY_MB, "MiB")
+        limit = _parse_limit(mapping(self.settings.get("limits")).get("output"), "output", MAX_MEMORY_MB, "MiB")
         return None if limit is None else math.ceil(limit * 1024 * 1024)
 
 
-def _limit(value: object, kind: str, maximum: float, unit: str) -> float | None:
+def _parse_limit(value: object, kind: str, maximum: float, unit: str) -> float | None:
     if value is None:
         return None
     limit = number(value)

@@ -1,4 +1,4 @@
-"""Reads the programs of a package: its output validator, and its submissions with their verdicts."""
+"""Reads the programs of a Kattis package: its output validator, and its submissions with their expected verdicts."""
 
 from __future__ import annotations
 
@@ -19,7 +19,8 @@ _OUTCOMES = {
     "TLE": (Outcome.TIME_LIMIT,),
     "RTE": (Outcome.RUNTIME_ERROR, Outcome.MEMORY_LIMIT, Outcome.OUTPUT_LIMIT),
 }
-_FOLDERS: dict[str, JSONObject] = {
+# Every test case must get a "permitted" verdict, and at least one case must get a "required" verdict.
+_RULES_BY_FOLDER: dict[str, JSONObject] = {
     "accepted": {"permitted": ["AC"]},
     "partially_accepted": {"permitted": ["WA", "TLE", "RTE"]},
     "rejected": {"required": ["WA", "TLE", "RTE"]},
@@ -28,8 +29,8 @@ _FOLDERS: dict[str, JSONObject] = {
     "run_time_error": {"permitted": ["AC", "RTE"], "required": ["RTE"]},
     "brute_force": {"permitted": ["AC", "TLE", "RTE"], "required": ["TLE", "RTE"]},
 }
-_LEGACY_FOLDERS: dict[str, JSONObject] = {  # other cases may fail in a milder way than the folder's name says
-    **_FOLDERS,
+_LEGACY_RULES_BY_FOLDER: dict[str, JSONObject] = {  # other cases may fail in a milder way than the folder's name says
+    **_RULES_BY_FOLDER,
     "time_limit_exceeded": {"permitted": ["AC", "WA", "TLE"], "required": ["TLE"]},
     "run_time_error": {"permitted": ["AC", "WA", "TLE", "RTE"], "required": ["RTE"]},
 }
@@ -38,7 +39,7 @@ _HAS_MAIN = re.compile(r"\b[Mm]ain[ \t]*\(|__main__")
 _PYTHON_2 = re.compile(r"#![^\n]*(?:python2|pypy2?\b)")
 _PYTHON_2_SYNTAX = re.compile(r"(?:^|:)[ \t]*print[ \t]+[^\s(=]|^[ \t]*except [\w.]+, *\w+:", re.MULTILINE)  # print x
 _PYTHON_2_NAMES = frozenset({"raw_input", "xrange"})
-_NO_PROGRAM = (".disabled", ".md", ".txt", ".out", ".yaml", ".pdf", ".class", ".pyc", ".o")
+_NOT_SOURCE = (".disabled", ".md", ".txt", ".out", ".yaml", ".pdf", ".class", ".pyc", ".o")
 
 
 def read_validator(package: Package) -> Checker | None:
@@ -49,13 +50,13 @@ def read_validator(package: Package) -> Checker | None:
     if package.files(folder):
         programs = [folder]
     else:
-        programs = [path for path in _members(package.path / "output_validators") if _has_source(package, path)]
+        programs = [path for path in _entries(package.path / "output_validators") if _has_source(package, path)]
     if not programs and not package.is_legacy:
         return None
     if len(programs) != 1:
         raise PackageError(f"it has {len(programs)} output validators that halo-forge can run; exactly one is needed")
     files = _files(package, programs[0])
-    main = "run" if "run" in files or "build" in files else _main(files)
+    main = "run" if "run" in files or "build" in files else _find_main_file(files)
     if main is None:
         raise PackageError(f"{package.name(programs[0])} has no program in a language that halo-forge can run")
     if main.endswith(".py") and _needs_python_2(files[main]):
@@ -72,24 +73,26 @@ def _needs_python_2(source: str) -> bool:
     return bool(used) and not supports_both
 
 
-def _members(folder: Path) -> list[Path]:
+def _entries(folder: Path) -> list[Path]:
     return sorted(folder.glob("[!.]*")) if folder.is_dir() else []
 
 
-def _paths(package: Package, program: Path) -> list[Path]:
+def _files_of(package: Package, program: Path) -> list[Path]:
     """The files of a program, which is one file or a directory."""
     return package.files(program) if program.is_dir() else [program]
 
 
 def _has_source(package: Package, program: Path) -> bool:
-    return any(_language(path.name) is not None or path.name in ("build", "run") for path in _paths(package, program))
+    return any(
+        _language(path.name) is not None or path.name in ("build", "run") for path in _files_of(package, program)
+    )
 
 
 def _files(package: Package, program: Path) -> dict[str, str]:
     """The text files of a program, by their paths in it. Compiled files that were left there are skipped."""
-    paths = [path for path in _paths(package, program) if b"\0" not in package.read(path)]
+    paths = [path for path in _files_of(package, program) if b"\0" not in package.read(path)]
     root = program if program.is_dir() else program.parent
-    if len(members := _members(root)) == 1 and members[0].is_dir():  # a draft of the format had one more level
+    if len(members := _entries(root)) == 1 and members[0].is_dir():  # a draft of the format nested deeper
         root = members[0]
     return {path.relative_to(root).as_posix(): package.text(path) for path in paths}
 
@@ -99,11 +102,11 @@ def _language(name: str) -> Language | None:
     return Language.CPP if extension in ("C", "c++") else ENDINGS.get(extension)
 
 
-def _main(files: dict[str, str]) -> str | None:
+def _find_main_file(files: dict[str, str]) -> str | None:
     sources = [name for name in files if Path(name).suffix[1:] in ENDINGS]
-    named = (name for name in sources if Path(name).stem.lower() in ("main", "__main__"))
-    starting = (name for name in sources if _HAS_MAIN.search(files[name]))
-    return next(named, None) or next(starting, None) or next(iter(sources), None)
+    named_main = (name for name in sources if Path(name).stem.lower() in ("main", "__main__"))
+    with_main_function = (name for name in sources if _HAS_MAIN.search(files[name]))
+    return next(named_main, None) or next(with_main_function, None) or next(iter(sources), None)
 
 
 def default_comparison(arguments: Sequence[str]) -> OutputComparison:
@@ -129,14 +132,15 @@ def default_comparison(arguments: Sequence[str]) -> OutputComparison:
 def read_submissions(package: Package) -> tuple[Submission, ...]:
     """The submissions for which a folder's name or ``submissions.yaml`` states a verdict."""
     root = package.path / "submissions"
-    stated = {str(glob): mapping(rule) for glob, rule in package.yaml(root / "submissions.yaml").items()}
-    folders = _LEGACY_FOLDERS if package.is_legacy else _FOLDERS
-    rules = {**stated, **{folder: rule | stated.get(folder, {}) for folder, rule in folders.items()}}
+    yaml_rules = {str(glob): mapping(rule) for glob, rule in package.yaml(root / "submissions.yaml").items()}
+    folders = _LEGACY_RULES_BY_FOLDER if package.is_legacy else _RULES_BY_FOLDER
+    # submissions.yaml adds rules, and overrides single keys of the folders' default rules.
+    rules = {**yaml_rules, **{folder: rule | yaml_rules.get(folder, {}) for folder, rule in folders.items()}}
     submissions = []
-    for path in (path for folder in _members(root) for path in _members(folder) if path.suffix not in _NO_PROGRAM):
+    for path in (path for folder in _entries(root) for path in _entries(folder) if path.suffix not in _NOT_SOURCE):
         name = path.relative_to(root).as_posix()
-        applying = [rule for glob, rule in rules.items() if _matches(glob, name)]
-        if expected := tuple(dict.fromkeys(_expected(applying))):
+        matching_rules = [rule for glob, rule in rules.items() if _matches(glob, name)]
+        if expected := tuple(dict.fromkeys(_expected_outcomes(matching_rules))):
             submissions.append(_submission(package, name, path, expected))
     return tuple(submissions)
 
@@ -152,7 +156,7 @@ def _matches(glob: str, name: str) -> bool:
     return re.match(re.sub(r"\{(?P<choices>[^{}]*)\}|.", pattern, glob.rstrip("/")) + r"(?:/|\Z)", name) is not None
 
 
-def _expected(rules: list[JSONObject]) -> Iterator[Outcome]:
+def _expected_outcomes(rules: list[JSONObject]) -> Iterator[Outcome]:
     """Yield the outcomes that the rules permit for a submission, including a pass unless they require a failure."""
     rules = [rule for rule in rules if "permitted" in rule or "required" in rule]
     for verdict, outcomes in _OUTCOMES.items() if rules else ():
@@ -163,9 +167,9 @@ def _expected(rules: list[JSONObject]) -> Iterator[Outcome]:
 
 def _submission(package: Package, name: str, path: Path, expected: tuple[Outcome, ...]) -> Submission:
     """Read a submission. If it has several files, it gets no language and is not run, as an answer is one file."""
-    paths = _paths(package, path)
+    paths = _files_of(package, path)
     if len(paths) != 1 or (language := _language(paths[0].name)) is None:
         return Submission(name, None, "", expected)
-    source = package.plain_text(paths[0])  # as in BAPCtools; {{n}} is valid C++ and Python
+    source = package.plain_text(paths[0])  # constants are not substituted, as in BAPCtools: {{n}} is valid code
     is_python_2 = _PYTHON_2.match(source) or (language is Language.PYTHON and _needs_python_2(source))
     return Submission(name, None if is_python_2 else language, source, expected)

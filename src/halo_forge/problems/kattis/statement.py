@@ -1,4 +1,4 @@
-"""Makes the prompt of a package from its statement and its samples. Models read LaTeX, so that is left as it is."""
+"""Builds the prompt of a Kattis package from its statement and sample cases. LaTeX is kept, since models read it."""
 
 from __future__ import annotations
 
@@ -11,16 +11,16 @@ from halo_forge.problems.kattis.package import Package, PackageError, mapping
 _FOLDERS = ("statement", "problem_statement")
 _COMMENT = re.compile(r"^[ \t]*%.*\n", re.M)
 _TITLE = re.compile(r"\\problemname\{(.*)\}[ \t]*\n?")
-_INPUT = re.compile(r"\\input\{([^{}\n]+)\}")
+_LATEX_INPUT = re.compile(r"\\input\{([^{}\n]+)\}")
 _REQUEST = "Write a Python program that reads from standard input and writes to standard output."
-_INTERACTIVE = " It is interactive: flush the output after each line."
-_DIALOGUE = "Sample interaction {} (lines with < are read, lines with > are written)"
+_INTERACTIVE_NOTE = " It is interactive: flush the output after each line."
+_INTERACTION_LABEL = "Sample interaction {} (lines with < are read, lines with > are written)"
 
 
 def read_statement(package: Package) -> str | None:
     """The English statement, or else the first one; ``None`` if there is none in LaTeX or Markdown."""
-    named = (path for folder in _FOLDERS for path in (package.path / folder).glob("problem*"))
-    paths = [path for path in named if path.suffix in (".tex", ".md")]
+    candidates = (path for folder in _FOLDERS for path in (package.path / folder).glob("problem*"))
+    paths = [path for path in candidates if path.suffix in (".tex", ".md")]
     if not paths:
         return None
     path = min(paths, key=lambda file: (file.stem != "problem.en", file.stem != "problem", file.name))
@@ -28,11 +28,11 @@ def read_statement(package: Package) -> str | None:
     if path.suffix == ".md":
         return text
 
-    def included(command: re.Match[str]) -> str:
+    def expand_input(command: re.Match[str]) -> str:
         part = path.parent / (command[1] if command[1].endswith(".tex") else f"{command[1]}.tex")
         return _text_for_prompt(package, part) if part.is_file() else command[0]
 
-    return _COMMENT.sub("", _INPUT.sub(included, text))
+    return _COMMENT.sub("", _LATEX_INPUT.sub(expand_input, text))
 
 
 def write_prompt(package: Package, statement: str | None) -> str:
@@ -41,7 +41,7 @@ def write_prompt(package: Package, statement: str | None) -> str:
     title = mapping(name).get("en") or next(iter(mapping(name).values()), name)
     if statement is not None and (heading := _TITLE.search(statement)):
         statement, title = statement.replace(heading[0], ""), heading[1] or title
-    request = _REQUEST + (_INTERACTIVE if "interactive" in package.types else "")
+    request = _REQUEST + (_INTERACTIVE_NOTE if "interactive" in package.types else "")
     parts = (f"# {title or package.path.resolve().name}", (statement or "").strip(), *_samples(package), request)
     return "\n\n".join(filter(None, parts))
 
@@ -55,7 +55,7 @@ def _samples(package: Package) -> Iterator[str]:
     is_interactive = "interactive" in package.types
     for number, stem in enumerate(stems, 1):
         choices = {
-            _DIALOGUE: [".interaction"],
+            _INTERACTION_LABEL: [".interaction"],
             "Sample input {}": [".in.statement"] if is_interactive else [".in.statement", ".in"],
             "Sample output {}": [".ans.statement"] if is_interactive else [".ans.statement", ".out", ".ans"],
         }

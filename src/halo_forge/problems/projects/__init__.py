@@ -1,4 +1,5 @@
-"""Problems that are projects: `tree` reads their files, and `keys` reads them from a record and writes the prompt.
+"""Reads problems that are projects: source trees with their own build and test commands.
 
-`masked_functions` and `commits` read the records that ``data from-repo`` writes; `objects` stores commits' trees.
+`tree` reads a directory, and `keys` reads a record's ``project`` key and writes the prompt. `masked_functions` and
+`commits` read the records that ``data from-repo`` writes, and `objects` stores the source trees of commits.
 """

@@ -1,6 +1,7 @@
 """Reads the key ``repo_commit``, which ``data from-repo --commits`` writes: a commit that an agent has to make again.
 
-The record names three stored trees. What is hidden and what the reference changes follows from their differences.
+The record names three stored trees: `before` the commit, `after` it, and `tested`, the old source with the new tests.
+The hidden tests are the difference from `before` to `tested`, and the reference solution that from `tested` to `after`.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ from halo_forge.types.project import Commit, Project, Roles, Tree, is_inside
 
 SHOWS_TESTS = "shows_tests"
 """The key of `Problem.metadata` that marks a task whose workspace has the tests that judge it."""
-_NEW_LEVELS = 4  # of directories that an answer may create below the deepest one
+_NEW_LEVELS = 4  # an answer may create this many directory levels below the deepest existing one
 
 
 class CommitRecord(ClosedRecord):
@@ -49,10 +50,9 @@ class CommitRecord(ClosedRecord):
 
 
 def with_commit(problem: Problem, fields: CommitRecord, objects: Objects) -> Problem:
-    """The problem with the project of a commit, and with the commit's patch as its solution.
+    """Attach the commit's project to the problem, with the commit's patch as the reference solution.
 
-    Raises:
-        ValueError: the record is invalid, or an object is missing; the message says what to do.
+    Raises ValueError if the record is invalid, or if a stored object is missing.
     """
     if unknown := sorted(set(fields.ecosystems) - ECOSYSTEMS.keys()):
         raise ValueError(f"{quote(unknown[0])} in 'repo_commit.ecosystems' is not one of: {', '.join(ECOSYSTEMS)}")
@@ -84,7 +84,7 @@ def commit_project(before: Tree, tested: Tree, after: Tree, test: str, commit: C
     An agent starts in `before`. `tested` has the source of `before` and the tests of `after`.
     """
     hidden = differing(before, tested)
-    earlier = {path: before.files[path] for path in hidden if path in before.files}
+    old_test_files = {path: before.files[path] for path in hidden if path in before.files}
     changed = differing(tested, after)
     depth = max(path.count("/") for path in after.files) + 1 + _NEW_LEVELS
     return Project(
@@ -95,7 +95,7 @@ def commit_project(before: Tree, tested: Tree, after: Tree, test: str, commit: C
         hidden=tuple(hidden),
         commit=replace(
             commit,
-            earlier_tests=Tree(earlier, before.executable.intersection(earlier)),
+            earlier_tests=Tree(old_test_files, before.executable.intersection(old_test_files)),
             deleted=tuple(path for path in changed if path not in after.files),
         ),
     )

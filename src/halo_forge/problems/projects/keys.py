@@ -23,13 +23,13 @@ from halo_forge.tasks.dependencies.store import DependencyError
 from halo_forge.types import Problem
 from halo_forge.types.project import Dependencies, Project, Tree, is_below, is_inside, matches
 
-_WHOLE = (
+_ANSWER_FORMAT = (
     "For each file that you change, write its path on a line, and below it the whole new file in a code block, or its "
     "edits."
 )
 # `halo_forge.answers.edits` parses this form.
 # It comes before the task, because small models copy it into their answer if the prompt ends with it.
-_EDITS = """You will work on the files of a project. An edit to a part of a file has this form:
+_EDIT_FORMAT = """You will work on the files of a project. An edit to a part of a file has this form:
 
 <<<<<<< SEARCH
 the lines as they are
@@ -37,7 +37,7 @@ the lines as they are
 the new lines
 >>>>>>> REPLACE"""
 
-_Texts = Annotated[list[Text], BeforeValidator(lambda value: [value] if isinstance(value, str) else value)]
+_TextOrList = Annotated[list[Text], BeforeValidator(lambda value: [value] if isinstance(value, str) else value)]
 TextOrPath = Annotated[Text, WrapValidator(lambda value, check: value if isinstance(value, Path) else check(value))]
 
 
@@ -45,23 +45,23 @@ class DependenciesRecord(ClosedRecord):
     """The key ``dependencies`` of a project (docs/reference/dependencies.md)."""
 
     npm: Text | None = None
-    maven: _Texts | None = None
+    maven: _TextOrList | None = None
     cargo: Text | None = None
     setup: Text | None = None
-    setup_files: _Texts | None = None
+    setup_files: _TextOrList | None = None
 
 
 class ProjectRecord(ClosedRecord):
     """The key ``project``."""
 
-    editable: Annotated[_Texts, Field(min_length=1)]
+    editable: Annotated[_TextOrList, Field(min_length=1)]
     test: Text
     tree: TextOrPath | None = None
     files: dict[str, Characters] | None = None
-    show: _Texts | None = None
-    hidden: _Texts | None = None
+    show: _TextOrList | None = None
+    hidden: _TextOrList | None = None
     build: Text | None = None
-    expected_tests: _Texts | None = None
+    expected_tests: _TextOrList | None = None
     reference: dict[str, Characters] | None = None
     dependencies: DependenciesRecord | None = None
 
@@ -75,26 +75,22 @@ def with_project(problem: Problem, project: Project, shown: tuple[str, ...] = ()
 
 
 def _prompt(task: str, project: Project, shown: tuple[str, ...]) -> str:
-    """The whole prompt. It has the editable files, and the other files that fit a path or pattern of `shown`."""
+    """The full prompt: the task, the editable files, and the read-only files that match a pattern in `shown`."""
     paths = project.paths()
     editable = [path for path in paths if project.is_editable(path)]
-    others = [path for path in paths if path not in editable and any(matches(path, glob) for glob in shown)]
-    parts = [_EDITS, task.strip()]
-    for heading, group in (("These files are only for you to read:", others), ("The files to work on:", editable)):
+    read_only = [path for path in paths if path not in editable and any(matches(path, glob) for glob in shown)]
+    parts = [_EDIT_FORMAT, task.strip()]
+    for heading, group in (("These files are only for you to read:", read_only), ("The files to work on:", editable)):
         if group:
             parts += [heading, whole_files({path: str(project.text(path)) for path in group})]
     allowed = f"You may change or create only {', '.join(project.editable)}."
-    return "\n\n".join([*parts, f"{allowed} {_WHOLE}"])
+    return "\n\n".join([*parts, f"{allowed} {_ANSWER_FORMAT}"])
 
 
 def read_project(problem: Problem, fields: ProjectRecord, source: Source) -> Problem:
-    """Build a project (files, build and test commands) from a record's key ``project``, and attach it to the problem.
-
-    Raises:
-        ValueError: it is invalid; the message says why and what to do.
-    """
+    """Build a `Project` from a record's ``project`` key, and attach it. Raises ValueError if the key is invalid."""
     project = Project(
-        tree=Tree() if fields.tree is None else named_tree(fields.tree, source),
+        tree=Tree() if fields.tree is None else load_tree(fields.tree, source),
         editable=_normalised(fields.editable),
         test=fields.test,
         build=fields.build,
@@ -103,10 +99,10 @@ def read_project(problem: Problem, fields: ProjectRecord, source: Source) -> Pro
         reference=fields.reference or {},
     )
     shown = _normalised(fields.show or [])
-    _check(project, shown)
+    _validate_paths(project, shown)
     if fields.hidden is not None:
         project = replace(project, hidden=tuple(path.rstrip("/") for path in _normalised(fields.hidden)))
-        _check_hidden(project, shown)
+        _validate_hidden(project, shown)
     if fields.dependencies is not None:
         project = _with_dependencies(project, fields.dependencies)
     return with_project(problem, project, shown)
@@ -130,51 +126,51 @@ def _normalised(paths: list[str]) -> tuple[str, ...]:
     return tuple(path.removeprefix("./") for path in paths)
 
 
-def named_tree(named: str | Path, source: Source) -> Tree:
+def load_tree(location: str | Path, source: Source) -> Tree:
     """Read the directory that a record names, once per problem file. Raises ValueError if refused or unreadable."""
-    if isinstance(named, Path):
-        directory = Path(os.path.realpath(named))
+    if isinstance(location, Path):
+        directory = Path(os.path.realpath(location))
     elif source.folder is None:
         raise ValueError("'project.tree' is a text, but this problem is in no file; give a pathlib.Path, or 'files'")
     else:
-        directory = Path(os.path.realpath(source.folder / named))
-        if source.folder not in directory.parents:  # the folder itself holds this file, with its references
+        directory = Path(os.path.realpath(source.folder / location))
+        if source.folder not in directory.parents:  # the folder itself is refused: this file has the solutions
             raise ValueError(
-                f"'project.tree' {quote_path(named)} is not a directory inside this file's folder; move it"
+                f"'project.tree' {quote_path(location)} is not a directory inside this file's folder; move it"
             )
     if directory not in source.trees:
         source.trees[directory] = read_tree(directory)
     return source.trees[directory]
 
 
-def _check(project: Project, shown: tuple[str, ...]) -> None:
-    named = {"editable": project.editable, "show": shown, "files": project.files, "reference": project.reference}
-    for key, group in named.items():
+def _validate_paths(project: Project, shown: tuple[str, ...]) -> None:
+    paths_by_key = {"editable": project.editable, "show": shown, "files": project.files, "reference": project.reference}
+    for key, group in paths_by_key.items():
         if (path := next((path for path in group if not is_inside(path) or "**" in path), None)) is not None:
             raise ValueError(f"{quote(path)} in 'project.{key}' is no path inside the project; write one like src/*.c")
     if (path := next((path for path in project.editable if "\\" in path), None)) is not None:  # no answer can name it
         raise ValueError(f"{quote(path)} in 'project.editable' has a backslash; write / between the names")
     paths = project.paths()
     directories = parent_directories([*paths, *project.reference])
-    for key, group in named.items():
+    for key, group in paths_by_key.items():
         if (path := next((path for path in group if path in directories), None)) is not None:
             raise ValueError(f"{quote(path)} in 'project.{key}' is a directory; name files, such as {path}/*")
     for pattern in shown:
         if not any(matches(path, pattern) for path in paths):
-            meant = closest(pattern, paths)
-            advice = "check the path" if meant is None else f"did you mean {quote(meant)}?"
+            suggestion = closest(pattern, paths)
+            advice = "check the path" if suggestion is None else f"did you mean {quote(suggestion)}?"
             raise ValueError(f"the project has no file {quote(pattern)} to show; {advice}")
     if not project.expected_tests and not project.reference:
         raise ValueError("'project' does not say which tests have to pass; add 'expected_tests' or a 'reference'")
 
 
-def _check_hidden(project: Project, shown: tuple[str, ...]) -> None:
+def _validate_hidden(project: Project, shown: tuple[str, ...]) -> None:
     """Refuse a pattern that hides nothing, because a typo in it would show the tests to an agent."""
     paths = project.paths()
     for pattern in project.hidden or ():
         if not any(is_below(path, pattern) for path in paths):
-            meant = closest(pattern, paths)
-            advice = "check the path" if meant is None else f"did you mean {quote(meant)}?"
+            suggestion = closest(pattern, paths)
+            advice = "check the path" if suggestion is None else f"did you mean {quote(suggestion)}?"
             raise ValueError(f"the project has no file or directory {quote(pattern)} to hide; {advice}")
     for path in paths:
         if not project.is_visible(path) and (project.is_editable(path) or any(matches(path, glob) for glob in shown)):

@@ -22,8 +22,8 @@ from halo_forge.types import Problem, SampleForm
 from halo_forge.types.project import PLACEHOLDER, MaskedFunction, Project, Tree, is_inside
 
 _REQUEST_START = "The body of `"
-_CHARACTERS_PER_TOKEN = 3  # fewer than code usually has, so that the budget holds
-_SUFFIX_SHARE = 0.25  # of the budget
+_CHARACTERS_PER_TOKEN = 3  # an underestimate for code, so that the token budget is not exceeded
+_SUFFIX_SHARE = 0.25  # the share of the budget that is reserved for the code after the function body
 
 
 class MaskedFunctionRecord(ClosedRecord):
@@ -40,12 +40,10 @@ class MaskedFunctionRecord(ClosedRecord):
 
 
 def with_masked_function(problem: Problem, fields: MaskedFunctionRecord, tree: Tree) -> Problem:
-    """The problem with a project in which the model must write the body of the function that `fields` names.
+    """Attach a project in which the model must write the body of the function that `fields` names.
 
-    Unless the problem has a reference solution, the original function becomes that solution.
-
-    Raises:
-        ValueError: the tree has no such function; the message says what to do.
+    The original function becomes the reference solution, unless the problem has one. Raises ValueError if the tree
+    has no such function.
     """
     lines = source_lines(tree.files.get(fields.path, b""))
     first, last = fields.body
@@ -68,15 +66,15 @@ def with_masked_function(problem: Problem, fields: MaskedFunctionRecord, tree: T
     function = MaskedFunction(fields.name, fields.line, tuple(fields.roots), original)
     problem = replace(problem, project=project, blank=function)
     if fields.fill_in is not None:
-        return _as_gap(problem, "\n".join(lines[first - 1 : last]), fields.fill_in)
+        return _as_fill_in_the_middle(problem, "\n".join(lines[first - 1 : last]), fields.fill_in)
     return replace(problem, solution=problem.solution or code_block(original, "python"))
 
 
-def _as_gap(problem: Problem, body: str, tokens: int) -> Problem:
+def _as_fill_in_the_middle(problem: Problem, body: str, tokens: int) -> Problem:
     """The problem for a completion model, which gets about `tokens` tokens of the file around the `body`."""
     before, after = problem.around_body()
     budget = tokens * _CHARACTERS_PER_TOKEN
-    # What one side does not need goes to the other. Only whole lines are kept.
+    # Budget that the prefix does not need goes to the suffix, and vice versa. Only whole lines are kept.
     suffix_budget = max(int(budget * _SUFFIX_SHARE), budget - len(before))
     if len(after) > suffix_budget:
         after = after[: after.rfind("\n", 0, suffix_budget) + 1]
@@ -96,11 +94,7 @@ def answer_request(name: str, what: str) -> str:
 
 
 def source_lines(source: bytes) -> list[str]:
-    """The lines of a Python file as Python counts them, whatever its encoding and line ends.
-
-    Raises:
-        ValueError: it is not in the encoding that it declares.
-    """
+    """A Python file's lines as Python counts them. Raises ValueError if it is not in its declared encoding."""
     try:
         encoding, _ = tokenize.detect_encoding(io.BytesIO(source).readline)
         return re.split(r"\r\n|\r|\n", source.decode(encoding))

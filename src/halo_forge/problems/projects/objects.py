@@ -1,7 +1,7 @@
-"""Stores many similar trees in one directory, each file and each directory listing once.
+"""A content-addressed store for many similar source trees, like git's: equal files are stored only once.
 
-An object is named after the SHA-256 of its content. A listing is a JSON object that maps each name to its kind and its
-object. A set may be untrusted, so every object is checked against its name when it is read.
+An object is a file's content or a directory listing, and is named after its SHA-256. A listing is JSON that maps each
+entry's name to its kind and its object. A set may be untrusted, so every object's hash is verified on reading.
 """
 
 from __future__ import annotations
@@ -48,14 +48,14 @@ class Objects:
 
     def _add_listing(self, files: Mapping[str, tuple[str, str]]) -> str:
         listing = {}
-        below = defaultdict[str, dict[str, tuple[str, str]]](dict)
+        subdirectories = defaultdict[str, dict[str, tuple[str, str]]](dict)
         for path, entry in files.items():
             name, _, rest = path.partition("/")
             if rest:
-                below[name][rest] = entry
+                subdirectories[name][rest] = entry
             else:
                 listing[name] = entry
-        listing |= {name: (_DIRECTORY, self._add_listing(inner)) for name, inner in below.items()}
+        listing |= {name: (_DIRECTORY, self._add_listing(inner)) for name, inner in subdirectories.items()}
         return self.add(json.dumps(listing, sort_keys=True).encode())
 
     def read(self, name: str) -> bytes:
@@ -94,11 +94,11 @@ class Objects:
         # Without empty directories, the limit on files also bounds the number of listings that are visited.
         if not entries or not all(is_inside(name) and "/" not in name for name in entries):
             raise ValueError(f"{quote(f'{OBJECTS}/{listing}')} {_DAMAGED}")
-        for name, (kind, inner) in entries.items():
+        for name, (kind, object_name) in entries.items():
             if kind == _DIRECTORY:
-                yield from self._files(inner, f"{prefix}{name}/")
+                yield from self._files(object_name, f"{prefix}{name}/")
             else:
-                yield prefix + name, kind, self.read(inner)
+                yield prefix + name, kind, self.read(object_name)
 
 
 def objects_of(source: Source) -> Objects:

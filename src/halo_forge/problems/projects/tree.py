@@ -15,16 +15,12 @@ from halo_forge.types.project import Tree, is_inside
 
 MAX_FILES = 20_000
 MAX_MB = 256
-# History and bytecode may hold a solution. The others are installed, not a part of the project.
+# Version history and bytecode may reveal the solution. The other names are caches or installed packages.
 LEFT_OUT = frozenset({".git", ".hg", ".svn", "__pycache__", ".pytest_cache", ".DS_Store", "node_modules", ".venv"})
 
 
 def read_tree(directory: Path, left_out: Collection[str] = LEFT_OUT) -> Tree:
-    """The files below a directory, without the files and directories whose names are in `left_out`.
-
-    Raises:
-        ValueError: it can't be read or is too large; the message says why and what to do.
-    """
+    """Read the files below a directory, skipping names in `left_out`. Raises ValueError if unreadable or too large."""
     try:
         return _read(Path(os.path.realpath(directory)), left_out)
     except OSError as error:
@@ -41,9 +37,9 @@ def directories_with(marker: str, directory: Path, depth: int, skipped: Collecti
     if os.path.isfile(directory / marker):
         yield directory
     elif depth:
-        for below in sorted(filter(os.path.isdir, directory.glob("[!.]*"))):
-            if below.name not in skipped:
-                yield from directories_with(marker, below, depth - 1, skipped)
+        for child in sorted(filter(os.path.isdir, directory.glob("[!.]*"))):
+            if child.name not in skipped:
+                yield from directories_with(marker, child, depth - 1, skipped)
 
 
 def _read(root: Path, left_out: Collection[str]) -> Tree:

@@ -41,55 +41,55 @@ class RawSample:
 def read_samples(path: str, problem_set: ProblemSet, without: Container[SampleKey] = ()) -> Iterator[Sample]:
     """Yield the samples of a file or folder in order.
 
-    Samples of problems that a limit left out are skipped. So are those in `without`, which are not always checked.
+    Samples of unselected problems are skipped. So are the samples in `without`, which may not even be validated.
 
     Raises:
         SampleFileError: before the first sample, if the file cannot be read; later, if a line is invalid or names an
             unknown problem; at the end, if there was no sample of the chosen problems. The message is one line,
             ``FILE:LINE: what is wrong; …``.
     """
-    for answer, key in _numbered(path, problem_set, without):
+    for answer, key in _read_numbered_samples(path, problem_set, without):
         yield Sample(*key, **answer.fields)
 
 
 def raw_samples(path: str, problem_set: ProblemSet) -> Iterator[RawSample]:
     """Yield the same samples as `read_samples`, each with its record in the file."""
-    for answer, key in _numbered(path, problem_set):
+    for answer, key in _read_numbered_samples(path, problem_set):
         yield RawSample(Sample(*key, **answer.fields), answer.record)
 
 
-def _numbered(
+def _read_numbered_samples(
     path: str, problem_set: ProblemSet, without: Container[SampleKey] = ()
 ) -> Iterator[tuple[GivenSample, SampleKey]]:
     source = Source(path, SampleFileError, COLUMNS)
-    chosen = {problem.id for problem in problem_set.problems}
-    with_prose_prompt = {
+    selected_ids = {problem.id for problem in problem_set.problems}
+    prose_prompt_ids = {
         problem.id for problem in problem_set.problems if not problem.prompt_is_code and is_prose(problem.prompt)
     }
     prefixes = {problem.id: problem.prompt.strip() for problem in problem_set.problems if problem.suffix is not None}
     ids, indices = ProblemIds(problem_set), SampleIndices()
-    seen = selected = 0
+    total_count = selected_count = 0
     if os.path.isdir(path):
         answers = read_folder(path, source, problem_set)
     else:
         answers = read_file(path, source, problem_set, partial(indices.skip, without) if without else None)
     for answer in answers:
-        seen += 1
+        total_count += 1
         problem_id = ids.find(answer)
-        if problem_id in chosen:
-            selected += 1
+        if problem_id in selected_ids:
+            selected_count += 1
             key = problem_id, indices.next(problem_id, answer)
-            if problem_id in with_prose_prompt and answer.fields["form"] is SampleForm.COMPLETION:
-                answer.fields["form"] = SampleForm.SOLUTION  # no program begins with the question
+            if problem_id in prose_prompt_ids and answer.fields["form"] is SampleForm.COMPLETION:
+                answer.fields["form"] = SampleForm.SOLUTION  # a prose prompt cannot be continued as code
             prefix, text = prefixes.get(problem_id), answer.fields["text"]
             if prefix and answer.fields["form"] is SampleForm.SOLUTION and text.lstrip().startswith(prefix):
-                answer.fields["form"] = SampleForm.PROGRAM  # its gap is filled already
+                answer.fields["form"] = SampleForm.PROGRAM  # the text already includes the prefix
             if key not in without:
                 yield answer, key
-    if seen == 0:
+    if total_count == 0:
         raise source.bad("there is no sample in it; write one JSON object a line: 'task_id' and 'solution'")
-    if selected == 0:
-        raise source.bad(f"it has no sample for the {pluralise(len(chosen), 'selected problem')}; select more")
+    if selected_count == 0:
+        raise source.bad(f"it has no sample for the {pluralise(len(selected_ids), 'selected problem')}; select more")
 
 
 def count_samples(path: str, problem_set: ProblemSet) -> Counter[str]:
@@ -98,4 +98,4 @@ def count_samples(path: str, problem_set: ProblemSet) -> Counter[str]:
     This reads the whole file, so that errors in it are found before judging starts. The file cannot be a pipe, because
     it is read again later.
     """
-    return Counter(problem_id for _, (problem_id, _) in _numbered(path, problem_set))
+    return Counter(problem_id for _, (problem_id, _) in _read_numbered_samples(path, problem_set))

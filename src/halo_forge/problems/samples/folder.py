@@ -19,21 +19,23 @@ from halo_forge._util.cache import file_sha256
 from halo_forge._util.files import Source, as_record, open_file, read_items, read_text
 from halo_forge.errors import SampleFileError, quote
 from halo_forge.problems.base import ProblemSet
-from halo_forge.problems.samples.formats import GivenSample, ProblemIds, read_file, text_answer, texts_key
+from halo_forge.problems.samples.formats import GivenSample, ProblemIds, list_format_key, read_file, text_answer
 from halo_forge.types import SampleForm
 from halo_forge.types.languages import ENDINGS
 
-_PROGRAM = re.compile(rf"[0-9]{{1,9}}\.({'|'.join(ENDINGS)})(\.gz)?")
-_COMPLETIONS = re.compile(r"(?!.*\.results\.json)[^.].*\.json(\.gz)?")
+_PROGRAM_FILE = re.compile(rf"[0-9]{{1,9}}\.({'|'.join(ENDINGS)})(\.gz)?")
+_COMPLETIONS_FILE = re.compile(r"(?!.*\.results\.json)[^.].*\.json(\.gz)?")
 
 
 def read_folder(path: str, source: Source, problem_set: ProblemSet) -> Iterator[GivenSample]:
-    programs, completions = _programs(path, source), _completions(path, source)
+    programs, completions = _program_files(path, source), _completion_files(path, source)
     if programs and completions:
-        message = f"it holds programs ({_inside(path, programs[0])}) and completions ({_inside(path, completions[0])})"
+        message = (
+            f"it holds programs ({_relative(path, programs[0])}) and completions ({_relative(path, completions[0])})"
+        )
         raise source.bad(f"{message}; keep them apart")
     if not programs and not completions:
-        with open_file(path, source):  # raises the error that names a file to use instead
+        with open_file(path, source):  # fails on a directory, with an error that suggests a file
             return
     ids, languages = ProblemIds(problem_set), {problem.id: problem.language for problem in problem_set.problems}
     for program in programs:
@@ -56,25 +58,24 @@ def fingerprint(path: str) -> str:
     if not os.path.isdir(path):
         return file_sha256(Path(path))
     source = Source(path, SampleFileError)
-    whole = hashlib.sha256()
-    for file in [*_programs(path, source), *_completions(path, source)]:
-        whole.update(f"{_inside(path, file)}\0{file_sha256(file)}\n".encode("utf-8", "surrogateescape"))
-    return whole.hexdigest()
+    digest = hashlib.sha256()
+    for file in [*_program_files(path, source), *_completion_files(path, source)]:
+        digest.update(f"{_relative(path, file)}\0{file_sha256(file)}\n".encode("utf-8", "surrogateescape"))
+    return digest.hexdigest()
 
 
-def _programs(path: str, source: Source) -> list[Path]:
+def _program_files(path: str, source: Source) -> list[Path]:
     """All files ``PROBLEM/NUMBER.EXTENSION`` in a folder, sorted by problem and number."""
     folders = [entry for entry in _entries(Path(path), source) if entry.is_dir() and not entry.name.startswith(".")]
     files: list[Path] = []
     for folder in folders:
-        programs = [file for file in _entries(folder, source) if _PROGRAM.fullmatch(file.name) and file.is_file()]
+        programs = [file for file in _entries(folder, source) if _PROGRAM_FILE.fullmatch(file.name) and file.is_file()]
         files += sorted(programs, key=lambda file: (int(file.name.partition(".")[0]), file.name))
     return files
 
 
-def _completions(path: str, source: Source) -> list[Path]:
-    """MultiPL-E's files in a folder, sorted by name."""
-    files = (file for file in _entries(Path(path), source) if _COMPLETIONS.fullmatch(file.name) and file.is_file())
+def _completion_files(path: str, source: Source) -> list[Path]:
+    files = (file for file in _entries(Path(path), source) if _COMPLETIONS_FILE.fullmatch(file.name) and file.is_file())
     return [file for file in files if _is_multipl_e(file)]
 
 
@@ -83,7 +84,7 @@ def _is_multipl_e(file: Path) -> bool:
     try:
         with open_file(str(file), source) as stream:
             first = next(read_items(stream, source), None)
-        return first is not None and texts_key(as_record(first, source), source) == "completions"
+        return first is not None and list_format_key(as_record(first, source), source) == "completions"
     except SampleFileError:  # other JSON files, such as settings or results
         return False
 
@@ -91,10 +92,10 @@ def _is_multipl_e(file: Path) -> bool:
 def _entries(folder: Path, source: Source) -> list[Path]:
     try:
         return sorted(folder.iterdir())
-    except OSError as fault:
-        message = f"{quote(folder.name)} cannot be looked into: {fault.strerror}; check its permissions"
+    except OSError as error:
+        message = f"{quote(folder.name)} cannot be looked into: {error.strerror}; check its permissions"
         raise source.bad(message) from None
 
 
-def _inside(path: str, file: Path) -> str:
+def _relative(path: str, file: Path) -> str:
     return file.relative_to(path).as_posix()

@@ -49,7 +49,7 @@ class ListFormat(NamedTuple):
     form: SampleForm
 
 
-LIST_FORMATS = {  # by the key of the texts
+LIST_FORMATS = {  # keyed by the record key that holds the list
     "code_list": ListFormat("LiveCodeBench", "question_id", "id", SampleForm.SOLUTION),
     "completions": ListFormat("MultiPL-E", "name", "name", SampleForm.COMPLETION),
 }
@@ -60,11 +60,12 @@ _FORMS = {form.value: form for form in SampleForm}
 _FINISH_REASONS = {reason.value: reason for reason in FinishReason}
 _COUNT_KEYS = ("n_tokens", "prompt_tokens", "seed", "think_tokens")
 _OPTIONAL_KEYS = frozenset({"finish_reason", *_COUNT_KEYS})
+# A record with one of these keys is probably a problem, not a sample.
 _PROBLEM_KEYS = frozenset({"test", "tests", "test_list", "expected_output", "cases", "base_input"})
 # As a spreadsheet may write it: 1024, 1,024, 1 024 or 1024.0
 _WHOLE_NUMBER = re.compile(r"([0-9]{1,20}|[1-9][0-9]{0,2}(?:[.,\s][0-9]{3}){1,5})(?:[.,]0{1,2})?")
 COLUMNS = frozenset({*ID_KEYS, *TEXT_KEYS, *_OPTIONAL_KEYS, "form", "index", "instance_id", PATCH_KEY})
-# Reads only the id of the commonest kind of line, and refuses every line that may be numbered in another way.
+# A fast decoder that reads only ``task_id``. It rejects lines that have an ``index`` or a list of texts.
 _PLAIN_LINE: msgspec.json.Decoder[Any] = msgspec.json.Decoder(
     msgspec.defstruct("PlainLine", [(ID_KEYS[0], str), *((key, None, None) for key in ("index", *LIST_FORMATS))])
 )
@@ -91,25 +92,23 @@ class GivenSample:
     index: int | None = None
 
     def error(self, message: str) -> UserError:
-        """An error about this sample."""
         return self.source.bad(message, self.item)
 
 
 def text_answer(problem: str, text: str, form: SampleForm, source: Source, item: Item | None = None) -> GivenSample:
-    """An answer that has only a problem and a text."""
     return GivenSample(problem, {"text": text, "form": form}, {"task_id": problem, form.value: text}, source, item)
 
 
 def read_file(
     path: str, source: Source, problem_set: ProblemSet, skip: Callable[[bytes], bool] | None = None
 ) -> Iterator[GivenSample]:
-    """Yield the answers of a file in any supported format. For `skip`, see `read_items`."""
+    """Yield the samples of a file in any supported format. A JSONL line for which `skip` is true is not parsed."""
     with open_file(path, source) as stream:
         items = read_items(stream, source, skip, allows_spread=problem_set.problems[0].is_tree)
         first = next(items, None)
         if first is None:
             return
-        items, expected = itertools.chain([first], items), None
+        items, file_key = itertools.chain([first], items), None
         if _has_predictions_by_id(first):
             yield from _predictions_by_id(items, source)
             return
@@ -119,12 +118,12 @@ def read_file(
         for item in items:
             record = as_record(item, source)
             reject_nan(record, source)
-            key = texts_key(record, source)
-            expected = key if item is first else expected
-            if key != expected:
-                message = f"{_described(key)} in a file that began with {_described(expected)}; keep them apart"
+            key = list_format_key(record, source)
+            file_key = key if item is first else file_key
+            if key != file_key:
+                message = f"{_format_name(key)} in a file that began with {_format_name(file_key)}; keep them apart"
                 raise source.bad(message, record)
-            yield from [_plain(record, source)] if key is None else _texts(key, record, source)
+            yield from [_plain_sample(record, source)] if key is None else _list_samples(key, record, source)
 
 
 def _has_predictions_by_id(item: Item) -> bool:
@@ -150,10 +149,10 @@ def _prediction(record: Record, source: Source) -> GivenSample:
     if not isinstance(patch, str | None):
         raise source.bad(f"{PATCH_KEY!r} must be a string, not {json_type(patch)}", record)
     fields = {"text": patch or "", "form": SampleForm.PATCH}
-    return GivenSample(_problem("instance_id", record, source), fields, record.data, source, record)
+    return GivenSample(_problem_id("instance_id", record, source), fields, record.data, source, record)
 
 
-def texts_key(record: Record, source: Source) -> str | None:
+def list_format_key(record: Record, source: Source) -> str | None:
     """The format of a record as a key of `LIST_FORMATS`, or ``None`` for a plain sample."""
     data = record.data
     if LIST_FORMATS.keys().isdisjoint(data):
@@ -166,7 +165,7 @@ def texts_key(record: Record, source: Source) -> str | None:
     return list_keys[0] if list_keys else None
 
 
-def _described(key: str | None) -> str:
+def _format_name(key: str | None) -> str:
     return "a plain sample" if key is None else f"samples of {LIST_FORMATS[key].name}"
 
 
@@ -174,9 +173,9 @@ def _generations(items: Iterable[Item], source: Source, problem_set: ProblemSet)
     lists = list(items)
     chosen = [problem.id for problem in problem_set.problems]
     problems = problem_set.order or chosen
-    are_the_first = len(lists) == len(chosen) and set(problems[: len(lists)]) == set(chosen)
-    are_all = len(lists) == len(problems) or (len(lists) > len(problems) and not problem_set.is_read_whole)
-    if not are_all and not are_the_first:
+    covers_selection = len(lists) == len(chosen) and set(problems[: len(lists)]) == set(chosen)
+    covers_whole_set = len(lists) == len(problems) or (len(lists) > len(problems) and not problem_set.is_read_whole)
+    if not covers_whole_set and not covers_selection:
         message = f"programs for {len(lists)} problems, and {problem_set.name} has {len(problems)}"
         raise source.bad(f"{message}; score it with the problems it answers, all of them and in their order")
     for item, problem in zip(lists, problems, strict=False):
@@ -191,12 +190,11 @@ def _generations(items: Iterable[Item], source: Source, problem_set: ProblemSet)
             yield text_answer(problem, text, SampleForm.SOLUTION, source, item)
 
 
-def _texts(key: str, record: Record, source: Source) -> Iterator[GivenSample]:
-    """Yield one answer per text of a record that has a list of texts."""
+def _list_samples(key: str, record: Record, source: Source) -> Iterator[GivenSample]:
     _, id_key, noun, form = LIST_FORMATS[key]
     if id_key not in record.data:
         raise source.bad(f"{key!r} without {id_key!r}; add the {noun} of the problem that it answers", record)
-    problem, texts = _problem(id_key, record, source), record.data[key]
+    problem, texts = _problem_id(id_key, record, source), record.data[key]
     if not isinstance(texts, list):
         raise source.bad(f"{key!r} must be a list of strings, not {json_type(texts)}", record)
     for text in texts:
@@ -206,17 +204,17 @@ def _texts(key: str, record: Record, source: Source) -> Iterator[GivenSample]:
         yield text_answer(problem, text, form, source, record)
 
 
-def _plain(record: Record, source: Source) -> GivenSample:
+def _plain_sample(record: Record, source: Source) -> GivenSample:
     data = record.data
-    id_key = _first(data, ID_KEYS)
+    id_key = _first_present_key(data, ID_KEYS)
     if PATCH_KEY in data or (id_key is None and "instance_id" in data):
         return _prediction(record, source)
     if id_key is None:
         raise source.bad("no 'task_id'; add the id of the problem that it answers", record)
-    if not _PROBLEM_KEYS.isdisjoint(data) and _first(data, TEXT_KEYS[:2]) is None:
+    if not _PROBLEM_KEYS.isdisjoint(data) and _first_present_key(data, TEXT_KEYS[:2]) is None:
         raise source.bad("a problem, not an answer to one; name a file of samples", record)
-    problem = _problem(id_key, record, source)
-    key = _first(data, TEXT_KEYS)
+    problem = _problem_id(id_key, record, source)
+    key = _first_present_key(data, TEXT_KEYS)
     if key is None and (key := next((name for name in TEXT_KEYS if name in record.columns), None)):
         data = {**data, key: ""}  # an empty cell: the model wrote nothing
     if key is None:
@@ -225,24 +223,24 @@ def _plain(record: Record, source: Source) -> GivenSample:
     if not isinstance(text, str):
         raise source.bad(f"{key!r} must be a string, not {json_type(text)}", record)
     fields: JSONObject = {"text": text, "form": _form(record, source) if key == "text" else _FORMS[key]}
-    index = _count(data.get("index")) if key == "text" else None
+    index = _parse_count(data.get("index")) if key == "text" else None
     if key == "text" and index is None and data.get("index") is not None:
         raise source.bad("'index' must be a whole number, 0 or more", record)
     if not _OPTIONAL_KEYS.isdisjoint(data):  # saves time on large files
         reason = data.get("finish_reason")
         fields["finish_reason"] = _FINISH_REASONS.get(str(reason), FinishReason.UNKNOWN)
-        fields.update({name: _count(data.get(name)) for name in _COUNT_KEYS})
+        fields.update({name: _parse_count(data.get(name)) for name in _COUNT_KEYS})
     return GivenSample(problem, fields, data, source, record, index)
 
 
-def _first(data: JSONObject, keys: tuple[str, ...]) -> str | None:
+def _first_present_key(data: JSONObject, keys: tuple[str, ...]) -> str | None:
     for key in keys:  # a generator would take several times as long, and there are many samples
         if data.get(key) is not None:
             return key
     return None
 
 
-def _problem(key: str, record: Record, source: Source) -> str:
+def _problem_id(key: str, record: Record, source: Source) -> str:
     """The id of the problem that a record names under `key`; integers are converted."""
     value = number_as_text(whole_number(record.data[key]))
     if not isinstance(value, str):
@@ -258,7 +256,7 @@ def _form(record: Record, source: Source) -> SampleForm:
         raise source.bad(f"'form' must be one of: {', '.join(SampleForm)}", record) from None
 
 
-def _count(value: object) -> int | None:
+def _parse_count(value: object) -> int | None:
     """A number or a numeric string as an integer of at least 0, otherwise ``None``. ``True`` is not accepted."""
     if isinstance(value, str) and (match := _WHOLE_NUMBER.fullmatch(value.strip())):
         return int(re.sub(r"\D", "", match[1]))
@@ -296,19 +294,19 @@ class SampleIndices:
 
     def __init__(self) -> None:
         self._counts: defaultdict[str, int] = defaultdict(int)
-        self._given = SampleKeys()
-        self._with_index: set[str] = set()
+        self._explicit_keys = SampleKeys()
+        self._ids_with_index: set[str] = set()
 
     def skip(self, known: Container[SampleKey], line: bytes) -> bool:
-        """Count a line of JSONL if its id alone shows that it is one of the `known` samples. Returns whether it did.
+        """Skip a JSONL line without parsing it fully, if it is one of the `known` samples. Returns whether it did.
 
-        This takes a quarter of the time of reading and checking the sample.
+        A skipped line still advances its problem's count. This takes a quarter of the time of a full parse.
         """
         try:
             problem_id = _PLAIN_LINE.decode(line).task_id
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
             return False
-        index = self._counts.get(problem_id)  # only ids that `next` has seen: chosen ones, in their exact spelling
+        index = self._counts.get(problem_id)  # known only after `next` has seen this exact spelling
         if index is None or (problem_id, index) not in known:
             return False
         self._counts[problem_id] = index + 1
@@ -317,13 +315,13 @@ class SampleIndices:
     def next(self, problem_id: str, answer: GivenSample) -> int:
         """The index of the next sample of a problem."""
         index = answer.index
-        if problem_id in (self._with_index if index is None else self._counts):
+        if problem_id in (self._ids_with_index if index is None else self._counts):
             raise answer.error(f"only some samples of {quote(problem_id)} have an 'index'; give it to all or to none")
         if index is None:
             self._counts[problem_id] += 1
             return self._counts[problem_id] - 1
-        if (problem_id, index) in self._given:
+        if (problem_id, index) in self._explicit_keys:
             raise answer.error(f"sample {index} of {quote(problem_id)} came before; remove one of them or its 'index'")
-        self._given.add((problem_id, index))
-        self._with_index.add(problem_id)
+        self._explicit_keys.add((problem_id, index))
+        self._ids_with_index.add(problem_id)
         return index
