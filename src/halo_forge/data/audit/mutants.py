@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from itertools import chain
 
-_OTHER_OPERATOR: dict[type, type] = {
+_SWAPPED_OPERATOR: dict[type, type] = {
     ast.Add: ast.Sub,
     ast.Sub: ast.Add,
     ast.Mult: ast.Add,
@@ -37,9 +37,9 @@ _OTHER_OPERATOR: dict[type, type] = {
     ast.Is: ast.IsNot,
     ast.IsNot: ast.Is,
 }
-_OTHER_FUNCTION = {"min": "max", "max": "min", "any": "all", "all": "any"}
-_LARGEST_CHANGED = 100  # larger numbers are mostly sizes and infinities, where adding 1 changes nothing
-_NEVER_RUN = ("annotation", "returns", "decorator_list")  # fields of a node that are not mutated
+_SWAPPED_FUNCTION = {"min": "max", "max": "min", "any": "all", "all": "any"}
+_MAX_MUTATED_INT = 100  # larger numbers are mostly sizes and infinities, where adding 1 changes nothing
+_SKIPPED_FIELDS = ("annotation", "returns", "decorator_list")  # fields of a node that are not mutated
 _MAX_SHOWN_CHARS = 60
 
 
@@ -53,55 +53,55 @@ def mutants(tree: ast.Module, limit: int, *, first_line: int = 1, runs_as_main: 
     """Up to `limit` mutants of a program. The same program always gives the same mutants.
 
     Args:
-        first_line: earlier lines stay as they are.
+        first_line: lines before this one are not mutated.
         runs_as_main: whether the code under ``if __name__ == "__main__"`` runs.
     """
     changes = [
         (node, *change)
-        for node in _nodes(tree, runs_as_main=runs_as_main)
+        for node in _mutable_nodes(tree, runs_as_main=runs_as_main)
         if getattr(node, "lineno", 0) >= first_line
         for change in _changes(node)
     ]
     result = []
     for index in sorted(random.Random(0).sample(range(len(changes)), min(limit, len(changes)))):
         node, name, value = changes[index]
-        before, original = _shown(node), getattr(node, name)
+        before, original = _preview(node), getattr(node, name)
         setattr(node, name, value)
-        result.append(Mutant(ast.unparse(tree), f"line {getattr(node, 'lineno', 0)}: {before} -> {_shown(node)}"))
+        result.append(Mutant(ast.unparse(tree), f"line {getattr(node, 'lineno', 0)}: {before} -> {_preview(node)}"))
         setattr(node, name, original)
     return result
 
 
-def _nodes(node: ast.AST, *, runs_as_main: bool) -> Iterator[ast.AST]:
+def _mutable_nodes(node: ast.AST, *, runs_as_main: bool) -> Iterator[ast.AST]:
     if isinstance(node, ast.If) and "__name__" in ast.unparse(node.test):
         children = list[ast.AST](node.body if runs_as_main else [])
     else:
         yield node
-        values = (value for name, value in ast.iter_fields(node) if name not in _NEVER_RUN)
+        values = (value for name, value in ast.iter_fields(node) if name not in _SKIPPED_FIELDS)
         listed = chain.from_iterable(value if isinstance(value, list) else [value] for value in values)
         children = [child for child in listed if isinstance(child, ast.AST) and not isinstance(child, ast.Assert)]
     for child in children:
-        yield from _nodes(child, runs_as_main=runs_as_main)
+        yield from _mutable_nodes(child, runs_as_main=runs_as_main)
 
 
 def _changes(node: ast.AST) -> Iterator[tuple[str, object]]:
     """Yield the possible mutations of a node, each as the name of a field and its new value."""
     match node:
-        case ast.BinOp(op=op) | ast.AugAssign(op=op) | ast.BoolOp(op=op) if type(op) in _OTHER_OPERATOR:
-            yield "op", _OTHER_OPERATOR[type(op)]()
+        case ast.BinOp(op=op) | ast.AugAssign(op=op) | ast.BoolOp(op=op) if type(op) in _SWAPPED_OPERATOR:
+            yield "op", _SWAPPED_OPERATOR[type(op)]()
         case ast.Compare(ops=ops):
             for index, comparison in enumerate(ops):
-                yield "ops", [*ops[:index], _OTHER_OPERATOR[type(comparison)](), *ops[index + 1 :]]
+                yield "ops", [*ops[:index], _SWAPPED_OPERATOR[type(comparison)](), *ops[index + 1 :]]
         case ast.UnaryOp(op=ast.Not(), operand=operand):
             yield "operand", ast.UnaryOp(ast.Not(), operand)
         case ast.Constant(value=bool(value)):
             yield "value", not value
-        case ast.Constant(value=int(value)) if value <= _LARGEST_CHANGED:
+        case ast.Constant(value=int(value)) if value <= _MAX_MUTATED_INT:
             yield "value", value + 1
-        case ast.Call(func=ast.Name(id=name)) if name in _OTHER_FUNCTION:
-            yield "func", ast.Name(_OTHER_FUNCTION[name], ast.Load())
+        case ast.Call(func=ast.Name(id=name)) if name in _SWAPPED_FUNCTION:
+            yield "func", ast.Name(_SWAPPED_FUNCTION[name], ast.Load())
 
 
-def _shown(node: ast.AST) -> str:
+def _preview(node: ast.AST) -> str:
     text = ast.unparse(node)
     return text if len(text) <= _MAX_SHOWN_CHARS else f"{text[: _MAX_SHOWN_CHARS - 1]}…"

@@ -12,7 +12,7 @@ from pydantic import BaseModel
 from halo_forge.answers.extract import extract_program, labelled_language
 from halo_forge.data.audit import trivial
 from halo_forge.data.audit.mutants import mutants
-from halo_forge.data.audit.several_answers import why_checker
+from halo_forge.data.audit.several_answers import why_needs_checker
 from halo_forge.data.from_repo.commits.review import why_unfair
 from halo_forge.runs.submissions import SubmissionJudge
 from halo_forge.tasks.registry import kind_of
@@ -20,7 +20,7 @@ from halo_forge.types import Language, Limits, Outcome, Problem, Sample, SampleF
 from halo_forge.verifiers.base import Verifier
 from halo_forge.verifiers.verdict import judge
 
-MUTANTS = 20  # of one reference, at most
+MUTANTS = 20  # the maximum per reference solution
 _MIN_MUTANTS = 5  # with fewer, the share that the tests catch means little
 # A mutant's time limit is this multiple of the reference's time, since many mutants loop for ever.
 _MUTANT_TIME_FACTOR = 10
@@ -42,7 +42,7 @@ class AuditFinding(StrEnum):
     UNFAIR_TASK = "unfair_task"
 
 
-Finding = AuditFinding  # the released name
+Finding = AuditFinding  # alias for the name in earlier releases
 
 
 class SubmissionMismatch(BaseModel):
@@ -54,7 +54,7 @@ class SubmissionMismatch(BaseModel):
     may_be_too_slow: bool
 
 
-Difference = SubmissionMismatch  # the released name
+Difference = SubmissionMismatch  # alias for the name in earlier releases
 
 
 class ProblemAudit(BaseModel):
@@ -97,7 +97,7 @@ class Auditor:
             if reasons := list(why_unfair(problem)):
                 audit.findings[AuditFinding.UNFAIR_TASK] = "\n".join(reasons)
             return audit
-        if (reason := why_checker(problem, reference)) is not None:
+        if (reason := why_needs_checker(problem, reference)) is not None:
             audit.findings[AuditFinding.NEEDS_CHECKER] = reason
         self._check_submissions(problem, audit)
         problem, tree = replace(problem, stop_at_first_failure=True), _python_reference(problem)
@@ -118,12 +118,12 @@ class Auditor:
         if worse.outcome is Outcome.JUDGE_ERROR:
             audit.findings[AuditFinding.NOT_JUDGED] = worse.detail
         elif not worse.passed:
-            is_alike = (first.outcome, first.tests_passed) == (second.outcome, second.tests_passed)
-            audit.findings[AuditFinding.REFERENCE_FAILS if is_alike else AuditFinding.FLAKY] = worse.detail
+            is_repeatable = (first.outcome, first.tests_passed) == (second.outcome, second.tests_passed)
+            audit.findings[AuditFinding.REFERENCE_FAILS if is_repeatable else AuditFinding.FLAKY] = worse.detail
         return worse
 
     def _check_empty_gap(self, problem: Problem, audit: ProblemAudit) -> None:
-        """A gap has no other trivial answer. It gets no mutants, which would mostly change the given code."""
+        """Check that an empty fill-in-the-middle answer fails. Mutants would mostly alter given code."""
         if judge(self._verifier, problem, Sample(problem.id, 0, "", SampleForm.COMPLETION)).passed:
             audit.findings[AuditFinding.EMPTY_PASSES] = "the program passes with an empty gap"
 
@@ -162,25 +162,25 @@ class Auditor:
                     audit.findings.setdefault(AuditFinding.RIGHT_SUBMISSION_FAILS, submission.name)
 
     def _check_trivial(self, problem: Problem, reference: ast.Module | None, audit: ProblemAudit) -> None:
-        empty, constants = ["pass"], {}
+        empty_programs, constant_programs = ["pass"], {}
         if problem.cases and problem.tests is None and problem.custom is None:
             if (output := trivial.constant_output(problem)) is not None:
-                constants[f"print({output!r}, end='')"] = f"it prints {output.strip()[:40]!r}"
+                constant_programs[f"print({output!r}, end='')"] = f"it prints {output.strip()[:40]!r}"
             passes = self._program_passes
         elif problem.language is Language.PYTHON:
-            empty += filter(None, [trivial.returning("None", problem, reference)])
+            empty_programs += filter(None, [trivial.constant_program("None", problem, reference)])
             for result in trivial.constant_results(problem.tests or ""):
-                if (program := trivial.returning(result, problem, reference)) is not None:
-                    constants[program] = f"it returns {result[:40]}"
+                if (program := trivial.constant_program(result, problem, reference)) is not None:
+                    constant_programs[program] = f"it returns {result[:40]}"
             passes = self._answer_passes
         else:
-            nothing = Sample(problem.id, 0, "\n", SampleForm.COMPLETION)
-            if problem.prompt_is_code and judge(self._verifier, problem, nothing).passed:
+            empty_sample = Sample(problem.id, 0, "\n", SampleForm.COMPLETION)
+            if problem.prompt_is_code and judge(self._verifier, problem, empty_sample).passed:
                 audit.findings[AuditFinding.EMPTY_PASSES] = "the prompt passes as it is"
             return
-        if any(passes(problem, program) for program in empty):
+        if any(passes(problem, program) for program in empty_programs):
             audit.findings[AuditFinding.EMPTY_PASSES] = "an answer that does nothing passes"
-        elif what := next((what for program, what in constants.items() if passes(problem, program)), None):
+        elif what := next((what for program, what in constant_programs.items() if passes(problem, program)), None):
             audit.findings[AuditFinding.CONSTANT_PASSES] = what
 
     def _program_passes(self, problem: Problem, source: str) -> bool:
@@ -201,16 +201,16 @@ class Auditor:
             limit_s = min(limit_s, max(1.0, _MUTANT_TIME_FACTOR * reference.cpu_s))
         problem = replace(problem, limits=replace(problem.limits, cpu_s=limit_s))
         if not self._answer_passes(problem, ast.unparse(tree)):
-            return  # every mutant would seem to be caught
+            return  # even the unmutated source fails, so every mutant would count as caught
         prompt_lines = problem.prompt.count("\n") if problem.solution_form is SampleForm.COMPLETION else 0
-        changed = mutants(tree, MUTANTS, first_line=prompt_lines + 1, runs_as_main=problem.tests is None)
-        verdicts = [self._verdict(problem, mutant.source) for mutant in changed]
-        missed = [mutant.change for mutant, verdict in zip(changed, verdicts, strict=True) if verdict.passed]
+        mutated = mutants(tree, MUTANTS, first_line=prompt_lines + 1, runs_as_main=problem.tests is None)
+        verdicts = [self._verdict(problem, mutant.source) for mutant in mutated]
+        missed = [mutant.change for mutant, verdict in zip(mutated, verdicts, strict=True) if verdict.passed]
         caught = sum(verdict.score == 0 for verdict in verdicts)
         audit.mutants_caught, audit.mutants_missed = caught, missed
-        judged = caught + len(missed)
-        if judged >= _MIN_MUTANTS and caught < len(missed):
-            audit.findings[AuditFinding.MUTANTS_PASS] = f"{len(missed)} of {judged} pass, such as {missed[0]}"
+        judged_count = caught + len(missed)
+        if judged_count >= _MIN_MUTANTS and caught < len(missed):
+            audit.findings[AuditFinding.MUTANTS_PASS] = f"{len(missed)} of {judged_count} pass, such as {missed[0]}"
 
 
 def _python_reference(problem: Problem) -> ast.Module | None:

@@ -34,8 +34,7 @@ class AuditFiles:
     def at(cls, ids: Path) -> AuditFiles:
         """The audit files for the path `ids`. The folder and the JSONL file are created if they are missing.
 
-        Raises:
-            UserError: they cannot be written, or `ids` is not from an audit.
+        Raises `UserError` if they cannot be written, or if `ids` exists and was not written by an audit.
         """
         if ids.is_dir() or not ids.name:
             raise UserError(f"--output {quote_path(str(ids))}: a directory; name a file, such as keep.txt")
@@ -57,52 +56,49 @@ def audit_set(
     with_mutants: bool = False,
     fresh: bool = False,
 ) -> list[ProblemAudit]:
-    """The audit of each problem, in the order of the set.
+    """The audit of each problem, in the order of the set. With `fresh`, stored audits are not reused.
 
-    Args:
-        on_progress: called with the numbers of audited and of flawed problems. The first call counts stored audits.
-        fresh: audit every problem again.
-
-    Raises:
-        Cancelled: `cancel` was set. Finished problems are kept.
+    `on_progress` gets the numbers of audited and of flawed problems; the first call counts the stored audits. Raises
+    `Cancelled` if `cancel` is set. Finished audits are kept.
     """
     problems = judging.problems.problems
     auditor = Auditor(judging.verifier, judging.context.limits, with_mutants=with_mutants)
-    judged_by = {name: value for name, value in judging.identity().items() if name != "problems"}
-    settings = json.dumps([__version__, JUDGE_REVISION, judged_by, with_mutants], sort_keys=True)
+    judge_identity = {name: value for name, value in judging.identity().items() if name != "problems"}
+    settings = json.dumps([__version__, JUDGE_REVISION, judge_identity, with_mutants], sort_keys=True)
     with ExitStack() as stack:
-        stored: dict[str, ProblemAudit] = {}
+        stored_audits: dict[str, ProblemAudit] = {}
         journal = None
         if files is not None:
             stack.callback(disk.unlock, disk.lock(files.lines))
             disk.repair_tail(files.lines, _decode)
-            stored = {audit.id: audit for _, audit in decode_lines(files.lines, _decode) if audit is not None}
+            stored_audits = {audit.id: audit for _, audit in decode_lines(files.lines, _decode) if audit is not None}
             journal = stack.enter_context(closing(disk.Appender(files.lines)))
-        keys = {problem.id: _key(problem, settings) for problem in problems}
-        done = {
+        keys = {problem.id: _cache_key(problem, settings) for problem in problems}
+        audits_by_id = {
             name: audit
-            for name, audit in stored.items()
+            for name, audit in stored_audits.items()
             if not fresh and audit.key == keys.get(name) and AuditFinding.NOT_JUDGED not in audit.findings
         }
-        flawed = sum(bool(audit.findings) for audit in done.values())
-        on_progress(len(done), flawed)
+        flawed_count = sum(bool(audit.findings) for audit in audits_by_id.values())
+        on_progress(len(audits_by_id), flawed_count)
         pool = ThreadPoolExecutor(judging.workers)
         stack.callback(pool.shutdown, cancel_futures=True)
-        waiting = [problem for problem in problems if problem.id not in done]
-        for future in as_completed([pool.submit(auditor.audit, problem) for problem in waiting]):
+        pending = [problem for problem in problems if problem.id not in audits_by_id]
+        for future in as_completed([pool.submit(auditor.audit, problem) for problem in pending]):
             audit = future.result()
             if cancel.is_set():
                 raise Cancelled("stopped")
             audit.key = keys[audit.id]
-            done[audit.id] = audit
-            flawed += bool(audit.findings)
+            audits_by_id[audit.id] = audit
+            flawed_count += bool(audit.findings)
             if journal is not None:
                 journal.append(_encode(audit))
-            on_progress(len(done), flawed)
-        audits = [done[problem.id] for problem in problems]
+            on_progress(len(audits_by_id), flawed_count)
+        audits = [audits_by_id[problem.id] for problem in problems]
         if files is not None:
-            others = (audit for audit in stored.values() if audit.id not in done)  # beyond this --limit
-            disk.atomic_write(files.lines, map(_encode, (*audits, *others)))
+            # Keep the stored audits of problems outside the current selection, such as those beyond --limit.
+            unselected = (audit for audit in stored_audits.values() if audit.id not in audits_by_id)
+            disk.atomic_write(files.lines, map(_encode, (*audits, *unselected)))
             disk.atomic_write(files.ids, (f"{name}\n".encode(errors="replace") for name in worth_keeping(audits)))
     return audits
 
@@ -112,10 +108,10 @@ def worth_keeping(audits: Sequence[ProblemAudit]) -> list[str]:
     return [audit.id for audit in audits if not audit.findings]
 
 
-def _key(problem: Problem, settings: str) -> str:
+def _cache_key(problem: Problem, settings: str) -> str:
     submissions = [(item.name, item.language, item.source, item.expected) for item in problem.submissions]
-    decisive = json.dumps([settings, problem.hash, problem.solution, problem.solution_form, submissions])
-    return hashlib.sha256(decisive.encode()).hexdigest()[:16]
+    inputs = json.dumps([settings, problem.hash, problem.solution, problem.solution_form, submissions])
+    return hashlib.sha256(inputs.encode()).hexdigest()[:16]
 
 
 def _encode(audit: ProblemAudit) -> bytes:

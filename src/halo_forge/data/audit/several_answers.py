@@ -10,28 +10,28 @@ import re
 
 from halo_forge.types import Outcome, Problem, TestStyle, Verdict
 
-_GIVE = r"(?:print|output|return|find|give|choose|display|report|submit|restore)"
+_OUTPUT_VERB = r"(?:print|output|return|find|give|choose|display|report|submit|restore)"
 _ANY_ANSWER = re.compile(  # "print any of them", "any order is accepted", "if there are multiple answers, … any"
-    rf"\b{_GIVE} (?:any|either)(?: one)?(?: of (?:them|these|those|the\b)|[.,)]| such\b"
+    rf"\b{_OUTPUT_VERB} (?:any|either)(?: one)?(?: of (?:them|these|those|the\b)|[.,)]| such\b"
     r"| (?:valid|possible|correct|optimal|solution|answer)\b)"
     r"|\bany(?: \w+){0,4} (?:will|would|is|are|can|may)(?: also)?(?: be)? (?:accepted|acceptable|considered correct)"
     rf"|\b(?:multiple|several|many|more than one)(?: \w+){{0,2}} (?:answers?|solutions?)\b[^.]{{0,80}}\bany\b"
-    rf"|\b{_GIVE}(?:ed)?\b(?:(?!\bif\b|\btrue\b|\bnumber of\b)[^.]){{0,120}}\bin (?:any|arbitrary) order",
+    rf"|\b{_OUTPUT_VERB}(?:ed)?\b(?:(?!\bif\b|\btrue\b|\bnumber of\b)[^.]){{0,120}}\bin (?:any|arbitrary) order",
     re.IGNORECASE,
 )
 _TOLERANCE = re.compile(r"(?:absolute|relative)(?: \w+){0,2} (?:error|difference|precision)", re.IGNORECASE)
 _DECIMAL = re.compile(r"\d\.\d")
 _MARKUP = re.compile(r"[*_`$]|</?\w+>|\\\w+\{|[{}]")  # of Markdown, HTML and LaTeX
-# What tests use to accept several answers.
-_LENIENT = re.compile(
+# Constructs with which tests accept several answers, such as sorted(…) or ``f(x) in [a, b]``.
+_LENIENT_TEST = re.compile(
     r"\b(?:sorted|set|frozenset|Counter|assertCountEqual|assertIn|all|any)\(|\)\s+in\s+[\[({]|\.sort\("
 )
 
 
-def why_checker(problem: Problem, reference: Verdict | None) -> str | None:
+def why_needs_checker(problem: Problem, reference: Verdict | None) -> str | None:
     """Why the problem seems to need a checker or a tolerance; ``None`` if nothing suggests that."""
     compares_output = problem.test_style is TestStyle.OUTPUT
-    if not compares_output and (problem.tests is None or _LENIENT.search(problem.tests)):
+    if not compares_output and (problem.tests is None or _LENIENT_TEST.search(problem.tests)):
         return None
     statement = " ".join(_MARKUP.sub("", problem.prompt).split())
     if (phrase := _ANY_ANSWER.search(statement)) is not None:
@@ -42,10 +42,10 @@ def why_checker(problem: Problem, reference: Verdict | None) -> str | None:
     if is_exact and (phrase := _TOLERANCE.search(statement)) is not None:
         has_decimals = any(_DECIMAL.search(case.expected_output) for case in problem.cases)
         return f'its statement speaks of "{phrase[0]}", and numbers are compared exactly' if has_decimals else None
-    return None if reference is None else _nearly_expected(problem, reference)
+    return None if reference is None else _explain_near_miss(problem, reference)
 
 
-def _nearly_expected(problem: Problem, verdict: Verdict) -> str | None:
+def _explain_near_miss(problem: Problem, verdict: Verdict) -> str | None:
     if verdict.outcome is not Outcome.WRONG_ANSWER or verdict.case is None or verdict.stdout is None:
         return None
     expected, printed = problem.cases[verdict.case - 1].expected_output.split(), verdict.stdout.split()

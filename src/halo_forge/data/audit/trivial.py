@@ -15,12 +15,11 @@ from collections.abc import Iterator
 from halo_forge.types import Problem
 
 _LONGEST_CONSTANT = 1 << 20  # characters
-_CALLED = re.compile(r"(?:(\w+)\(\)\.)?(\w+)")  # f, or Solution().f
-_EQUALITY = ("assertEqual", "assertEquals", "assertIs", "assertAlmostEqual", "assertListEqual", "assertCountEqual")
+_ENTRY_POINT = re.compile(r"(?:(\w+)\(\)\.)?(\w+)")  # f, or Solution().f
+_EQUAL_METHODS = ("assertEqual", "assertEquals", "assertIs", "assertAlmostEqual", "assertListEqual", "assertCountEqual")
 
 
 def parsed(source: str) -> ast.Module | None:
-    """The syntax tree of Python source; ``None`` if it cannot be parsed."""
     try:
         return ast.parse(source)
     except (SyntaxError, ValueError, RecursionError, MemoryError):
@@ -42,7 +41,7 @@ def constant_results(tests: str) -> list[str]:
     return [expected.most_common(1)[0][0]] if expected else ["True", "False"]
 
 
-def returning(result: str, problem: Problem, reference: ast.Module | None) -> str | None:
+def constant_program(result: str, problem: Problem, reference: ast.Module | None) -> str | None:
     """A program whose functions do nothing but return `result`; ``None`` if their names are not known."""
     if reference is not None:
         tree = copy.deepcopy(reference)
@@ -50,23 +49,22 @@ def returning(result: str, problem: Problem, reference: ast.Module | None) -> st
         for node in functions:
             node.body = ast.parse("pass" if node.name == "__init__" else f"return {result}").body
         return ast.unparse(tree) if functions else None  # otherwise it would be the reference itself
-    if (called := _CALLED.fullmatch(problem.entry_point or "")) is None:
+    if (match := _ENTRY_POINT.fullmatch(problem.entry_point or "")) is None:
         return None
-    function = f"def {called[2]}(*args, **kwargs): return {result}"
-    return function if called[1] is None else f"class {called[1]}:\n    {function}"
+    function = f"def {match[2]}(*args, **kwargs): return {result}"
+    return function if match[1] is None else f"class {match[1]}:\n    {function}"
 
 
 def _expected_literals(tests: ast.Module) -> Iterator[str]:
     for node in ast.walk(tests):
         match node:
             case ast.Assert(test=ast.Compare(left=left, ops=[ast.Eq() | ast.Is()], comparators=[right])):
-                yield from _literal(right, left)
-            case ast.Call(func=ast.Attribute(attr=name), args=[left, right, *_]) if name in _EQUALITY:
-                yield from _literal(right, left)
+                yield from _first_literal(right, left)
+            case ast.Call(func=ast.Attribute(attr=name), args=[left, right, *_]) if name in _EQUAL_METHODS:
+                yield from _first_literal(right, left)
 
 
-def _literal(*sides: ast.expr) -> Iterator[str]:
-    """Yield the source code of the first expression in `sides` that is a Python literal, if there is one."""
+def _first_literal(*sides: ast.expr) -> Iterator[str]:
     for side in sides:
         try:
             ast.literal_eval(side)

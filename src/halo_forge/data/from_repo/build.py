@@ -1,4 +1,4 @@
-"""Runs ``data from-repo``: chooses between tasks from commits (`commits`) and from functions, and makes the latter."""
+"""Runs ``data from-repo``. It makes problems from Python functions here, or delegates to the package `commits`."""
 
 from __future__ import annotations
 
@@ -39,9 +39,7 @@ _MAX_PATHS_IN_NOTE = 3
 def make_set(spec: FromRepoSpec, listener: Listener, cancel: threading.Event) -> RepositorySet:
     """Make the set, or resume making it.
 
-    Raises:
-        UserError: a mistake in the spec, or a project whose tests don't run.
-        Cancelled: `cancel` was set. What was already checked is stored.
+    Raises `UserError` for an invalid spec or tests that do not run, and `Cancelled`, with progress saved, on `cancel`.
     """
     if spec.unsafe:
         listener(
@@ -66,12 +64,12 @@ def make_set(spec: FromRepoSpec, listener: Listener, cancel: threading.Event) ->
     for reason in Reason:
         if ids := tuple(item.id for item in folder.left_out.values() if item.reason == reason):
             left_out[reason.value] = ids
-    in_process = tuple(name for name, is_marked in folder.problems.items() if is_marked)
+    in_process = tuple(name for name, is_in_process in folder.problems.items() if is_in_process)
     return RepositorySet(folder.path, tuple(folder.problems), in_process, left_out, untried, from_functions is None)
 
 
 def _wants_commits(request: SetRequest) -> bool:
-    """Whether the user asks for commits, or the names of the files show that there is no Python function to use."""
+    """Whether to make tasks from commits: the user asked for it, or the file names show no usable Python functions."""
     spec = request.spec
     if spec.asks_for_commits or spec.fill_in is not None:
         return spec.asks_for_commits
@@ -102,10 +100,10 @@ def _make_from_functions(
         listener(Note(f"note: {text}"))
 
     spec, root, output, history = request.spec, request.root, request.output, request.history
-    since, name = spec.selection().since, request.typed
+    since, repo_name = spec.selection().since, request.typed
     folder = SetFolder(Path(spec.output))
     if since is not None and history.why_no_dates is not None:
-        raise UserError(f"--since needs the history of {name}, but {history.why_no_dates}")
+        raise UserError(f"--since needs the history of {repo_name}, but {history.why_no_dates}")
     environment = request.required_python()
     if request.other_python is not None:
         note(str(request.python_note()))
@@ -114,48 +112,50 @@ def _make_from_functions(
     tree, tests = snapshot.tree, request.tests
     options = {"--since": since and str(since), "--tests": tests, "--fill-in": spec.fill_in}
     inputs = {"files": tree.digest, "packages": python.packages, **options}
-    with open_judge(replace(spec.judge_config(), python=environment), cancel) as opened:
-        checkout = Checkout(opened.context, python, tree, import_roots(root, tree, python), (root, output))
+    with open_judge(replace(spec.judge_config(), python=environment), cancel) as judge:
+        checkout = Checkout(judge.context, python, tree, import_roots(root, tree, python), (root, output))
         modules = read_modules(checkout)
         functions = functions_of(modules)
-        documented = _documented(functions, modules)
+        documented = _documented_ids(functions, modules)
         if not documented and history.tracked and spec.fill_in is None:
             note("no Python function has a docstring, so the tasks are made from commits")
             return None
         if not documented:
-            raise UserError(f"{name} has no Python function with a docstring and a body, outside of its tests")
+            raise UserError(f"{repo_name} has no Python function with a docstring and a body, outside of its tests")
         manifest = None if spec.fresh else folder.earlier({"--commits": None, **inputs})
-        earlier = None if manifest is None else manifest.survey
-        for line in (*filter(None, [opened.sandbox.notice]), *_notes(snapshot)):
+        stored_survey = None if manifest is None else manifest.survey
+        for line in (*filter(None, [judge.sandbox.notice]), *_snapshot_notes(snapshot)):
             note(line)
-        surveyed = earlier or survey(
+        test_survey = stored_survey or survey(
             checkout, functions, tests, lambda done, total: listener(Counted("tests", done, total))
         )
-        for line in surveyed.notes:
+        for line in test_survey.notes:
             note(line)
-        with folder.opened(Manifest(inputs=inputs, survey=surveyed), tree, is_new=earlier is None):
-            if earlier is not None:
+        with folder.opened(Manifest(inputs=inputs, survey=test_survey), tree, is_new=stored_survey is None):
+            if stored_survey is not None:
                 note(f"resuming the set in {spec.output}; --fresh makes it again")
             try:
                 remember(tree, Path(os.path.abspath(environment)), (root, output))
             except (OSError, StoreError):
                 note("the cache can't be written, so runs of this set need --python again")
-            sources = {path: module for path, module in modules.items() if path not in surveyed.of_tests}
+            sources = {path: module for path, module in modules.items() if path not in test_survey.of_tests}
             python_version = ".".join(python.version.split(".")[:2])  # such as 3.12
-            maker = _ProblemMaker(checkout, sources, documented, surveyed, history, since, python_version, spec.fill_in)
-            decided = folder.problems.keys() | folder.left_out.keys()
-            waiting = [item for item in functions if item.id not in decided and item.module.path in sources]
-            return folder, _add_problems(folder, maker, waiting, spec, listener)
+            maker = _ProblemMaker(
+                checkout, sources, documented, test_survey, history, since, python_version, spec.fill_in
+            )
+            decided_ids = folder.problems.keys() | folder.left_out.keys()
+            pending = [item for item in functions if item.id not in decided_ids and item.module.path in sources]
+            return folder, _add_problems(folder, maker, pending, spec, listener)
 
 
-def _documented(functions: Sequence[Function], modules: Mapping[str, Module]) -> frozenset[str]:
+def _documented_ids(functions: Sequence[Function], modules: Mapping[str, Module]) -> frozenset[str]:
     """The ids of the functions that have a docstring, or that inherit one."""
     by_name = {module.name: module for module in modules.values()}
     documented = (item for item in functions if item.definition.summary or documented_base(item, by_name))
     return frozenset(function.id for function in documented)
 
 
-def _notes(snapshot: Snapshot) -> Iterable[str]:
+def _snapshot_notes(snapshot: Snapshot) -> Iterable[str]:
     groups = {"files that git does not track are in the set": snapshot.untracked}
     groups |= {f"files that {why} are not in the set": paths for why, paths in snapshot.withheld.items()}
     for what, paths in groups.items():
@@ -174,8 +174,8 @@ class _ProblemMaker:
     survey: Survey
     history: History
     since: date | None
-    python: str
-    fill_in: int | None
+    python: str  # the version, such as "3.12"
+    fill_in: int | None  # for fill-in-the-middle, the token budget of the surrounding code
 
     def why_unusable(self, function: Function) -> LeftOut | None:
         """Why a function cannot become a problem, if that is clear without running it; otherwise ``None``."""
@@ -185,12 +185,12 @@ class _ProblemMaker:
             return LeftOut(id=function.id, reason=Reason.ONE_LINE)
         if function.id not in self.survey.tests:
             return LeftOut(id=function.id, reason=Reason.UNTESTED)
-        if self.since is not None and ((day := self._written(function)) is None or day < self.since):
+        if self.since is not None and ((day := self._date_written(function)) is None or day < self.since):
             return LeftOut(id=function.id, reason=Reason.OLDER, detail=str(day or "git does not know its date"))
         return None
 
     def make(self, function: Function, screening: Screening) -> JSONObject | LeftOut:
-        """The record of the function's problem, or why it has none."""
+        """The problem's JSON record, or a `LeftOut` with the reason why the function is rejected."""
         path, definition = function.module.path, function.definition
         record = MaskedFunctionRecord(
             tree=TREE,
@@ -205,8 +205,8 @@ class _ProblemMaker:
         screened = screening.screen(problem, "\n".join(function.body))
         if isinstance(screened, LeftOut):
             return screened
-        day = self._written(function)
-        stored = record.model_copy(update={"fill_in": self.fill_in}).model_dump(exclude_none=True)
+        day = self._date_written(function)
+        function_fields = record.model_copy(update={"fill_in": self.fill_in}).model_dump(exclude_none=True)
         return {
             "id": function.id,
             "category": function.module.name,
@@ -215,10 +215,10 @@ class _ProblemMaker:
             "in_process": screened.in_process,
             "time_limit": screened.limits.cpu_s,
             "prompt": function_prompt(function, self.modules, self.python, self.survey.exceptions.get(function.id, ())),
-            "repo_function": {**stored, "tests": project_and_function(screened)[0].expected_tests},
+            "repo_function": {**function_fields, "tests": project_and_function(screened)[0].expected_tests},
         }
 
-    def _written(self, function: Function) -> date | None:
+    def _date_written(self, function: Function) -> date | None:
         return self.history.written(function.module.path, function.definition.docstring + 1, function.body)
 
 
@@ -238,12 +238,12 @@ def _add_problems(
     pool = ThreadPoolExecutor(workers, "screening")
     try:
         while True:  # results are stored in order, so that the set does not depend on the number of workers
-            while waiting and len(running) < min(4 * workers, limit - len(folder.problems)):  # a queue for each worker
+            while waiting and len(running) < min(4 * workers, limit - len(folder.problems)):  # keep the workers busy
                 running.append(pool.submit(maker.make, waiting.popleft(), screening))
             if not running:
                 return len(waiting)
-            kept = len(folder.problems)
-            listener(Counted("problems", kept, min(limit, kept + len(running) + len(waiting))))
+            kept_count = len(folder.problems)
+            listener(Counted("problems", kept_count, min(limit, kept_count + len(running) + len(waiting))))
             folder.add(running.popleft().result())
     finally:
         pool.shutdown(cancel_futures=True)

@@ -23,21 +23,21 @@ _CONDA_NAME = re.compile(r"^name:\s*[\"']?([\w.-]+)", re.MULTILINE)  # "name: sh
 
 
 class FoundEnvironment(NamedTuple):
-    """An environment, and a clause for messages on where it comes from, such as "which poetry has made"."""
+    """An environment's path, and a clause for messages that says how it was found, such as "which is active"."""
 
     path: Path
     how: str
 
 
-def in_repository(root: Path, history: History) -> Path | None:
+def find_in_repository(root: Path, history: History) -> Path | None:
     """The virtual environment that the user has made at the top of a clone."""
-    return next((root / name for name in _VENV_NAMES if _is_users_own(root / name, root, history, "pyvenv.cfg")), None)
+    return next((root / name for name in _VENV_NAMES if _is_local_env(root / name, root, history, "pyvenv.cfg")), None)
 
 
-def elsewhere(root: Path, history: History) -> FoundEnvironment | None:
+def find_external(root: Path, history: History) -> FoundEnvironment | None:
     """The active environment, or else one that a tool has made for the project. It is never halo-forge's own."""
     usable = [env for env in _candidates(root, history) if _is_usable(env.path)]
-    # The active one may be that of other work, and tox also makes environments for linters.
+    # Prefer one with a test runner: the active environment may belong to other work, and tox has some for linters.
     with_runner = (env for env in usable if _has_package(env.path, "pytest") or _has_package(env.path, "django"))
     return next(with_runner, usable[0] if usable else None)
 
@@ -49,39 +49,41 @@ def _candidates(root: Path, history: History) -> Iterator[FoundEnvironment]:
         yield FoundEnvironment(Path(active), "which is active")
     if os.path.isabs(uv_path := os.environ.get("UV_PROJECT_ENVIRONMENT", "")):
         yield FoundEnvironment(Path(uv_path), "which uv has made")
-    elif uv_path and _is_users_own(root / uv_path, root, history, "pyvenv.cfg"):
+    elif uv_path and _is_local_env(root / uv_path, root, history, "pyvenv.cfg"):
         yield FoundEnvironment(root / uv_path, "which uv has made")
     # A service with a front end often has its Python project one level down, such as in backend/.
-    below = sorted({path.partition("/")[0] for path in history.tracked if path.count("/") == 1})
-    for project in (root, *(root / name for name in below)):
+    subdirectories = sorted({path.partition("/")[0] for path in history.tracked if path.count("/") == 1})
+    for project in (root, *(root / name for name in subdirectories)):
         yield from _project_environments(project, root, history)
 
 
 def _project_environments(project: Path, root: Path, history: History) -> Iterator[FoundEnvironment]:
-    def own(pattern: str, marker: str = "pyvenv.cfg") -> list[Path]:
-        return [path for path in sorted(project.glob(pattern)) if _is_users_own(path, root, history, marker)]
+    def untracked(pattern: str, marker: str = "pyvenv.cfg") -> list[Path]:
+        return [path for path in sorted(project.glob(pattern)) if _is_local_env(path, root, history, marker)]
 
-    yield from (FoundEnvironment(path, "which is in the repository") for name in _VENV_NAMES for path in own(name))
+    yield from (
+        FoundEnvironment(path, "which is in the repository") for name in _VENV_NAMES for path in untracked(name)
+    )
     if (project / "pyproject.toml").is_file():
         yield from (FoundEnvironment(path, "which poetry has made") for path in _poetry_environments(project))
     yield from (FoundEnvironment(path, "which conda has made") for path in _conda_environments(project))
-    yield from (FoundEnvironment(path, "which pixi has made") for path in own(".pixi/envs/*", "conda-meta"))
+    yield from (FoundEnvironment(path, "which pixi has made") for path in untracked(".pixi/envs/*", "conda-meta"))
     for tool in ("tox", "nox"):
-        yield from (FoundEnvironment(path, f"which {tool} has made") for path in own(f".{tool}/[!.]*"))
+        yield from (FoundEnvironment(path, f"which {tool} has made") for path in untracked(f".{tool}/[!.]*"))
 
 
 def _poetry_environments(project: Path) -> list[Path]:
     """Poetry names an environment after a hash of its project's directory. The newest comes first."""
     digest = base64.urlsafe_b64encode(hashlib.sha256(os.fsencode(project)).digest()).decode()[:8]
-    cache = os.environ.get("POETRY_CACHE_DIR") or _directory_from("XDG_CACHE_HOME", ".cache") / "pypoetry"
-    folder = os.environ.get("POETRY_VIRTUALENVS_PATH") or _configured_by_poetry() or "{cache-dir}/virtualenvs"
+    cache = os.environ.get("POETRY_CACHE_DIR") or _env_or_home_path("XDG_CACHE_HOME", ".cache") / "pypoetry"
+    folder = os.environ.get("POETRY_VIRTUALENVS_PATH") or _poetry_configured_path() or "{cache-dir}/virtualenvs"
     environments = Path(os.path.expanduser(folder.replace("{cache-dir}", str(cache)))).glob(f"*-{digest}-py*")
     return sorted(environments, key=lambda path: path.lstat().st_mtime, reverse=True)
 
 
-def _configured_by_poetry() -> str | None:
+def _poetry_configured_path() -> str | None:
     with suppress(OSError, ValueError, LookupError, TypeError):
-        config = _directory_from("XDG_CONFIG_HOME", ".config") / "pypoetry/config.toml"
+        config = _env_or_home_path("XDG_CONFIG_HOME", ".config") / "pypoetry/config.toml"
         return str(tomllib.loads(config.read_text())["virtualenvs"]["path"])
     return None
 
@@ -91,20 +93,20 @@ def _conda_environments(project: Path) -> Iterator[Path]:
     for file in sorted(project.glob("environment.y*ml")):
         with suppress(OSError, ValueError):
             names = _CONDA_NAME.findall(file.read_text())
-            known = _directory_from("", ".conda/environments.txt").read_text().splitlines()
+            known = _env_or_home_path(variable="", default=".conda/environments.txt").read_text().splitlines()
             yield from (Path(path) for path in known if Path(path).name in names)
 
 
-def _directory_from(variable: str, default: str) -> Path:
+def _env_or_home_path(variable: str, default: str) -> Path:
     return Path(os.environ.get(variable) or os.path.expanduser(f"~/{default}"))
 
 
-def _is_users_own(path: Path, root: Path, history: History, marker: str) -> bool:
+def _is_local_env(path: Path, root: Path, history: History, marker: str) -> bool:
     """Whether a directory of the repository is an environment of which git tracks nothing, not even a link to it."""
     if not history.tracked or not os.path.exists(path / marker) or not path.is_relative_to(root):
         return False
     name = path.relative_to(root).as_posix().lower()
-    names = {name, *(parent.as_posix() for parent in Path(name).parents)}  # a link or a submodule above it is tracked
+    names = {name, *(parent.as_posix() for parent in Path(name).parents)}  # a parent may be a tracked link or submodule
     is_tracked = any(file.lower() in names or file.lower().startswith(f"{name}/") for file in history.tracked)
     return not is_tracked and not os.path.exists(path / ".git")
 

@@ -1,7 +1,7 @@
 """Chooses the files of a repository that enter a set.
 
-With git, these are the tracked files, and the others as far as the tests may need them: a generated ``_version.py``, a
-test that is not committed yet. Environments, caches, copies of the source and what looks like a secret stay out.
+With git, these are the tracked files, plus untracked ones that the tests may need, such as a generated ``_version.py``
+or an uncommitted test. Environments, caches, copies of the source and likely secrets are excluded.
 
 Limits: secrets are recognised by their file names only.
 """
@@ -27,8 +27,11 @@ from halo_forge.verifiers.python.interpreter import Interpreter
 
 MAX_FILE_MB = 16
 _MARKER_FILES = ("pyvenv.cfg", "conda-meta", "CACHEDIR.TAG", MANIFEST)  # mark directories that are not project code
-_COPY = re.compile(r"(?:^|/)(?:build/(?:lib|bdist|temp)(?:[.-][^/]*)?|\.tox|\.nox|\.eggs|htmlcov|\.ipynb_checkpoints)$")
-_OUTPUT = frozenset({"build", "dist", "_build", "site", "results", "__pypackages__"})  # unless tracked, or a package
+_SOURCE_COPY_DIRECTORY = re.compile(
+    r"(?:^|/)(?:build/(?:lib|bdist|temp)(?:[.-][^/]*)?|\.tox|\.nox|\.eggs|htmlcov|\.ipynb_checkpoints)$"
+)
+# These are skipped, unless they are tracked or belong to a Python package.
+_OUTPUT_DIRS = frozenset({"build", "dist", "_build", "site", "results", "__pypackages__"})
 _LEFTOVER = re.compile(r"(?:\.(?:py[co]|orig|rej|bak|sw[op])|~|,cover|^\.coverage)$")  # a.pyc, a.py~
 # Left out even if git tracks it: .env, .env.local, .netrc, but not .env.example
 _SECRET = re.compile(r"\.env(?!\.(?:example|sample|template)$)(?:rc|\..*)?|\.(?:netrc|pypirc|npmrc|git-credentials)")
@@ -36,7 +39,7 @@ _MAY_BE_SECRET = re.compile(  # server.pem, id_rsa, secrets.yml; left out unless
     r"(?i).*\.(?:env|pem|key|p12|pfx|jks|kdbx|tfvars|tfstate)|id_(?:rsa|dsa|ecdsa|ed25519).*"
     r"|\.?(?:secrets?|credentials?|service.account|local_settings|settings_local)(?:\W.*)?"
 )
-_GENERATED = frozenset({".py", ".pyi", ".so", ".mo"})
+_GENERATED_SUFFIXES = frozenset({".py", ".pyi", ".so", ".mo"})
 PYTEST_CONFIG_FILES = ("pyproject.toml", "setup.cfg", "tox.ini", "pytest.ini", ".pytest.ini", "pytest.toml")
 _SOURCE_DIRECTORIES = ("src", "lib", "python")
 
@@ -56,11 +59,7 @@ class Snapshot:
 
 
 def read_repository(root: Path, history: History) -> Snapshot:
-    """Choose and read the files below `root`, whose symbolic links must already be resolved.
-
-    Raises:
-        UserError: they can't be read, or are too many.
-    """
+    """Choose and read the files below the resolved path `root`. Raises `UserError` if unreadable or too large."""
     snapshot, files, executable, size = Snapshot(), dict[str, bytes](), set[str](), 0
     try:
         for path in _FileWalker(root, history).files(root, is_in_package=False):
@@ -91,17 +90,19 @@ def import_roots(root: Path, tree: Tree, python: Interpreter) -> tuple[str, ...]
     directories = [*python.directories, *map(str, mapped_directories(python.directories))]
     installed = (Path(os.path.realpath(path)) for path in directories)
     editable = [path.relative_to(root).as_posix() for path in installed if root in path.parents]
-    usual = [name for name in _SOURCE_DIRECTORIES if f"{name}/__init__.py" not in tree.files]
+    conventional = [name for name in _SOURCE_DIRECTORIES if f"{name}/__init__.py" not in tree.files]
     sources = [path for path in tree.files if path.endswith(".py")]
-    roots = [name for name in dict.fromkeys(editable + usual) if any(path.startswith(f"{name}/") for path in sources)]
+    roots = [
+        name for name in dict.fromkeys(editable + conventional) if any(path.startswith(f"{name}/") for path in sources)
+    ]
     return (*roots, ".")
 
 
 class _FileWalker:
     def __init__(self, root: Path, history: History) -> None:
         self._root, self._history = root, history
-        self._with_tracked = parent_directories(history.tracked)
-        self._with_untracked = parent_directories(history.untracked)
+        self._tracked_dirs = parent_directories(history.tracked)
+        self._untracked_dirs = parent_directories(history.untracked)
 
     def files(self, directory: Path, *, is_in_package: bool) -> Iterator[str]:
         """The paths of the files that the tests may need."""
@@ -117,21 +118,21 @@ class _FileWalker:
                 yield path
 
     def _should_enter(self, entry: Path, path: str, *, is_in_package: bool) -> bool:
-        if _COPY.search(path) or any(os.path.exists(entry / mark) for mark in _MARKER_FILES):
+        if _SOURCE_COPY_DIRECTORY.search(path) or any(os.path.exists(entry / mark) for mark in _MARKER_FILES):
             return False
-        if path in self._with_tracked:
+        if path in self._tracked_dirs:
             return True
-        is_output = entry.name in _OUTPUT and not is_in_package and not os.path.exists(entry / "__init__.py")
+        is_output = entry.name in _OUTPUT_DIRS and not is_in_package and not os.path.exists(entry / "__init__.py")
         if is_output or entry.name.startswith("."):
             return False
-        return not self._history.tracked or path in self._with_untracked or is_in_package or entry.suffix == ".egg-info"
+        return not self._history.tracked or path in self._untracked_dirs or is_in_package or entry.suffix == ".egg-info"
 
     def _should_include(self, entry: Path, path: str, *, is_in_package: bool) -> bool:
         if not self._history.tracked or path in self._history.tracked or entry.parent.suffix == ".egg-info":
             return True
         if path in self._history.untracked:
             return is_in_package or is_test(path) or entry.suffix == ".py" or path in PYTEST_CONFIG_FILES
-        return (is_in_package and entry.suffix in _GENERATED) or entry.name == "_version.py"
+        return (is_in_package and entry.suffix in _GENERATED_SUFFIXES) or entry.name == "_version.py"
 
 
 def _why_withheld(root: Path, path: str, history: History) -> str | None:

@@ -1,4 +1,4 @@
-"""Stores a set in a folder: the source files, the problems, what was rejected and a manifest.
+"""Stores a set in a folder: its source files, its problems, the rejected functions or commits, and a manifest.
 
 Each function or commit is appended as soon as it is kept or rejected. So the folder is always a usable set, and an
 interrupted build can be resumed.
@@ -28,7 +28,7 @@ from halo_forge.types.project import Tree
 
 TREE = "tree"
 LEFT_OUT_FILE = "left-out.jsonl"
-_CHECKED_FILE = "checked.json"
+_LAST_CHECK_FILE = "checked.json"
 
 
 class Manifest(BaseModel):
@@ -54,7 +54,7 @@ class SetFolder:
     """The output folder of ``data from-repo``. It must be new or empty, or hold a set from an earlier call.
 
     Attributes:
-        problems: whether each problem in it is marked ``in_process``, by id.
+        problems: maps the id of each stored problem to its ``in_process`` setting.
         left_out: the rejected functions or commits, by id.
         flaky_tests: the tests that have been flaky at any of its commits.
     """
@@ -71,11 +71,7 @@ class SetFolder:
                 raise StoreError(f"{quote_path(str(path))} exists, and is no set from a repository; choose another -o")
 
     def earlier(self, inputs: JSONObject) -> Manifest | None:
-        """The manifest that is stored in this folder; ``None`` if the folder has no set yet.
-
-        Raises:
-            StoreError: the stored set was made from other `inputs`, or its manifest cannot be read.
-        """
+        """The stored manifest, or ``None`` for a new folder. Raises `StoreError` if unreadable or `inputs` differ."""
         advice = "choose another -o, or replace it with --fresh"
         try:
             manifest = Manifest.model_validate_json((self.path / MANIFEST).read_bytes())
@@ -99,11 +95,12 @@ class SetFolder:
                 self.path.mkdir(parents=True, exist_ok=True)
                 stack.callback(unlock, lock(self.path / MANIFEST))
                 if is_new:
-                    for name in (*self._appenders, _CHECKED_FILE):
+                    for name in (*self._appenders, _LAST_CHECK_FILE):
                         (self.path / name).unlink(missing_ok=True)
                     for name in (OBJECTS, TREE):
                         shutil.rmtree(self.path / name, ignore_errors=True)
-                    (self.path / MANIFEST).write_bytes(manifest.model_dump_json().encode())  # in place, for the lock
+                    # Write in place: an atomic replacement would swap out the file that we have locked.
+                    (self.path / MANIFEST).write_bytes(manifest.model_dump_json().encode())
                 (self.path / SET_FILE).touch()  # so that a run recognises even an empty set
                 if tree is not None:
                     self._write_tree(tree)
@@ -113,23 +110,22 @@ class SetFolder:
             yield
 
     def last_check(self) -> LastCheck | None:
-        """What `save_last_check` has stored; ``None`` if it has stored nothing."""
         with suppress(OSError, ValidationError):
-            return LastCheck.model_validate_json((self.path / _CHECKED_FILE).read_bytes())
+            return LastCheck.model_validate_json((self.path / _LAST_CHECK_FILE).read_bytes())
         return None
 
     def save_last_check(self, last_check: LastCheck) -> None:
-        atomic_write(self.path / _CHECKED_FILE, [last_check.model_dump_json().encode()])
+        atomic_write(self.path / _LAST_CHECK_FILE, [last_check.model_dump_json().encode()])
 
     def forget(self, reason: Reason) -> None:
-        """Drop what was left out for this reason, so that it is tried again. Call this before `add`."""
+        """Forget the entries that were rejected for `reason`, so that they are retried. Call this before `add`."""
         self.left_out = {name: item for name, item in self.left_out.items() if item.reason is not reason}
-        atomic_write(self.path / LEFT_OUT_FILE, map(_line, self.left_out.values()))
+        atomic_write(self.path / LEFT_OUT_FILE, map(_encode_left_out, self.left_out.values()))
 
     def add(self, entry: JSONObject | LeftOut) -> None:
-        """Append the record of a problem, or what is left out."""
+        """Append a problem's record, or a rejected function or commit, to its file."""
         if isinstance(entry, LeftOut):
-            self._appenders[LEFT_OUT_FILE].append(_line(entry))
+            self._appenders[LEFT_OUT_FILE].append(_encode_left_out(entry))
         else:
             self._appenders[SET_FILE].append(json.dumps(entry).encode() + b"\n")
         self._remember(entry)
@@ -145,7 +141,7 @@ class SetFolder:
 
     def _write_tree(self, tree: Tree) -> None:
         directory = self.path / TREE
-        with suppress(ValueError):  # it is missing
+        with suppress(ValueError):  # the directory does not exist yet
             if read_tree(directory).digest == tree.digest:
                 return
             shutil.rmtree(directory)
@@ -169,5 +165,5 @@ class SetFolder:
         return [json.loads(line) for line in file.read_bytes().splitlines() if line.strip()] if file.exists() else []
 
 
-def _line(left_out: LeftOut) -> bytes:
+def _encode_left_out(left_out: LeftOut) -> bytes:
     return json.dumps(left_out.model_dump(exclude_none=True)).encode() + b"\n"

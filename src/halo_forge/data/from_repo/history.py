@@ -11,11 +11,11 @@ from datetime import UTC, date, datetime
 from pathlib import Path
 
 _BLAME = re.compile(rb"^author-time (-?\d+)$", re.MULTILINE)
-_MIN_LETTERS = 12  # a shorter line, such as ``else:``, may survive a rewrite by chance
+_MIN_LETTERS = 12  # lines with fewer letters, such as ``else:``, may survive a rewrite by chance
 
 
 def git_command(root: Path, *arguments: str) -> list[str]:
-    """A command of git in the directory `root` that takes no optional lock and starts no file monitor."""
+    """A git command for the directory `root` that takes no optional lock and starts no file system monitor."""
     return ["git", "--no-optional-locks", "-c", "core.fsmonitor=", "-C", str(root), *arguments]
 
 
@@ -25,22 +25,22 @@ class History:
     Attributes:
         tracked: the paths of the files that git tracks; empty if there is no history.
         untracked: the paths of the files that are neither tracked nor ignored.
-        refusal: why git does not read the repository that the directory is in, in git's words; ``None`` if it does.
-        why_no_dates: why lines can't be dated, with what to do; ``None`` if they can.
+        refusal: the error message if git refuses to read the repository; otherwise ``None``.
+        why_no_dates: why lines cannot be dated with ``git blame``, with advice; ``None`` if they can.
     """
 
     def __init__(self, root: Path) -> None:
         self._root = root
-        self.tracked = self._listed("--recurse-submodules")
-        self.untracked = self._listed("--others", "--exclude-standard")
+        self.tracked = self._ls_files("--recurse-submodules")
+        self.untracked = self._ls_files("--others", "--exclude-standard")
         self.is_shallow = self._git("rev-parse", "--is-shallow-repository").strip() == b"true"
-        self.refusal = None if self.tracked else self._refusal()
+        self.refusal = None if self.tracked else self._find_refusal()
         self.why_no_dates = None
         if not self.tracked:
             self.why_no_dates = self.refusal or "git tracks no file there; name a clone, or leave --since out"
         elif self.is_shallow:
             self.why_no_dates = "it is a shallow clone, in which old lines look new; run git fetch --unshallow there"
-        self._times = functools.cache(self._blame)
+        self._line_times = functools.cache(self._blame)
 
     def directories_above(self) -> Sequence[Path]:
         """The parents of the directory that belong to its repository, nearest first."""
@@ -55,27 +55,27 @@ class History:
             return None
         if path not in self.tracked:
             return datetime.now(UTC).date() if path in self.untracked else None
-        dated = list(zip(self._times(path)[first - 1 :], lines, strict=False))
+        dated = list(zip(self._line_times(path)[first - 1 :], lines, strict=False))
         long_line_times = [time for time, line in dated if sum(map(str.isalnum, line)) >= _MIN_LETTERS]
         oldest = min(long_line_times or [time for time, line in dated if line.strip()], default=None)
         return None if oldest is None else datetime.fromtimestamp(oldest, UTC).date()
 
-    def _refusal(self) -> str | None:
-        """git refuses the repository of another user, for example, and says how to allow it."""
+    def _find_refusal(self) -> str | None:
+        """git's message if it refuses the repository, for example because another user owns it; else ``None``."""
         if not any(os.path.lexists(directory / ".git") for directory in (self._root, *self._root.parents)):
             return None
         try:
-            done = subprocess.run(git_command(self._root, "rev-parse"), capture_output=True, check=False)
+            process = subprocess.run(git_command(self._root, "rev-parse"), capture_output=True, check=False)
         except OSError as error:
             return f"git cannot be started ({error.strerror}); install it"
-        message = " ".join(done.stderr.decode(errors="replace").removeprefix("fatal: ").split())
-        return f"git refuses the repository: {message}" if done.returncode != 0 else None
+        message = " ".join(process.stderr.decode(errors="replace").removeprefix("fatal: ").split())
+        return f"git refuses the repository: {message}" if process.returncode != 0 else None
 
     def _blame(self, path: str) -> list[int]:
         output = self._git("blame", "--line-porcelain", "--no-textconv", "-w", "-M", "-C", "--", path)
         return list(map(int, _BLAME.findall(output)))
 
-    def _listed(self, *options: str) -> frozenset[str]:
+    def _ls_files(self, *options: str) -> frozenset[str]:
         return frozenset(self._git("ls-files", "-z", *options).decode(errors="surrogateescape").split("\0")[:-1])
 
     def _git(self, *arguments: str) -> bytes:

@@ -16,15 +16,11 @@ Modules = Mapping[str, Module]
 
 
 class Imported(NamedTuple):
-    """A definition that an import provides.
-
-    Attributes:
-        with_whole_module: whether the import names its module or ``*``, and not the definition itself.
-    """
+    """A definition that an import provides."""
 
     module: Module
     definition: Definition
-    with_whole_module: bool
+    with_whole_module: bool  # whether the import names the module or "*", and not this definition
 
 
 def resolve(importer: Module, source: str, name: str | None, modules: Modules, depth: int = 0) -> Iterator[Imported]:
@@ -39,14 +35,14 @@ def resolve(importer: Module, source: str, name: str | None, modules: Modules, d
     if (module := modules.get(source)) is None:  # not of this project
         return
 
-    is_whole = name in (None, "*")
+    imports_everything = name in (None, "*")
     for definition in module.definitions:
         top_name = definition.name.partition(".")[0]
-        if (is_whole or top_name == name) and _is_public(definition, name):
-            yield Imported(module, definition, is_whole)
+        if (imports_everything or top_name == name) and _is_public(definition, name):
+            yield Imported(module, definition, imports_everything)
 
-    # A module that lacks the name may have imported it itself.
-    if not is_whole and not _defines(module, name) and depth < _MAX_REEXPORT_DEPTH:
+    # Follow re-exports: a module that does not define the name may import it.
+    if not imports_everything and not _defines(module, name) and depth < _MAX_REEXPORT_DEPTH:
         for statement in module.imports:
             if statement.name in (name, "*"):
                 yield from resolve(module, statement.module, name, modules, depth + 1)
@@ -88,21 +84,21 @@ def documented_base(function: Function, modules: Modules) -> tuple[Module, Defin
 def _with_ancestors(module: Module, class_name: str, modules: Modules) -> Iterator[tuple[Module, Definition]]:
     """Yield a class and then its ancestors in the project, breadth first."""
     queue = [(module, definition) for definition in module.definitions if definition.name == class_name]
-    for its_module, cls in queue:  # the list grows meanwhile
-        yield its_module, cls
-        bases = (base for written in cls.bases for base in _classes_named(written, its_module, modules))
+    for class_module, cls in queue:  # the loop appends to the queue
+        yield class_module, cls
+        bases = (base for base_name in cls.bases for base in _classes_named(base_name, class_module, modules))
         queue += [base for base in bases if base not in queue]
 
 
-def _classes_named(written: str, module: Module, modules: Modules) -> list[tuple[Module, Definition]]:
+def _classes_named(base_name: str, module: Module, modules: Modules) -> list[tuple[Module, Definition]]:
     """The classes that a base such as ``Storage`` or ``storages.Storage`` may mean in `module`."""
-    prefix, _, name = written.rpartition(".")
+    prefix, _, name = base_name.rpartition(".")
     imported: list[Imported] = []
     for statement in module.imports:
         if not prefix and statement.name in (name, "*"):
             imported += resolve(module, statement.module, name, modules)
         elif prefix == (statement.name or statement.module):
             imported += resolve(module, statement.module, statement.name, modules)
-    candidates = [(module, definition) for definition in module.definitions if definition.name == written]
+    candidates = [(module, definition) for definition in module.definitions if definition.name == base_name]
     candidates += [(item.module, item.definition) for item in imported]
-    return [(source, cls) for source, cls in candidates if cls.kind == "class" and cls.name in (name, written)]
+    return [(source, cls) for source, cls in candidates if cls.kind == "class" and cls.name in (name, base_name)]

@@ -82,17 +82,13 @@ class Function:
 
 
 def read_modules(checkout: Checkout) -> dict[str, Module]:
-    """The modules that the project's Python can parse, by path.
-
-    Raises:
-        JudgeError: the sandbox failed.
-    """
+    """The modules that the project's Python can parse, by path. Raises `JudgeError` if the sandbox fails."""
     lines = {}
     for path, content in checkout.tree.files.items():
         if path.endswith(".py") and not is_test(path):
             with suppress(ValueError):  # Python can't read it either
                 lines[path] = source_lines(content)
-    sources = {path: "\n".join(its_lines) for path, its_lines in lines.items()}
+    sources = {path: "\n".join(file_lines) for path, file_lines in lines.items()}
     execution = checkout.context.run(checkout.command("outline", checkout.limits(_OUTLINE_CPU_S), sources=sources))
     if execution.exit_code != 0:
         raise JudgeError(f"the project could not be parsed: {last_line(execution.stderr) or execution.killed_by}")
@@ -110,8 +106,8 @@ def read_modules(checkout: Checkout) -> dict[str, Module]:
 
 def _import_name(path: str, roots: tuple[str, ...]) -> str:
     file = PurePosixPath(path)
-    inside = file.relative_to(next(root for root in roots if file.is_relative_to(root)))
-    return ".".join(inside.with_suffix("").parts).removesuffix(".__init__")
+    relative_path = file.relative_to(next(root for root in roots if file.is_relative_to(root)))
+    return ".".join(relative_path.with_suffix("").parts).removesuffix(".__init__")
 
 
 def functions_of(modules: Mapping[str, Module]) -> list[Function]:

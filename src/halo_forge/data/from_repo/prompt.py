@@ -13,10 +13,10 @@ from halo_forge.data.from_repo.imports import documented_base, resolve
 from halo_forge.data.from_repo.modules import Definition, Function, Module
 from halo_forge.problems.projects.masked_functions import answer_request, placeholder_for
 
-FILE_CHARACTERS = 12_000  # together about 4,500 tokens, which leaves room for an answer and a second try in 8,192
+FILE_CHARACTERS = 12_000  # with the imports about 4,500 tokens, so an answer and a retry fit into 8,192
 IMPORTED_CHARACTERS = 4_000
-_GAP = "# ..."
-_LONGEST_VARIABLE = 8  # lines
+_OMISSION_MARK = "# ..."
+_MAX_VARIABLE_LINES = 8
 
 
 def function_prompt(function: Function, modules: Mapping[str, Module], python: str, exceptions: Sequence[str]) -> str:
@@ -31,11 +31,11 @@ def function_prompt(function: Function, modules: Mapping[str, Module], python: s
     what = f"{kind} `{name}`"
     parts = [f"Write the body of the {what} in the file {path} of a project for Python {python}."]
 
-    if imported := _imported(function, by_name):
+    if imported := _imported_texts(function, by_name):
         parts.append("The file imports this from the project's other files. Bodies are left out:")
         parts.append(whole_files(imported))
 
-    text, is_cut = _file(function)
+    text, is_cut = _masked_file_text(function)
     if is_cut:
         parts.append("This is the file. Some of it is left out, where it has `...`:")
     else:
@@ -59,28 +59,28 @@ class _Excerpt:
 
     def __init__(self, lines: list[str]) -> None:
         self._lines = [line or " " for line in lines]  # an empty string stands for a line that is left out
-        self._gaps: set[int] = set()
+        self._omitted_starts: set[int] = set()
         self.size = sum(map(len, self._lines))
 
     def replace(self, first: int, last: int, text: str) -> None:
-        """Put `text` in place of these lines. If it is empty, they leave a gap."""
+        """Replace lines `first` to `last`, counted from 1, with `text`. Empty text is shown as an omission mark."""
         self.size += len(text) - sum(map(len, self._lines[first - 1 : last]))
         self._lines[first - 1 : last] = [text, *[""] * (last - first)]
         if not text:
-            self._gaps.add(first)
+            self._omitted_starts.add(first)
 
     def __str__(self) -> str:
         kept: list[str] = []
         for number, line in enumerate(self._lines, 1):
-            follows_gap = kept[-1:] == [_GAP]  # blank lines and further gaps merge with it
-            if line.strip() or (line and not follows_gap):
+            follows_mark = kept[-1:] == [_OMISSION_MARK]  # blank lines and further omissions merge with the mark
+            if line.strip() or (line and not follows_mark):
                 kept.append(line.rstrip())
-            elif number in self._gaps and not follows_gap:
-                kept.append(_GAP)
+            elif number in self._omitted_starts and not follows_mark:
+                kept.append(_OMISSION_MARK)
         return "\n".join(kept).rstrip()
 
 
-def _file(function: Function) -> tuple[str, bool]:
+def _masked_file_text(function: Function) -> tuple[str, bool]:
     """The text of the file without the function's body, and whether the file had to be shortened too."""
     target = function.definition
     excerpt = _Excerpt(function.module.lines)
@@ -104,7 +104,7 @@ def _cuts(module: Module, target: Definition) -> Iterator[tuple[int, int, str]]:
     others = [item for item in module.definitions if item not in enclosing]
     others.sort(key=lambda item: (item.name == constructor, -distance(item.first, item.last)))
 
-    # First the bodies of the other definitions go, then these definitions, and then single lines.
+    # First drop the bodies of the other definitions, then those definitions entirely, and then single lines.
     for item in others:
         last = item.docstring if item.kind == "class" else item.last  # members are definitions of their own
         yield item.first, last, _without_body(module, item)
@@ -125,7 +125,7 @@ def _without_body(module: Module, definition: Definition, *, with_docstring: boo
     margin = lines[0].removesuffix(lines[0].lstrip())
     indent = margin + ("\t" if "\t" in margin else "    ")
     if definition.kind == "variable":
-        if len(lines) > _LONGEST_VARIABLE:
+        if len(lines) > _MAX_VARIABLE_LINES:
             return f"{margin}{definition.name.rpartition('.')[2]} = ..."
         return "\n".join(lines)
     if definition.summary and not with_docstring and definition.header < definition.last:
@@ -135,7 +135,7 @@ def _without_body(module: Module, definition: Definition, *, with_docstring: boo
     return "\n".join(lines)
 
 
-def _imported(function: Function, by_name: Mapping[str, Module]) -> dict[str, str]:
+def _imported_texts(function: Function, by_name: Mapping[str, Module]) -> dict[str, str]:
     """The imported definitions without bodies, as text by file path."""
     definitions = _imported_definitions(function, by_name)
     texts = [_without_body(source, definition, with_docstring=True) for source, definition in definitions]

@@ -20,7 +20,7 @@ _RESERVED_VARIABLES = frozenset({"PATH", "PWD", "HOME", "TMPDIR", "REPORT", "PRE
 
 @dataclass(frozen=True, slots=True)
 class SetRequest:
-    """A spec with its checked paths.
+    """The settings of ``data from-repo`` (`spec`), with their paths validated and resolved.
 
     Attributes:
         root, output: the real paths of the repository and of the set.
@@ -51,8 +51,8 @@ class SetRequest:
             raise UserError(f"-o {quote_path(str(spec.output))} has the repository in it; name a new directory")
         history = History(root)
         tests = [_test_path(root, str(path)) for path in spec.tests]
-        python = environments.in_repository(root, history) if spec.python is None else spec.python
-        other = environments.elsewhere(root, history) if python is None else None
+        python = environments.find_in_repository(root, history) if spec.python is None else spec.python
+        other = environments.find_external(root, history) if python is None else None
         kept = tuple(sorted({_kept_path(root, history, str(path)) for path in spec.keep_file}))
         python_path = None if python is None else str(python)
         return cls(spec, root, output, history, tests, python_path, other, _variables(spec.env), kept)
@@ -74,7 +74,7 @@ class SetRequest:
         )
 
     def python_note(self) -> str | None:
-        """Says which environment is used, unless the user has named it."""
+        """A note that says which environment was chosen; ``None`` if the user named it with ``--python``."""
         if self.spec.python is not None:
             return None
         path, how = self.other_python or (self.python, "which is in the repository")
@@ -96,19 +96,19 @@ def _variables(options: Iterable[str]) -> dict[str, str]:
     return variables
 
 
-def _kept_path(root: Path, history: History, typed: str) -> str:
-    for path in (Path(os.path.normpath(root / typed)), Path(os.path.realpath(typed))):
+def _kept_path(root: Path, history: History, argument: str) -> str:
+    for path in (Path(os.path.normpath(root / argument)), Path(os.path.realpath(argument))):
         if path.is_relative_to(root) and (name := path.relative_to(root).as_posix()) in history.tracked:
             return name
     advice = "pass its variables with --env instead"
     if tracked := sorted(path for path in history.tracked if is_secret(Path(path).name)):
         advice = f"it tracks {', '.join(map(quote_path, tracked[:3]))}"
-    raise UserError(f"--keep-file {quote_path(typed)}: git tracks no such file; {advice}")
+    raise UserError(f"--keep-file {quote_path(argument)}: git tracks no such file; {advice}")
 
 
-def _test_path(root: Path, typed: str) -> str:
+def _test_path(root: Path, argument: str) -> str:
     """Convert a test path, relative to the repository or the working directory, to a path in the repository."""
-    for path in (Path(os.path.realpath(root / typed)), Path(os.path.realpath(typed))):
+    for path in (Path(os.path.realpath(root / argument)), Path(os.path.realpath(argument))):
         if path.is_relative_to(root) and path.exists():
             return f"./{path.relative_to(root)}"
-    raise UserError(f"--tests {quote_path(typed)} is not in the repository; name a file or a directory of it")
+    raise UserError(f"--tests {quote_path(argument)} is not in the repository; name a file or a directory of it")

@@ -19,9 +19,9 @@ from halo_forge.types.project import PLACEHOLDER, Project
 from halo_forge.verifiers.base import VerdictBuilder
 
 _SCREENING_CPU_S = 30.0
-_TIME_FACTOR, _TIME_STEP_S = 5, 10  # a problem's limit is this multiple of the original's time, rounded up to a step
-_SHORTEST_BODY = 60  # characters without white space; a shorter body may occur elsewhere by chance
-_ANY_OBJECT = """\
+_TIME_FACTOR, _TIME_STEP_S = 5, 10  # time limit = factor * the original's time, rounded up to a multiple of the step
+_MIN_BODY_CHARS = 60  # without whitespace; a shorter body may occur elsewhere by chance
+_ALWAYS_EQUAL_ANSWER = """\
     class Anything:
         __hash__ = object.__hash__
 
@@ -85,28 +85,28 @@ class Screening:
     def screen(self, problem: Problem, body: str) -> Problem | LeftOut:
         """The problem with its usable tests, its ``in_process`` setting and its time limit, or why it is rejected."""
         project, function = project_and_function(problem)
-        if (copy := self._copy_of(body, project)) is not None:
+        if (copy := self._find_copy(body, project)) is not None:
             return LeftOut(id=problem.id, reason=Reason.COPIED, detail=copy)
-        trial = self._original(replace(problem, limits=LimitOverrides(_SCREENING_CPU_S)))
+        trial = self._test_original(replace(problem, limits=LimitOverrides(_SCREENING_CPU_S)))
         failures = trial.failures()
         passed = tuple(test for test in project.expected_tests if test not in failures)
-        if passed and failures:  # the failing tests depend on other tests that are not chosen
-            trial = self._original(replace(trial.problem, project=replace(project, expected_tests=passed)))
+        if passed and failures:  # the failing tests may depend on tests that were not chosen, so drop them
+            trial = self._test_original(replace(trial.problem, project=replace(project, expected_tests=passed)))
         if not (verdict := _verdict(trial)).passed:
             return LeftOut(id=problem.id, reason=Reason.ORIGINAL_FAILS, detail=verdict.detail)
         limit_s = _TIME_STEP_S * max(1, math.ceil(_TIME_FACTOR * trial.cpu_s / _TIME_STEP_S))
         problem = replace(trial.problem, limits=LimitOverrides(limit_s), stop_at_first_failure=True)
         if not (verdict := _verdict(run_tests(self._checkout, problem, function.original))).passed:
             return LeftOut(id=problem.id, reason=Reason.FLAKY, detail=verdict.detail)
-        wrong = {"the blank": f"    {PLACEHOLDER}", "return None": "    return None"}
+        wrong_answers = {"the blank": f"    {PLACEHOLDER}", "return None": "    return None"}
         if not problem.in_process:  # in a shared process, this answer would fool any test
-            wrong["return any object"] = _ANY_OBJECT
-        for name, code in wrong.items():
+            wrong_answers["return any object"] = _ALWAYS_EQUAL_ANSWER
+        for name, code in wrong_answers.items():
             if _verdict(run_tests(self._checkout, problem, code)).passed:
                 return LeftOut(id=problem.id, reason=Reason.WEAK_TESTS, detail=name)
         return problem
 
-    def _original(self, problem: Problem) -> FunctionTestRun:
+    def _test_original(self, problem: Problem) -> FunctionTestRun:
         """Test the original function in a process separate from its tests; if that fails, in the same process."""
         code = project_and_function(problem)[1].original
         trial = run_tests(self._checkout, replace(problem, in_process=False, stop_at_first_failure=True), code)
@@ -114,12 +114,12 @@ class Screening:
             return trial
         return run_tests(self._checkout, replace(problem, in_process=True, stop_at_first_failure=False), code)
 
-    def _copy_of(self, body: str, project: Project) -> str | None:
+    def _find_copy(self, body: str, project: Project) -> str | None:
         """The path of a file that has a copy of the removed body, which an answer could read; else ``None``."""
         code = without_spaces(body.encode())
         overlaid = {path: without_spaces(text.encode()) for path, text in project.files.items()}
         files = self._files_without_spaces | overlaid
-        return next((path for path, text in files.items() if len(code) >= _SHORTEST_BODY and code in text), None)
+        return next((path for path, text in files.items() if len(code) >= _MIN_BODY_CHARS and code in text), None)
 
 
 def _verdict(trial: FunctionTestRun) -> Verdict:

@@ -31,7 +31,7 @@ class FromRepoSettings(JudgingSettings, frozen=True):
         keep_file: tracked files such as ``.env.test`` to include although they may be secret. It implies `commits`.
         describe: the model that writes the description of each task. It implies `commits`.
         show_tests: whether an agent gets the tests that judge it. It implies `commits`.
-        fill_in: makes each function a gap for a completion model, which gets so many tokens of the file around it.
+        fill_in: makes fill-in-the-middle problems, which show this many tokens of the file around the function's body.
         fresh: whether to replace a set that is in `output`.
     """
 

@@ -20,12 +20,12 @@ from halo_forge.tasks.function.originals import MANIFEST
 from halo_forge.types import Execution, JSONObject
 from halo_forge.verifiers.base import failure
 
-MAX_TESTS = 200  # of one problem
+MAX_TESTS = 200  # limits on the tests of one problem: their number, files and total duration
 MAX_TEST_FILES = 10
 MAX_TESTS_S = 10.0
 _SUITE_CPU_S = 3600.0
 _SUITE_MEMORY_MB = 4096
-_LONGEST_REASON = 300  # characters
+_MAX_REASON_CHARS = 300
 _MAX_FAILURES_IN_NOTES = 5
 
 
@@ -52,37 +52,36 @@ class Survey(BaseModel):
 def survey(
     checkout: Checkout, functions: Sequence[Function], paths: Sequence[str], on_progress: Callable[[int, int], None]
 ) -> Survey:
-    """Run the tests in `paths`, or all. `on_progress` is called with the numbers of finished tests and of all tests.
+    """Run the tests in `paths`, or all tests if it is empty. Raises `UserError` if none passes.
 
-    Raises:
-        UserError: no test passes.
+    `on_progress` is called with the number of finished tests and the total.
     """
     locations = [(item.module.path, item.definition.first, _bare_name(item)) for item in functions]
     limits = checkout.limits(_SUITE_CPU_S, _SUITE_MEMORY_MB)
     command = checkout.command("survey", limits, functions=locations, paths=paths)
-    execution, text = _run(checkout, command, on_progress)
+    execution, text = _run_with_progress(checkout, command, on_progress)
 
     report = JobReport.of(execution, text)
-    ended = report.having("test")
+    finished = report.having("test")
     total = report.value("collected")
-    passed = [test for test in ended if test["failure"] is None]
+    passed = [test for test in finished if test["failure"] is None]
     if not passed:
         raise UserError(_why_none_passes(report, execution, _advice(checkout)))
-    failed = {test["test"]: _reason(test["failure"]) for test in ended if test["failure"] is not None}
+    failed = {test["test"]: _error_line(test["failure"]) for test in finished if test["failure"] is not None}
 
     notes = [f"{len(passed)} of {pluralise(total, 'test')} passed in the sandbox; problems use only those"]
     notes += _notes_on_failures(failed, report.having("uncollected"))
-    if len(ended) < total:
+    if len(finished) < total:
         stopped = failure(execution, limits)
         why = "exit status 0" if stopped is None else stopped[1].partition("\n")[0]
-        notes.append(f"pytest ended after the test {ended[-1]['test']} ({why}); --tests chooses others")
+        notes.append(f"pytest ended after the test {finished[-1]['test']} ({why}); --tests chooses others")
 
     tests, exceptions = _tests_and_exceptions(functions, passed)
     return Survey(
         tests=tests,
         exceptions=exceptions,
         failed=failed,
-        of_tests=sorted({_file(test) for test in ended if test["is_function"]}),
+        of_tests=sorted({_test_file(test) for test in finished if test["is_function"]}),
         notes=notes,
     )
 
@@ -94,7 +93,7 @@ def _notes_on_failures(failed: dict[str, str], uncollected: Sequence[JSONObject]
         notes.append(f"{MANIFEST} in the set names all {len(failed)} tests that did not pass")
     if uncollected:
         files = pluralise(len(uncollected), "file")
-        example = f"{uncollected[0]['uncollected']}: {_reason(uncollected[0]['detail'])}"
+        example = f"{uncollected[0]['uncollected']}: {_error_line(uncollected[0]['detail'])}"
         notes.append(f"{files} of tests can't be imported, such as {example}")
     return notes
 
@@ -110,41 +109,40 @@ def _tests_and_exceptions(
     tests = {}
     exceptions = {}
     for number, function in enumerate(functions):
-        chosen = _chosen(function, tests_that_run[number])
+        chosen = _choose_tests(function, tests_that_run[number])
         if chosen:
             tests[function.id] = [test["test"] for test in chosen]
-        if expected := _exceptions(function, number, chosen):
+        if expected := _expected_exceptions(function, number, chosen):
             exceptions[function.id] = expected
     return tests, exceptions
 
 
-def _run(checkout: Checkout, command: Command, on_progress: Callable[[int, int], None]) -> tuple[Execution, bytes]:
-    """Run the test command in the sandbox, and return how it ended and the JSON lines that it printed.
-
-    While it runs, `on_progress` is called with the numbers of finished tests and of all tests.
-    """
+def _run_with_progress(
+    checkout: Checkout, command: Command, on_progress: Callable[[int, int], None]
+) -> tuple[Execution, bytes]:
+    """Run the test command in the sandbox, and return how it ended and the JSON lines that it printed."""
     reader, writer = os.pipe()
 
     def run() -> Execution:
         try:
-            with open(os.devnull, "rb") as nothing:
-                return checkout.context.run(replace(command, streams=(nothing.fileno(), writer)))
+            with open(os.devnull, "rb") as devnull:
+                return checkout.context.run(replace(command, streams=(devnull.fileno(), writer)))
         finally:
             os.close(writer)
 
     lines = []
     total = 0
-    ended = 0
+    finished_count = 0
     with ThreadPoolExecutor(1, "survey") as thread, open(reader, "rb") as output:
         execution = thread.submit(run)
         for line in output:
             lines.append(line)
-            with suppress(ValueError):  # it was killed while it wrote
+            with suppress(ValueError):  # a killed process may leave a partial line
                 event = json.loads(line)
                 total = event.get("collected", total)
                 if "test" in event:
-                    ended += 1
-                on_progress(ended, total)
+                    finished_count += 1
+                on_progress(finished_count, total)
         return execution.result(), b"".join(lines)
 
 
@@ -157,33 +155,32 @@ def _advice(checkout: Checkout) -> str:
 def _why_none_passes(report: JobReport, execution: Execution, advice: str) -> str:
     if uncollected := report.having("uncollected"):
         file = quote_path(uncollected[0]["uncollected"])
-        why = _reason(uncollected[0]["detail"])
+        why = _error_line(uncollected[0]["detail"])
         return f"{file} can't be imported: {why}; {advice}"
     if report.value("collected") is None:
-        why = _reason(execution.stderr.decode(errors="replace"))
+        why = _error_line(execution.stderr.decode(errors="replace"))
         return f"pytest does not start: {why}; {advice}"
     if report.value("collected") == 0:
         return "pytest finds no tests; name the directory in which you run pytest"
     first = next(iter(report.having("test")), {"test": "the first", "failure": "it ends pytest"})
-    why = _reason(first["failure"])
+    why = _error_line(first["failure"])
     return f"no test passes in the sandbox, which has no network: {first['test']}: {why}"
 
 
-def _reason(output: str) -> str:
-    """The line of pytest's output that names an error."""
+def _error_line(output: str) -> str:
     lines = [line for line in output.splitlines() if line.strip()]
     errors = [line for line in lines if line.startswith(("E ", "ERROR")) or "error: " in line]
     last = (errors or lines or ["no message"])[-1]
-    return last.removeprefix("E ").strip()[:_LONGEST_REASON]
+    return last.removeprefix("E ").strip()[:_MAX_REASON_CHARS]
 
 
-def _chosen(function: Function, tests: Sequence[JSONObject]) -> list[JSONObject]:
+def _choose_tests(function: Function, tests: Sequence[JSONObject]) -> list[JSONObject]:
     """Choose the tests that are most specific to a function, within the limits, in the order in which they ran."""
     chosen: list[int] = []
     files: set[str] = set()
     seconds = 0.0
     for index in _most_specific_first(function, tests):
-        more_files = files | {_file(tests[index])}
+        more_files = files | {_test_file(tests[index])}
         more_seconds = seconds + tests[index]["seconds"]
         if len(chosen) < MAX_TESTS and len(more_files) <= MAX_TEST_FILES and more_seconds <= MAX_TESTS_S:
             chosen.append(index)
@@ -195,14 +192,14 @@ def _chosen(function: Function, tests: Sequence[JSONObject]) -> list[JSONObject]
 def _most_specific_first(function: Function, tests: Sequence[JSONObject]) -> list[int]:
     """The indices of the tests: first those named after the function, then those that run few other functions.
 
-    A test with many parameters does not crowd out the others. The doctests of the function's own file are left out,
-    because the prompt shows them.
+    The variants of a parametrised test are ranked behind the first variants of other tests. Doctests in the function's
+    own file are excluded, because the prompt shows them.
     """
     name = _bare_name(function).strip("_").lower()
     variants = Counter[str]()
     ranks = {}
     for index, test in enumerate(tests):
-        if _file(test) == function.module.path:
+        if _test_file(test) == function.module.path:
             continue
         without_parameters = test["test"].partition("[")[0]
         variants[without_parameters] += 1
@@ -211,7 +208,7 @@ def _most_specific_first(function: Function, tests: Sequence[JSONObject]) -> lis
     return sorted(ranks, key=ranks.__getitem__)
 
 
-def _exceptions(function: Function, number: int, tests: Sequence[JSONObject]) -> list[str]:
+def _expected_exceptions(function: Function, number: int, tests: Sequence[JSONObject]) -> list[str]:
     """The exceptions and warnings that `tests` expect from a function. `number` is its index in the report."""
     events = (event for test in tests for event in test["exceptions"])
     raised = sorted((line, name) for raiser, line, name in events if raiser == number)
@@ -227,9 +224,8 @@ def _exceptions(function: Function, number: int, tests: Sequence[JSONObject]) ->
 
 
 def _bare_name(function: Function) -> str:
-    """The name of a function without those of its classes."""
     return function.definition.name.rpartition(".")[2]
 
 
-def _file(test: JSONObject) -> str:
+def _test_file(test: JSONObject) -> str:
     return str(test["test"]).partition("::")[0]

@@ -17,7 +17,7 @@ from halo_forge.cli.handlers.data_check import check_set
 from halo_forge.data.audit.mutants import mutants
 from halo_forge.data.audit.problem import AuditFinding, Auditor, ProblemAudit
 from halo_forge.data.audit.run import AuditFiles, audit_set
-from halo_forge.data.audit.several_answers import why_checker
+from halo_forge.data.audit.several_answers import why_needs_checker
 from halo_forge.errors import Cancelled, UserError
 from halo_forge.problems import load_problems
 from halo_forge.runs.judging import Judging, open_judging
@@ -135,13 +135,13 @@ def test_a_mutant_has_one_change_in_code_that_runs() -> None:
 )
 def test_the_statement_shows_that_a_checker_is_needed(statement: str, is_needed: bool) -> None:
     problem = replace(DOUBLE, prompt=statement, cases=(Case("1", "0.5"),))
-    assert (why_checker(problem, None) is not None) == is_needed
+    assert (why_needs_checker(problem, None) is not None) == is_needed
 
 
 @pytest.mark.parametrize(("printed", "says"), [("2 0.333333", "order"), ("0.3333333 2", "digits"), ("0.4 2", None)])
 def test_a_reference_that_is_nearly_right_shows_it_too(printed: str, says: str | None) -> None:
     verdict = Verdict("double", 0, Outcome.WRONG_ANSWER, compiled=True, case=1, stdout=printed)
-    found = why_checker(replace(DOUBLE, cases=(Case("1", "0.333333 2"),)), verdict)
+    found = why_needs_checker(replace(DOUBLE, cases=(Case("1", "0.333333 2"),)), verdict)
     assert found is None if says is None else says in str(found)
 
 

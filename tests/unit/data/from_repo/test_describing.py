@@ -59,5 +59,7 @@ def test_a_change_that_is_too_long_to_describe_is_known_before_its_tests_run() -
 
 
 def test_the_user_is_told_where_the_code_goes() -> None:
-    assert describing.destination(find_model("https://example.org/v1#m")).endswith("sent to https://example.org/v1")
-    assert "on this machine" in describing.destination(find_model("smollm2-135m"))
+    assert describing.destination_note(find_model("https://example.org/v1#m")).endswith(
+        "sent to https://example.org/v1"
+    )
+    assert "on this machine" in describing.destination_note(find_model("smollm2-135m"))

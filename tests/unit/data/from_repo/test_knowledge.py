@@ -9,9 +9,9 @@ from halo_forge.data.from_repo.commits.definitions import definitions
 from halo_forge.data.from_repo.commits.disclosure import Disclosure, disclosure_for
 from halo_forge.data.from_repo.commits.messages import (
     commit_description,
-    denies_a_change,
-    leaves_it_to_an_issue,
-    says_too_little,
+    is_chore,
+    is_too_short,
+    only_cites_issue,
 )
 from halo_forge.types.project import Roles, Tree, comes_with_tests
 
@@ -183,16 +183,16 @@ def test_the_names_of_a_language_and_its_library_are_known(path: str, test_path:
 
 
 def test_a_message_needs_three_words_besides_its_prefix_and_its_links() -> None:
-    assert says_too_little("fix(core)!: typo\n\nCloses #12 https://example.org/a/b/c")
-    assert not says_too_little("fix: allow hex input")
-    assert not says_too_little("空のリストを受け付ける")
+    assert is_too_short("fix(core)!: typo\n\nCloses #12 https://example.org/a/b/c")
+    assert not is_too_short("fix: allow hex input")
+    assert not is_too_short("空のリストを受け付ける")
 
 
 def test_the_title_of_an_issue_is_no_description() -> None:
     title = "Fix #590 (Incorrect expansion of functional macros) (#646)"
-    assert leaves_it_to_an_issue(title)
-    assert not leaves_it_to_an_issue(f"{title}\n\nA macro must not be expanded again inside its own expansion.")
-    assert not leaves_it_to_an_issue("Allow hex input (#646)")
+    assert only_cites_issue(title)
+    assert not only_cites_issue(f"{title}\n\nA macro must not be expanded again inside its own expansion.")
+    assert not only_cites_issue("Allow hex input (#646)")
 
 
 def test_a_branch_is_described_by_its_messages_and_its_changelog_without_repetitions() -> None:
@@ -211,8 +211,8 @@ def test_a_branch_is_described_by_its_messages_and_its_changelog_without_repetit
 
 
 def test_a_refactoring_denies_a_change_unless_it_is_marked_as_breaking() -> None:
-    assert denies_a_change("refactor(parser): merge two functions")
-    assert not denies_a_change("refactor!: return a list, and no chore: more")
+    assert is_chore("refactor(parser): merge two functions")
+    assert not is_chore("refactor!: return a list, and no chore: more")
 
 
 def test_tests_their_configuration_and_manifests_come_with_the_tests() -> None:

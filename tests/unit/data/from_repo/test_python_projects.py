@@ -71,7 +71,7 @@ def root(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 
 def found_in(root: Path) -> Path | None:
-    return (found := environments.elsewhere(root, History(root))) and found.path
+    return (found := environments.find_external(root, History(root))) and found.path
 
 
 def test_the_active_environment_comes_before_those_of_tools(root: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -105,5 +105,5 @@ def test_only_values_that_may_be_secret_are_masked() -> None:
 def test_a_package_that_only_old_commits_need_is_named_once() -> None:
     detail = "E   ModuleNotFoundError: No module named 'flask_allows'"
     lost, left_out = MissingPackages(), LeftOut(id="a", reason=Reason.TESTS_DO_NOT_RUN, detail=detail)
-    notes = [lost.note_after(left_out) or "" for _ in range(5)]
+    notes = [lost.record_failure(left_out) or "" for _ in range(5)]
     assert ["'flask_allows', which is missing" in note for note in notes] == [False, False, True, False, False]

@@ -14,7 +14,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from halo_forge.data.from_repo.commits.candidates import Candidates, find_candidates
-from halo_forge.data.from_repo.commits.describing import Describer, destination
+from halo_forge.data.from_repo.commits.describing import Describer, destination_note
 from halo_forge.data.from_repo.commits.incremental import IncrementalVerifier
 from halo_forge.data.from_repo.commits.log import Log, LogEntry
 from halo_forge.data.from_repo.commits.maker import Draft, ScreenedCommit, TaskMaker, id_of
@@ -50,7 +50,7 @@ from halo_forge.types.events import Counted, Listener, Note
 from halo_forge.types.project import Tree
 
 # A merged branch is one task. Only if the merge is left out for one of these reasons are its commits tried one by one.
-_TRY_ITS_COMMITS = (Reason.TOO_LARGE, Reason.MERGE, Reason.ROOT, Reason.IN_A_BRANCH)
+_REASONS_TO_SPLIT_MERGE = (Reason.TOO_LARGE, Reason.MERGE, Reason.ROOT, Reason.IN_A_BRANCH)
 
 
 def make_from_commits(request: SetRequest, listener: Listener, cancel: threading.Event) -> tuple[SetFolder, int]:
@@ -66,14 +66,14 @@ def make_from_commits(request: SetRequest, listener: Listener, cancel: threading
     head = trees.of("HEAD")  # `head.own` is its tree without submodules
     runners = recognise(request, head.own)
     inputs = _set_inputs(request, log)
-    earlier = None if spec.fresh else folder.earlier(inputs)
+    old_manifest = None if spec.fresh else folder.earlier(inputs)
     with ExitStack() as stack:
-        opened = stack.enter_context(open_judge(replace(spec.judge_config(), python=runners.python), cancel))
-        if opened.sandbox.notice is not None:
-            note(opened.sandbox.notice)
+        judge = stack.enter_context(open_judge(replace(spec.judge_config(), python=runners.python), cancel))
+        if judge.sandbox.notice is not None:
+            note(judge.sandbox.notice)
         describer = None
         if model is not None:
-            note(destination(model))
+            note(destination_note(model))
             describer = stack.enter_context(closing(Describer(model, listener, cancel)))
 
         # Check that the tests run at HEAD before the output folder is touched.
@@ -81,23 +81,23 @@ def make_from_commits(request: SetRequest, listener: Listener, cancel: threading
         for line in _first_notes(request, runners, head.own, candidates):
             note(line)
         _store_dependencies(request, log.key, runners, head.own)
-        factories = [_factory(request, log.key, suites, opened, cancel) for suites in runners.usable]
+        factories = [_project_factory(request, log.key, suites, judge, cancel) for suites in runners.usable]
         chooser = RunnerChooser(factories, [runner for runner, _ in runners.unusable], head, listener)
         with _storing_variables(request, log.key, listener):
             first_runner = chooser.start(candidates.test_files)
-        if candidates.test_files and earlier is None:
+        if candidates.test_files and old_manifest is None:
             note(candidates.time_note(first_runner.head_run.cpu_s, spec.limit))
 
-        last_check = None if earlier is None else folder.last_check()
-        stack.enter_context(folder.opened(Manifest(inputs=inputs), None, is_new=earlier is None))
+        last_check = None if old_manifest is None else folder.last_check()
+        stack.enter_context(folder.opened(Manifest(inputs=inputs), None, is_new=old_manifest is None))
         versions: dict[str, str] = {}
         for factory in factories:
             versions |= installed_versions(factory, head.own)
-        if earlier is not None:
+        if old_manifest is not None:
             note(f"resuming the set in {spec.output}; --fresh makes it again")
-            folder.forget(Reason.OTHER_TESTS)  # their runner may work by now
-            stored = earlier.inputs.get("packages", versions) if last_check is None else last_check.packages
-            recheck_tasks(folder, first_runner.factory, stored, versions, listener)
+            folder.forget(Reason.OTHER_TESTS)  # retry these commits: their test runner may work now
+            old_versions = old_manifest.inputs.get("packages", versions) if last_check is None else last_check.packages
+            recheck_tasks(folder, first_runner.factory, old_versions, versions, listener)
         folder.flaky_tests.update(last_check.flaky_tests if last_check else ())
         folder.save_last_check(LastCheck(packages=versions, flaky_tests=sorted(folder.flaky_tests)))
 
@@ -111,7 +111,7 @@ def make_from_commits(request: SetRequest, listener: Listener, cancel: threading
 
 
 def _set_inputs(request: SetRequest, log: Log) -> JSONObject:
-    """The settings that a stored set must have been made with to be resumed. ``None`` means an unused option."""
+    """The settings that must be unchanged to resume a stored set. ``None`` means an unused option."""
     spec = request.spec
     inputs = {"--commits": True, "history": log.key, "--test": spec.test, "--tests": request.tests}
     inputs |= {"--show-tests": spec.show_tests or None, "--describe": None if spec.describe is None else True}
@@ -119,25 +119,25 @@ def _set_inputs(request: SetRequest, log: Log) -> JSONObject:
 
 
 def _first_notes(request: SetRequest, runners: RecognisedRunners, head: Tree, candidates: Candidates) -> Iterator[str]:
-    """The notes for the user that can be shown before any test has run."""
     yield candidates.note()
     if runners.python is not None and (line := request.python_note()) is not None:
         yield line
     yield from (not_run_note(runner, head, why) for runner, why in runners.unusable)
 
 
-def _factory(
-    request: SetRequest, key: str, suites: Suites, opened: OpenJudge, cancel: threading.Event
+def _project_factory(
+    request: SetRequest, key: str, suites: Suites, judge: OpenJudge, cancel: threading.Event
 ) -> ProjectFactory:
-    arguments = opened.context, opened.tasks.context.versions
+    arguments = judge.context, judge.tasks.context.versions
     verifier = CommitVerifier(*arguments)
-    is_incremental = suites.build_directories and opened.sandbox.tier is Tier.STRICT and speedups_enabled()
+    # Incremental builds need the fixed paths of the strict sandbox.
+    is_incremental = suites.build_directories and judge.sandbox.tier is Tier.STRICT and speedups_enabled()
     quick_verifier = IncrementalVerifier(*arguments) if is_incremental else verifier
-    return ProjectFactory(request, key, suites, opened, verifier, quick_verifier, cancel)
+    return ProjectFactory(request, key, suites, judge, verifier, quick_verifier, cancel)
 
 
 def _read_history(request: SetRequest, listener: Listener) -> tuple[Log, list[LogEntry]]:
-    """The history, and its commits from ``--since`` on."""
+    """The git log, and those of its commits that ``--since`` selects."""
     if not request.history.tracked:
         why = request.history.refusal or f"git tracks no file in {request.typed}; name a clone"
         raise UserError(f"tasks are made from commits, but {why}")
@@ -155,7 +155,7 @@ def _read_history(request: SetRequest, listener: Listener) -> tuple[Log, list[Lo
 
 def _store_dependencies(request: SetRequest, key: str, runners: RecognisedRunners, head: Tree) -> None:
     """Record in the cache where the dependencies are installed and how to compile those of HEAD, for judging later."""
-    # Another set of this repository may use a suite that this one leaves out.
+    # Extend the stored record: another set of this repository may use a test runner that this set does not.
     origin = commit_origin(key) or CommitOrigin(None, [], {}, {}, "", {})
     for runner in (suites.runner for suites in runners.usable):
         setup: list[str] = []
@@ -176,35 +176,31 @@ def _store_dependencies(request: SetRequest, key: str, runners: RecognisedRunner
 @contextmanager
 def _storing_variables(request: SetRequest, key: str, listener: Listener) -> Iterator[None]:
     """Store the values of ``--env``. All sets of a repository share them, so restore the old ones on an error."""
-    earlier = commit_variables(key)
-    if (values := earlier | dict(request.variables)) == earlier:
+    old_values = commit_variables(key)
+    if (values := old_values | dict(request.variables)) == old_values:
         yield
         return
     remember_variables(key, values)
     try:
         yield
     except BaseException:
-        remember_variables(key, earlier)
+        remember_variables(key, old_values)
         raise
-    if changed := [name for name, value in earlier.items() if values[name] != value]:
+    if changed := [name for name, value in old_values.items() if values[name] != value]:
         listener(Note(f"warning: the new value of {', '.join(changed)} also holds for this repository's other sets"))
 
 
 class TaskSetBuilder:
-    """Screens commits in parallel, but stores them in order, so that the set does not depend on the worker count.
-
-    Attributes:
-        waiting: the commits that have not been tried.
-    """
+    """Screens commits in parallel, but stores them in order, so that the set does not depend on the worker count."""
 
     def __init__(self, folder: SetFolder, maker: TaskMaker, entries: list[LogEntry]) -> None:
         self._folder, self._maker = folder, maker
         decided = folder.problems.keys() | folder.left_out.keys()
-        self.waiting = deque(entry for entry in entries if id_of(entry) not in decided)
-        self._merges: dict[str, str] = {}  # by commit, the id of the merge that stands for it
+        self.waiting = deque(entry for entry in entries if id_of(entry) not in decided)  # the commits not tried yet
+        self._merge_ids: dict[str, str] = {}  # maps a branch's commit to the id of the merge that replaces it
         for entry in maker.log.entries:
             if id_of(entry) in decided:
-                self._cover_branch(entry, folder.left_out.get(id_of(entry)))
+                self._skip_branch_commits(entry, folder.left_out.get(id_of(entry)))
 
     def fill(self, listener: Listener, cancel: threading.Event) -> None:
         """Try commits until none is waiting, or until the set has as many tasks as the limit allows."""
@@ -231,23 +227,23 @@ class TaskSetBuilder:
                 else:
                     listener(Counted("tasks", len(folder.problems), limit))
                 screened = running.popleft().result()
-                if isinstance(screened, LeftOut) and (line := missing_packages.note_after(screened)) is not None:
+                if isinstance(screened, LeftOut) and (line := missing_packages.record_failure(screened)) is not None:
                     listener(Note(line))
                 folder.add(screened if isinstance(screened, LeftOut) else maker.record(screened, folder.flaky_tests))
         finally:
             pool.shutdown(cancel_futures=True)
 
     def _draft(self, entry: LogEntry) -> Draft | LeftOut:
-        if (merge := self._merges.get(entry.hash)) is not None:
+        if (merge := self._merge_ids.get(entry.hash)) is not None:
             return LeftOut(id=id_of(entry), reason=Reason.IN_A_BRANCH, detail=f"see {merge}")
         branch = map(id_of, self._maker.log.branches.get(entry.hash, ()))
         if (task := next((name for name in branch if name in self._folder.problems), None)) is not None:
             return LeftOut(id=id_of(entry), reason=Reason.MERGE, detail=f"its branch has the task {task}")
         draft = self._maker.draft(entry)
-        self._cover_branch(entry, draft if isinstance(draft, LeftOut) else None)
+        self._skip_branch_commits(entry, draft if isinstance(draft, LeftOut) else None)
         return draft
 
-    def _cover_branch(self, entry: LogEntry, left_out: LeftOut | None) -> None:
-        """If `entry` is a merge that stands for its branch, remember not to try the commits of that branch."""
-        if left_out is None or left_out.reason not in _TRY_ITS_COMMITS:
-            self._merges |= {commit.hash: id_of(entry) for commit in self._maker.log.branches.get(entry.hash, ())}
+    def _skip_branch_commits(self, entry: LogEntry, left_out: LeftOut | None) -> None:
+        """If the merge `entry` is used in place of its branch, record that the branch's commits must be skipped."""
+        if left_out is None or left_out.reason not in _REASONS_TO_SPLIT_MERGE:
+            self._merge_ids |= {commit.hash: id_of(entry) for commit in self._maker.log.branches.get(entry.hash, ())}

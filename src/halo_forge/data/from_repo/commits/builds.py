@@ -15,14 +15,14 @@ from halo_forge.types import JSONObject
 from halo_forge.types.project import Tree, is_test_file
 
 # option(BUILD_TESTS "Help" OFF)
-_OPTION = re.compile(r"""(?i:option)\s*\(\s*([\w${}]+)\s+"(?:[^"\\]|\\.)*"\s*([^\s)]*)""")
+_CMAKE_OPTION = re.compile(r"""(?i:option)\s*\(\s*([\w${}]+)\s+"(?:[^"\\]|\\.)*"\s*([^\s)]*)""")
 _PROJECT = re.compile(r"^\s*project\s*\(\s*\"?([\w-]+)", re.I | re.M)  # project(fmt CXX)
 _TEST_OPTION = re.compile(r"(?:^|_)(?:UNIT_?)?TEST(?:S|ING)?$", re.I)  # FMT_TEST, BUILD_TESTING
-# NO_TESTS
+# Options with an inverted or special meaning, such as NO_TESTS or CUDA_TESTS
 _SPECIAL_OPTION = re.compile(r"(?:^|_)(?:NO|DISABLE|SKIP|USE|FUZZ\w*|CUDA|PERF\w*|SLOW|INSTALL|PACKAGE)_", re.I)
 _EXTRAS_OPTION = re.compile(r"(?:^|_)(?:EXAMPLES?|SAMPLES|BENCH(?:MARKS?)?|DOCS?|DOCUMENTATION)$", re.I)  # BUILD_DOCS
 _ON_OFF = {"ON": "ON", "TRUE": "ON", "YES": "ON", "1": "ON", "OFF": "OFF", "FALSE": "OFF", "NO": "OFF", "0": "OFF"}
-_STANDARDS = ("CMAKE_CXX_STANDARD", "CMAKE_C_STANDARD")
+_STANDARD_VARIABLES = ("CMAKE_CXX_STANDARD", "CMAKE_C_STANDARD")
 
 _HAS_EXTENSIONS = re.compile(r"\b(?:ext[_-]modules|rust_extensions|cffi_modules)\b")
 _COMPILING_BACKENDS = ("maturin", "mesonpy", "scikit_build_core.build")
@@ -40,9 +40,10 @@ def cmake_build(tree: Tree, user_cache: Mapping[str, str]) -> str:
     text = "\n".join(text_of(tree, path) for path in files if path.count("/") <= 1)
     project = _PROJECT.search(text_of(tree, "CMakeLists.txt"))
     text = text.replace("${PROJECT_NAME}", project[1] if project else "")
-    defaults = {name: _ON_OFF.get(value.upper()) for name, value in _OPTION.findall(text) if "$" not in name}
+    defaults = {name: _ON_OFF.get(value.upper()) for name, value in _CMAKE_OPTION.findall(text) if "$" not in name}
 
-    options = {name: user_cache[name] for name in _STANDARDS if user_cache.get(name, "").isdigit()}
+    # Later steps override earlier ones: copy the user's choices, turn the tests on, and turn examples and docs off.
+    options = {name: user_cache[name] for name in _STANDARD_VARIABLES if user_cache.get(name, "").isdigit()}
     user_options = {name for name in user_cache if name in defaults or (_TEST_OPTION.search(name) and name in text)}
     for name in sorted(user_options):
         if (value := _ON_OFF.get(user_cache[name].upper())) not in (None, defaults.get(name)):
@@ -67,12 +68,12 @@ def extension_build(tree: Tree, root: str) -> str | None:
 
 
 def missing_build_requirements(tree: Tree, installed: Mapping[str, str]) -> list[str]:
-    """The build requirements that are not `installed`, or too old. That is common, as pip builds in isolation."""
+    """The build requirements that are missing or too old. This is common, because pip builds in isolation."""
     missing = []
     for requirement in map(str, _build_system(tree).get("requires", ["setuptools"])):
         name = normalised(re.split(r"[^\w.-]", requirement)[0])
-        lowest = re.search(r"[>~=]=\s*([\d.]+)", requirement)
-        is_too_old = lowest is not None and _version_key(installed.get(name, "")) < _version_key(lowest[1])
+        minimum = re.search(r"[>~=]=\s*([\d.]+)", requirement)
+        is_too_old = minimum is not None and _version_key(installed.get(name, "")) < _version_key(minimum[1])
         if (name not in installed or is_too_old) and name != "wheel" and ";" not in requirement:
             missing.append(requirement)
     return missing

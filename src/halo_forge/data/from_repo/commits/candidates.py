@@ -10,37 +10,30 @@ from halo_forge.data.from_repo.commits.log import Log, LogEntry
 from halo_forge.errors import pluralise
 from halo_forge.types.project import Roles, is_test_file
 
-_MAX_COMMITS_READ = 2000  # commits, which takes git a second or two
-_USUAL_SHARES = (0.2, 0.5)  # of the candidates that become tasks; benchmarks/RESULTS.md has examples
-_RUNS_PER_TASK = (2, 8)  # of the whole suite, with the candidates that are rejected on the way
+_MAX_COMMITS_READ = 2000  # git needs a second or two for this many
+_TASK_YIELD_RANGE = (0.2, 0.5)  # the share of candidates that become tasks; see benchmarks/RESULTS.md
+_RUNS_PER_TASK = (2, 8)  # runs of the whole suite per task, including those for rejected candidates
 
 
 class Candidates(NamedTuple):
-    """The commits and merged branches that change source and tests.
+    """The commits and merged branches that change both source and tests."""
 
-    Attributes:
-        test_files: for each of them, newest first, the test files that it changes.
-        read: how many commits were looked at.
-        is_complete: whether those were all.
-    """
-
-    test_files: list[list[str]]
-    read: int
-    is_complete: bool
+    test_files: list[list[str]]  # the changed test files of each candidate, newest first
+    read: int  # the number of commits that were examined
+    is_complete: bool  # whether all commits were examined
 
     @property
     def expected_tasks(self) -> tuple[int, int]:
-        low, high = (share * len(self.test_files) for share in _USUAL_SHARES)
+        low, high = (share * len(self.test_files) for share in _TASK_YIELD_RANGE)
         return int(low), max(1, round(high))
 
     def note(self) -> str:
-        """A note for the user on how many candidates there are, and how many tasks to expect."""
         commits = f"{'' if self.is_complete else 'the newest '}{pluralise(self.read, 'commit')}"
         if not self.test_files:
             return f"by the names of their files, none of {commits} changes both source and tests"
         low, high = self.expected_tasks
-        counted = f"{len(self.test_files)} of {commits} change both source and tests"
-        return f"{counted}; expect roughly {low} to {pluralise(high, 'task')}, and fewer from an old history"
+        summary = f"{len(self.test_files)} of {commits} change both source and tests"
+        return f"{summary}; expect roughly {low} to {pluralise(high, 'task')}, and fewer from an old history"
 
     def time_note(self, run_cpu_s: float, limit: int | None) -> str:
         """A note for the user on how long making the tasks takes, if one run of the whole suite takes `run_cpu_s`."""
@@ -53,8 +46,8 @@ class Candidates(NamedTuple):
 def find_candidates(log: Log, entries: Sequence[LogEntry]) -> Candidates:
     """The candidates among `entries`. A merge stands for the commits of its branch."""
     in_branches = {commit.hash for branch in log.branches.values() for commit in branch}
-    read = entries[:_MAX_COMMITS_READ]
-    on_main_line = [entry for entry in read if entry.hash not in in_branches]
+    examined = entries[:_MAX_COMMITS_READ]
+    on_main_line = [entry for entry in examined if entry.hash not in in_branches]
     eligible = [entry for entry in on_main_line if len(entry.parents) == 1 or entry.hash in log.branches]
     test_files = []
     for paths in log.changed_by_each(eligible).values():
@@ -62,4 +55,4 @@ def find_candidates(log: Log, entries: Sequence[LogEntry]) -> Candidates:
         tests = [path for path in paths if is_test_file(path) or path.endswith(".rs")]
         if tests and any(is_source(path, Roles()) for path in paths):
             test_files.append(tests)
-    return Candidates(test_files, len(read), len(read) == len(entries))
+    return Candidates(test_files, len(examined), len(examined) == len(entries))

@@ -17,15 +17,15 @@ from halo_forge.types.project import Roles, Tree, comes_with_tests, is_test_file
 from halo_forge.verifiers.joining import braces
 
 _DOCUMENTATION = re.compile(r"(?:^|/)\.|^docs?/|\.(?:md|mdx|rst|adoc)$|(?:^|/)[A-Z-]+(?:\.txt)?$")  # .github/, LICENSE
-_EXTENSIONS = NAMES | {
+_LANGUAGE_BY_EXTENSION = NAMES | {
     **dict.fromkeys(("cjs", "mjs", "jsx"), Language.JAVASCRIPT),
     **dict.fromkeys(("mts", "cts"), Language.TYPESCRIPT),
     **dict.fromkeys(("hh", "ipp", "inl"), Language.CPP),
 }
 _BUILD_SETTINGS = re.compile(r"(?:^|/)(?:pom\.xml|CMakeLists\.txt|\.[^/]*)$|\.(?:cmake|gradle|gradle\.kts)$")
-_PYTHON_STRINGS = (r"#[^\n]*", r'"""(?:[^\\]|\\.)*?"""', r"'''(?:[^\\]|\\.)*?'''", r'"(?:[^"\\\n]|\\.)*"')
+_PYTHON_LITERALS = (r"#[^\n]*", r'"""(?:[^\\]|\\.)*?"""', r"'''(?:[^\\]|\\.)*?'''", r'"(?:[^"\\\n]|\\.)*"')
 LEXERS: Mapping[Language | None, braces.Lexer] = {
-    Language.PYTHON: braces.Lexer(*_PYTHON_STRINGS, r"'(?:[^'\\\n]|\\.)*'"),
+    Language.PYTHON: braces.Lexer(*_PYTHON_LITERALS, r"'(?:[^'\\\n]|\\.)*'"),
     Language.GO: braces.GO,
     Language.RUST: braces.VALID_RUST,
     **dict.fromkeys((Language.JAVASCRIPT, Language.TYPESCRIPT), braces.JAVASCRIPT),
@@ -34,11 +34,11 @@ LEXERS: Mapping[Language | None, braces.Lexer] = {
 }
 _COMMENT = re.compile(r"/\*|//(?!go:)")  # go:embed and go:build are code
 _COPYRIGHT = re.compile(r"copyright|©", re.IGNORECASE)
-_NAMES_A_VERSION = re.compile(r"version", re.IGNORECASE)
+_MENTIONS_VERSION = re.compile(r"version", re.IGNORECASE)
 # "FROM python:3.12", or "image: redis:7" in a compose file. The group is the part before the tag.
 _DOCKER_TAG = re.compile(r"^(\s*(?:FROM(?: +--\S+)*|image:) +[^\s:@]+)[:@][\w.:@-]+(?=(?: +AS +\S+)?$)", re.I)
 _ONLY_SETS_A_VERSION = re.compile(r"""[^<>()]*[=: ]\s*["']?v?\d+(?:\.\d+)+[\w.+-]*["']?[,;]?\s*""")  # VERSION = "1.2"
-_LONGEST_LINE = 200  # characters; a longer one may be a whole minified program
+_MAX_LINE_CHARS = 200  # a longer line may be a whole minified program
 _NUMBERS = re.compile(r"\d+(?:[.-]\d+)*")  # 1.2.3, 2019-2024
 
 
@@ -51,7 +51,7 @@ class Edit:
     after: str
 
     def added_lines(self) -> list[str]:
-        """The lines that are new. A line that is only moved or indented is not."""
+        """The lines that are new. Lines that were only moved or re-indented do not count."""
         old = {line.strip() for line in self.before.split("\n")}
         return [line for line in self.after.split("\n") if line.strip() not in old]
 
@@ -63,8 +63,8 @@ class Edit:
         """The edit as a patch, for a file that exists before and after it."""
         old, new = (re.findall(r".*\n|.+", text) for text in (self.before, self.after))
         lines = difflib.unified_diff(old, new, f"a/{self.path}", f"b/{self.path}")
-        ended = (line if line.endswith("\n") else f"{line}\n\\ No newline at end of file\n" for line in lines)
-        return f"diff --git a/{self.path} b/{self.path}\n{''.join(ended)}" if old != new else ""
+        terminated = (line if line.endswith("\n") else f"{line}\n\\ No newline at end of file\n" for line in lines)
+        return f"diff --git a/{self.path} b/{self.path}\n{''.join(terminated)}" if old != new else ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,6 +76,7 @@ class Change:
         tested: the old source with the new tests, their data and their configuration. The new tests fail on it.
         source: the edits to everything but tests, their configuration and documentation.
         tests: the edits to test files, and to the tests inside source files.
+        roles: which files count as source and which belong to the tests.
     """
 
     before: Tree
@@ -111,7 +112,7 @@ class Change:
 
     @property
     def changes_only_test_files(self) -> bool:
-        """Whether no helper and no data has changed, on which other tests could depend."""
+        """Whether every edited test file defines tests, so that no helper or data that other tests use has changed."""
         return all(own_tests.defines_tests(edit.after) for edit in self.tests)
 
     def with_manifests_of(self, other: Tree, manifests: Iterable[str]) -> Change:
@@ -136,7 +137,7 @@ def is_source(path: str, roles: Roles) -> bool:
 
 
 def is_documentation(path: str) -> bool:
-    """Whether a file is documentation, or has settings of other tools than the tests."""
+    """Whether a file is documentation, or configures a tool that is unrelated to the tests."""
     return _DOCUMENTATION.search(path) is not None
 
 
@@ -148,8 +149,7 @@ def _is_test(path: str, roles: Roles) -> bool:
 
 
 def language_of(path: str) -> Language | None:
-    """The language of a file, by its extension."""
-    return _EXTENSIONS.get(PurePosixPath(path).suffix.removeprefix("."))
+    return _LANGUAGE_BY_EXTENSION.get(PurePosixPath(path).suffix.removeprefix("."))
 
 
 def text_of(tree: Tree, path: str) -> str:
@@ -178,14 +178,14 @@ def _significant_lines(path: str, text: str) -> list[str]:
 
 
 def _is_copyright_or_version(line: str) -> bool:
-    if len(line) > _LONGEST_LINE:
+    if len(line) > _MAX_LINE_CHARS:
         return False
-    return bool(_COPYRIGHT.search(line) or (_NAMES_A_VERSION.search(line) and _ONLY_SETS_A_VERSION.fullmatch(line)))
+    return bool(_COPYRIGHT.search(line) or (_MENTIONS_VERSION.search(line) and _ONLY_SETS_A_VERSION.fullmatch(line)))
 
 
 def _with_files(tree: Tree, other: Tree, paths: Iterable[str]) -> Tree:
-    """`tree` with these files as `other` has them, or without them if it has none."""
-    taken = set(paths)
-    files = {path: content for path, content in tree.files.items() if path not in taken}
-    files |= {path: other.files[path] for path in sorted(taken & other.files.keys())}
-    return Tree(files, (tree.executable - taken) | (other.executable & taken))
+    """A copy of `tree` in which `paths` are taken from `other`. Paths that `other` lacks are removed."""
+    replaced_paths = set(paths)
+    files = {path: content for path, content in tree.files.items() if path not in replaced_paths}
+    files |= {path: other.files[path] for path in sorted(replaced_paths & other.files.keys())}
+    return Tree(files, (tree.executable - replaced_paths) | (other.executable & replaced_paths))

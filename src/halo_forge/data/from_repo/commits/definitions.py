@@ -28,9 +28,9 @@ _ENDS_A_SIGNATURE = ("field_initializer_list", "initializer_list", "block")
 _DECORATORS = ("decorator", "attribute_item")
 # LIB_API in "class LIB_API Parser" and in "LIB_API int parse();"
 _MACRO_BEFORE_A_DEFINITION = re.compile(rb"(?:(?<=^class )|(?<=^struct )|^[ \t]*)[A-Z]+_[A-Z_]+(?=\s+[A-Za-z])", re.M)
-_HAS_A_NAME = re.compile(r"declarator$|^variable_(?:declaration|name)$|^(?:property|const)_element$|^name$")
+_HOLDS_NAME = re.compile(r"declarator$|^variable_(?:declaration|name)$|^(?:property|const)_element$|^name$")
 _COMMENT_AT_END = re.compile(r"(?:\n\s*(?:#|//) .*)+\Z")  # whole lines of comment at the end of a text
-_MAX_DEPTH = 100  # nodes; generated code can nest without limit
+_MAX_DEPTH = 100  # in the syntax tree; generated code can nest without limit
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,23 +53,23 @@ class Definition:
 
     @property
     def key(self) -> tuple[str, ...]:
-        """Equal for two definitions that callers cannot tell apart."""
+        """A key that is equal for two definitions if callers cannot tell them apart."""
         signature = "" if self.is_import else self.signature
         return self.name, re.sub(r"[\s,]", "", signature), *(owner.name for owner in self.owners)
 
 
 @dataclass(frozen=True, slots=True)
 class Grammar:
-    """What the nodes of one language's grammar mean. All but `package` are patterns; most match a node's type.
+    """How to read one language's tree-sitter grammar. All fields but `package` are regular expressions.
 
     Attributes:
-        package: the module of the grammar, and the function in it.
-        definitions: the nodes that define a name.
-        types: those that have members.
-        wrappers: the nodes whose start belongs to the signature of the definition in them, such as ``export``.
-        private: matches ``NAME OWNER``, followed by the signature on a second line, if only the project may use it.
-        attribute: finds the members that a method's body defines.
-        imports: matches the start of a statement that makes the names after it available.
+        package: the grammar's Python module, and the function in it that returns the language.
+        definitions: matches the types of the nodes that define a name.
+        types: matches the types of the nodes that have members, such as classes.
+        wrappers: matches the types of parent nodes whose start belongs to the signature, such as ``export``.
+        private: matches the text ``NAME OWNER``, with the signature on a second line, if the definition is private.
+        attribute: finds the attributes that a method's body assigns, such as ``self.x = …``.
+        imports: matches the start of a statement that imports or re-exports the names after it.
     """
 
     package: tuple[str, str]
@@ -105,7 +105,7 @@ def _java_like(package: str, function: str = "language") -> Grammar:
     )
 
 
-# It reads C too, whose headers have the same extension.
+# This grammar is used for C too, because C and C++ headers have the same extension.
 _CPP = Grammar(
     ("tree_sitter_cpp", "language"),
     definitions=r"(?:function|type)_definition|(?:field_|alias_)?declaration|enumerator|preproc_(?:function_)?def",
@@ -175,9 +175,9 @@ class _DefinitionReader:
     source: bytes
 
     def members(self, parent: Node, owners: tuple[Definition, ...], depth: int) -> Iterator[Definition]:
-        """The definitions below a node. Whatever is no definition is searched too, such as an ``#if``."""
+        """Yield the definitions below a node. Nodes that define nothing, such as an ``#if``, are searched too."""
         in_cpp_class = self.grammar is _CPP and parent.parent is not None and parent.parent.type == "class_specifier"
-        is_accessible = not in_cpp_class  # there, members are private by default
+        is_accessible = not in_cpp_class  # class members are private by default
         for node in parent.named_children if depth < _MAX_DEPTH else ():
             if node.type == "access_specifier":
                 is_accessible = self._text(node) != "private"
@@ -193,17 +193,17 @@ class _DefinitionReader:
         if is_statement and (start := re.match(grammar.imports, text)):
             for name in WORD.findall(text, start.end()):
                 yield Definition(name, text, owners, is_public=True, is_import=True)
-        elif (inner := self._type_in(node)) is not None:
+        elif (inner := self._defined_type_node(node)) is not None:
             yield from self._type(inner, node, owners, depth)
         elif re.fullmatch(grammar.definitions, node.type):
             if (name := self._name(node)) is not None:
-                yield self._definition(name, self._signature(node, _value(node)), owners)
+                yield self._definition(name, self._signature(node, _value_node(node)), owners)
             for signature, name in re.findall(grammar.attribute, text) if owners else ():
                 yield self._definition(name, signature, owners)
         elif "call" not in node.type and "expression" not in node.type.removesuffix("expression_statement"):
             yield from self.members(node, owners, depth)
 
-    def _type_in(self, node: Node) -> Node | None:
+    def _defined_type_node(self, node: Node) -> Node | None:
         """The node of the type that this one defines, as in C's ``typedef struct {…} name``."""
         inner = node.child_by_field_name("type") if self.grammar is _CPP else None
         if inner is not None and inner.child_by_field_name("body") is not None:
@@ -214,7 +214,7 @@ class _DefinitionReader:
 
     def _type(self, node: Node, declaration: Node, owners: tuple[Definition, ...], depth: int) -> Iterator[Definition]:
         body = node.child_by_field_name("body") or node.child_by_field_name("value")
-        if node.type == "type_spec":  # Go's
+        if node.type == "type_spec":  # a type declaration in Go
             kind = node.child_by_field_name("type")
             has_members = kind is not None and kind.type in ("struct_type", "interface_type")
             body = kind if has_members else None
@@ -228,7 +228,8 @@ class _DefinitionReader:
         if declaration.type == "type_definition":
             signature += f" {{ … }} {name}"
         definition = self._definition(name, signature, owners, is_type=not signature.startswith("namespace"))
-        if node.type != "impl_item" or node.child_by_field_name("trait") is not None:  # or it only groups methods
+        # A Rust `impl` block without a trait only groups methods, so it is not a definition itself.
+        if node.type != "impl_item" or node.child_by_field_name("trait") is not None:
             yield definition
         if body is not None:
             yield from self.members(body, (*owners, definition), depth)
@@ -248,11 +249,11 @@ class _DefinitionReader:
             fields = ["declarator", "name", "left", "property"]
             if node.type.startswith(("impl", "gen")):  # impl_item, generic_type
                 fields.append("type")
-            if node.type == "qualified_identifier":  # in C++, the body of a member that its class has declared
+            if node.type == "qualified_identifier":  # in C++, the out-of-class body of an already declared member
                 return None
             inner = next(filter(None, map(node.child_by_field_name, fields)), None)
-            # Some grammars give no name to the child that has the name.
-            inner = inner or next((child for child in node.named_children if _HAS_A_NAME.search(child.type)), None)
+            # In some grammars, the child that holds the name has no field name.
+            inner = inner or next((child for child in node.named_children if _HOLDS_NAME.search(child.type)), None)
             if inner is None:
                 return None
             node = inner
@@ -263,38 +264,39 @@ class _DefinitionReader:
         first, keywords = node, ""
         while first.parent is not None and re.fullmatch(self.grammar.wrappers, first.parent.type):
             if first.prev_named_sibling is not None and first.prev_named_sibling.type == first.type:
-                keywords = f"{self._text(first.parent.children[0])} "  # one of several in a statement
+                keywords = f"{self._text(first.parent.children[0])} "  # one of several declarations in a statement
                 break
             first = first.parent
         start = first
         while start.prev_named_sibling is not None and start.prev_named_sibling.type in _DECORATORS:
             start = start.prev_named_sibling
-        # Python's grammar puts the first comments of a body before it. They may explain the solution.
+        # Python's grammar puts a body's leading comments before the body. Cut them, as they may explain the solution.
         while value is not None and value.prev_sibling is not None and value.prev_sibling.type == "comment":
             value = value.prev_sibling
         end = node.end_byte if value is None else value.start_byte
         indent = " " * start.start_point.column
         text = textwrap.dedent(indent + self.source[start.start_byte : end].decode(errors="replace"))
-        text = re.sub(r"^(const|var|type) \(\s*(?://.*\s*)*", r"\1 ", text)  # the first of a group in Go
+        # For the first item of a Go group such as "const (…)", drop the opening parenthesis.
+        text = re.sub(r"^(const|var|type) \(\s*(?://.*\s*)*", r"\1 ", text)
         return keywords + re.sub(r"(?:\s*(?:=>|[=:;{]))?\s*\Z", "", _COMMENT_AT_END.sub("", text.rstrip()))
 
     def _text(self, node: Node) -> str:
         return self.source[node.start_byte : node.end_byte].decode(errors="replace")
 
 
-def _value(node: Node) -> Node | None:
-    """The body or the value of a definition. That of a function which is a value starts after its parameters."""
+def _value_node(node: Node) -> Node | None:
+    """The node of a definition's body or value. If the value is a function, this is that function's body."""
     if node.type in ("type_alias_declaration", "enum_variant"):
         return node.child_by_field_name("value") if node.type == "enum_variant" else None
     if node.type == "macro_definition":
         return node.children[2]
-    early = next((child for child in node.children if child.type in _ENDS_A_SIGNATURE), None)
-    value = early or next(filter(None, map(node.child_by_field_name, _VALUE_FIELDS)), None)
+    signature_end = next((child for child in node.children if child.type in _ENDS_A_SIGNATURE), None)
+    value = signature_end or next(filter(None, map(node.child_by_field_name, _VALUE_FIELDS)), None)
     if value is not None:
         body = value.child_by_field_name("body") if value.type in _FUNCTION_VALUES else None
         return body or value
-    inner = next((child for child in node.children if _HAS_A_NAME.search(child.type)), None)
-    if inner is not None and inner.type != "function_declarator" and (value := _value(inner)) is not None:
+    inner = next((child for child in node.children if _HOLDS_NAME.search(child.type)), None)
+    if inner is not None and inner.type != "function_declarator" and (value := _value_node(inner)) is not None:
         return value
-    is_alias = "alias" in node.type or node.type == "type_item"  # it has no value to hide
+    is_alias = "alias" in node.type or node.type == "type_item"  # an alias has no value to hide
     return None if is_alias else next((child for child in node.children if child.type == "="), None)

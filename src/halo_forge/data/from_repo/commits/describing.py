@@ -39,17 +39,17 @@ Reply with the text between <task> and </task>, or with the reason between <reje
 _REWRITE_REQUEST = "Your text quotes this line of the change: {line}\nWrite it again, and describe only the behaviour."
 _ANSWER = re.compile(r"<(task|reject)>((?:(?!<\1>).)*?)</\1>", re.S)  # <task>…</task> or <reject>…</reject>
 _SETTINGS = SamplingSettings(max_tokens=8192, needs_chat="--describe")  # with room for thinking
-_LONGEST_PROMPT = 60_000  # characters
-_MAX_TEST_NAMES, _LONGEST_NAME = 40, 150  # of the failing tests
+_MAX_PROMPT_CHARS = 60_000
+_MAX_TEST_NAMES, _MAX_NAME_CHARS = 40, 150  # limits on the prompt's list of failing tests
 _CONTEXT_LINES = 8
 
 
 class Describer:
-    """Gets descriptions from one model. Safe to use from several threads, which wait for each other."""
+    """Asks one model for task descriptions. It is thread-safe, but runs one request at a time."""
 
     def __init__(self, source: ModelSource, listener: Listener, cancel: threading.Event) -> None:
         """Raises `ModelError` if the model cannot be used."""
-        engine = open_engine(EngineRequest(fetched(source, listener, cancel), _SETTINGS, _LONGEST_PROMPT))
+        engine = open_engine(EngineRequest(fetched(source, listener, cancel), _SETTINGS, _MAX_PROMPT_CHARS))
         if not hasattr(engine, "reply"):
             engine.close()
             raise ModelError(f"--describe needs a chat model, and {source.name} is none; name a model or a server")
@@ -63,8 +63,7 @@ class Describer:
     def describe(self, name: str, change: Change, message: str, failing: Sequence[str]) -> str | LeftOut:
         """The description of the task `name`, or why it has none. A text that quotes the change gets a second try.
 
-        Raises:
-            ModelError: the model or its server failed, which says nothing about the task.
+        Raises `ModelError` if the model or its server fails. That is no reason to reject the task.
         """
         messages = [Message("user", encodable(describing_prompt(change, message, failing)))]
         quotes = QuoteFinder(change)
@@ -95,7 +94,7 @@ class Describer:
         return replies[0]
 
 
-def destination(source: ModelSource) -> str:
+def destination_note(source: ModelSource) -> str:
     """A note for the user on where the repository's code is sent."""
     addresses = [] if source.address is None else [source.address, *source.other_addresses]
     if not addresses:
@@ -105,7 +104,7 @@ def destination(source: ModelSource) -> str:
 
 def can_be_described(change: Change, message: str) -> bool:
     """Whether `describing_prompt` is short enough for a change, whichever tests fail."""
-    return len(describing_prompt(change, message, ())) <= _LONGEST_PROMPT - _MAX_TEST_NAMES * _LONGEST_NAME
+    return len(describing_prompt(change, message, ())) <= _MAX_PROMPT_CHARS - _MAX_TEST_NAMES * _MAX_NAME_CHARS
 
 
 def describing_prompt(change: Change, message: str, failing: Sequence[str]) -> str:
@@ -115,7 +114,7 @@ def describing_prompt(change: Change, message: str, failing: Sequence[str]) -> s
         "message": message,
         "change": _diff(change.source),
         "tests": _diff(change.tests),
-        "failing_tests": "\n".join([*(name[:_LONGEST_NAME] for name in failing[:_MAX_TEST_NAMES]), *more]),
+        "failing_tests": "\n".join([*(name[:_MAX_NAME_CHARS] for name in failing[:_MAX_TEST_NAMES]), *more]),
     }
     return "\n\n".join([*(f"<{tag}>\n{text}\n</{tag}>" for tag, text in parts.items()), _INSTRUCTIONS])
 

@@ -1,8 +1,8 @@
 """Writes the prompt of a commit's task, and finds the names and texts that its tests need and an agent cannot know.
 
 For example, a new test may expect the message "no such user", which an agent cannot guess. To find such tests, this
-module makes a variant of the change with those names and texts altered. `screening` runs it, and drops the tests that
-fail. So a false alarm costs one run, and at worst a task.
+module makes a variant of the real change with those names and texts altered. `screening` runs the tests on the variant,
+and drops those that fail. So a false alarm costs one test run, and at worst one task.
 
 Limits: a test can also need behaviour that the message does not mention, which nothing here can see.
 """
@@ -25,7 +25,7 @@ from halo_forge.tasks.commit import inline_tests
 from halo_forge.types.languages import Language
 from halo_forge.types.project import Tree
 
-DECLARED = "The hidden tests use these new or changed declarations. Their bodies and values are left out."
+DECLARATIONS_INTRO = "The hidden tests use these new or changed declarations. Their bodies and values are left out."
 # In these languages, a test can use only names that some file declares.
 _DECLARE_ALL_NAMES = (Language.C, Language.CPP, Language.CSHARP, Language.JAVA)
 _CONSTRUCTORS = frozenset({"__init__", "__new__", "constructor"})
@@ -35,7 +35,7 @@ _COMMENT = re.compile(r"\s*(?:/[/*]|#)")
 # A line whose string is an import's path or a docstring
 _IMPORT = re.compile(r"""\s*(?:import\b|(?:[\w.]+ )?"[\w./-]+"\s*$|.*\b(?:from |require\()["']|[rR]?"{3})""")
 _MESSAGE = re.compile(r"""["'`].*\w\w +\w\w""", re.S)  # a string with at least two words
-_SHORTEST_TEXT = 3  # characters
+_MIN_TEXT_CHARS = 3
 _MAX_LISTED_FILES = 10
 
 Span = tuple[int, int]
@@ -48,7 +48,7 @@ class Disclosure:
     Attributes:
         prompt: the task.
         unknown: the names and texts that the change shares with its tests, and that the agent cannot know.
-        variant: by path, the source files of the change in which these are replaced.
+        variant: the new text, by path, of each source file in which the `unknown` names and texts were altered.
     """
 
     prompt: str
@@ -59,61 +59,61 @@ class Disclosure:
 def disclosure_for(change: Change, message: str, usage: str) -> Disclosure:
     """The disclosure for a change with this commit message. `usage` is the command that runs the tests."""
     new_tests = "\n".join(line for edit in change.tests for line in edit.added_lines())
-    in_new_tests = set(WORD.findall(new_tests))
-    shown, private = _interface(change, message, in_new_tests)
-    listings = whole_files({path: _listing(group) for path, group in shown.items()})
+    new_test_words = set(WORD.findall(new_tests))
+    disclosed, private_names = _interface(change, message, new_test_words)
+    listings = whole_files({path: _listing(group) for path, group in disclosed.items()})
     closing = (
-        f"Run the existing tests with {_command(usage)}. They have to keep passing, unless they contradict the "
+        f"Run the existing tests with {_mention(usage)}. They have to keep passing, unless they contradict the "
         "description. Hidden tests will check your change."
     )
-    prompt = _prompt(change, message, [DECLARED, listings, closing] if shown else [closing])
+    prompt = _prompt(change, message, [DECLARATIONS_INTRO, listings, closing] if disclosed else [closing])
 
     visible = _VisibleText(prompt, change.before)
-    shared = {word for edit in change.source for word in _new_identifiers(edit, change.after)} & in_new_tests
-    names = private | {word for word in shared if not visible.contains_name(word)}
+    shared_names = {word for edit in change.source for word in _new_identifiers(edit, change.after)} & new_test_words
+    names = private_names | {word for word in shared_names if not visible.contains_name(word)}
     spans = {edit.path: list(_unknown_texts(edit, new_tests, visible)) for edit in change.source}
     texts = {edit.after[start:end] for edit in change.source for start, end in spans[edit.path]}
     return Disclosure(prompt, tuple(sorted(names | texts)), _variant(change, names, spans))
 
 
 def with_visible_tests(change: Change, message: str, usage: str) -> Disclosure:
-    """Like `disclosure_for`, for an agent that can read the tests, so that they need nothing that it cannot know."""
+    """Like `disclosure_for`, for ``--show-tests``. The agent can read the tests, so nothing is unknown to it."""
     paths = [edit.path for edit in change.tests if edit.path in change.tested.files]
-    named = _code_list(paths[:_MAX_LISTED_FILES]) + (", …" if len(paths) > _MAX_LISTED_FILES else "")
+    listed = _code_list(paths[:_MAX_LISTED_FILES]) + (", …" if len(paths) > _MAX_LISTED_FILES else "")
     closing = (
-        f"The repository already has the tests for this change, in {named}. Run the tests with {_command(usage)}. "
+        f"The repository already has the tests for this change, in {listed}. Run the tests with {_mention(usage)}. "
         "Make the new ones pass, and keep the others passing."
     )
     return Disclosure(_prompt(change, message, [closing]), (), {})
 
 
-def _interface(change: Change, message: str, in_new_tests: Set[str]) -> tuple[dict[str, list[Definition]], set[str]]:
-    """The new definitions that the agent is told, by path, and the private names that the new tests use."""
-    in_tests = {word for edit in change.tests for word in WORD.findall(edit.after)}
-    in_message = set(WORD.findall(message))
-    new = [(edit.path, item) for edit in change.source for item in _new_definitions(edit)]
-    may_disclose = {item: item.is_public or item.name in in_message for _, item in new}
+def _interface(change: Change, message: str, new_test_words: Set[str]) -> tuple[dict[str, list[Definition]], set[str]]:
+    """The new definitions that the prompt shows, by path, and the private names that the new tests use."""
+    test_words = {word for edit in change.tests for word in WORD.findall(edit.after)}
+    message_words = set(WORD.findall(message))
+    added = [(edit.path, item) for edit in change.source for item in _new_definitions(edit)]
+    may_disclose = {item: item.is_public or item.name in message_words for _, item in added}
     # The members of a private type that the tests do not use would only give the implementation away.
-    internal = {item.name for _, item in new if not item.is_public} - in_tests
-    eligible = [(path, item) for path, item in new if may_disclose[item] and internal.isdisjoint(_owners(item))]
-    stated = {item for _, item in eligible if _is_used(item, in_tests)}
+    internal = {item.name for _, item in added if not item.is_public} - test_words
+    eligible = [(path, item) for path, item in added if may_disclose[item] and internal.isdisjoint(_owners(item))]
+    stated = {item for _, item in eligible if _is_used(item, test_words)}
     # A new type that a test or a signature names comes with all its members.
-    in_signatures = {word for item in stated for word in WORD.findall(item.signature)}
-    stated |= {item for _, item in eligible if item.is_type and item.name in in_signatures}
+    signature_words = {word for item in stated for word in WORD.findall(item.signature)}
+    stated |= {item for _, item in eligible if item.is_type and item.name in signature_words}
     stated |= {item for _, item in eligible if item.owners and item.owners[-1].is_type and item.owners[-1] in stated}
 
     shown: dict[str, list[Definition]] = {}
     for path, item in eligible:
         if item in stated:
             shown.setdefault(path, []).append(item)
-    private = {item.name for _, item in new if not may_disclose[item]} & in_new_tests
+    private = {item.name for _, item in added if not may_disclose[item]} & new_test_words
     return shown, private - {item.name for item in stated}
 
 
 def _new_definitions(edit: Edit) -> Iterator[Definition]:
     """The definitions that are new in a file, or that have a new signature."""
     old = {definition.key for definition in definitions(edit.path, edit.before)}
-    # Only a package imports names for others.
+    # In Python, only the imports of an __init__.py count as re-exports.
     shows_imports = language_of(edit.path) is not Language.PYTHON or edit.path.endswith("__init__.py")
     for definition in definitions(edit.path, edit.after):
         if definition.key not in old and (shows_imports or not definition.is_import):
@@ -133,16 +133,16 @@ def _is_used(definition: Definition, words: Set[str]) -> bool:
 
 
 def _prompt(change: Change, message: str, closing: Sequence[str]) -> str:
-    """The task, with what the agent has to know of the build files that it cannot change."""
+    """The task's prompt, with notes on the build files that the agent cannot change."""
     parts = ["Make the following change to this repository.", message] if message else []
     read_only = [path for path in change.roles.supplied if is_build_file(path)]
     if read_only:
         parts.append(f"Your changes to {_code_list(read_only)} are not kept, because it defines tests.")
     build_files = [path for path in change.after.files if is_build_file(path) and change.roles.comes_with_tests(path)]
-    listed = "\n".join(text_of(change.after, path) for path in build_files)
+    build_text = "\n".join(text_of(change.after, path) for path in build_files)
     created = (edit.path for edit in change.source if edit.path not in change.before.files)
-    if expected := [path for path in created if posixpath.basename(path) in listed]:
-        parts.append(f"The build will expect these new files: {_code_list(expected)}.")
+    if expected_files := [path for path in created if posixpath.basename(path) in build_text]:
+        parts.append(f"The build will expect these new files: {_code_list(expected_files)}.")
     return "\n\n".join([*parts, *closing])
 
 
@@ -150,7 +150,7 @@ def _code_list(paths: Iterable[str]) -> str:
     return ", ".join(f"`{path}`" for path in paths)
 
 
-def _command(usage: str) -> str:
+def _mention(usage: str) -> str:
     return f"`{usage}`, and read their results in the file `$REPORT`" if "REPORT" in usage else f"`{usage}`"
 
 
@@ -172,7 +172,7 @@ class _VisibleText:
         self._files = [*tree.files.values(), "\n".join(tree.files).encode()]
 
     def is_stated(self, text: str) -> bool:
-        """Whether the prompt has the text as whole words. Their case counts, as it does for a test."""
+        """Whether the prompt contains the text as whole words. The match is case-sensitive, as in a test."""
         return _has_phrase(self._prompt, " ".join(text.split()))
 
     def contains_name(self, name: str) -> bool:
@@ -199,40 +199,40 @@ def _new_identifiers(edit: Edit, tree: Tree) -> set[str]:
     before, after = (set(WORD.findall(lexer.mask_literals(text))) for text in (edit.before, edit.after))
     if language in _DECLARE_ALL_NAMES:
         return {definition.name for definition in definitions(edit.path, edit.after)} & (after - before)
-    own = {name.partition(".")[0] for path in tree.files for name in path.split("/")}
-    return after - before - standard_names(language, edit.after, own)
+    project_names = {name.partition(".")[0] for path in tree.files for name in path.split("/")}
+    return after - before - standard_names(language, edit.after, project_names)
 
 
 def _unknown_texts(edit: Edit, tests: str, visible: _VisibleText) -> Iterator[Span]:
-    """The longest runs of words in a file's new strings that the tests repeat, and that are not known."""
-    undone = Edit(edit.path, before=edit.after, after=edit.before)
-    removed = {_wording(edit.before[start:end]) for start, end in _new_strings(undone)} - {()}
+    """Yield the spans of the longest word sequences in new strings that the tests repeat and the agent cannot see."""
+    reversed_edit = Edit(edit.path, before=edit.after, after=edit.before)
+    old_wordings = {_message_words(edit.before[start:end]) for start, end in _new_strings(reversed_edit)} - {()}
     for start, end in _new_strings(edit):
-        # If only the punctuation or the placeholders of a message change, the tree has its words, but not its new form.
-        is_known = visible.is_stated if _wording(edit.after[start:end]) in removed else visible.contains
-        # A placeholder or an escape ends a run, because the tests have its value there.
-        fixed = _PLACEHOLDER.sub(lambda match: "\0" * len(match[0]), edit.after[start:end])
-        words = list(WORD.finditer(fixed))
+        # If a message only changes its punctuation or placeholders, the tree shows the old form, so check the prompt.
+        is_known = visible.is_stated if _message_words(edit.after[start:end]) in old_wordings else visible.contains
+        # A placeholder or an escape ends a sequence, because the tests have its value in that place.
+        masked = _PLACEHOLDER.sub(lambda match: "\0" * len(match[0]), edit.after[start:end])
+        words = list(WORD.finditer(masked))
         first = 0
         while first < len(words):
             last = first
-            while last < len(words) and _has_phrase(tests, fixed[words[first].start() : words[last].end()]):
+            while last < len(words) and _has_phrase(tests, masked[words[first].start() : words[last].end()]):
                 last += 1
             if last > first:
                 span = start + words[first].start(), start + words[last - 1].end()
-                if span[1] - span[0] >= _SHORTEST_TEXT and not is_known(edit.after[span[0] : span[1]]):
+                if span[1] - span[0] >= _MIN_TEXT_CHARS and not is_known(edit.after[span[0] : span[1]]):
                     yield span
             first = max(last, first + 1)
 
 
-def _wording(string: str) -> tuple[str, ...]:
-    """The words of a quoted message. A pattern, a key and a line of a language that has no lexer here have none."""
-    fixed = _PLACEHOLDER.sub(" ", string)
-    return tuple(WORD.findall(fixed)) if _MESSAGE.match(fixed) else ()
+def _message_words(string: str) -> tuple[str, ...]:
+    """The words of a quoted message. Empty for anything else, such as a pattern, a key or an unquoted line."""
+    masked = _PLACEHOLDER.sub(" ", string)
+    return tuple(WORD.findall(masked)) if _MESSAGE.match(masked) else ()
 
 
 def _new_strings(edit: Edit) -> Iterator[Span]:
-    """The string literals that a file did not have before. In a file of another kind, each new line is one."""
+    """Yield the spans of a file's new string literals. If its language has no lexer, each new line counts as one."""
     lexer = LEXERS.get(language_of(edit.path))
     strings = re.finditer(r".+", edit.after) if lexer is None else lexer.literals(edit.after)
     for string in strings:
@@ -246,19 +246,19 @@ def _variant(change: Change, names: Set[str], spans: Mapping[str, list[Span]]) -
     variant = {edit.path: _scrambled(edit.after, spans[edit.path]) for edit in change.source if spans[edit.path]}
     if not names:
         return variant
-    named = re.compile(rf"\b(?:{'|'.join(sorted(names))})\b")
+    name_pattern = re.compile(rf"\b(?:{'|'.join(sorted(names))})\b")
     languages = {language_of(edit.path) for edit in change.source} - {None}
     edited = {edit.path for edit in change.source}
     for path in change.after.files:
         if path in edited or (is_source(path, change.roles) and language_of(path) in languages):
             text = variant.get(path) or inline_tests.removed(path, text_of(change.after, path))
-            if named.search(text):
-                variant[path] = named.sub(r"\g<0>Other", text)
+            if name_pattern.search(text):
+                variant[path] = name_pattern.sub(r"\g<0>Other", text)
     return variant
 
 
 def _scrambled(text: str, spans: Iterable[Span]) -> str:
-    """The text with other letters in these spans. Its length stays the same."""
+    """The text with ROT13 applied to these spans, and non-ASCII letters there replaced. The length is unchanged."""
     for start, end in spans:
         letters = re.sub(r"[^\W\x00-\x7f]", "x", codecs.encode(text[start:end], "rot13"))
         text = text[:start] + letters + text[end:]

@@ -13,7 +13,7 @@ import psutil
 
 from halo_forge._util.cache import cache_path
 from halo_forge.data.from_repo.commits.change import is_source
-from halo_forge.data.from_repo.commits.missing_requirements import build_advice, missing_requirements, withheld
+from halo_forge.data.from_repo.commits.missing_requirements import build_advice, missing_requirements, withheld_note
 from halo_forge.data.from_repo.commits.projects import ProjectFactory
 from halo_forge.data.from_repo.commits.suites import CommandSet
 from halo_forge.data.from_repo.commits.trees import CommitFiles
@@ -26,9 +26,9 @@ from halo_forge.types.events import Listener, Note, Waiting
 from halo_forge.types.languages import Language
 from halo_forge.types.project import Roles
 
-_MAX_SUITES = 3  # that are tried until one works
+_MAX_SUITES = 3  # how many suites are tried at most to find one that works
 _SHOWN_LINES = 12
-_IDLE_AFTER_S, _IDLE_CPU_SHARE = 40, 0.25  # tests that use less of a CPU for so long mostly wait
+_IDLE_AFTER_S, _IDLE_CPU_SHARE = 40, 0.25  # tests below this CPU share for this long count as idle
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,12 +50,11 @@ class HeadTestRun:
 def run_head_tests(factory: ProjectFactory, files: CommitFiles, listener: Listener) -> HeadTestRun:
     """Compile the dependencies, and run the tests of the largest suite that works.
 
-    Raises:
-        UserError: no test passes, so that no older commit is likely to work either.
+    Raises `UserError` if no test passes, because older commits are then unlikely to work either.
     """
     tree, suites = factory.with_generated(files.tree), factory.suites
     language = factory.language(path for path in files.own.files if is_source(path, Roles()))
-    tried: list[tuple[CommandSet, RepeatedRun]] = []
+    attempts: list[tuple[CommandSet, RepeatedRun]] = []
     for paths in suites.largest(files.own)[:_MAX_SUITES] or [[]]:
         if not (command_sets := suites.command_sets(files.own, paths, factory.roots(tree))):
             continue
@@ -67,18 +66,18 @@ def run_head_tests(factory: ProjectFactory, files: CommitFiles, listener: Listen
         run = partial(factory.quick_verifier.run_tests, changed={})
         with _warning_if_idle(listener):
             _, results = best_run(run, [(problem, None) for problem in problems], repeats=0, may_fail=set())
-        tried += zip(command_sets, results, strict=False)
-        if any(result.names(Status.PASSED) for _, result in tried):
+        attempts += zip(command_sets, results, strict=False)
+        if any(result.names(Status.PASSED) for _, result in attempts):
             break
-    if not tried:
+    if not attempts:
         raise UserError(f"--tests selects no tests of {suites.runner.name}; name a directory that has some")
 
-    commands, result = max(tried, key=lambda pair: len(pair[1].names(Status.PASSED)))
-    log = _write_log((factory.key, suites.runner.name), tried)
+    commands, result = max(attempts, key=lambda pair: len(pair[1].names(Status.PASSED)))
+    log = _write_log((factory.key, suites.runner.name), attempts)
     if not (passing := result.names(Status.PASSED)):
-        # Report on the commands that build the most. Those are the last ones, but for Python the first.
-        result = tried[0 if suites.runner.language is Language.PYTHON else -1][1]
-        raise _failure(factory, files, result, log, listener)
+        # Report the attempt with the fullest build: the first one for Python, and otherwise the last one.
+        result = attempts[0 if suites.runner.language is Language.PYTHON else -1][1]
+        raise _no_test_passes_error(factory, files, result, log, listener)
     result = replace(result, cpu_s=result.cpu_s + factory.reused_build_s)
     for line in _notes(factory, files, commands, result, log):
         listener(Note(f"note: {line}"))
@@ -105,17 +104,17 @@ def _warning_if_idle(listener: Listener) -> Iterator[None]:
 
 
 def _cpu_s_of_children() -> float:
-    """The CPU time of all that this process has started, also of what has ended."""
-    own = psutil.Process()
-    total_s = sum(own.cpu_times()[2:4])  # user and system time of the children that have ended
-    for process in own.children(recursive=True):
+    """The total CPU time of this process's descendants, including those that have exited."""
+    this_process = psutil.Process()
+    total_s = sum(this_process.cpu_times()[2:4])  # user and system time of the children that have ended
+    for process in this_process.children(recursive=True):
         with suppress(psutil.Error):
             total_s += sum(process.cpu_times()[:4])
     return total_s
 
 
 def _has_runnable_child() -> bool:
-    """On a busy machine, tests that compute get little CPU time too."""
+    """Whether a child is running or waiting for a CPU. On a busy machine, low CPU time does not prove idleness."""
     for process in psutil.Process().children(recursive=True):
         with suppress(psutil.Error):
             if process.status() == psutil.STATUS_RUNNING:
@@ -135,17 +134,17 @@ def _notes(
     if run.names(Status.FAILED):
         first_cause = list(missing_requirements(factory, files, run))[:1]
         yield "; ".join([f"no task uses the failing ones, whose output is in {log}", *first_cause])
-        yield withheld(factory, files)
+        yield withheld_note(factory, files)
     if commands.build is None and (advice := build_advice(factory, files.own)):
         yield f"the compiled extensions are not built, so commits that change them make no tasks; {advice}"
 
 
-def _failure(
+def _no_test_passes_error(
     factory: ProjectFactory, files: CommitFiles, result: RepeatedRun, log: Path, listener: Listener
 ) -> UserError:
     if lines := [line[:200] for line in result.output().split("\n") if line.strip()][-_SHOWN_LINES:]:
         listener(Note("\n".join([f"{factory.suites.runner.name} ended with:", *(f"  {line}" for line in lines)])))
-    listener(Note(f"note: {withheld(factory, files)}"))
+    listener(Note(f"note: {withheld_note(factory, files)}"))
     cause = result.why_no_test_passes().partition("\n")[0].rstrip(".")
     if result.is_truncated or result.first.execution.killed_by:
         advice = "choose a part of the tests with --tests"

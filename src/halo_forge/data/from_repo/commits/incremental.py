@@ -1,7 +1,7 @@
 """Builds the commits of a CMake project incrementally while a set is made.
 
-Each tree starts from the last one that was built, whose files are kept in memory as an archive. An answer is never
-built like this: the archive has the compiled code of other commits, and so perhaps the answer.
+Each build starts from the previous one, whose directory is kept in memory as a tar archive. Answers are never built
+this way, because the archive contains the compiled code of other commits, which may include the solution.
 """
 
 from __future__ import annotations
@@ -23,12 +23,12 @@ from halo_forge.types.project import Tree
 
 _ARCHIVE = "built.tar"  # next to the project's directory
 _MAX_ARCHIVE_MB = 512
-_BUILT, _FAILED = 0, 1  # the statuses of incremental.sh with which there is an archive
+_BUILT, _FAILED = 0, 1  # exit statuses of incremental.sh for which it returns an archive
 
 
 @dataclass(frozen=True, slots=True)
 class _CachedBuild:
-    """The sources that were built, and the project's directory afterwards."""
+    """The source `files` and the `build` command of a build, and an `archive` of the resulting directory."""
 
     files: Mapping[str, bytes]
     build: str
@@ -37,29 +37,25 @@ class _CachedBuild:
 
 
 class IncrementalVerifier(CommitVerifier):
-    """A `CommitVerifier` that compiles only what has changed. That needs the fixed paths of the strict sandbox.
+    """A `CommitVerifier` that compiles only what has changed. That needs the fixed paths of the strict sandbox."""
 
-    Attributes:
-        clean_build_s: the CPU time of the first build, which an answer's build takes too.
-    """
-
-    clean_build_s = 0.0
+    clean_build_s = 0.0  # CPU time of the first, full build; each answer's build takes as long
     _latest: _CachedBuild | None = None
-    _is_possible = True
+    _is_enabled = True
 
     def run_tests(self, problem: Problem, changed: Mapping[str, str], patched: Patched | None = None) -> TestRun:
         project = project_of(problem)
         tree = with_texts(project.tree, changed, deleted=() if patched is None else patched.deleted)
         if (built := self._build(problem, tree)) is None:
             return super().run_tests(problem, changed, patched)
-        # A build that has failed is repeated for its messages, and ends at once.
+        # Rerun a failed build to get its error messages. It fails again at once.
         build = f"tar -xof ../{_ARCHIVE}" + ("" if built.has_succeeded else f" && {project.build}")
         command = self._command(replace(problem, project=replace(project, build=build)), changed, patched)
         return self._run(problem, _with_archive(command, built.archive))
 
     def _build(self, problem: Problem, tree: Tree) -> _CachedBuild | None:
         project, latest = project_of(problem), self._latest
-        if not self._is_possible or project.build is None:
+        if not self._is_enabled or project.build is None:
             return None
         if latest is not None and (latest.files, latest.build) == (tree.files, project.build):
             return latest
@@ -77,7 +73,7 @@ class IncrementalVerifier(CommitVerifier):
             command = _with_archive(command, latest.archive)
         execution = self.environments.run(project, dependencies, command)
         if execution.exit_code not in (_BUILT, _FAILED) or len(execution.result) >= _MAX_ARCHIVE_MB * MEBIBYTE:
-            self._is_possible = False  # the build is too large, or has reached a limit that a clean one will report
+            self._is_enabled = False  # too large, or a limit was hit; fall back to full builds, which report it
             return None
         if latest is None:
             self.clean_build_s = execution.cpu_s
@@ -86,6 +82,6 @@ class IncrementalVerifier(CommitVerifier):
 
 
 def _with_archive(command: Command, archive: bytes) -> Command:
-    more_mb = 2 * len(archive) // MEBIBYTE
-    limits = replace(command.limits, tmp_mb=command.limits.tmp_mb + more_mb, file_mb=command.limits.file_mb + more_mb)
+    extra_mb = 2 * len(archive) // MEBIBYTE
+    limits = replace(command.limits, tmp_mb=command.limits.tmp_mb + extra_mb, file_mb=command.limits.file_mb + extra_mb)
     return replace(command, files={**command.files, _ARCHIVE: archive}, limits=limits)

@@ -16,7 +16,7 @@ from halo_forge.errors import UserError, last_line, quote_path
 from halo_forge.problems.projects.tree import LEFT_OUT
 from halo_forge.types.project import is_inside
 
-_REGULAR_FILE_MODES = frozenset({"000000", "100644", "100755"})  # the first stands for a missing file
+_REGULAR_FILE_MODES = frozenset({"000000", "100644", "100755"})  # 000000 is git's mode for a missing file
 _MAX_BRANCH_DEPTH = 20  # people who pull from each other can nest branches to any depth
 # A partial clone would download missing files, and store them in the repository.
 _NO_DOWNLOADS = {"GIT_NO_LAZY_FETCH": "1", "GIT_ALLOW_PROTOCOL": "none"}
@@ -24,17 +24,12 @@ _NO_DOWNLOADS = {"GIT_NO_LAZY_FETCH": "1", "GIT_ALLOW_PROTOCOL": "none"}
 
 @dataclass(frozen=True, slots=True)
 class LogEntry:
-    """A commit in the history.
-
-    Attributes:
-        day: the committer's date, in UTC.
-        order: the committer's Unix time, raised where necessary to exceed that of each parent.
-    """
+    """A commit in the history."""
 
     hash: str
     parents: tuple[str, ...]
-    day: date
-    order: int
+    day: date  # the committer's date, in UTC
+    order: int  # the committer's Unix time, raised where necessary to exceed that of each parent
 
 
 class Log:
@@ -61,7 +56,7 @@ class Log:
             self._by_hash[commit_hash] = LogEntry(commit_hash, tuple(parents), day, order)
         self.entries = sorted(self._by_hash.values(), key=lambda entry: (entry.order, entry.hash), reverse=True)
         self.branches: dict[str, list[LogEntry]] = {}
-        self._follow(self.entries[0].hash, set())
+        self._walk_branch(self.entries[0].hash, set())
         directory = git(root, "rev-parse", "--show-prefix")
         self.key = hashlib.sha256(self.entries[-1].hash.encode() + directory).hexdigest()[:32]
 
@@ -71,13 +66,13 @@ class Log:
 
     def changed_paths(self, entry: LogEntry) -> list[str]:
         """The plain files that a commit adds, changes or deletes, compared with its first parent."""
-        fields = self._compare(entry, ["--raw", "-z"]).decode(errors="surrogateescape").split("\0")
+        fields = self._diff_tree(entry, ["--raw", "-z"]).decode(errors="surrogateescape").split("\0")
         changes = zip(fields[::2], fields[1::2], strict=False)  # (":100644 100755 HASH HASH M", path)
         plain = (path for modes, path in changes if _REGULAR_FILE_MODES.issuperset(modes[1:].split()[:2]))
-        return [path for path in plain if is_kept(path) or path in self._kept]
+        return [path for path in plain if may_enter_set(path) or path in self._kept]
 
     def changed_by_each(self, entries: Sequence[LogEntry]) -> dict[str, list[str]]:
-        """The paths that each of many commits changes, by its hash. One call of git is far quicker than one each."""
+        """The changed paths of each commit, by hash. One git call for all commits is far faster than one per commit."""
         pairs = "".join(f"{entry.hash} {entry.parents[0]}\n" for entry in entries).encode()
         output = git(self._root, "diff-tree", "--stdin", "-r", "--relative", "--name-only", "-z", stdin=pairs)
         changed: dict[str, list[str]] = {entry.hash: [] for entry in entries}
@@ -92,9 +87,9 @@ class Log:
     def patch(self, entry: LogEntry, paths: Sequence[str]) -> bytes:
         """What a commit does to these files, as a patch."""
         options = ["--patch", "--binary", "--no-ext-diff", "--no-textconv"]
-        return self._compare(entry, options, paths) if paths else b""
+        return self._diff_tree(entry, options, paths) if paths else b""
 
-    def _follow(self, tip: str, seen: set[str], depth: int = 0) -> list[LogEntry]:
+    def _walk_branch(self, tip: str, seen: set[str], depth: int = 0) -> list[LogEntry]:
         """The commits up to `tip` that are not `seen`, oldest first. Adds the merges among them to `branches`."""
         first_parents = []
         commit_hash: str | None = tip
@@ -105,14 +100,14 @@ class Log:
         commits = []
         for entry in reversed(first_parents):
             if len(entry.parents) == 2 and depth < _MAX_BRANCH_DEPTH:
-                branch = self._follow(entry.parents[1], seen, depth + 1)
+                branch = self._walk_branch(entry.parents[1], seen, depth + 1)
                 if branch:
                     self.branches[entry.hash] = branch
                 commits += branch
             commits.append(entry)
         return commits
 
-    def _compare(self, entry: LogEntry, options: Sequence[str], paths: Sequence[str] = ()) -> bytes:
+    def _diff_tree(self, entry: LogEntry, options: Sequence[str], paths: Sequence[str] = ()) -> bytes:
         commits = (entry.parents[0], entry.hash)
         return git(self._root, "--literal-pathspecs", "diff-tree", "-r", "--relative", *options, *commits, "--", *paths)
 
@@ -120,19 +115,18 @@ class Log:
 def git(root: Path, *arguments: str, stdin: bytes = b"") -> bytes:
     """The output of git in the directory `root`. Raises `UserError` if it fails."""
     command = git_command(root, *arguments)
-    done = subprocess.run(command, input=stdin, capture_output=True, env=os.environ | _NO_DOWNLOADS, check=False)
-    if done.returncode != 0:
-        raise unreadable(root, last_line(done.stderr))
-    return done.stdout
+    process = subprocess.run(command, input=stdin, capture_output=True, env=os.environ | _NO_DOWNLOADS, check=False)
+    if process.returncode != 0:
+        raise history_error(root, last_line(process.stderr))
+    return process.stdout
 
 
-def unreadable(root: Path, cause: str) -> UserError:
-    """The error for a repository whose history cannot be read."""
+def history_error(root: Path, cause: str) -> UserError:
     advice = "name a full clone with at least one commit"
     return UserError(f"git cannot read the commits of {quote_path(str(root))} ({cause}); {advice}")
 
 
-def is_kept(path: str) -> bool:
+def may_enter_set(path: str) -> bool:
     """Whether a tracked file may enter a set."""
     names = path.split("/")
     return is_inside(path) and LEFT_OUT.isdisjoint(names) and not is_secret(names[-1])

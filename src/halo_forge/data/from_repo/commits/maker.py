@@ -1,4 +1,4 @@
-"""Turns one commit or merged branch into a task, or says why it makes none. `build` calls the three steps.
+"""Turns one commit or merged branch into a task, or says why it is rejected. `build` calls the three steps in order.
 
 `TaskMaker.draft` rejects what it can without running anything, `screen` runs the tests, and `record` stores the task.
 """
@@ -35,14 +35,14 @@ from halo_forge.tasks.project.verifier import project_of
 from halo_forge.types import JSONObject, Problem
 from halo_forge.types.project import Tree
 
-_MAX_FILES, _MAX_NEW_LINES = 50, 300  # of a change to the source; no message describes more in enough detail
+_MAX_FILES, _MAX_NEW_LINES = 50, 300  # limits on the source change; no message describes a larger one well enough
 _ID_DIGITS = 10
-_VERSION_MANIFEST = re.compile(r"(?:^|/)(?:pom\.xml|Cargo\.(?:toml|lock))$")  # for Go, see link.sh
+_VERSION_MANIFEST = re.compile(r"(?:^|/)(?:pom\.xml|Cargo\.(?:toml|lock))$")  # Go's equivalent is handled in link.sh
 
 
 @dataclass(frozen=True, slots=True)
 class Draft:
-    """A commit that may become a task, before its tests have run. Each of `command_sets` may be able to test it."""
+    """A commit that may become a task, before its tests have run. `command_sets` are alternative ways to test it."""
 
     entry: LogEntry
     change: Change
@@ -62,7 +62,7 @@ class ScreenedCommit:
 
 
 def id_of(entry: LogEntry) -> str:
-    """The id of a commit's task. It lacks the repository's name, which a clone may change."""
+    """The id of a commit's task. It omits the repository's name, which may differ between clones."""
     return entry.hash[:_ID_DIGITS]
 
 
@@ -110,9 +110,9 @@ class TaskMaker:
         if self.describer is not None and not can_be_described(change, message):
             return left_out(Reason.TOO_LARGE, "the change and its tests are too long to describe")
         needs_message = self.describer is None and not self._shows_tests
-        if needs_message and (messages.says_too_little(message) or messages.leaves_it_to_an_issue(message)):
+        if needs_message and (messages.is_too_short(message) or messages.only_cites_issue(message)):
             return left_out(Reason.SHORT_MESSAGE)
-        if needs_message and messages.denies_a_change(message):
+        if needs_message and messages.is_chore(message):
             return left_out(Reason.CHORE)
         runner = self.chooser.of(change, committed.own) if self._is_selected(change) else None
         if runner is None or not (command_sets := _command_sets(runner.factory, change, committed.own)):
@@ -125,10 +125,10 @@ class TaskMaker:
         """Run the tests of a commit, and write its prompt."""
         screened = self._screen(draft)
         if isinstance(screened, LeftOut) and lacks_a_package(screened.detail):
-            # The commit names versions that the user no longer has. What is installed is what the newest one names.
-            after = draft.change.after.files
-            shared = [path for path in self.head.files if _VERSION_MANIFEST.search(path) and path in after]
-            if manifests := [path for path in shared if after[path] != self.head.files[path]]:
+            # The commit pins versions that are no longer installed. Retry with the manifests of HEAD.
+            files_after = draft.change.after.files
+            common = [path for path in self.head.files if _VERSION_MANIFEST.search(path) and path in files_after]
+            if manifests := [path for path in common if files_after[path] != self.head.files[path]]:
                 return self._screen(replace(draft, change=draft.change.with_manifests_of(self.head, manifests)))
         return screened
 
@@ -157,18 +157,18 @@ class TaskMaker:
         disclose = with_visible_tests if self._shows_tests else disclosure_for
         disclosure = disclose(change, message, screening.commands.usage)
 
-        # The whole suite comes last, unless a changed helper can make any of its tests unfair.
+        # Run the slow whole suite last. But if a helper changed, any test may be unfair, so run it before that check.
         steps: list[Callable[[TaskTests], TaskTests | LeftOut]] = [partial(screening.fair_tests, disclosure=disclosure)]
         steps.insert(1 if change.changes_only_test_files else 0, screening.with_all_tests)
         if not self._shows_tests:
-            steps.insert(0, partial(_without_mocks, draft, message))
+            steps.insert(0, partial(_drop_mocking_tests, draft, message))
         for step in steps:
             if isinstance(tests := step(tests), LeftOut):
                 return tests
         return ScreenedCommit(draft, replace(screening.problem, prompt=disclosure.prompt), tests)
 
     def record(self, screened: ScreenedCommit, flaky: Set[str]) -> JSONObject | LeftOut:
-        """Store the trees of a task, and return its record. The tests `flaky` are dropped from it."""
+        """Store the task's trees, and return its JSON record. Tests named in `flaky` are dropped from the task."""
         problem, tests = screened.problem, screened.tests.without_flaky(flaky)
         entry, change = screened.draft.entry, screened.draft.change
         if not tests.to_fix:
@@ -208,10 +208,10 @@ class TaskMaker:
 
     def _change(self, before: CommitFiles, committed: CommitFiles, paths: Sequence[str]) -> Change:
         submodules = sorted({*before.submodules, *committed.submodules})
-        both = Tree({**before.own.files, **committed.own.files})
-        built = [directory for factory in self.chooser.factories for directory in factory.suites.build_directories]
-        roles = roles_of(both, set(paths), (*submodules, *built, *self.request.kept))
-        # Another version of a submodule is a dependency that the task supplies.
+        merged_tree = Tree({**before.own.files, **committed.own.files})
+        build_dirs = [directory for factory in self.chooser.factories for directory in factory.suites.build_directories]
+        roles = roles_of(merged_tree, set(paths), (*submodules, *build_dirs, *self.request.kept))
+        # A submodule update is not the agent's work: the task supplies the new version.
         prefixes = tuple(f"{directory}/" for directory in submodules)
         submodule_paths = [path for path in differing(before.tree, committed.tree) if path.startswith(prefixes)]
         start = self.chooser.factories[0].with_generated(before.tree)
@@ -240,20 +240,20 @@ def _command_sets(factory: ProjectFactory, change: Change, own: Tree) -> list[Co
 def _reliable_tests(
     draft: Draft, options: Sequence[tuple[CommandSet, Problem]]
 ) -> tuple[CommitScreening, TaskTests | LeftOut]:
-    """Screen a commit, at first only with its changed test files if that is quicker."""
+    """Screen a commit. If that is faster, first try running only its changed test files."""
     factory, head_run = draft.runner
     commands, _ = options[0]
     if len(options) == 1 and commands.changed_tests is not None and not commands.is_slow_to_start:
         screening = CommitScreening(factory, draft.change, options, head_run, changed_files_only=True)
         tests = screening.reliable_tests()
-        # With changed helpers or data, a test of another file may be the one that fails before.
+        # If helpers or data changed, the test that the commit fixes may be in an unchanged file, so run all tests.
         if not isinstance(tests, LeftOut) or draft.change.changes_only_test_files:
             return screening, tests
     screening = CommitScreening(factory, draft.change, options, head_run)
     return screening, screening.reliable_tests()
 
 
-def _without_mocks(draft: Draft, description: str, tests: TaskTests) -> TaskTests | LeftOut:
+def _drop_mocking_tests(draft: Draft, description: str, tests: TaskTests) -> TaskTests | LeftOut:
     mocking = mocking_tests(draft.change, tests.to_fix | tests.to_keep, description)
     if tests.to_fix <= mocking.keys():
         test = min(tests.to_fix)

@@ -14,7 +14,7 @@ from halo_forge.types.project import Tree, is_test_file
 _TRAILER = re.compile(r"^(?:[\w-]+-by|Change-Id|Reviewed-on|Cc):.*\n?|^-{5,}\s*\Z", re.I | re.M)  # Signed-off-by:
 _MERGE_LINE = re.compile(r"\AMerge (?:pull request #\d+|(?:remote-tracking )?branch) .*|^See merge request .*", re.M)
 _CLOSES_AN_ISSUE = re.compile(r"(?i:clos|fix|resolv)\w* #\d+")  # "Fixes #590"
-_UNCOUNTED = re.compile(rf"^\w+(?:\([^)]*\))?!?: |https?://\S+|{_CLOSES_AN_ISSUE.pattern}", re.M)  # "fix: ", URLs
+_NOT_DESCRIPTIVE = re.compile(rf"^\w+(?:\([^)]*\))?!?: |https?://\S+|{_CLOSES_AN_ISSUE.pattern}", re.M)  # "fix: ", URLs
 _BOILERPLATE = re.compile(
     r"<!--(?s:.*?)-->"
     r"|^[ \t]*[-*] \[[ xX]\] .*(?:\n[ \t]+[^-*\s].*)*\n?"  # "- [x] I added tests"
@@ -36,7 +36,7 @@ _CHANGELOG = re.compile(  # CHANGES.rst, changelog.d/123.bugfix
 )
 # A heading, its underline, a changeset's front matter ("pkg": patch), or a link's definition
 _CHANGELOG_MARKUP = re.compile(r"""\s*(?:#|[-=~^]{3,}\s*$|["'][^"']+["']: (?:major|minor|patch)|\[[^]]+\]: http)""")
-_LONGEST_ENTRY = 30  # lines; a longer one is that of a release
+_MAX_ENTRY_LINES = 30  # a longer changelog entry describes a whole release
 
 
 def commit_description(message: str, branch_messages: Sequence[str], change: Change) -> str:
@@ -44,7 +44,7 @@ def commit_description(message: str, branch_messages: Sequence[str], change: Cha
     parts = [_without_trailers(_MERGE_LINE.sub("", message))]
     for text in map(_without_trailers, branch_messages):
         is_new = not any(text in part for part in parts)
-        if is_new and not says_too_little(text) and not _MERGE_LINE.match(text):
+        if is_new and not is_too_short(text) and not _MERGE_LINE.match(text):
             parts.append(text)
     if any(part.startswith(f"{parts[0]}\n") for part in parts[1:]):  # a pull request's title is its commit's subject
         del parts[0]
@@ -55,31 +55,31 @@ def commit_description(message: str, branch_messages: Sequence[str], change: Cha
 
 
 def _without_boilerplate(text: str) -> str:
-    """A text without what a pull request's template has left in it, and without the headings that are empty then."""
-    # In a code block, such lines are examples.
+    """Remove the leftovers of a pull request template, and then any headings that have become empty."""
+    # Only even pieces are cleaned. The odd ones are code blocks, in which such lines are examples.
     pieces = text.split("```")
     pieces[::2] = [_BOILERPLATE.sub("", _TEMPLATE_SECTION.sub("", piece)) for piece in pieces[::2]]
     return re.sub(r"\n\s*\n", "\n\n", _EMPTY_HEADINGS.sub("", "```".join(pieces))).strip()
 
 
-def says_too_little(message: str) -> bool:
+def is_too_short(message: str) -> bool:
     """Whether a message is too short to describe a change, as ``fix: typo`` is."""
     return _word_count(message) < _MIN_WORDS
 
 
-def leaves_it_to_an_issue(message: str) -> bool:
-    """Whether a message only gives the title of an issue. The example is then in the issue, which no agent can read."""
+def only_cites_issue(message: str) -> bool:
+    """Whether a message has little more than an issue's title. The details are in the issue, which no agent sees."""
     return _CLOSES_AN_ISSUE.search(message) is not None and _word_count(message) < _MIN_WORDS_WITH_ISSUE
 
 
 def _word_count(message: str) -> int:
-    described = _UNCOUNTED.sub("", message)
-    ideographs = re.findall(r"[\u3040-\u9fff]", described)  # such scripts have no spaces between their words
-    return len(WORD.findall(described)) + len(ideographs) // 2
+    description = _NOT_DESCRIPTIVE.sub("", message)
+    ideographs = re.findall(r"[\u3040-\u9fff]", description)  # such scripts have no spaces between their words
+    return len(WORD.findall(description)) + len(ideographs) // 2
 
 
-def denies_a_change(message: str) -> bool:
-    """Whether a prefix such as ``chore:`` says that the behaviour stays the same, which explains no failing test."""
+def is_chore(message: str) -> bool:
+    """Whether a prefix such as ``chore:`` claims that behaviour is unchanged, so that the message is of no use."""
     return _CHORE_PREFIX.match(message) is not None
 
 
@@ -93,4 +93,4 @@ def _changelog_entries(before: Tree, after: Tree) -> Iterator[str]:
         if _CHANGELOG.search(path) and not is_test_file(path) and language_of(path) is None:
             added = Edit(path, text_of(before, path), text_of(after, path)).added_lines()
             lines = [line.rstrip() for line in added if line.strip() and not _CHANGELOG_MARKUP.match(line)]
-            yield from lines if len(lines) <= _LONGEST_ENTRY else ()
+            yield from lines if len(lines) <= _MAX_ENTRY_LINES else ()

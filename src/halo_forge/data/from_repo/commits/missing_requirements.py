@@ -24,10 +24,10 @@ from halo_forge.types.languages import Language
 from halo_forge.types.project import Tree
 
 _NOT_IN_CACHE = re.compile(r"disabled by GOPROXY=off|in offline mode|--offline was specified|FULLY_DISCONNECTED")
-_DENIED = re.compile(r"Permission denied|EACCES")
+_PERMISSION_DENIED = re.compile(r"Permission denied|EACCES")
 _PATH = re.compile(r"[\w.@+-]+(?:/[\w.@+-]+)*\.\w+")  # "config/local.yml"
 _MAX_OUTPUT_CHARS = 200_000
-_NO_SERVER = re.compile(
+_CONNECTION_ERROR = re.compile(
     r"(?i:connection refused)|ECONNREFUSED|connection to server (?:at|on socket)|could not translate host name"
     r"|Can't connect to (?:local )?(?:MySQL )?server|Error \d+ connecting to|ServerSelectionTimeoutError"
     r"|Cannot connect to the Docker daemon|Error while fetching server API version"
@@ -37,7 +37,7 @@ _UNSET_VARIABLE = re.compile(
     r"KeyError: '([A-Z][A-Z0-9_]+)'|Set the ([A-Z][A-Z0-9_]+) environment variable"
     r"|define the environment variable ([A-Z][A-Z0-9_]+)"
 )
-_COMMITS_BEFORE_A_NOTE = 3
+_COMMITS_BEFORE_NOTE = 3
 _ORDINARY_VARIABLE = re.compile(r"(?:LC|XDG|SSH|LS|CONDA|VIRTUAL|PYTEST)_")  # any shell has these
 
 
@@ -52,19 +52,19 @@ class MissingPackages:
     def __init__(self) -> None:
         self._counts = Counter[str]()
 
-    def note_after(self, left_out: LeftOut) -> str | None:
-        """A note for the user, once for each package, when it has cost several commits."""
+    def record_failure(self, left_out: LeftOut) -> str | None:
+        """Count a rejected commit. Returns a note, once per package, when several commits have lacked it."""
         names = missing_names(left_out.detail) if left_out.reason is Reason.TESTS_DO_NOT_RUN else set()
         self._counts.update(names)
-        if not (common := sorted(name for name in names if self._counts[name] == _COMMITS_BEFORE_A_NOTE)):
+        if not (common := sorted(name for name in names if self._counts[name] == _COMMITS_BEFORE_NOTE)):
             return None
         advice = "install it and repeat the command, or leave the older commits out with --since"
         name = quote(common[0])
-        return f"note: the tests of {_COMMITS_BEFORE_A_NOTE} commits need {name}, which is missing; {advice}"
+        return f"note: the tests of {_COMMITS_BEFORE_NOTE} commits need {name}, which is missing; {advice}"
 
 
-def withheld(factory: ProjectFactory, files: CommitFiles) -> str:
-    """A sentence on what the tests have in the user's shell, and don't get in the sandbox."""
+def withheld_note(factory: ProjectFactory, files: CommitFiles) -> str:
+    """A sentence that lists what the tests get in the user's shell but not in the sandbox."""
     other = "other " if factory.request.variables else ""
     parts = [f"the {other}variables of your shell (--env NAME passes one)"]
     if tracked := [path for path, why in files.omitted.items() if why == MAY_BE_SECRET]:
@@ -86,8 +86,8 @@ def _unpassed_variables(factory: ProjectFactory, output: str) -> list[str]:
 def missing_requirements(factory: ProjectFactory, files: CommitFiles, result: RepeatedRun) -> Iterator[str]:
     """Yield a sentence with a remedy for each missing thing that the output of a failed run points to."""
     output, root = f"{result.output()}\n{result.first.report}"[:_MAX_OUTPUT_CHARS], factory.request.root
-    missing = sorted(missing_names(output))
-    if _NO_SERVER.search(output):
+    missing_modules = sorted(missing_names(output))
+    if _CONNECTION_ERROR.search(output):
         yield (
             "the tests need a database or another server, and the sandbox can reach none, not even on this machine; "
             "choose other tests with --tests, or pass a variable that selects SQLite with --env"
@@ -97,14 +97,14 @@ def missing_requirements(factory: ProjectFactory, files: CommitFiles, result: Re
             yield f"{quote_path(path)} {why}"
     if not result.first.built and (advice := build_advice(factory, files.own)):
         yield advice
-    own = {name for key in factory.suites.runner.ecosystems for name in ECOSYSTEMS[key].own_names(files.own)}
-    if not own.isdisjoint(missing):
+    own_names = {name for key in factory.suites.runner.ecosystems for name in ECOSYSTEMS[key].own_names(files.own)}
+    if not own_names.isdisjoint(missing_modules):
         yield "the tests need a built or installed copy of this project, which is hidden because it has the fixes"
     for path in dict.fromkeys(map(os.path.normpath, _PATH.findall(output))):
         is_installed = not {"node_modules", "site-packages", ".."}.isdisjoint(path.split("/"))
         if path not in files.tree.files and not is_installed and os.path.isfile(root / path) and result.first.built:
             yield f"git does not track {quote_path(path)}, so no task has it; make it in a command of --test"
-    if os.geteuid() == 0 and (denied := _DENIED.search(output)):
+    if os.geteuid() == 0 and (denied := _PERMISSION_DENIED.search(output)):
         yield f"the sandbox of root runs as another user, and it says {denied[0]!r}; make the packages readable for all"
     if lacks_a_package(output):
         yield "the package manager's cache lacks a package, and nothing is downloaded; run the tests once in the clone"
@@ -112,7 +112,7 @@ def missing_requirements(factory: ProjectFactory, files: CommitFiles, result: Re
         yield "the tests use a network, and the sandbox has none; choose tests without one with --tests"
     for name in _unpassed_variables(factory, output):
         yield f"the tests name the variable {name}, which they don't get; pass it with --env {name}"
-    for name in missing:
+    for name in missing_modules:
         if "/" not in name and (program := shutil.which(name)) is not None and f"{name}: " in output:
             yield f"the sandbox does not show {quote_path(program)}; install {name} below /usr"
         else:
@@ -121,7 +121,7 @@ def missing_requirements(factory: ProjectFactory, files: CommitFiles, result: Re
 
 
 def build_advice(factory: ProjectFactory, tree: Tree) -> str | None:
-    """How to install what building the extensions of a Python project lacks; ``None`` if it lacks nothing."""
+    """Advice on installing what is missing to build a Python project's extensions; ``None`` if nothing is."""
     python = factory.judge.context.python
     is_python_project = factory.suites.runner.language is Language.PYTHON
     if python is None or not is_python_project or builds.extension_build(tree, ".") is None:

@@ -1,7 +1,7 @@
-"""Finds the tests of a commit that replace or count a call which its change introduces.
+"""Finds the tests that mock, or spy on, a function call that the commit introduces.
 
-Such a test passes only with that very call, so it rejects a fix that reaches the same result in another way. Nothing
-is run here: the calls and the mocks are found by patterns for the usual libraries.
+Such a test passes only if an answer makes the same call, so it rejects a fix that reaches the same result in another
+way. Nothing is run here: calls and mocks are found with regular expressions for the common mocking libraries.
 """
 
 from __future__ import annotations
@@ -16,12 +16,12 @@ from halo_forge.answers.edits.places import indent_of
 from halo_forge.data.from_repo.commits.change import LEXERS, Change, Edit, language_of
 from halo_forge.tasks.project.own_tests import is_defined_as, split_tests
 
-_NAME = r"""["'](?:[\w./]*\.)?(\w+)["']"""  # the last part of "app.logs.glob"
+_TARGET = r"""["'](?:[\w./]*\.)?(\w+)["']"""  # the last part of "app.logs.glob"
 _MOCK = re.compile(
     "|".join(
         (
-            rf"\b(?:patch|setattr|should_receive|should_call|On)\(\s*{_NAME}",  # patch("a.b"), .On("B")
-            rf"\b(?:patch\.object|setattr|spy|spyOn|stub|mock\.method)\(\s*[\w.]+\s*,\s*{_NAME}",  # spyOn(a, "b")
+            rf"\b(?:patch|setattr|should_receive|should_call|On)\(\s*{_TARGET}",  # patch("a.b"), .On("B")
+            rf"\b(?:patch\.object|setattr|spy|spyOn|stub|mock\.method)\(\s*[\w.]+\s*,\s*{_TARGET}",  # spyOn(a, "b")
             r"\.(\w+)\.(?:assert_(?:called|any_call|awaited|has_calls)|call_count|call_args|called\b)",
             r"\.(\w+)\.(?:return_value|side_effect)\s*=",
             r"\bexpect\(\s*(?:\w+\.)+(\w+)\s*\)\s*\.to(?:HaveBeen|Be)\w*Called",  # jest and vitest
@@ -37,7 +37,7 @@ _CHECKS_ARGUMENTS = re.compile(r"\bwith_args\b|assert_\w+_with\b|assert_(?:any_c
 _CALLEE = re.compile(r"\b(?P<keyword>(?:def|class|func|function|fn) +)?(?P<chain>\w++(?:\.\w++)*+)\(")  # "os.getcwd("
 _BRACKET = re.compile(r"[()]")
 # A description can have these words without meaning a call.
-_PLAIN_WORDS = frozenset(
+_COMMON_WORDS = frozenset(
     {"add", "call", "create", "delete", "exists", "get", "list", "load", "log", "now", "open", "parse", "post", "put"}
     | {"read", "remove", "request", "run", "save", "send", "set", "start", "time", "update", "write"}
 )
@@ -51,36 +51,34 @@ class _Calls(NamedTuple):
 
 
 def mocking_tests(change: Change, tests: Iterable[str], description: str) -> dict[str, str]:
-    """Those of the reported `tests` that mock a call which the change introduces, each with the call's name.
-
-    A call that the description names does not count.
-    """
+    """Map each of `tests` that mocks a new call to that call's name. Calls that `description` names are ignored."""
     calls = _introduced_calls(change.source, description)
-    by_definition: dict[str, str] = {}
-    in_shared_file: str | None = None
+    call_by_test: dict[str, str] = {}
+    helper_file_call: str | None = None
     for edit in change.tests:
         old_tests, old_rest = split_tests(edit.before)
         new_tests, new_rest = split_tests(edit.after)
-        shared = _mocked_call(old_rest, new_rest, calls)  # in a fixture, or in setUp
-        in_shared_file = in_shared_file or (None if new_tests else shared)
+        fixture_call = _mocked_call(old_rest, new_rest, calls)  # in a fixture, or in setUp
+        # A mock in a file that defines no tests, such as conftest.py, may affect every test.
+        helper_file_call = helper_file_call or (None if new_tests else fixture_call)
         for name, source in new_tests.items():
             old = old_tests.get(name, "")
-            if call := (_mocked_call(old, source, calls) if source != old else None) or shared:
-                by_definition[name] = call
+            if call := (_mocked_call(old, source, calls) if source != old else None) or fixture_call:
+                call_by_test[name] = call
     mocking = {}
     for test in tests:
-        own_calls = (call for name, call in by_definition.items() if is_defined_as(test, name))
-        if call := next(own_calls, in_shared_file):
+        own_calls = (call for name, call in call_by_test.items() if is_defined_as(test, name))
+        if call := next(own_calls, helper_file_call):
             mocking[test] = call
     return mocking
 
 
 def _mocked_call(before: str, after: str, calls: _Calls) -> str | None:
-    """A call of the change that some test code has begun to mock, or whose new arguments it checks."""
+    """The name of a new or changed call that the test code now mocks, or whose new arguments it checks."""
     old, new = _mocked_names(before), _mocked_names(after)
     names = calls.added & set(new - old)
     if after != before and _CHECKS_ARGUMENTS.search(after):
-        names |= (calls.added | calls.changed) & _with_new_expectation(before, after)
+        names |= (calls.added | calls.changed) & _names_with_new_expectation(before, after)
     return min(names, default=None)
 
 
@@ -88,8 +86,8 @@ def _mocked_names(source: str) -> Counter[str]:
     return Counter(mock[mock.lastindex or 0] for mock in _MOCK.finditer(source))
 
 
-def _with_new_expectation(before: str, after: str) -> set[str]:
-    """The mocked names whose expected arguments are new. An expectation reaches up to the next mock."""
+def _names_with_new_expectation(before: str, after: str) -> set[str]:
+    """The mocked names whose expected arguments are new. Each argument check belongs to the mock before it."""
     old, mocks = without_spaces(before), list(_MOCK.finditer(after))
     names = set()
     ends = [mock.start() for mock in mocks[1:]] + [len(after)]
@@ -105,20 +103,20 @@ def _introduced_calls(source: Iterable[Edit], description: str) -> _Calls:
     before = Counter(call for edit in edits for call in _calls(edit.path, edit.before))
     after = Counter(call for edit in edits for call in _calls(edit.path, edit.after))
     new, removed = (Counter(name for name, _ in calls.elements()) for calls in (after - before, before - after))
-    unnamed = {name for name in new if not _is_mentioned(name, description)}
-    added = {name for name in unnamed if new[name] > removed[name]}
-    return _Calls(added, unnamed - added)
+    unmentioned = {name for name in new if not _is_mentioned(name, description)}
+    added = {name for name in unmentioned if new[name] > removed[name]}
+    return _Calls(added, unmentioned - added)
 
 
 def _calls(path: str, text: str) -> Iterator[tuple[str, str]]:
-    """Each name in the callee of each call, with the whole call. A test may replace ``os.path`` or its ``exists``."""
+    """Yield (name, call) for each part of each dotted callee, since a test may mock ``os.path`` or its ``exists``."""
     if (lexer := LEXERS.get(language_of(path))) is None:
         return
     code = lexer.mask_literals(text)
     for callee in _CALLEE.finditer(code):
         if not callee["keyword"]:
             call = without_spaces(text[callee.start() : _end_of_call(code, callee.end() - 1)]).replace(",)", ")")
-            # With another indentation, a call is made under other conditions.
+            # Include the indentation: a re-indented call runs under other conditions, so it counts as changed.
             call = indent_of(text[text.rfind("\n", 0, callee.start()) + 1 : callee.end()]) + call
             yield from ((name, call) for name in callee["chain"].split("."))
 
@@ -135,4 +133,4 @@ def _end_of_call(code: str, start: int) -> int:
 
 def _is_mentioned(name: str, description: str) -> bool:
     as_code = re.search(rf"[`.]{name}\b|\b{name}[(`]", description)
-    return bool(as_code or (name.lower() not in _PLAIN_WORDS and re.search(rf"\b{name}\b", description)))
+    return bool(as_code or (name.lower() not in _COMMON_WORDS and re.search(rf"\b{name}\b", description)))

@@ -23,7 +23,7 @@ from halo_forge.types.languages import Language
 from halo_forge.types.project import Commit, Project, Roles, Tree
 
 _VERSION_FILES = ("_version.py", "version.py", "__version__.py")
-# Only usual names are taken, because others may be private, or belong to a build.
+# Only these common names are recreated, because other untracked directories may be private or build output.
 _DATA_FOLDERS = ("cache", "data", "db", "instance", "log", "logs", "media", "run", "storage", "tmp", "uploads", "var")
 
 
@@ -47,7 +47,7 @@ class ProjectFactory:
 
     @property
     def reused_build_s(self) -> float:
-        """The CPU time that a run of `quick_verifier` saves, and that an answer needs."""
+        """The CPU time that `quick_verifier` saves by reusing a build. An answer has to spend that time."""
         return self.quick_verifier.clean_build_s if isinstance(self.quick_verifier, IncrementalVerifier) else 0.0
 
     def of(self, before: Tree, tested: Tree, after: Tree, commands: CommandSet, roles: Roles) -> Project:
@@ -62,14 +62,14 @@ class ProjectFactory:
         if python is None or (runner.language is not Language.PYTHON and spec.python is None and spec.test is None):
             return ()
         roots = import_roots(self.request.root, tree, python)
-        return tuple(dict.fromkeys([*roots[:-1], *filter(None, [runner.directory]), roots[-1]]))
+        return tuple(dict.fromkeys([*roots[:-1], *filter(None, [runner.directory]), roots[-1]]))  # "." stays last
 
     def language(self, paths: Iterable[str]) -> Language:
-        """The language of most of these files, if the runner can test it. A run needs the tools of this language."""
+        """The task's language: the commonest in `paths` if the runner can test it. It decides the toolchain."""
         default = self.suites.runner.language
         counts = Counter(filter(None, map(language_of, paths)))
         language = counts.most_common(1)[0][0] if counts else default
-        if language is Language.TYPESCRIPT and shutil.which("tsc") is None:  # the project has its own
+        if language is Language.TYPESCRIPT and shutil.which("tsc") is None:  # the project brings its own tsc
             language = Language.JAVASCRIPT
         is_typescript = default is Language.JAVASCRIPT and language is Language.TYPESCRIPT
         return language if is_typescript or self.request.spec.test is not None else default
@@ -86,7 +86,7 @@ class ProjectFactory:
         return Tree({**tree.files, **generated, **markers}, tree.executable)
 
     def _data_directories(self, tree: Tree) -> list[str]:
-        """The directories such as ``data`` that the clone has and git does not. Their content stays out."""
+        """Directories such as ``data`` that exist in the clone but are not tracked. Their content is not copied."""
         root = self.request.root
         known = {*tree.files, *self.request.history.tracked}
         top_level = {path.partition("/")[0] for path in tree.files if "/" in path}
@@ -95,7 +95,7 @@ class ProjectFactory:
         return [path for path in present if not any(file.startswith(f"{path}/") for file in known)]
 
     def prepare(self, problem: Problem) -> None:
-        """Test the tools of a problem's language, and compile its dependencies unless they are in the cache."""
+        """Check the toolchain of a problem's language, and compile its dependencies unless they are cached."""
 
         def stop_if_cancelled() -> None:
             if self.cancel.is_set():

@@ -14,8 +14,8 @@ from halo_forge.data.from_repo.commits.runners import DJANGO, PYTEST, UNITTEST, 
 from halo_forge.data.from_repo.files import PYTEST_CONFIG_FILES
 from halo_forge.types.project import Tree, is_test_file
 
-_SETTINGS = (*PYTEST_CONFIG_FILES, "conftest.py")
-_MARKS_A_PROJECT = (*PYTEST_CONFIG_FILES, "setup.py", "requirements.txt", "Pipfile", "manage.py")
+_PYTEST_FILES = (*PYTEST_CONFIG_FILES, "conftest.py")
+_PROJECT_MARKER_FILES = (*PYTEST_CONFIG_FILES, "setup.py", "requirements.txt", "Pipfile", "manage.py")
 _CONFIGURES_PYTEST = re.compile(r"^\[(?:tool[.:])?pytest", re.MULTILINE)  # "[tool.pytest.ini_options]"
 _CONFIGURES_DJANGO = re.compile(r"DJANGO_SETTINGS_MODULE|--ds[= ]|settings\.configure\(|django\.setup\(")
 _TEST_SETTINGS = re.compile(r"(?:\w+/)?(?:settings[/_]test(?:s|ing)?|test_settings)\.py")  # shop/settings/test.py
@@ -29,12 +29,12 @@ def python_runner(tree: Tree, packages: Collection[str]) -> Runner:
     directory = _project_directory(tree, tests)
     manage = _manage_py(tree)
     if manage is not None and "django" in packages and not _is_django_set_up_for_pytest(tree, packages, manage):
-        runner = _django(manage, tests)
-        return replace(runner, command=runner.command + _django_settings(tree, manage))
+        runner = _django_runner(manage, tests)
+        return replace(runner, command=runner.command + _django_settings_option(tree, manage))
     needs_pytest = any(_NEEDS_PYTEST.search(text_of(tree, path)) for path in tests)
     if "pytest" not in packages and not needs_pytest:
         return replace(UNITTEST, directory=directory, everything=_unittest_arguments(tree, tests, directory))
-    # Tracing slows the tests down, and a project's settings may fail a run for too little coverage.
+    # Disable coverage: it slows the tests down, and a project's settings may fail a run whose coverage is too low.
     reporting = f"--no-cov {PYTEST.reporting}" if "pytest-cov" in packages else PYTEST.reporting
     return replace(PYTEST, directory=directory, reporting=reporting)
 
@@ -51,19 +51,19 @@ def _is_django_set_up_for_pytest(tree: Tree, packages: Collection[str], manage: 
         return False
     with_conftest = {posixpath.dirname(path) for path in tree.files if "conftest" in path}
     directories = {"", posixpath.dirname(manage), *with_conftest}
-    texts = (text_of(tree, posixpath.join(directory, name)) for directory in directories for name in _SETTINGS)
+    texts = (text_of(tree, posixpath.join(directory, name)) for directory in directories for name in _PYTEST_FILES)
     return any(map(_CONFIGURES_DJANGO.search, texts))
 
 
-def _django(manage: str, tests: Collection[str]) -> Runner:
-    """Django finds the tests below the directory in which it is started."""
+def _django_runner(manage: str, tests: Collection[str]) -> Runner:
+    """The runner for Django, which discovers only the tests below its working directory."""
     directory = posixpath.dirname(manage)
     if not directory or any(path.startswith(f"{directory}/") for path in tests):
         return replace(DJANGO, directory=directory)
     return replace(DJANGO, command=DJANGO.command.replace("manage.py", manage))
 
 
-def _django_settings(tree: Tree, manage: str) -> str:
+def _django_settings_option(tree: Tree, manage: str) -> str:
     """The option that names the project's settings for tests, if ``manage.py`` leaves the settings to the shell."""
     paths = (posixpath.relpath(path, posixpath.dirname(manage) or ".") for path in tree.files if path.endswith(".py"))
     candidates = [path for path in paths if _TEST_SETTINGS.fullmatch(path)]
@@ -74,21 +74,21 @@ def _django_settings(tree: Tree, manage: str) -> str:
 
 
 def _project_directory(tree: Tree, tests: Collection[str]) -> str:
-    """A directory such as ``backend`` that has a project of its own with most tests; empty for the top."""
-    if any(_CONFIGURES_PYTEST.search(text_of(tree, name)) for name in _SETTINGS):
+    """The subdirectory, such as ``backend``, whose project has most of the tests; empty for the repository's root."""
+    if any(_CONFIGURES_PYTEST.search(text_of(tree, name)) for name in _PYTEST_FILES):
         return ""
     counts = Counter(str(parent) for path in tests for parent in PurePosixPath(path).parents[:-1])
     majority = [name for name, count in counts.items() if 2 * count > len(tests) and not is_test_file(f"{name}/")]
-    projects = [name for name in majority if any(f"{name}/{file}" in tree.files for file in _MARKS_A_PROJECT)]
-    # A package is no project, although that of a Flask application may have a manage.py.
+    projects = [name for name in majority if any(f"{name}/{file}" in tree.files for file in _PROJECT_MARKER_FILES)]
+    # Skip Python packages: they are not project roots, although a Flask package may have a manage.py.
     return min((name for name in projects if f"{name}/__init__.py" not in tree.files), key=len, default="")
 
 
 def _unittest_arguments(tree: Tree, tests: Collection[str], directory: str) -> str:
-    """The arguments that make unittest find all tests. By itself, it enters only packages."""
+    """The arguments that make unittest find all tests. By default, it searches only directories that are packages."""
     relative = {posixpath.relpath(path, directory or ".") for path in tests}
-    tops = sorted({path.partition("/")[0] for path in relative if "/" in path and not path.startswith("../")})
-    if all(posixpath.join(directory, top, "__init__.py") in tree.files for top in tops):
+    top_dirs = sorted({path.partition("/")[0] for path in relative if "/" in path and not path.startswith("../")})
+    if all(posixpath.join(directory, name, "__init__.py") in tree.files for name in top_dirs):
         return ""
     assert UNITTEST.selection is not None
-    return UNITTEST.selection([*sorted(path for path in relative if "/" not in path), *tops])
+    return UNITTEST.selection([*sorted(path for path in relative if "/" not in path), *top_dirs])

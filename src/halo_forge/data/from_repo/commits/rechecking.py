@@ -31,24 +31,28 @@ def installed_versions(factory: ProjectFactory, head: Tree) -> dict[str, str]:
 
 
 def recheck_tasks(
-    folder: SetFolder, factory: ProjectFactory, earlier: Mapping[str, str], now: Mapping[str, str], listener: Listener
+    folder: SetFolder,
+    factory: ProjectFactory,
+    old_versions: Mapping[str, str],
+    new_versions: Mapping[str, str],
+    listener: Listener,
 ) -> None:
     """If the package versions differ, retry the commits whose tests did not run, and rerun the stored tasks."""
-    if earlier == now:
+    if old_versions == new_versions:
         return
     folder.forget(Reason.TESTS_DO_NOT_RUN)
-    changed = sorted(name for name, version in earlier.items() if now.get(name) != version)
+    changed = sorted(name for name, version in old_versions.items() if new_versions.get(name) != version)
     if not changed or not folder.problems:
         return
     others = f" and {pluralise(len(changed) - 1, 'other')}" if len(changed) > 1 else ""
     listener(Note(f"note: {changed[0]}{others} changed since the set was made, so its tasks are tested again"))
-    if failing := list(_failing(folder, factory, listener)):
-        named = ", ".join(failing[:_MAX_LISTED_TASKS]) + (", …" if len(failing) > _MAX_LISTED_TASKS else "")
-        what = f"the real change of {pluralise(len(failing), 'task')} no longer passes ({named})"
+    if failing := list(_failing_task_ids(folder, factory, listener)):
+        listed = ", ".join(failing[:_MAX_LISTED_TASKS]) + (", …" if len(failing) > _MAX_LISTED_TASKS else "")
+        what = f"the real change of {pluralise(len(failing), 'task')} no longer passes ({listed})"
         listener(Note(f"warning: {what}; they stay in the set, but get no verdict with these packages"))
 
 
-def _failing(folder: SetFolder, factory: ProjectFactory, listener: Listener) -> Iterator[str]:
+def _failing_task_ids(folder: SetFolder, factory: ProjectFactory, listener: Listener) -> Iterator[str]:
     def fails(problem: Problem) -> bool:
         factory.prepare(problem)
         try:

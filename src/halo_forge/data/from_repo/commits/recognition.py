@@ -21,17 +21,11 @@ from halo_forge.verifiers.python.interpreter import find_interpreter
 
 @dataclass(slots=True)
 class RecognisedRunners:
-    """The runners of a repository.
+    """The test runners of a repository."""
 
-    Attributes:
-        usable: the suites of each runner that can be used, those with the most test files first.
-        unusable: the other runners, each with the error that says why.
-        python: the path of the Python environment in which tests run; ``None`` if none needs one.
-    """
-
-    usable: list[Suites] = field(default_factory=list)
-    unusable: list[tuple[Runner, UserError]] = field(default_factory=list)
-    python: str | None = None
+    usable: list[Suites] = field(default_factory=list)  # the runner with the most test files comes first
+    unusable: list[tuple[Runner, UserError]] = field(default_factory=list)  # each with the error that says why
+    python: str | None = None  # the path of the tests' Python environment; None if no runner needs one
 
 
 def recognise(request: SetRequest, tree: Tree) -> RecognisedRunners:
@@ -43,8 +37,8 @@ def recognise(request: SetRequest, tree: Tree) -> RecognisedRunners:
             runners.python = os.path.abspath(request.required_python())
         return runners
     if "package.json" in tree.files:
-        _refuse_runner_above(request)
-    for runner in _runners(request, tree):
+        _reject_runner_in_parent(request)
+    for runner in _detect_runners(request, tree):
         try:
             if runner is PYTEST:
                 runners.usable.append(_python_suites(request, tree))
@@ -64,8 +58,8 @@ def not_run_note(runner: Runner, tree: Tree, why: object) -> str:
     return f"the tests of {name} ({pluralise(count_test_files(runner, tree), 'file')}) are not run: {why}"
 
 
-def _runners(request: SetRequest, tree: Tree) -> list[Runner]:
-    """One runner for each language that has tests, as far as ``--tests`` selects some. The most test files first."""
+def _detect_runners(request: SetRequest, tree: Tree) -> list[Runner]:
+    """One runner per language that has tests, sorted by number of test files. ``--tests`` may narrow the list."""
     counts = {runner: count_test_files(runner, tree) for runner in RUNNERS.values()}
     by_language: dict[Language, Runner] = {}
     for runner in sorted(counts, key=lambda runner: -counts[runner]):
@@ -76,9 +70,9 @@ def _runners(request: SetRequest, tree: Tree) -> list[Runner]:
         known = ", ".join(runner.name for runner in RUNNERS.values())
         raise UserError(f"{request.typed} has no tests of {known}; give the command that runs them with --test")
     if PYTEST in runners and builds.extension_build(tree, ".") is not None and request.python is not None:
-        runners.sort(key=lambda runner: runner is not PYTEST)  # the other tests are those of its library
-    chosen = tuple(f"{os.path.normpath(path)}/" for path in request.tests)
-    selected = [path for path in tree.files if f"{path}/".startswith(chosen)]
+        runners.sort(key=lambda runner: runner is not PYTEST)  # pytest first: the others test its native library
+    prefixes = tuple(f"{os.path.normpath(path)}/" for path in request.tests)
+    selected = [path for path in tree.files if f"{path}/".startswith(prefixes)]
     return [runner for runner in runners if any(re.search(runner.test_files, path) for path in selected)] or runners
 
 
@@ -104,12 +98,12 @@ def _custom_runner(command: str, tree: Tree) -> Runner:
     return Runner("--test", Language.BASH, command, ecosystems=ecosystems, selection=None, writes_report=writes_report)
 
 
-def _refuse_runner_above(request: SetRequest) -> None:
-    """Refuse a package of a workspace whose test runner is installed further up, where a task's tree does not reach."""
+def _reject_runner_in_parent(request: SetRequest) -> None:
+    """Reject a monorepo package whose test runner is installed in a parent directory, outside the task's tree."""
     programs = [f"node_modules/.bin/{name}" for name in ("vitest", "jest", "mocha")]
     directories = (request.root, *request.history.directories_above())
     with_runner = (path for path in directories if any((path / program).exists() for program in programs))
-    top = next(with_runner, request.root)
-    if top != request.root and request.python is None:
-        advice = f"name that directory, and add --tests {quote_path(str(request.root.relative_to(top)))}"
-        raise UserError(f"the test runner of {request.typed} is installed in {quote_path(str(top))}; {advice}")
+    install_root = next(with_runner, request.root)
+    if install_root != request.root and request.python is None:
+        advice = f"name that directory, and add --tests {quote_path(str(request.root.relative_to(install_root)))}"
+        raise UserError(f"the test runner of {request.typed} is installed in {quote_path(str(install_root))}; {advice}")

@@ -1,4 +1,4 @@
-"""Checks for ``data check`` that a stored task from a commit is fair by today's rules. Nothing is run here.
+"""For ``data check``: checks that a stored task from a commit is fair by the current rules. Nothing is run here.
 
 An earlier version of halo-forge, with fewer rules, may have made the task.
 """
@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from halo_forge.data.from_repo.commits.change import Change, is_source, language_of, with_texts
-from halo_forge.data.from_repo.commits.disclosure import DECLARED
+from halo_forge.data.from_repo.commits.disclosure import DECLARATIONS_INTRO
 from halo_forge.data.from_repo.commits.mocks import mocking_tests
 from halo_forge.data.from_repo.commits.quoting import QuoteFinder
 from halo_forge.data.from_repo.commits.roles import roles_of
@@ -19,11 +19,11 @@ from halo_forge.types.project import Project, Tree
 
 
 def why_unfair(problem: Problem) -> Iterator[str]:
-    """The reasons for which a task from a commit would not be made like this today; none for any other problem."""
+    """Yield each current rule that a task from a commit breaks. Yields nothing for other kinds of problem."""
     if not isinstance(project := problem.work, Project) or project.commit is None:
         return
     change = _rebuilt_change(project)
-    description = problem.prompt.partition(DECLARED)[0]
+    description = problem.prompt.partition(DECLARATIONS_INTRO)[0]
     if not problem.metadata.get(SHOWS_TESTS):
         mocking = mocking_tests(change, project.expected_tests, description)
         if mocking:

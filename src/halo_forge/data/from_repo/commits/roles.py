@@ -1,9 +1,9 @@
 """Decides which files are the project's source and which come with its tests, where their names would mislead.
 
 For example, ``app/testing.py`` is source if the project imports it. The evidence is what the code and the tests import
-or name, and which files define tests. A file that comes with the tests is *supplied*: the task provides it, and an
-answer's version is not kept. In doubt, a changed file is supplied. A file that the project ships never is, because a
-right answer may need its own version of it.
+or mention, and which files define tests. A file that belongs to the tests is *supplied*: the task provides it, and an
+answer's changes to it are discarded. If in doubt, a changed file is supplied. A file that the project ships is never
+supplied, because a right answer may need to change it.
 """
 
 from __future__ import annotations
@@ -40,14 +40,14 @@ _DATA = re.compile(  # by its extension, or by a directory such as testdata/
     r"\.(?:json[l5c]?|ya?ml|toml|xml|[ct]sv|txt|ini|html?|svg|png|jpe?g|gif|pdf|bin|dat|gz|zip|log|pem|npy"
     r"|golden|out|output|input|expected|std(?:err|out))$|(?i:(?:^|/)(?:test[-_]?(?:data|cases|files)|golden|snapshots)/)"
 )
-# Frameworks find these by the name of their directory.
-_SHIPPED = re.compile(r"(?:^|/)(?:templates|jinja2|views|layouts|partials|static|public|locales?|i18n|translations)/")
-_FOR_TESTS = re.compile(r"(?i:(?:^|/)(?:test[^/]*|golden|snapshots|expected|examples?)/)|\.(?:golden|expected)$")
-_INCLUDES = re.compile(r"\.(?:html?|xml|txt|svg)$")  # a template that may include others
+# Directories that web frameworks load by convention, so that the code never mentions their files.
+_WEB_ASSET = re.compile(r"(?:^|/)(?:templates|jinja2|views|layouts|partials|static|public|locales?|i18n|translations)/")
+_TEST_DATA_PATH = re.compile(r"(?i:(?:^|/)(?:test[^/]*|golden|snapshots|expected|examples?)/)|\.(?:golden|expected)$")
+_MAY_INCLUDE_FILES = re.compile(r"\.(?:html?|xml|txt|svg)$")  # templates
 _GO_EMBED = re.compile(rb"^\s*//go:embed (.+)", re.M)  # "//go:embed pages/*.html static"
-# mock_db.py
+# A path that suggests a test helper, such as mock_db.py
 _MAY_HELP_TESTS = re.compile(r"(?i:(?:^|[/_.-])(?:(?:unit)?test|spec(?:/|s/)|mock|fake|stub))|^(?:examples?|docs\w*)/")
-_NAMED_LIKE_A_SPEC = re.compile(r"_spec\.(?:py|go|rs|java|[ch](?:c|pp)?)$")  # no runner of these languages collects it
+_NAMED_LIKE_A_SPEC = re.compile(r"_spec\.(?:py|go|rs|java|[ch](?:c|pp)?)$")  # not a test in these languages
 _NAME_IN_A_PATH = re.compile(rb"""(?:["'`/]|go:embed )([\w.@+-]+)(?=["'`/\n])""")  # data and a.json in "data/a.json"
 _MANIFESTS = ("package.json", "pyproject.toml", "setup.py", "go.mod", "Cargo.toml")
 _PYTHON_IMPORT = re.compile(r"^[ \t]*(?:from (\.*)([\w.]*) import (\([^)]*|.*)|import (.*))", re.M)
@@ -57,32 +57,35 @@ _RUST_MODULE = re.compile(r"\bmod (\w+);")
 
 
 def roles_of(tree: Tree, changed: Collection[str], supplied: Iterable[str] = ()) -> Roles:
-    """The roles in a commit that changes some files. `tree` has those before and after it, without submodules.
+    """Classify the files of a commit as source or supplied.
 
-    No answer may write to the directories `supplied` in any case.
+    `tree` has the files from before and after the commit, without submodules. The directories or files in `supplied`
+    are classified as supplied in any case.
     """
-    setup = {path for path, content in tree.files.items() if configures_tests(path, content)}
-    rest = [path for path in tree.files if not comes_with_tests(path) and path not in setup]
-    unnamed_tests = {path for path in rest if not is_documentation(path) and _defines_tests(path, tree.files[path])}
-    code = {path for path in rest if not is_documentation(path) and not _is_data(path)} - unnamed_tests
-    with_own_tests = _imported_by(tree, code, unnamed_tests)  # some frameworks keep tests in the source
-    code, unnamed_tests = code | with_own_tests, unnamed_tests - with_own_tests
-    sources = _sources(tree, code)
+    test_config = {path for path, content in tree.files.items() if configures_tests(path, content)}
+    remaining = [path for path in tree.files if not comes_with_tests(path) and path not in test_config]
+    unnamed_tests = {
+        path for path in remaining if not is_documentation(path) and _defines_tests(path, tree.files[path])
+    }
+    code = {path for path in remaining if not is_documentation(path) and not _is_data(path)} - unnamed_tests
+    code_with_tests = _imported_by(tree, code, unnamed_tests)  # some frameworks keep tests in the source
+    code, unnamed_tests = code | code_with_tests, unnamed_tests - code_with_tests
+    sources = _sources_named_like_tests(tree, code)
     tests = {path for path in tree.files if is_test_file(path)}.difference(sources) | unnamed_tests
 
-    # Only tests import a helper. A commit that changes nothing else is about the helper itself.
+    # A helper is a file that only tests import. But if a commit changes only helpers, they are its source.
     helpers = set(filter(_MAY_HELP_TESTS.search, code.intersection(changed)))
     helpers -= _imported_by(tree, code - helpers, helpers)
     if helpers == code.intersection(changed):
         helpers = set()
-    others = set(rest) - code - unnamed_tests
-    data = _test_data(tree, others, (code - helpers) | sources, tests | helpers, changed)
-    with_tests = {path for path in setup | unnamed_tests | helpers | data if not comes_with_tests(path)}
-    return Roles(tuple(sorted(sources)), tuple(sorted({*_collapsed(with_tests, tree, sources), *supplied})))
+    data_and_docs = set(remaining) - code - unnamed_tests
+    test_data = _test_data(tree, data_and_docs, (code - helpers) | sources, tests | helpers, changed)
+    with_tests = {path for path in test_config | unnamed_tests | helpers | test_data if not comes_with_tests(path)}
+    return Roles(tuple(sorted(sources)), tuple(sorted({*_collapse_paths(with_tests, tree, sources), *supplied})))
 
 
 def configures_tests(path: str, content: bytes) -> bool:
-    """Whether a file declares the tests or their dependencies, besides those of `comes_with_tests`."""
+    """Whether a file declares tests or their dependencies. It covers the cases that `comes_with_tests` does not."""
     if _CMAKE_FILE.search(path):
         return _REGISTERS_TESTS.search(content) is not None
     return _CONFIGURES_TESTS.search(path) is not None
@@ -100,13 +103,13 @@ def _is_data(path: str) -> bool:
 @functools.lru_cache(maxsize=65536)
 def _defines_tests(path: str, content: bytes) -> bool:
     language = language_of(path)
-    # Python's projects have functions such as test_connection, which no runner collects.
+    # Python source may have a function such as test_connection that is not a test.
     if language is Language.PYTHON and not is_test_file(path) and not _IMPORTS_RUNNER.search(content):
         return False
     return language not in (None, Language.RUST) and _DEFINES_TESTS.search(content) is not None
 
 
-def _sources(tree: Tree, code: Set[str]) -> set[str]:
+def _sources_named_like_tests(tree: Tree, code: Set[str]) -> set[str]:
     """The files that are named like tests, but that the project imports or ships."""
     named = {path for path in tree.files if is_test_file(path) and language_of(path) and not path.endswith("_test.go")}
     named = {path for path in named if not _defines_tests(path, tree.files[path])}
@@ -120,30 +123,30 @@ def _is_shipped(path: str) -> bool:
     return _NAMED_LIKE_A_SPEC.search(path) is not None and not is_test_file(f"{posixpath.dirname(path)}/")
 
 
-def _test_data(tree: Tree, others: Set[str], code: Set[str], tests: Set[str], changed: Collection[str]) -> set[str]:
-    """Those of the `others`, which are data and documentation, that the tests read and the project does not."""
-    in_code = set[str]().union(*(_names_in(tree.files[path]) for path in code if not is_build_file(path)))
-    in_tests = set[str]().union(*(_names_in(tree.files[path]) for path in tests if language_of(path)))
-    with_code = parent_directories(code)
+def _test_data(tree: Tree, non_code: Set[str], code: Set[str], tests: Set[str], changed: Collection[str]) -> set[str]:
+    """The data and documentation files (`non_code`) that the tests read and the project does not."""
+    code_names = set[str]().union(*(_names_in(tree.files[path]) for path in code if not is_build_file(path)))
+    test_names = set[str]().union(*(_names_in(tree.files[path]) for path in tests if language_of(path)))
+    code_directories = parent_directories(code)
     data = set()
-    for file in map(PurePosixPath, others - _shipped_data(tree, others, code, in_code)):
-        directories = {parent.name for parent in file.parents if str(parent) not in with_code}
+    for file in map(PurePosixPath, non_code - _shipped_data(tree, non_code, code, code_names)):
+        directories = {parent.name for parent in file.parents if str(parent) not in code_directories}
         is_changed = str(file) in changed
         if is_documentation(str(file)):
-            is_read = is_changed and (file.name in in_tests or not directories.isdisjoint(in_tests))
-        elif not {file.name, file.stem}.isdisjoint(in_code) or "/src/main/" in f"/{file}":
-            is_read = False
-        elif file.name in in_tests:
-            is_read = True
+            is_test_data = is_changed and (file.name in test_names or not directories.isdisjoint(test_names))
+        elif not {file.name, file.stem}.isdisjoint(code_names) or "/src/main/" in f"/{file}":
+            is_test_data = False
+        elif file.name in test_names:
+            is_test_data = True
         else:
-            is_read = directories.isdisjoint(in_code) and (is_changed or not directories.isdisjoint(in_tests))
-        if is_read:
+            is_test_data = directories.isdisjoint(code_names) and (is_changed or not directories.isdisjoint(test_names))
+        if is_test_data:
             data.add(str(file))
     return data
 
 
-def _shipped_data(tree: Tree, others: Set[str], code: Set[str], in_code: Set[str]) -> set[str]:
-    """Those of the `others` that the project ships without naming them: by a convention, or through each other."""
+def _shipped_data(tree: Tree, files: Set[str], code: Set[str], code_names: Set[str]) -> set[str]:
+    """The `files` that ship although the code never names them: by convention, or included by a shipped template."""
     embedded = tuple(
         posixpath.normpath(posixpath.join(posixpath.dirname(path), pattern.strip('"`').removeprefix("all:")))
         for path in code
@@ -151,13 +154,13 @@ def _shipped_data(tree: Tree, others: Set[str], code: Set[str], in_code: Set[str
         for line in _GO_EMBED.findall(tree.files[path])
         for pattern in line.decode(errors="replace").split()
     )
-    candidates = {path for path in others if not is_documentation(path) and not _FOR_TESTS.search(path)}
-    shipped = {path for path in candidates if _SHIPPED.search(path) or any(is_below(path, glob) for glob in embedded)}
-    including = [path for path in candidates if path in shipped or posixpath.basename(path) in in_code]
-    while including:
-        names = set[str]().union(*(_names_in(tree.files[path]) for path in including if _INCLUDES.search(path)))
-        including = [path for path in candidates - shipped if posixpath.basename(path) in names]
-        shipped.update(including)
+    candidates = {path for path in files if not is_documentation(path) and not _TEST_DATA_PATH.search(path)}
+    shipped = {path for path in candidates if _WEB_ASSET.search(path) or any(is_below(path, glob) for glob in embedded)}
+    frontier = [path for path in candidates if path in shipped or posixpath.basename(path) in code_names]
+    while frontier:
+        names = set[str]().union(*(_names_in(tree.files[path]) for path in frontier if _MAY_INCLUDE_FILES.search(path)))
+        frontier = [path for path in candidates - shipped if posixpath.basename(path) in names]
+        shipped.update(frontier)
     return shipped
 
 
@@ -167,25 +170,25 @@ def _names_in(content: bytes) -> frozenset[str]:
     return frozenset(name.decode() for name in _NAME_IN_A_PATH.findall(content) if not name.isdigit())
 
 
-def _collapsed(supplied: Set[str], tree: Tree, sources: Set[str]) -> Iterator[str]:
+def _collapse_paths(supplied: Set[str], tree: Tree, sources: Set[str]) -> Iterator[str]:
     """Yield each supplied path, or instead its outermost directory that has only supplied files and tests."""
-    own = (path for path in tree.files if path in sources or not (path in supplied or is_test_file(path)))
-    with_own = {".", *parent_directories(own)}
+    project_files = (path for path in tree.files if path in sources or not (path in supplied or is_test_file(path)))
+    project_directories = {".", *parent_directories(project_files)}
     for path in supplied:
         outermost_first = map(str, reversed(PurePosixPath(path).parents))
-        yield next((directory for directory in outermost_first if directory not in with_own), path)
+        yield next((directory for directory in outermost_first if directory not in project_directories), path)
 
 
 def _imported_by(tree: Tree, importers: Iterable[str], targets: Set[str]) -> set[str]:
-    """Those of the files `targets` that the `importers` import, directly or through each other."""
+    """The files in `targets` that `importers` import, directly or through other targets."""
     by_name = defaultdict[str, list[str]](list)
     for path in targets:
-        by_name[posixpath.basename(_module(path))].append(path)
+        by_name[posixpath.basename(_import_path(path))].append(path)
     reached: set[str] = set()
     waiting = list(importers) if targets else []
     while waiting:
         importer = waiting.pop()
-        for module in _imported(importer, tree.files[importer]):
+        for module in _imported_modules(importer, tree.files[importer]):
             for path in by_name.get(posixpath.basename(module), ()):
                 if path not in reached and _refers_to(module, path) and _are_in_one_package(tree, importer, path):
                     reached.add(path)
@@ -194,13 +197,13 @@ def _imported_by(tree: Tree, importers: Iterable[str], targets: Set[str]) -> set
 
 
 def _are_in_one_package(tree: Tree, importer: str, path: str) -> bool:
-    """Whether a project can ship both files. A script or a benchmark next to the tests may import those too."""
+    """Whether both files may be in one shipped package. Top-level scripts may import tests without shipping them."""
     shared = posixpath.commonpath([posixpath.dirname(importer), posixpath.dirname(path)])
     is_top = not shared or any(f"{shared}/{manifest}" in tree.files for manifest in _MANIFESTS)
     return not is_top or posixpath.dirname(importer) == posixpath.dirname(path) or path.endswith(".go")
 
 
-def _module(path: str) -> str:
+def _import_path(path: str) -> str:
     """The path by which a file is imported."""
     stem = posixpath.splitext(path)[0]
     is_directory = path.endswith(".go") or posixpath.basename(stem) in ("__init__", "index", "mod")
@@ -209,13 +212,13 @@ def _module(path: str) -> str:
 
 def _refers_to(module: str, path: str) -> bool:
     if path.endswith(".go"):
-        return module.endswith(f"/{_module(path)}")
-    return language_of(path) is not None and f"/{_module(path)}".endswith(f"/{module}")
+        return module.endswith(f"/{_import_path(path)}")
+    return language_of(path) is not None and f"/{_import_path(path)}".endswith(f"/{module}")
 
 
 @functools.lru_cache(maxsize=65536)
-def _imported(path: str, content: bytes) -> tuple[str, ...]:
-    """The modules that a file imports, as the ends of their paths."""
+def _imported_modules(path: str, content: bytes) -> tuple[str, ...]:
+    """The modules that a file imports, each as a path suffix without extension, such as ``app/models``."""
     text, directory, language = content.decode(errors="replace"), posixpath.dirname(path), language_of(path)
     if language is Language.PYTHON:
         return tuple(_python_imports(text, directory))
@@ -223,7 +226,7 @@ def _imported(path: str, content: bytes) -> tuple[str, ...]:
         return tuple(_GO_IMPORT.findall(text))
     if language is Language.RUST:
         names = _RUST_MODULE.findall(inline_tests.removed(path, text))
-        return tuple(posixpath.join(parent, name) for name in names for parent in (directory, _module(path)))
+        return tuple(posixpath.join(parent, name) for name in names for parent in (directory, _import_path(path)))
     if language in (Language.C, Language.CPP):
         return tuple(posixpath.splitext(name)[0].lstrip("./") for name in _PATH_IMPORT.findall(text))
     relative = (name for name in _PATH_IMPORT.findall(text) if name.startswith("."))

@@ -21,7 +21,7 @@ from halo_forge.types.events import Listener, Note
 from halo_forge.types.languages import Language
 from halo_forge.types.project import Tree
 
-_TESTED_AS = {Language.TYPESCRIPT: Language.JAVASCRIPT, Language.C: Language.CPP}
+_TESTED_AS = {Language.TYPESCRIPT: Language.JAVASCRIPT, Language.C: Language.CPP}  # languages that share a runner
 
 
 class WorkingRunner(NamedTuple):
@@ -32,35 +32,30 @@ class WorkingRunner(NamedTuple):
 
 
 class RunnerChooser:
-    """The runners of one repository, for a single thread.
-
-    Attributes:
-        factories: one for each runner that may work, the one with the most test files first.
-    """
+    """Chooses among the test runners of one repository. It is not thread-safe."""
 
     def __init__(
         self, factories: Sequence[ProjectFactory], unusable: Sequence[Runner], head: CommitFiles, listener: Listener
     ) -> None:
-        self.factories = factories
+        self.factories = factories  # one per runner that may work; the runner with the most test files comes first
         self._unusable = unusable
         self._head = head
         self._listener = listener
-        self._tried: dict[str, WorkingRunner | UserError] = {}
+        self._head_results: dict[str, WorkingRunner | UserError] = {}
 
     def start(self, changed_tests: Sequence[Sequence[str]]) -> WorkingRunner:
-        """Find a runner that works. `changed_tests` has each commit's test files; the newest one's runner goes first.
+        """Find a runner that works at HEAD, or raise `UserError`.
 
-        Raises:
-            UserError: none works.
+        `changed_tests` has each commit's test files, newest first. The newest commit's runner is tried first.
         """
         by_commit = (self._with_most_tests(self._head.own, paths) for paths in changed_tests)
         first = next(filter(None, by_commit), self.factories[0])
         for factory in sorted(self.factories, key=lambda other: other is not first):
-            if isinstance(runner := self._try(factory), WorkingRunner):
+            if isinstance(runner := self._try_on_head(factory), WorkingRunner):
                 for other in self.factories:
-                    self._note_failure(other)
+                    self._warn_if_failed(other)
                 return runner
-        error = self._tried[self.factories[0].suites.runner.name]
+        error = self._head_results[self.factories[0].suites.runner.name]
         assert isinstance(error, UserError)
         raise error
 
@@ -68,16 +63,16 @@ class RunnerChooser:
         """The runner for a change, given the commit's `tree`; ``None`` if the runner of its tests does not work."""
         if (factory := self._choose(change, tree)) is None:
             return None
-        is_new = factory.suites.runner.name not in self._tried
-        runner = self._try(factory)
+        is_new = factory.suites.runner.name not in self._head_results
+        runner = self._try_on_head(factory)
         if is_new:
-            self._note_failure(factory)
+            self._warn_if_failed(factory)
         return runner if isinstance(runner, WorkingRunner) else None
 
     def note_untried(self) -> None:
-        """Name the suites that no commit has needed."""
+        """Tell the user about the runners that no commit has needed."""
         for runner in (factory.suites.runner for factory in self.factories):
-            if runner.name not in self._tried:
+            if runner.name not in self._head_results:
                 note = not_run_note(runner, self._head.own, "no commit has needed them so far")
                 self._listener(Note(f"note: {note}"))
 
@@ -94,19 +89,19 @@ class RunnerChooser:
         return next(filter(None, by_frequency), self.factories[0])
 
     def _with_most_tests(self, tree: Tree, paths: Sequence[str]) -> ProjectFactory | None:
-        counts = [factory.suites.count_own(tree, paths) for factory in self.factories]
+        counts = [factory.suites.count_in_suites(tree, paths) for factory in self.factories]
         return self.factories[counts.index(max(counts))] if any(counts) else None
 
-    def _try(self, factory: ProjectFactory) -> WorkingRunner | UserError:
+    def _try_on_head(self, factory: ProjectFactory) -> WorkingRunner | UserError:
         name = factory.suites.runner.name
-        if name not in self._tried:
+        if name not in self._head_results:
             try:
-                self._tried[name] = WorkingRunner(factory, run_head_tests(factory, self._head, self._listener))
+                self._head_results[name] = WorkingRunner(factory, run_head_tests(factory, self._head, self._listener))
             except UserError as error:
-                self._tried[name] = error
-        return self._tried[name]
+                self._head_results[name] = error
+        return self._head_results[name]
 
-    def _note_failure(self, factory: ProjectFactory) -> None:
+    def _warn_if_failed(self, factory: ProjectFactory) -> None:
         runner = factory.suites.runner
-        if isinstance(error := self._tried.get(runner.name), UserError):
+        if isinstance(error := self._head_results.get(runner.name), UserError):
             self._listener(Note(f"warning: {not_run_note(runner, self._head.own, error)}"))

@@ -14,7 +14,7 @@ from halo_forge.tasks.project.command import WITH_REPORT
 from halo_forge.tasks.project.own_tests import split_tests
 from halo_forge.types.languages import Language
 
-_MAX_NAMED_TESTS = 100  # tests on a command line; for more, their files are named
+_MAX_NAMED_TESTS = 100  # beyond this many tests, the command line names their files instead
 _GOOGLETEST_SUITE = re.compile(r"^TEST(?:_[FP])?\(\s*(\w+)", re.MULTILINE)  # "TEST_F(Parser, Empty)"
 
 
@@ -24,17 +24,17 @@ class Runner:
 
     Attributes:
         language: the language of a task whose changed files have no known extension.
-        command: runs the tests. An agent is told it.
-        reporting: the further arguments with which it runs all tests, and writes a report to ``$REPORT``. If
-            `writes_report` is false, a report is made from what the command does.
+        command: the shell command that runs the tests. The agent's prompt shows it.
+        reporting: extra arguments that make it run all tests and write a report to ``$REPORT``. If `writes_report` is
+            false, the command is wrapped in a script that produces the report.
         test_files: a pattern of the paths that may have its tests.
         manifest: the file that marks the directory in which it is run; ``None`` if it needs none.
-        has_packages: whether a directory below the top can have a manifest of its own, and is then tested by itself.
+        has_packages: whether a subdirectory can have its own manifest, and is then tested separately.
         ecosystems: the package managers whose installed packages it needs, as keys of `ECOSYSTEMS`.
         selection: gives the arguments that select the tests in some files or directories; ``None`` if it has none.
         everything: the arguments that select all tests.
         directory: where a runner without a manifest is run.
-        is_compiled: whether its tests are repeated in the sandbox that has built them, because building takes long.
+        is_compiled: whether building is slow, so that tests are repeated in the sandbox that has built them.
         select_edited: gives extra arguments that select only the tests which some edits change, if it can tell.
         by_name: takes test names from a report and the test files, and gives the arguments that select those tests.
     """
@@ -56,7 +56,7 @@ class Runner:
     by_name: Callable[[Collection[str], Collection[str]], list[str]] | None = None
 
     def usage(self, paths: Sequence[str]) -> str:
-        """The command, as an agent is told it, for the tests in these files or directories; if none, for all tests."""
+        """The command that the agent's prompt shows. It runs the tests in `paths`, or all tests if that is empty."""
         chosen = self.selection(paths) if paths and self.selection is not None else self.everything
         return f"{self.command} {chosen}".strip()
 
@@ -106,14 +106,14 @@ def _go_tests(edits: Sequence[Edit]) -> str:
 
 
 def _ctest_tests(edits: Sequence[Edit]) -> str:
-    """CTest knows no files, but a test is usually named after its file or its suite. If none is, all are run."""
+    """CTest cannot select by file, so match test names against file and suite names. Without a match, all tests run."""
     stems = {re.sub(r"^tests?_|_?(?:unit)?tests?$", "", PurePosixPath(edit.path).stem, flags=re.I) for edit in edits}
     suites = {name for edit in edits for name in _GOOGLETEST_SUITE.findall(edit.after)}
     if not (names := sorted(name for name in stems | suites if re.fullmatch(r"[\w-]+", name))):
         return ""
     pattern = shlex.quote("|".join(names))
-    is_known = f"ctest --test-dir {BUILD_DIRECTORY} -N -R {pattern} | grep -q 'Test *#'"
-    return f'-R "$({is_known} && echo {pattern} || echo .)"'
+    has_match_command = f"ctest --test-dir {BUILD_DIRECTORY} -N -R {pattern} | grep -q 'Test *#'"
+    return f'-R "$({has_match_command} && echo {pattern} || echo .)"'
 
 
 def _pytest_ids(names: Collection[str], files: Collection[str]) -> list[str]:
@@ -124,7 +124,7 @@ def _pytest_ids(names: Collection[str], files: Collection[str]) -> list[str]:
         parts = dotted.split(".")
         for end in range(len(parts) - 1, 0, -1):
             if (file := f"{'/'.join(parts[:end])}.py") in files:
-                # pytest refuses all ids if it does not know one, and odd parameters are changed in a report.
+                # One unknown id makes pytest reject all, and reports alter unusual parameters, so drop those.
                 suffix = bracket + parameters if re.fullmatch(r"[\w./ -]*\]", parameters) else ""
                 ids["::".join([file, *parts[end:]]) + suffix] = file
                 break
@@ -145,7 +145,7 @@ def _django_labels(paths: Sequence[str]) -> str:
 
 
 def _unittest_modules(paths: Sequence[str]) -> str:
-    """unittest's own discovery takes one directory, and names the tests otherwise if that is no package."""
+    """List the test files explicitly: discovery takes one directory, and names tests differently outside a package."""
     modules = [shlex.quote(_module(path)) for path in paths if path.endswith(".py")]
     directories = [posixpath.normpath(path) for path in paths if not path.endswith(".py")]
     return " ".join([*modules, *(f"$(find {shlex.quote(path)} -name 'test*.py' | sort)" for path in directories)])
@@ -203,7 +203,7 @@ RUNNERS: Mapping[str, Runner] = {
     "cargo": Runner(
         "cargo test",
         Language.RUST,
-        command="cargo test --tests",  # without the tests in comments, which are the answer's own
+        command="cargo test --tests",  # without doctests, which an answer writes itself
         reporting='>"$REPORT"',
         test_files=r"\.rs$",
         manifest="Cargo.toml",
@@ -236,7 +236,7 @@ RUNNERS: Mapping[str, Runner] = {
         selection=_maven_tests,
         is_compiled=True,
     ),
-    # A package's own script replaces the command of these; see `scripts`.
+    # For these runners, the test script in package.json replaces the command; see `scripts`.
     "vitest": _javascript("vitest", "vitest run", '--coverage.enabled=false --reporter=junit --outputFile="$REPORT"'),
     "jest": _javascript(
         "jest",

@@ -20,17 +20,17 @@ from halo_forge.types import JSONObject
 from halo_forge.types.project import Tree
 
 _QUOTED = r""""(?:[^"\\]|\\.)*"|'[^']*'"""
-_STEP = re.compile(rf"(?:{_QUOTED}|[^&;]|(?<!&)&(?!&))+")  # one command of "a && b; c"
+_SHELL_STEP = re.compile(rf"(?:{_QUOTED}|[^&;]|(?<!&)&(?!&))+")  # one command of "a && b; c"
 _WORD = re.compile(rf"(?:{_QUOTED}|\S)+")
 _ASSIGNMENT = re.compile(r"[A-Za-z_]\w*=")
-_CALL = re.compile(  # npm run lint -- --fix
+_SCRIPT_CALL = re.compile(  # npm run lint -- --fix
     r"(?P<before>.*?)\b(?:npm(?: run(?:-script)?)?|pnpm(?: run)?|yarn(?: run)?|node --run)(?: -s| --silent)? "
     r"(?P<name>[\w:.-]+)(?: --(?= |$))?(?P<arguments>.*)"
 )
-_CALL_OF_SEVERAL = re.compile(r"(?:run-[sp]|npm-run-all2?) (.*)")  # run-s lint test:*
+_MULTI_SCRIPT_CALL = re.compile(r"(?:run-[sp]|npm-run-all2?) (.*)")  # run-s lint test:*
 _NPX_PREFIX = re.compile(r"^(?:npx(?: --no-install)?|pnpm exec|yarn exec) (?!-)")
 _PROGRAM = re.compile(r"(?:.*/)?_?(vitest|jest|mocha)(?:\.[cm]?js)?")  # node_modules/.bin/_mocha
-_CHECKS_STYLE = re.compile(r"lint|prettier|biome|standard|\bxo\b|--noEmit|\btsd\b|attw|knip|size-limit|format", re.I)
+_STYLE_CHECK = re.compile(r"lint|prettier|biome|standard|\bxo\b|--noEmit|\btsd\b|attw|knip|size-limit|format", re.I)
 # Options for reports, coverage and watching, which would conflict with those of `Runner.reporting`.
 _DROPPED_OPTION = re.compile(
     r"--(?:(?:test-)?reporters?(?:-[\w-]+)?|outputFile\S*|(?:collect|experimental-test-|test-)?[cC]overage[\w.-]*"
@@ -48,43 +48,43 @@ _MAX_CALL_DEPTH = 5
 
 @dataclass(frozen=True, slots=True)
 class NpmPackage:
-    """A directory with a ``package.json``. `directory` is empty for the top."""
+    """A directory with a ``package.json``. `directory` is empty for the repository's root."""
 
     directory: str
     manifest: JSONObject
 
     @property
     def scripts(self) -> dict[str, str]:
-        return {name: text for name, text in self._table("scripts").items() if isinstance(text, str)}
+        return {name: text for name, text in self._section("scripts").items() if isinstance(text, str)}
 
     @property
     def dependencies(self) -> list[str]:
-        return [name for key in _DEPENDENCIES for name in self._table(key)]
+        return [name for key in _DEPENDENCIES for name in self._section(key)]
 
     def steps(self, script: str, depth: int = 0) -> Iterator[str]:
         """The commands of a script, with those of the scripts that it calls and of its ``pre`` script."""
         scripts = self.scripts
         text = " && ".join(scripts[name] for name in (f"pre{script}", script) if name in scripts)
-        for step in map(str.strip, _STEP.findall(text) if depth < _MAX_CALL_DEPTH else ()):
-            if (call := _CALL.fullmatch(step)) and call["name"] in scripts:
+        for step in map(str.strip, _SHELL_STEP.findall(text) if depth < _MAX_CALL_DEPTH else ()):
+            if (call := _SCRIPT_CALL.fullmatch(step)) and call["name"] in scripts:
                 *first, last = [*self.steps(call["name"], depth + 1)] or [":"]
                 yield from (*first, call["before"] + last + call["arguments"])
-            elif several := _CALL_OF_SEVERAL.fullmatch(step):
-                names = (name for word in several[1].split() for name in fnmatch.filter(scripts, word.strip("'\"")))
+            elif multi_call := _MULTI_SCRIPT_CALL.fullmatch(step):
+                names = (name for word in multi_call[1].split() for name in fnmatch.filter(scripts, word.strip("'\"")))
                 yield from (inner for name in names for inner in self.steps(name, depth + 1))
             elif step:
                 yield _NPX_PREFIX.sub("", step)
 
-    def own_runner(self) -> tuple[Runner, list[str]] | None:
-        """The runner with the command of the package's test script, and the earlier steps, which may build."""
+    def script_runner(self) -> tuple[Runner, list[str]] | None:
+        """The runner that the package's test script starts, and the script's earlier steps, which may be a build."""
         names = [name for name in self.scripts if re.match(r"test|unit|mocha|jest", name)]
         for name in sorted(names, key=lambda name: (name != "test", "unit" not in name, len(name))):
-            before: list[str] = []
+            earlier_steps: list[str] = []
             for step in self.steps(name):
                 if (runner := _runner_of(step)) is not None:
-                    return runner, before
-                if not _CHECKS_STYLE.search(step):
-                    before.append(step)
+                    return runner, earlier_steps
+                if not _STYLE_CHECK.search(step):
+                    earlier_steps.append(step)
         return None
 
     def installed_runner(self) -> Runner | None:
@@ -93,15 +93,15 @@ class NpmPackage:
 
     def build_steps(self) -> list[str]:
         script = next((name for name in ("build", "compile") if name in self.scripts), "")
-        return [step for step in self.steps(script) if not _CHECKS_STYLE.search(step)] if script else []
+        return [step for step in self.steps(script) if not _STYLE_CHECK.search(step)] if script else []
 
     def is_built(self, tree: Tree) -> bool:
-        """Whether a tree has the files from which the package is imported."""
+        """Whether the tree already has the package's entry points (``main`` and ``exports``)."""
         entry_points = json.dumps([self.manifest.get("main"), self.manifest.get("exports")])
         entries = re.findall(r'"([^"*]+\.[cm]?js)"', entry_points)  # "dist/index.js"
         return all(posixpath.normpath(posixpath.join(self.directory, entry)) in tree.files for entry in entries)
 
-    def _table(self, key: str) -> JSONObject:
+    def _section(self, key: str) -> JSONObject:
         table = self.manifest.get(key)
         return table if isinstance(table, dict) else {}
 
@@ -119,35 +119,35 @@ def runner_for(directory: str, packages: Mapping[str, NpmPackage]) -> Runner | N
     """The runner that is started in a directory; ``None`` if the tests there are run from further up, or not at all."""
     if (package := packages.get(directory)) is None:
         return None
-    if (own := package.own_runner()) is not None:
+    if (own := package.script_runner()) is not None:
         return own[0]
     has_own_config = not directory or "test" in package.scripts
     return package.installed_runner() if has_own_config else None
 
 
 def builds_for(directories: Sequence[str], tree: Tree) -> list[str]:
-    """The alternative builds before some packages are tested: none, their dependencies, and also themselves."""
+    """Alternative build commands: no build, only the packages' workspace dependencies, or also the packages."""
     packages = packages_in(tree)
     by_name = {package.manifest.get("name"): package for package in packages.values() if package.directory}
     tested = [packages[directory] for directory in directories if directory in packages]
-    ordered: dict[str, NpmPackage] = {}
+    build_order: dict[str, NpmPackage] = {}
 
     def add_dependencies(package: NpmPackage, seen: set[str]) -> None:
         for other in filter(None, map(by_name.get, package.dependencies)):
-            if other.directory not in seen and other.directory not in ordered:
+            if other.directory not in seen and other.directory not in build_order:
                 add_dependencies(other, seen | {other.directory})
-                ordered[other.directory] = other
+                build_order[other.directory] = other
 
     for package in tested:
         # The tests at the top of a workspace are those of all its packages.
         for member in [package] if package.directory else packages.values():
             add_dependencies(member, {member.directory})
-    unbuilt = [package for package in ordered.values() if not package.is_built(tree)]
+    unbuilt = [package for package in build_order.values() if not package.is_built(tree)]
     dependency_builds = [in_directory(package.directory, " && ".join(package.build_steps())) for package in unbuilt]
     own_builds = []
     for package in tested:
-        _, before = package.own_runner() or (None, [])
-        steps = before or ([] if package.is_built(tree) else package.build_steps())
+        _, pretest_steps = package.script_runner() or (None, [])
+        steps = pretest_steps or ([] if package.is_built(tree) else package.build_steps())
         own_builds.append(in_directory(package.directory, " && ".join(steps)))
     alternatives: tuple[Iterable[str], ...] = ([], dependency_builds, dict.fromkeys(dependency_builds + own_builds))
     return list(dict.fromkeys(" && ".join(filter(None, steps)) for steps in alternatives))

@@ -1,7 +1,7 @@
 """The names that every programmer of a language knows, even if a repository has never used them.
 
-`disclosure` does not count them among the names that an agent cannot know. The lists need not be complete: most
-repositories have the common names anyway, and a missing one costs at worst a task.
+`disclosure` treats a name that is new in a commit as unguessable, unless it is listed here. The lists need not be
+complete: most repositories use the common names anyway, and a missing name loses at worst one task.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ _BUILT_IN: Mapping[Language | None, list[str]] = {
     Language.TYPESCRIPT: _JAVASCRIPT.split(),
 }
 _PYTHON_IMPORT = re.compile(r"^[ \t]*(?:import|from) (\w+)(?:[\w.]* import (\([^)]*|.*))?", re.M)
-_GO_IMPORT = re.compile(r'^(?:import |\t)"(?:\w+/)*(\w+)"\s*$', re.M)  # other packages have a dot in their path
+_GO_IMPORT = re.compile(r'^(?:import |\t)"(?:\w+/)*(\w+)"\s*$', re.M)  # no dot in the path: standard library
 _JAVASCRIPT_IMPORT = re.compile(r"""^import ([^;'"]+) from ['"](?:node:|@[\w-]+/)?([\w-]+)""", re.M)
 
 

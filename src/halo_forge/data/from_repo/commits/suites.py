@@ -1,6 +1,6 @@
 """The commands with which one runner builds and tests each commit. `recognition` finds a repository's runners.
 
-A suite is the tests that one start of a runner runs: those of the whole project, of a Go module or of a JavaScript
+Here, a suite is all the tests that one invocation of a runner covers: a whole project, a Go module or a JavaScript
 package. A commit is tested with the suites of the files that it changes.
 """
 
@@ -32,11 +32,11 @@ class CommandSet:
     """The shell commands that build and test a tree. There may be alternatives, such as with and without a build.
 
     Attributes:
-        directories: those of its suites; an empty one is the top.
-        build: runs first; ``None`` if nothing has to.
-        usage: builds and runs the tests, for an agent.
+        directories: the directories of the suites; an empty string is the repository's root.
+        build: the command that runs before the tests; ``None`` if no build is needed.
+        usage: the command that the agent's prompt shows. It builds and runs the tests.
         test: runs the tests, and writes their reports to ``$REPORT``.
-        changed_tests: like `test`, without the tests that need no repetition; ``None`` if none can be left out.
+        changed_tests: like `test`, but limited to the changed tests; ``None`` if they cannot be selected.
         by_name: gives the command for some tests by their reported names, if the runner can select by name.
         is_slow_to_start: whether each new sandbox has to build, so that tests are better repeated in the first one.
     """
@@ -51,20 +51,16 @@ class CommandSet:
 
 
 class Suites:
-    """The suites of one repository that one runner runs.
-
-    Attributes:
-        runner: that runner. A JavaScript package may have another one.
-    """
+    """The suites of one repository that one test runner covers."""
 
     def __init__(self, request: SetRequest, head: Tree, runner: Runner) -> None:
         """Raises `UserError` if the runner cannot select the tests of ``--tests``."""
-        self._selected = [posixpath.normpath(path) for path in request.tests]
-        self.runner = runner
-        configured = configured_build(request.root) if self.runner is _CTEST else None
-        self._configured = {} if configured is None else configured[1]
-        are_crates = self.runner is _CARGO and all(f"{path}/Cargo.toml" in head.files for path in self._selected)
-        if self._selected and self.runner.selection is None and not are_crates:
+        self._selected_paths = [posixpath.normpath(path) for path in request.tests]
+        self.runner = runner  # a JavaScript package's own script may override it
+        user_build = configured_build(request.root) if self.runner is _CTEST else None
+        self._cmake_cache = {} if user_build is None else user_build[1]
+        are_crates = self.runner is _CARGO and all(f"{path}/Cargo.toml" in head.files for path in self._selected_paths)
+        if self._selected_paths and self.runner.selection is None and not are_crates:
             what = "only the directories of crates" if self.runner is _CARGO else f"no tests of {self.runner.name}"
             raise UserError(f"--tests can select {what}; give the whole command with --test")
 
@@ -77,14 +73,14 @@ class Suites:
         """Those of the paths that may have tests of the runner, and that ``--tests`` selects."""
         return [path for path in paths if re.search(self.runner.test_files, path) and self.is_selected(path)]
 
-    def count_own(self, tree: Tree, paths: Iterable[str]) -> int:
+    def count_in_suites(self, tree: Tree, paths: Iterable[str]) -> int:
         """How many of the paths are test files in one of these suites of a tree."""
         runners = self._runners(tree)
         return sum(_suite_of(path, runners) is not None for path in self.test_files(paths))
 
     def is_selected(self, path: str) -> bool:
         """Whether ``--tests`` allows this file."""
-        return not self._selected or any(_is_in(path, chosen) for chosen in self._selected)
+        return not self._selected_paths or any(_is_in(path, chosen) for chosen in self._selected_paths)
 
     def largest(self, tree: Tree) -> list[list[str]]:
         """The test files of each suite. The suite with the most comes first."""
@@ -97,11 +93,9 @@ class Suites:
     def command_sets(
         self, tree: Tree, changed: Sequence[str], roots: Sequence[str], tests: Sequence[Edit] = ()
     ) -> list[CommandSet]:
-        """The alternative commands for a tree with the files `changed`, best first; none if those are in no suite.
+        """The alternative commands that test the files `changed`, best first; empty if those are in no suite.
 
-        Args:
-            roots: the directories from which Python imports the project.
-            tests: the changes to the tests.
+        `roots` are the directories from which Python imports the project, and `tests` are the commit's edits to tests.
         """
         runners = self._runners(tree)
         directories = {_suite_of(path, runners) for path in changed} if self.runner.has_packages else set(runners)
@@ -109,23 +103,23 @@ class Suites:
         if not suites:
             return []
         test_edits = [edit for edit in tests if self.test_files([edit.path])]
-        usage, test, edited = [], [], []  # each has pairs of a directory and a command
+        usage_commands, test_commands, edited_commands = [], [], []  # lists of (directory, command)
         for directory, runner in suites.items():
-            selected = _relative([path for path in self._selected if path != directory], directory)
+            selected = _relative_paths([path for path in self._selected_paths if path != directory], directory)
             edits = [edit for edit in test_edits if _suite_of(edit.path, runners) == directory]
-            usage.append((directory, runner.usage(selected)))
-            test.append((directory, runner.test(selected)))
+            usage_commands.append((directory, runner.usage(selected)))
+            test_commands.append((directory, runner.test(selected)))
             if edits or runner.selection is None:
-                paths = _relative([edit.path for edit in edits], directory)
-                edited.append((directory, runner.test_edited(paths, edits)))
-        joined = "; ".join(in_directory(directory, command) for directory, command in usage)
+                paths = _relative_paths([edit.path for edit in edits], directory)
+                edited_commands.append((directory, runner.test_edited(paths, edits)))
+        joined_usage = "; ".join(in_directory(directory, command) for directory, command in usage_commands)
         return [
             CommandSet(
                 tuple(suites),
                 build or None,
-                f"{build} && {joined}" if build else joined,
-                _joined_command(test, roots),
-                _joined_command(edited, roots) if edited not in ([], test) else None,
+                f"{build} && {joined_usage}" if build else joined_usage,
+                _joined_command(test_commands, roots),
+                _joined_command(edited_commands, roots) if edited_commands not in ([], test_commands) else None,
                 partial(self._test_by_name, tree, roots) if self.runner.by_name is not None else None,
                 is_slow_to_start=bool(build) or self.runner.is_compiled or self.runner.selection is None,
             )
@@ -134,24 +128,24 @@ class Suites:
 
     def _test_by_name(self, tree: Tree, roots: Sequence[str], names: Collection[str]) -> str | None:
         directory = self.runner.directory
-        files = {path.removeprefix("./") for path in _relative(self.test_files(tree.files), directory)}
+        files = {path.removeprefix("./") for path in _relative_paths(self.test_files(tree.files), directory)}
         command = self.runner.test_by_name(names, files)
         return command and _joined_command([(directory, command)], roots)
 
     def _runners(self, tree: Tree) -> dict[str, Runner]:
         """The runner of each suite, by its directory."""
-        if self.runner is _CARGO and self._selected:
-            return dict.fromkeys(self._selected, replace(_CARGO, everything=""))
+        if self.runner is _CARGO and self._selected_paths:
+            return dict.fromkeys(self._selected_paths, replace(_CARGO, everything=""))
         return _runners_in(tree, self.runner)
 
     def _has_selected(self, directory: str) -> bool:
-        return self.is_selected(directory) or any(_is_in(path, directory) for path in self._selected)
+        return self.is_selected(directory) or any(_is_in(path, directory) for path in self._selected_paths)
 
     def _builds(self, tree: Tree, directories: Sequence[str], roots: Sequence[str]) -> list[str]:
         if self.runner is _CTEST:
-            return [builds.cmake_build(tree, self._configured)]
+            return [builds.cmake_build(tree, self._cmake_cache)]
         if self.runner.language is Language.PYTHON and (build := builds.extension_build(tree, roots[0])) is not None:
-            return [build, ""]  # many extensions are optional
+            return [build, ""]  # fall back to no build, because many extensions are optional
         return scripts.builds_for(directories, tree) if _is_javascript(self.runner) else [""]
 
 
@@ -186,7 +180,7 @@ def _is_in(path: str, directory: str) -> bool:
     return directory in ("", ".", path) or path.startswith(f"{directory}/")
 
 
-def _relative(paths: Iterable[str], directory: str) -> list[str]:
+def _relative_paths(paths: Iterable[str], directory: str) -> list[str]:
     """The paths that are inside `directory`, relative to it, such as ``./test_a.py``."""
     return [f"./{posixpath.relpath(path, directory or '.')}" for path in paths if _is_in(path, directory)]
 

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
 
-from halo_forge.data.from_repo.commits.log import git, is_kept, unreadable
+from halo_forge.data.from_repo.commits.log import git, history_error, may_enter_set
 from halo_forge.data.from_repo.files import MAX_FILE_MB, is_secret
 from halo_forge.errors import UserError, quote_path
 from halo_forge.problems.projects.tree import MAX_FILES, MAX_MB
@@ -33,7 +33,7 @@ class CommitFiles:
 
     Attributes:
         submodules: the directories whose files come from other repositories.
-        omitted: the tracked paths that `tree` does not have, each with the end of a sentence that says why.
+        omitted: maps each tracked path that `tree` lacks to the reason, worded to follow the path in a message.
     """
 
     tree: Tree
@@ -48,7 +48,7 @@ class CommitFiles:
 
 
 class TreeReader:
-    """Reads the trees of one repository, and keeps equal files in memory once. Paths are relative to `root`."""
+    """Reads the trees of one repository. Equal files share their memory. Paths are relative to `root`."""
 
     def __init__(self, root: Path, kept: Collection[str] = ()) -> None:
         """`kept` has the paths of ``--keep-file``, which are read although they may be secret."""
@@ -59,37 +59,37 @@ class TreeReader:
 
     def of(self, commit: str) -> CommitFiles:
         """The files of a commit. A symbolic link within the tree becomes a copy. Raises `UserError` if git fails."""
-        listed: dict[str, tuple[str, str]] = {}
+        entries: dict[str, tuple[str, str]] = {}  # by path: (mode, blob id)
         submodules: dict[str, str] = {}
         omitted: dict[str, str] = {}
-        total = 0
+        total_bytes = 0
         listing = git(self._root, "ls-tree", "-r", "-z", "--long", commit).decode(errors="surrogateescape")
         for line in listing.split("\0")[:-1]:
             metadata, _, path = line.partition("\t")
             mode, kind, object_id, size = metadata.split()
-            if not is_kept(path) and path not in self._kept:
+            if not may_enter_set(path) and path not in self._kept:
                 if is_secret(Path(path).name):
                     omitted[path] = MAY_BE_SECRET
             elif kind == "commit":
                 submodules[path] = object_id
             elif not size.isdigit():
-                raise unreadable(self._root, "it lacks some files of its history")
+                raise history_error(self._root, "it lacks some files of its history")
             elif int(size) > MAX_FILE_MB * MEBIBYTE:
                 omitted[path] = _TOO_LARGE
             else:
-                listed[path] = mode, object_id
-                total += int(size)
-        if len(listed) > MAX_FILES or total > MAX_MB * MEBIBYTE:
+                entries[path] = mode, object_id
+                total_bytes += int(size)
+        if len(entries) > MAX_FILES or total_bytes > MAX_MB * MEBIBYTE:
             raise UserError(f"{quote_path(str(self._root))} has {_LIMITS}; name the directory of one project")
-        self._load(blob for _, blob in listed.values())
+        self._load(blob for _, blob in entries.values())
 
-        regular = {path: self._blobs[blob] for path, (mode, blob) in listed.items() if mode != _LINK}
+        regular = {path: self._blobs[blob] for path, (mode, blob) in entries.items() if mode != _LINK}
         builder = _TreeBuilder(regular, omitted)
-        builder.executable.update(path for path, (mode, _) in listed.items() if mode == _EXECUTABLE)
+        builder.executable.update(path for path, (mode, _) in entries.items() if mode == _EXECUTABLE)
         self._add_lfs_files(builder)
         for path, submodule_commit in submodules.items():
             self._add_submodule(builder, path, submodule_commit)
-        for path, (mode, blob) in listed.items():
+        for path, (mode, blob) in entries.items():
             if mode == _LINK:
                 _add_link(builder, path, os.fsdecode(self._blobs[blob]))
         return CommitFiles(Tree(builder.files, frozenset(builder.executable)), tuple(submodules), omitted)
@@ -153,7 +153,7 @@ class _TreeBuilder:
     executable: set[str] = field(default_factory=set)
 
     def add(self, path: str, files: dict[str, bytes]) -> None:
-        """Add the files that stand for the tracked `path`, unless the tree would get too large."""
+        """Add the files that replace `path` (a link, submodule or LFS pointer), unless the tree would get too large."""
         size = sum(map(len, self.files.values())) + sum(map(len, files.values()))
         if len(self.files) + len(files) > MAX_FILES or size > MAX_MB * MEBIBYTE:
             self.omitted[path] = f"would give a task {_LIMITS}"
@@ -163,8 +163,8 @@ class _TreeBuilder:
 
 def _add_link(builder: _TreeBuilder, path: str, link: str) -> None:
     target = posixpath.normpath(posixpath.join(posixpath.dirname(path), link))
-    below = (name for name in builder.files if name == target or name.startswith(f"{target}/"))
-    if is_inside(target) and not path.startswith(f"{target}/") and (names := list(below)):
+    target_files = (name for name in builder.files if name == target or name.startswith(f"{target}/"))
+    if is_inside(target) and not path.startswith(f"{target}/") and (names := list(target_files)):
         builder.add(path, {path + name.removeprefix(target): builder.files[name] for name in names})
     else:
         builder.omitted[path] = "is a link to something that no task has"

@@ -15,12 +15,12 @@ from halo_forge.tasks.project.verifier import project_of
 from halo_forge.types import KilledBy, LimitOverrides, Problem
 from halo_forge.verifiers.base import shorten
 
-_Run = Callable[[Problem], TestRun]
-_CPU_S, _WALL_S = 900, 1800  # for each run
+_RunFunction = Callable[[Problem], TestRun]
+_RUN_CPU_S, _RUN_WALL_S = 900, 1800
 _MARKER = "halo-forge: end of a run"
 # The marker, and the output of the shell's `times`, whose second line is like "0m1.25s 0m0.10s"
 _END_OF_RUN = re.compile(rb"\0%s\n.*\n(\d+)m([\d.]+)s (\d+)m([\d.]+)s\n" % _MARKER.encode())
-_ENDED_BY_TIMEOUT = 124  # the exit status of `timeout`
+_TIMEOUT_EXIT_STATUS = 124  # the exit status of `timeout`
 _CAUSE = re.compile(  # a line that seems to give the cause of a failure
     r"\berror\b.*: \S|Error\b.*: \S|cannot find|not found|^CMake Error|^\[ERROR\] \S|disabled by GOPROXY", re.I
 )
@@ -28,17 +28,12 @@ _CAUSE = re.compile(  # a line that seems to give the cause of a failure
 
 @dataclass(frozen=True, slots=True)
 class RepeatedRun:
-    """A run of a project's tests, and the repetitions that followed it.
-
-    Attributes:
-        cpu_s: the CPU time of the build and of the first run.
-        is_truncated: whether the report of the first run was too long to be read.
-    """
+    """A run of a project's tests, and the repetitions that followed it."""
 
     first: TestRun
     repeats: Sequence[TestRun]
-    cpu_s: float
-    is_truncated: bool
+    cpu_s: float  # CPU time of the build and the first run
+    is_truncated: bool  # whether the first run's report was too long to read
 
     def names(self, status: Status) -> frozenset[str]:
         """The tests that have this status in the first run; none if it was killed or its report is truncated."""
@@ -46,7 +41,7 @@ class RepeatedRun:
         return frozenset(test.name for test in self.first.tests if test.status is status and is_whole)
 
     def why_no_test_passes(self) -> str:
-        """The cause, as far as the run shows it. The first line can stand alone."""
+        """The cause of the failure on the first line, as far as the run shows it, followed by any output."""
         run = self.first
         if self.is_truncated:
             return f"their report has more than {MAX_REPORT_BYTES // 1024**2} MB"
@@ -64,18 +59,17 @@ class RepeatedRun:
         return shorten(f"{cause[:300] or 'the command prints nothing, and writes no report to $REPORT'}\n{output}")
 
     def output(self) -> str:
-        """What the first run printed, after the runner's message for its first failure."""
+        """The message of the first failed test and the output of the first run, or else its raw report."""
         failures = [test.message for test in self.first.tests if test.status is Status.FAILED]
         return "\n".join([*failures[:1], self.first.output]).strip() or self.first.report
 
 
 def best_run(
-    run: _Run, options: Sequence[tuple[Problem, str | None]], repeats: int, may_fail: Set[str]
+    run: _RunFunction, options: Sequence[tuple[Problem, str | None]], repeats: int, may_fail: Set[str]
 ) -> tuple[int, list[RepeatedRun]]:
     """Try each option until no test fails except those in `may_fail`. An option is a problem and its `rerun` command.
 
-    Returns:
-        The index of the option with which the most tests passed, and the result of each option that was tried.
+    Returns the index of the option with the most passing tests, and the result of each option that was tried.
     """
     results: list[RepeatedRun] = []
     for problem, rerun in options:
@@ -90,23 +84,24 @@ def best_run(
 
 
 def run_repeated(
-    run: _Run, problem: Problem, rerun: str | None, repeats: int, *, even_if_failed: bool = True
+    run: _RunFunction, problem: Problem, rerun: str | None, repeats: int, *, even_if_failed: bool = True
 ) -> RepeatedRun:
     """Test a problem's project with `run`. Then run the command `rerun`, or else all tests, `repeats` more times."""
     project = project_of(problem)
     values = {"test": project.test, "again": rerun or project.test, "repeats": repeats}
-    values |= {"even_if_failed": even_if_failed, "limit_s": _WALL_S, "marker": _MARKER}
+    values |= {"even_if_failed": even_if_failed, "limit_s": _RUN_WALL_S, "marker": _MARKER}
     settings = "".join(f"{name}={shlex.quote(str(value))}\n" for name, value in values.items())
     repeating = replace(project, test=settings + shell_script(__package__, "trials.sh"))
-    combined = run(replace(problem, project=repeating, limits=LimitOverrides(cpu_s=_CPU_S * (1.0 + repeats))))
+    combined = run(replace(problem, project=repeating, limits=LimitOverrides(cpu_s=_RUN_CPU_S * (1.0 + repeats))))
 
     execution = combined.execution
-    if execution.exit_code == _ENDED_BY_TIMEOUT:
+    if execution.exit_code == _TIMEOUT_EXIT_STATUS:
         execution = replace(execution, killed_by=KilledBy.WALL)
-    stages = execution.result.partition(b"\0")[0]
-    runs, times, start = [], [], len(stages)
+    # The result starts with a header that all runs share. Each run's report follows, ended by `_END_OF_RUN`.
+    header = execution.result.partition(b"\0")[0]
+    runs, times, start = [], [], len(header)
     for end in _END_OF_RUN.finditer(execution.result):
-        runs.append(TestRun.of(replace(execution, result=stages + execution.result[start : end.start()])))
+        runs.append(TestRun.of(replace(execution, result=header + execution.result[start : end.start()])))
         times.append(60 * int(end[1]) + float(end[2]) + 60 * int(end[3]) + float(end[4]))
         start = end.end()
     if not runs:
