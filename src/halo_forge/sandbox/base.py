@@ -46,9 +46,9 @@ class ThreadCancel(threading.Event):
 
     def use(self, event: threading.Event | None) -> threading.Event | None:
         """Let `event` cancel the calling thread's commands. Returns the thread's previous event."""
-        before: threading.Event | None = getattr(self._thread_local, "event", None)
+        previous_event: threading.Event | None = getattr(self._thread_local, "event", None)
         self._thread_local.event = event
-        return before
+        return previous_event
 
     def is_set(self) -> bool:
         event: threading.Event | None = getattr(self._thread_local, "event", None)
@@ -129,8 +129,8 @@ class Zygote:
     See `halo_forge.sandbox.zygote`.
 
     Attributes:
-        start: the command that starts it. Its `argv` contains `CONTROL_FD`. Of its limits only those on files apply.
-        replaces: the start of a command's `argv` that forking stands in for, such as ``python -c CODE``.
+        start: the command that starts it. Its `argv` contains `CONTROL_FD`. Only its file limits apply.
+        replaces: the prefix of a command's `argv` that a fork skips, such as ``python -c CODE``.
         server: arguments for the server, a fork that outlives commands and takes part in those with
             `Command.uses_server`. The number of a socket is appended.
         client: arguments for the fork of such a command. The numbers of a pipe from the server and of a pipe to it are
@@ -138,7 +138,7 @@ class Zygote:
         runs_programs: whether its forks start the program that a command names. They then also receive the command's
             environment.
         own_mounts: name below `WORKDIR` -> host directory, mounted for the zygote itself. Its forks do not see them.
-        min_uses: how many commands run without a zygote before one is started, which only pays off for many.
+        min_uses: how many commands run without a zygote first, because starting one only pays off for many commands.
     """
 
     start: Command
@@ -179,8 +179,8 @@ class Command:
         streams: the reading end of one pipe and the writing end of another, which become standard input and output in
             place of `stdin` and `Execution.stdout`. The caller closes them after the run.
         merge_stderr: whether standard error goes to standard output, as with ``2>&1``.
-        archive: the name of one of `files` that is gzipped tar archives, one after another. A sandbox in which creating
-            files is slow unpacks it into `WORKDIR` in its place. So the command has to unpack it if it finds it.
+        archive: the name of an entry of `files` that holds concatenated .tar.gz archives. A sandbox in which creating
+            files is slow unpacks it into `WORKDIR` beforehand. If the file is still there, the command must unpack it.
     """
 
     argv: tuple[str, ...]
@@ -248,8 +248,8 @@ class VolumeSession:
     """Runs commands on one `Volume`, one at a time.
 
     Attributes:
-        uid: the user id of all its commands, which must own the volume's files; ``None`` if it is that of halo-forge.
-        run: like `Sandbox.run`, with the gauge that measures the command. It never repeats a command, because the first
+        uid: the user id of all its commands, which must own the volume's files; ``None`` for halo-forge's own.
+        run: like `Sandbox.run`, plus a `Gauge` to measure memory and disk. It never repeats a command, as the first
             run may have changed files. `Command.files` and `Command.zygote` must not be set.
         close: releases the user id, and ends the processes that were kept for later commands.
         unpack: like `Command.archive`, for the name of a file in the volume's /tmp, before the first command. If the

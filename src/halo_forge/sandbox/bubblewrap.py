@@ -54,10 +54,10 @@ from halo_forge.sandbox.zygote.process_calls import HOST_NAME
 from halo_forge.types import Execution
 
 _log = logging.getLogger(__name__)
-_MAX_ATTEMPTS = 3  # with a zygote, before the command is run without one
+_MAX_ATTEMPTS = 3  # attempts with a zygote, before the command is run without one
 _SHORTAGES = (errno.EAGAIN, errno.ENOMEM)
 _MAX_STATUS_BYTES = 65536
-_KILLED = 128 + signal.SIGKILL  # bwrap's exit status for a program that got SIGKILL
+_SIGKILL_EXIT_CODE = 128 + signal.SIGKILL  # bwrap's exit status for a program that got SIGKILL
 
 
 class BubblewrapSandbox:
@@ -77,25 +77,25 @@ class BubblewrapSandbox:
         self._as_root = os.geteuid() == 0
         for tool in ("prlimit", "setpriv") if self._as_root else ("prlimit",):
             find_tool(tool)
-        self._slots = UidSlots() if self._as_root else None
+        self._uid_slots = UidSlots() if self._as_root else None
         self._filter = filter_program()
         self._cancel = cancel
         become_subreaper()
-        self._guard = Guard()
+        self._guard = Guard()  # kills leftover processes if halo-forge itself is killed
         self._zygotes = ZygotePool(self._start_zygote)
         self._has_isolated_a_fork = False
 
     @property
     def description(self) -> str:
         """One line for users about this sandbox: the version of bubblewrap, the user and the filter."""
-        who = "root, jobs under user ids of their own" if self._as_root else "an ordinary user"
-        calls = "seccomp filter" if self._filter else "NO seccomp filter for this architecture"
-        return f"{bwrap_version(self._program)} at {self._program}, as {who}, {calls}"
+        user_text = "root, jobs under user ids of their own" if self._as_root else "an ordinary user"
+        filter_text = "seccomp filter" if self._filter else "NO seccomp filter for this architecture"
+        return f"{bwrap_version(self._program)} at {self._program}, as {user_text}, {filter_text}"
 
     def run(self, command: Command) -> Execution:
         """Run `command` in a fork of a prestarted process (see `Zygote`) if possible, or else in a fresh bubblewrap."""
         kind = command.zygote
-        if kind is not None and speedups_enabled() and self._zygotes.are_worthwhile(kind, command):
+        if kind is not None and speedups_enabled() and self._zygotes.should_use_zygote(kind, command):
             for _ in range(_MAX_ATTEMPTS):  # an idle zygote may have been killed
                 try:
                     return self._run_forked(command, kind)
@@ -106,19 +106,19 @@ class BubblewrapSandbox:
                 except ZygoteFailed:
                     continue
         with self._reserved_uid() as uid:
-            return self._run_fresh(command, None, uid=uid)
+            return self._run_fresh(command, gauge=None, uid=uid)
 
     def open_session(self, volume: Volume) -> VolumeSession:
         """Reserve a user id for commands that each run in a fresh bubblewrap, with `volume` mounted."""
-        held = contextlib.ExitStack()
-        uid = held.enter_context(self._reserved_uid())
-        return VolumeSession(uid, functools.partial(self._run_fresh, uid=uid, volume=volume), held.close)
+        resources = contextlib.ExitStack()
+        uid = resources.enter_context(self._reserved_uid())
+        return VolumeSession(uid, functools.partial(self._run_fresh, uid=uid, volume=volume), resources.close)
 
     @contextlib.contextmanager
     def _reserved_uid(self) -> Iterator[int | None]:
         with contextlib.ExitStack() as stack:
             try:
-                uid = stack.enter_context(self._slots.uid()) if self._slots else None
+                uid = stack.enter_context(self._uid_slots.uid()) if self._uid_slots else None
             except OSError as error:
                 raise JudgeError(f"the sandbox failed: {error.strerror}") from error
             yield uid
@@ -133,7 +133,7 @@ class BubblewrapSandbox:
                 argv = list(self._argv(command, fds, uid, write_status_fd, volume))
             except OSError as error:
                 raise JudgeError(f"the sandbox failed: {error.strerror}") from error
-            # The environment of bwrap itself holds only the guard's mark, so that /proc/1/environ leaks nothing.
+            # bwrap's own environment has only the marker by which `Guard` finds it, so /proc/1/environ leaks nothing.
             status_output = OutputStream(status_fd, _MAX_STATUS_BYTES)
             bwrap = SpawnedProcess(
                 argv,
@@ -153,7 +153,7 @@ class BubblewrapSandbox:
             # Process 1 reports the program's exit status to the outer bwrap, which exits first. Only if process 1
             # itself was killed, which no program inside can do, does the outer bwrap reap it and report its end as the
             # program's.
-            if execution.killed_by is None and bwrap.root_reaped and exit_code == _KILLED:
+            if execution.killed_by is None and bwrap.root_reaped and exit_code == _SIGKILL_EXIT_CODE:
                 raise JudgeError("the sandbox failed: its process 1 was killed, and not by halo-forge")
             return fds.completed(execution, exit_code)
 
@@ -194,8 +194,8 @@ class BubblewrapSandbox:
                 raise failure(last_line(execution.stderr) or "its forks can't be isolated")
             # A fork that was killed, at a limit or because its server ended, may not have reached isolation.
             self._has_isolated_a_fork |= execution.killed_by is None and not command.uses_server
-            # The machine may have been out of processes for a moment. A program that fakes this message is also run
-            # again.
+            # Retry if the program could not start for lack of processes or memory. A program that fakes this message
+            # is also run again.
             if execution.stderr in (os.fsencode(f"{command.argv[0]}: {os.strerror(code)}\n") for code in _SHORTAGES):
                 raise ZygoteFailed(last_line(execution.stderr))
             return fds.completed(execution, fork.exit_code(execution))
@@ -207,7 +207,7 @@ class BubblewrapSandbox:
         with contextlib.ExitStack() as stack:
             stack.enter_context(zygote_control)
             uids = stack.enter_context(contextlib.ExitStack())
-            uid = uids.enter_context(self._slots.uid()) if self._slots else None
+            uid = uids.enter_context(self._uid_slots.uid()) if self._uid_slots else None
             fds = Descriptors(kind.start, stack)
             fds.inherited.append(zygote_control.fileno())
             argv = [*self._bwrap_arguments(kind.start, fds, uid, trusted=True)]
@@ -241,8 +241,8 @@ class BubblewrapSandbox:
         """Stop the zygotes and the guard, and unlock the user ids."""
         self._zygotes.close()
         self._guard.close()
-        if self._slots:
-            self._slots.close()
+        if self._uid_slots:
+            self._uid_slots.close()
 
     def _bwrap_arguments(
         self,
@@ -266,8 +266,8 @@ class BubblewrapSandbox:
         if uid is not None:
             capabilities = ["SETUID", "SETGID", "SETPCAP", *(["SYS_ADMIN"] if trusted else [])]
         elif trusted:
-            # Only root of a user namespace owns what is in it. Each fork gets a nested one, in which it is the ordinary
-            # user. Mapping root of the outer namespace into the nested one requires SETFCAP.
+            # Only root of a user namespace owns its resources. Each fork gets a nested user namespace, in which it is
+            # the ordinary user. Mapping root of the outer namespace into the nested one requires SETFCAP.
             yield from ("--uid", "0", "--gid", "0")
             capabilities = ["SYS_ADMIN", "SETPCAP", "SETFCAP"]
         else:
@@ -283,13 +283,12 @@ class BubblewrapSandbox:
 
 
 def find_bwrap() -> Path:
-    """The path of the bwrap to use.
+    """The bwrap that HALO_FORGE_BWRAP names, else the system's, else the bundled one.
 
-    The order is: the one that HALO_FORGE_BWRAP names, the system's, the bundled one. The system's comes before the
-    bundled one because AppArmor profiles identify it by its path.
+    The system's comes before the bundled one because AppArmor profiles identify it by its path.
     """
-    if chosen := os.environ.get("HALO_FORGE_BWRAP"):
-        return Path(chosen)
+    if configured_path := os.environ.get("HALO_FORGE_BWRAP"):
+        return Path(configured_path)
     system = Path("/usr/bin/bwrap")
     if os.access(system, os.X_OK):
         return system
@@ -307,10 +306,10 @@ def find_bwrap() -> Path:
 def bwrap_version(program: Path) -> str:
     """The output of ``bwrap --version``, or a note that bwrap does not run."""
     try:
-        answer = subprocess.run([program, "--version"], capture_output=True, text=True, timeout=10, check=True)
+        process_result = subprocess.run([program, "--version"], capture_output=True, text=True, timeout=10, check=True)
     except (OSError, subprocess.SubprocessError):
         return "bubblewrap (does not run)"
-    return answer.stdout.strip()
+    return process_result.stdout.strip()
 
 
 def _status_number(key: str, status_output: bytes) -> int | None:

@@ -11,7 +11,7 @@ from halo_forge.sandbox.base import WORKDIR, Command, Volume
 from halo_forge.sandbox.environment import MEBIBYTE, Descriptors
 from halo_forge.sandbox.visible import ETC, MERGED_DIRECTORIES, NAME_SERVICE, SYSTEM, hidden_below
 
-_PAGE = 4096  # bytes; the smallest tmpfs, for one that only hides a directory or holds mount points
+_PAGE = 4096  # one page, for a tmpfs that only hides a directory or holds mount points
 
 
 def mount_arguments(
@@ -39,7 +39,7 @@ def mount_arguments(
     else:
         yield from _volume_mounts(volume, command.read_only)
     for directory in command.read_only:  # after the tmpfs, which would hide a toolchain below /tmp
-        yield from _read_only(directory)
+        yield from _read_only_mount(directory)
     for hidden in command.hidden:
         yield from _hide(hidden) if hidden.is_dir() else ("--ro-bind", os.devnull, str(hidden))
     for name, content in command.files.items():
@@ -53,18 +53,18 @@ def _writable_tmpfs(path: str, size: int) -> tuple[str, ...]:
 
 def _volume_mounts(volume: Volume, read_only: tuple[Path, ...]) -> Iterator[str]:
     for path, directory in volume.mounts.items():
-        yield from _parents(Path(path))
+        yield from _parent_directories(Path(path))
         yield from ("--bind", str(directory), path)
     for path, file in volume.etc.items():
         yield from ("--ro-bind", str(file), path)
     # bwrap follows links when it creates a mount point. So it must not create one below a directory that an earlier
     # command could have replaced with a link. No command can replace a directory that is itself a mount point.
-    below = (path.relative_to(WORKDIR).parts for path in read_only if path.is_relative_to(WORKDIR))
-    for name in {parts[0] for parts in below if len(parts) > 1}:
+    parts_below_workdir = (path.relative_to(WORKDIR).parts for path in read_only if path.is_relative_to(WORKDIR))
+    for name in {parts[0] for parts in parts_below_workdir if len(parts) > 1}:
         yield from ("--size", str(_PAGE), "--perms", "0755", "--tmpfs", f"{WORKDIR}/{name}")
 
 
-def _parents(path: Path) -> Iterator[str]:
+def _parent_directories(path: Path) -> Iterator[str]:
     for parent in reversed(path.parents[:-1]):  # by default bwrap makes them accessible to root only
         yield from ("--perms", "0755", "--dir", str(parent))
 
@@ -86,8 +86,8 @@ def _system_tree() -> tuple[str, ...]:
 
 
 @functools.cache
-def _read_only(directory: Path) -> tuple[str, ...]:
-    arguments = list(_parents(directory))
+def _read_only_mount(directory: Path) -> tuple[str, ...]:
+    arguments = list(_parent_directories(directory))
     if directory.is_symlink():
         return (*arguments, "--symlink", os.readlink(directory), str(directory))
     arguments += ["--ro-bind", str(directory), str(directory)]
@@ -95,7 +95,6 @@ def _read_only(directory: Path) -> tuple[str, ...]:
 
 
 def _hide_below(visible: Path) -> Iterator[str]:
-    """Hide the directories below `visible` that a program must not see."""
     for path in hidden_below(visible):
         yield from _hide(path)
 

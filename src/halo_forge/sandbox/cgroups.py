@@ -10,14 +10,14 @@ _ROOT = Path("/sys/fs/cgroup")
 
 
 def own_cgroups(controller: str) -> Iterator[Path]:
-    """The folders of this process's group and of those above it. A container may see only the top one.
+    """The folders of this process's cgroup and of its ancestors. A container may see only the root.
 
     Args:
-        controller: its name in version 1, such as ``memory``, or empty for version 2.
+        controller: a cgroup v1 controller, such as ``memory``, or empty for cgroup v2.
     """
     with suppress(OSError):
         for line in Path("/proc/self/cgroup").read_text().splitlines():
             _, controllers, name = line.split(":", 2)  # "4:memory:/docker/1f2e", or "0::/user.slice" in version 2
             if controller in controllers.split(","):
-                own = Path(name.lstrip("/"))
-                yield from (_ROOT / controller / path for path in (own, *own.parents))
+                own_group = Path(name.lstrip("/"))
+                yield from (_ROOT / controller / path for path in (own_group, *own_group.parents))

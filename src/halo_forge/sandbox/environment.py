@@ -29,11 +29,11 @@ _log = logging.getLogger(__name__)
 PATH = "/usr/local/bin:/usr/bin:/bin"
 """The directories that are searched for commands."""
 MEBIBYTE = 1024 * 1024
-_MAX_OPEN_FILES = 256  # of a sandboxed program
-_MAX_OWN_FILES = 65_536  # a hard limit may be a billion, and some programs close every descriptor up to the soft one
+_MAX_OPEN_FILES = 256  # the limit for a sandboxed program
+_MAX_HOST_OPEN_FILES = 65_536  # capped, as some programs close every descriptor up to the soft limit
 _CPU_BACKSTOP_FACTOR = 1.5  # the kernel counts CPU time in ticks, which overstate it on a busy machine
-_CHUNK = 65536
-_SIGNALS = range(129, 129 + signal.SIGRTMAX)  # bwrap, like a shell, reports "killed by signal N" as 128 + N
+_CHUNK_BYTES = 65536
+_SIGNAL_EXIT_CODES = range(129, 129 + signal.SIGRTMAX)  # bwrap, like a shell, reports "killed by signal N" as 128 + N
 _RESOURCES = ("as", "core", "cpu", "data", "fsize", "memlock", "nofile", "nproc", "stack")
 RLIMITS = {name: int(getattr(resource, f"RLIMIT_{name.upper()}")) for name in _RESOURCES}
 RLIMITS["msgqueue"] = 12  # linux/resource.h; not in the resource module
@@ -88,15 +88,15 @@ class Descriptors:
 
         `execution` comes from `supervise`. The result is what the command wrote to its result descriptor.
         """
-        signal_number = exit_code - 128 if exit_code is not None and exit_code in _SIGNALS else None
+        signal_number = exit_code - 128 if exit_code is not None and exit_code in _SIGNAL_EXIT_CODES else None
         return replace(execution, exit_code=exit_code, signal=signal_number, result=self.result())
 
     def result(self) -> bytes:
         """The bytes that the command wrote to its result descriptor, up to its file size limit."""
         if (fd := self._placeholders.get(RESULT_FD)) is None:
             return b""
-        content = os.pread(fd, _CHUNK, 0)
-        if len(content) == _CHUNK:  # few results are this large
+        content = os.pread(fd, _CHUNK_BYTES, 0)
+        if len(content) == _CHUNK_BYTES:  # few results are this large
             size = min(os.fstat(fd).st_size, self._command.limits.file_mb * MEBIBYTE)
             while len(content) < size and (chunk := os.pread(fd, size - len(content), len(content))):
                 content += chunk
@@ -142,20 +142,20 @@ def rlimits(limits: ResourceLimits, processes: int) -> tuple[tuple[str, int, int
     data limit leaves room for the stacks of the maximum number of threads.
 
     Args:
-        processes: how many processes and threads the program's user may have. The kernel counts all of that user's.
+        processes: how many processes and threads the program's user may have. The kernel counts per user.
     """
     cpu = int(_CPU_BACKSTOP_FACTOR * limits.cpu_s) + 1
     memory = limits.memory_mb * MEBIBYTE
     stack = limits.stack_mb * MEBIBYTE
-    fixed = {"fsize": limits.file_mb * MEBIBYTE, "nproc": processes}
-    fixed |= {"nofile": _MAX_OPEN_FILES, "core": 0, "memlock": 0, "msgqueue": 0}
+    hard_limits = {"fsize": limits.file_mb * MEBIBYTE, "nproc": processes}
+    hard_limits |= {"nofile": _MAX_OPEN_FILES, "core": 0, "memlock": 0, "msgqueue": 0}
     if not limits.has_shadow_memory:
-        fixed["data"] = memory if limits.address_space else memory + limits.processes * stack
-        fixed |= {"as": memory} if limits.address_space else {}
+        hard_limits["data"] = memory if limits.address_space else memory + limits.processes * stack
+        hard_limits |= {"as": memory} if limits.address_space else {}
     return (
-        _rlimit("cpu", cpu, cpu + 1),
-        _rlimit("stack", stack, resource.RLIM_INFINITY),  # programs may raise it themselves, as usual
-        *(_rlimit(name, value, value) for name, value in fixed.items()),
+        _capped_rlimit("cpu", cpu, cpu + 1),
+        _capped_rlimit("stack", stack, resource.RLIM_INFINITY),  # programs may raise it themselves, as usual
+        *(_capped_rlimit(name, value, value) for name, value in hard_limits.items()),
     )
 
 
@@ -180,7 +180,7 @@ def max_rlimits() -> tuple[tuple[str, int, int], ...]:
 def max_open_files() -> int:
     """How many files halo-forge may have open after `raise_open_files`."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    return max(soft, min(hard, _MAX_OWN_FILES))
+    return max(soft, min(hard, _MAX_HOST_OPEN_FILES))
 
 
 def raise_open_files() -> None:
@@ -188,13 +188,13 @@ def raise_open_files() -> None:
     resource.setrlimit(resource.RLIMIT_NOFILE, (max_open_files(), resource.getrlimit(resource.RLIMIT_NOFILE)[1]))
 
 
-def _rlimit(name: str, soft: int, hard: int) -> tuple[str, int, int]:
-    own = _hard_limit(name)
-    if own == resource.RLIM_INFINITY:
+def _capped_rlimit(name: str, soft: int, hard: int) -> tuple[str, int, int]:
+    ceiling = _hard_limit(name)
+    if ceiling == resource.RLIM_INFINITY:
         return name, soft, hard
-    if soft > own:
+    if soft > ceiling:
         _warn_of_own_limit(name)
-    return name, min(soft, own), own if hard == resource.RLIM_INFINITY else min(hard, own)
+    return name, min(soft, ceiling), ceiling if hard == resource.RLIM_INFINITY else min(hard, ceiling)
 
 
 @functools.cache  # so that it warns only once
@@ -214,11 +214,7 @@ def _hard_limit(name: str) -> int:
 
 @functools.cache
 def find_tool(name: str) -> str:
-    """The absolute path of a system tool.
-
-    Raises:
-        SandboxError: it is not installed.
-    """
+    """The absolute path of a system tool. Raises `SandboxError` if it is not installed."""
     found = shutil.which(name, path="/usr/bin:/bin:/usr/sbin:/sbin")
     if found is None:
         raise SandboxError(f"{name} is missing; install it (apt install util-linux)")
@@ -234,9 +230,9 @@ class UidSlots:
 
     def __init__(self, directory: Path = Path("/run/halo-forge/slots")) -> None:
         self._directory = directory
-        self._idle: list[tuple[int, int]] = []  # (slot, locked descriptor)
+        self._idle_slots: list[tuple[int, int]] = []  # (slot, locked descriptor)
         self._lock = threading.Lock()
-        self._owner = os.getpid()
+        self._owner_pid = os.getpid()
         try:
             directory.mkdir(mode=0o700, parents=True, exist_ok=True)
             status = directory.stat()
@@ -252,21 +248,21 @@ class UidSlots:
         Raises:
             JudgeError: all are in use, or this process is a fork of the one that made this object.
         """
-        if os.getpid() != self._owner:  # a fork shares the locks, so both would hand out the same ids
+        if os.getpid() != self._owner_pid:  # a fork shares the locks, so both would hand out the same ids
             raise JudgeError("a sandbox can't be used on the other side of a fork; open another one there")
         with self._lock:
-            slot, fd = self._idle.pop() if self._idle else self._acquire()
+            slot, fd = self._idle_slots.pop() if self._idle_slots else self._acquire()
         try:
             yield FIRST_UID + slot
         finally:
             with self._lock:
-                self._idle.append((slot, fd))
+                self._idle_slots.append((slot, fd))
 
     def close(self) -> None:
         """Release the locks on the user ids that are not in use, so that other processes can take them."""
         with self._lock:
-            while self._idle:
-                os.close(self._idle.pop()[1])
+            while self._idle_slots:
+                os.close(self._idle_slots.pop()[1])
 
     def _acquire(self) -> tuple[int, int]:
         for slot in range(MAX_UIDS):

@@ -4,7 +4,7 @@ Nearly all of this is readable for every user, so it also works for processes in
 A process that ends while it is being read counts as zero.
 
 Limits: the kernel discards the CPU time of a process whose parent ignores SIGCHLD. `TreeMeter` keeps its last
-measurement of such a process. What the process used after that, or all of it if it was never measured, is lost.
+measurement of such a process. Any CPU time that the process used after that measurement is lost.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ _SOCKETS = re.compile(rb"^sockets: used (\d+)", re.MULTILINE)  # "sockets: used 
 
 
 class Stat(NamedTuple):
-    """A line of /proc/PID/stat. `waited_s` is the time of children that the process waited for."""
+    """A line of /proc/PID/stat. `waited_s` is the CPU time of the children that the process has reaped."""
 
     state: str
     session: int
@@ -56,8 +56,8 @@ class TreeMeter:
     """Measures one or more process trees repeatedly."""
 
     _last: dict[int, Stat] = field(default_factory=dict)
-    _lost_s: float = 0.0
-    _before_s: dict[int, float] = field(default_factory=dict)  # CPU time of `shared` before it was measured
+    _unreaped_cpu_s: float = 0.0
+    _shared_baseline_s: dict[int, float] = field(default_factory=dict)  # pid in `shared` -> its earlier CPU time
 
     def measure(self, roots: Iterable[int], shared: Iterable[int] = ()) -> TreeUsage:
         """The usage of `roots` and their descendants.
@@ -69,19 +69,19 @@ class TreeMeter:
         pids = {pid for root in roots for pid in tree(root)}
         for pid in shared:
             pids.add(pid)
-            if pid not in self._before_s and (current := stat(pid)) is not None:
-                self._before_s[pid] = current.own_s + current.waited_s
+            if pid not in self._shared_baseline_s and (current := stat(pid)) is not None:
+                self._shared_baseline_s[pid] = current.own_s + current.waited_s
         now = {pid: current for pid in pids | self._last.keys() if (current := stat(pid)) is not None}
         # A different start time means that the process id was reused.
         now = {pid: current for pid, current in now.items() if current.started == self._last.get(pid, current).started}
         gone_s = sum(last.own_s + last.waited_s for pid, last in self._last.items() if pid not in now)
         credited_s = sum(now[pid].waited_s - last.waited_s for pid, last in self._last.items() if pid in now)
-        self._lost_s += max(0.0, gone_s - credited_s)  # of ended processes whose time no parent has inherited
+        self._unreaped_cpu_s += max(0.0, gone_s - credited_s)  # CPU time of ended processes that no parent inherited
         self._last = now
         living_s = sum(process.own_s + process.waited_s for process in now.values())
         return TreeUsage(
             pids=tuple(now),
-            cpu_s=self._lost_s + living_s - sum(self._before_s.values()),
+            cpu_s=self._unreaped_cpu_s + living_s - sum(self._shared_baseline_s.values()),
             rss_mb=sum(process.rss_mb for process in now.values()),
             virtual_mb=sum(process.virtual_mb for process in now.values()),
         )
@@ -101,9 +101,9 @@ class WaitMeter:
 
     longest_s: float = 0.0
     _started: float = field(default_factory=time.monotonic)
-    _own_s: float = 0.0
-    _before: dict[str, float] = field(default_factory=dict)  # thread -> waiting time of the tree before it
-    _of_shared: dict[int, float] = field(default_factory=dict)  # process -> its waiting time at the last measurement
+    _job_wait_s: float = 0.0
+    _wait_before_thread: dict[str, float] = field(default_factory=dict)  # thread -> the tree's earlier wait
+    _shared_wait_s: dict[int, float] = field(default_factory=dict)  # pid in `shared` -> its last measured wait
 
     def measure(self, pids: Iterable[int], shared: Collection[int] = ()) -> None:
         """Update `longest_s` with the waiting times of the threads of these processes.
@@ -111,23 +111,23 @@ class WaitMeter:
         Args:
             shared: those of `pids` that serve the job and were started earlier, see `TreeMeter.measure`.
         """
-        earlier_s = self._own_s
-        known = self._before
-        self._before = {}
+        earlier_s = self._job_wait_s
+        known_threads = self._wait_before_thread
+        self._wait_before_thread = {}
         serving_s = 0.0
         for pid in pids:
             waits = _waiting_times(pid)
             if pid not in shared:
                 for task, waited_s in waits.items():
-                    self._before[task] = known.get(task, earlier_s)
-                    self._own_s = max(self._own_s, self._before[task] + waited_s)
+                    self._wait_before_thread[task] = known_threads.get(task, earlier_s)
+                    self._job_wait_s = max(self._job_wait_s, self._wait_before_thread[task] + waited_s)
             elif waits:
                 waited_s = max(waits.values())
-                serving_s += max(0.0, waited_s - self._of_shared.get(pid, waited_s))
-                self._of_shared[pid] = waited_s
-        # Both may have waited at the same time, and that time has elapsed only once.
-        together_s = min(self.longest_s + self._own_s - earlier_s + serving_s, time.monotonic() - self._started)
-        self.longest_s = max(self._own_s, together_s)
+                serving_s += max(0.0, waited_s - self._shared_wait_s.get(pid, waited_s))
+                self._shared_wait_s[pid] = waited_s
+        # The job and its helpers may have waited at the same time, so cap the sum at the elapsed time.
+        combined_s = min(self.longest_s + self._job_wait_s - earlier_s + serving_s, time.monotonic() - self._started)
+        self.longest_s = max(self._job_wait_s, combined_s)
 
 
 def _waiting_times(pid: int) -> dict[str, float]:
@@ -194,11 +194,7 @@ def set_session_niceness(pid: int, niceness: int) -> bool:
     """Set the niceness of the session that a process belongs to.
 
     The kernel may divide CPU time among sessions first (autogroup). The niceness of a process then only counts within
-    its session.
-
-    Returns:
-        Whether this is done. If not, try again later: the kernel accepts only a few changes a second from ordinary
-        users.
+    its session. Returns False if the caller should try again later, because the kernel rate-limits ordinary users.
     """
     try:
         with open(f"{_PROC}/{pid}/autogroup", "w") as file:
@@ -235,15 +231,15 @@ def kernel_memory_mb(pid: int, directory: str) -> float:
     """Kernel memory for the files below `directory` and for the sockets that the sandboxed process `pid` sees."""
     sockets = _SOCKETS.search(read_file(f"{_PROC}/{pid}/net/sockstat"))
     inside = f"{_PROC}/{pid}/root{directory}"
-    used = 0
+    used_inodes = 0
     with contextlib.ExitStack() as stack, contextlib.suppress(OSError):
         fd = os.open(inside, os.O_PATH | os.O_DIRECTORY)  # open it once, because bwrap may still be moving the mounts
         stack.callback(os.close, fd)
-        # Otherwise bwrap is not ready, and this is the host's directory.
+        # If the device is the same, bwrap has not mounted the tmpfs yet, and this is the host's directory.
         if os.fstat(fd).st_dev != os.stat(directory).st_dev:
             files = os.fstatvfs(fd)
-            used = files.f_files - files.f_ffree
-    return used * INODE_MB + (int(sockets[1]) * SOCKET_MB if sockets else 0.0)
+            used_inodes = files.f_files - files.f_ffree
+    return used_inodes * INODE_MB + (int(sockets[1]) * SOCKET_MB if sockets else 0.0)
 
 
 def threads_of(uid: int) -> int:

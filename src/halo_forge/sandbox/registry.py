@@ -116,14 +116,14 @@ def open_sandbox(
     errors: list[str] = []
     for next_tier in tiers:
         try:
-            sandbox = _tested(_SANDBOXES[next_tier](cancel=cancel))
+            sandbox = _smoke_tested(_SANDBOXES[next_tier](cancel=cancel))
             return FairSandbox(sandbox, errors[0] if errors else None)
         except (JudgeError, SandboxError) as error:
             errors.append(str(error).removeprefix("the sandbox failed: "))
     if tiers == [Tier.UNSAFE]:
         raise SandboxError(f"no program can be run on this machine, not even without a sandbox ({errors[0]})")
-    why = "; without namespaces: ".join(errors) if tier is None else f"only the {tier} one was tried: {errors[0]}"
-    raise SandboxError(f"no sandbox works on this machine ({why}); 'halo-forge doctor' says how to fix it")
+    reason = "; without namespaces: ".join(errors) if tier is None else f"only the {tier} one was tried: {errors[0]}"
+    raise SandboxError(f"no sandbox works on this machine ({reason}); 'halo-forge doctor' says how to fix it")
 
 
 def _tier_of_environment() -> Tier | None:
@@ -134,7 +134,7 @@ def _tier_of_environment() -> Tier | None:
     return Tier.STRICT if name == AUTO and os.environ.get("HALO_FORGE_BWRAP") else named_tier(name)
 
 
-def _tested(sandbox: Sandbox) -> Sandbox:
+def _smoke_tested(sandbox: Sandbox) -> Sandbox:
     """Run a test program in `sandbox` and return the sandbox. If the test fails, close it and raise the error."""
     try:
         if sandbox.tier is Tier.STRICT and not Path(WORKDIR).is_dir():
@@ -149,13 +149,13 @@ def _tested(sandbox: Sandbox) -> Sandbox:
 
 
 T = TypeVar("T")
-_MAX_CPU_SHARE_FOR_RERUN = 0.8  # of the CPU limit; beyond it, more elapsed time would not have changed the verdict
-_MIN_WAITING_SHARE_FOR_RERUN = 0.1  # of the elapsed time, spent waiting for a CPU
+_MAX_CPU_SHARE_FOR_RERUN = 0.8  # share of the CPU limit; above it, a rerun would not change the verdict
+_MIN_WAITING_SHARE_FOR_RERUN = 0.1  # share of the elapsed time that was spent waiting for a CPU
 _MIN_SUSPENSION_FOR_RERUN_S = 3.0  # a busy halo-forge may seem to be suspended for a shorter time
 _LOW_PRIORITY = 10  # niceness that gives a program a tenth of the usual share when all CPUs are busy
 _BUSY_SHARE = 0.5  # the machine is busy if programs wait for a CPU for more than this share of their elapsed time
-_RECENT = 20  # number of programs that `is_busy` looks at
-_MIN_RECENT_WAIT_S, _MIN_TOTAL_WAIT_S = 1.0, 10.0  # less does not count as busy, for `is_busy` and `was_busy`
+_RECENT_PROGRAMS = 20  # number of programs that `is_busy` looks at
+_MIN_RECENT_WAIT_S, _MIN_TOTAL_WAIT_S = 1.0, 10.0  # least waiting time for `is_busy` and for `was_busy`
 
 
 class FairSandbox:
@@ -171,7 +171,8 @@ class FairSandbox:
         self._inner = inner
         self._lock = _SharedLock()
         self._niceness = 0
-        self._times: deque[tuple[float, float]] = deque(maxlen=_RECENT)  # elapsed time, time spent waiting for a CPU
+        # For each recent program: its elapsed time, and the time it spent waiting for a CPU.
+        self._times: deque[tuple[float, float]] = deque(maxlen=_RECENT_PROGRAMS)
         self._wall_s = self._waited_s = 0.0  # the same two, summed over all programs
 
     @property
@@ -218,7 +219,7 @@ class FairSandbox:
         inner = self._inner.open_session(volume)
 
         def run(command: Command, gauge: Gauge) -> Execution:
-            # It does not keep the lock: a command that waits would hold up a repeated run, and all others behind that.
+            # Wait for any rerun, but don't hold the lock: a long command would block the next rerun and all after it.
             with self._lock.shared():
                 pass
             return inner.run(replace(command, niceness=self._niceness), gauge)
@@ -229,10 +230,7 @@ class FairSandbox:
         self._inner.close()
 
     def with_low_priority_programs(self, generate: Callable[[], Iterator[T]]) -> Iterator[T]:
-        """Yield from `generate()` with sandboxed programs at low priority, for a model that uses the same CPUs.
-
-        Programs run at lower priority until the generator has ended.
-        """
+        """Yield from `generate()` with sandboxed programs at low priority, for a model that uses the same CPUs."""
         self._niceness = _LOW_PRIORITY
         self._times.clear()  # earlier times do not show how busy the machine is now
         try:
@@ -268,13 +266,13 @@ class _SharedLock:
     def __init__(self) -> None:
         self._changed = threading.Condition()
         self._holders = 0
-        self._waiting = 0  # for `exclusive`
+        self._exclusive_waiters = 0  # threads that hold or await the lock exclusively
 
     @contextlib.contextmanager
     def shared(self) -> Iterator[None]:
         """Hold the lock together with other threads. Waits until no thread holds or awaits it exclusively."""
         with self._changed:
-            self._changed.wait_for(lambda: self._waiting == 0)
+            self._changed.wait_for(lambda: self._exclusive_waiters == 0)
             self._holders += 1
         try:
             yield
@@ -287,10 +285,10 @@ class _SharedLock:
     def exclusive(self) -> Iterator[None]:
         """Hold the lock exclusively. Other threads then block on the condition's own lock."""
         with self._changed:
-            self._waiting += 1
+            self._exclusive_waiters += 1
             try:
                 self._changed.wait_for(lambda: self._holders == 0)
                 yield
             finally:
-                self._waiting -= 1
+                self._exclusive_waiters -= 1
                 self._changed.notify_all()

@@ -16,7 +16,7 @@ import platform
 import struct
 from typing import NamedTuple
 
-_INSTRUCTION = "<HBBI"
+_INSTRUCTION_FORMAT = "<HBBI"  # struct sock_filter: opcode, jump if true, jump if false, operand
 _LOAD = 0x20  # BPF_LD | BPF_W | BPF_ABS
 _EQUAL = 0x15  # BPF_JMP | BPF_JEQ | BPF_K
 _AT_LEAST = 0x35  # BPF_JMP | BPF_JGE | BPF_K
@@ -39,7 +39,7 @@ _X32_BIT = 0x40000000  # set in the call numbers of the x32 ABI
 class _Architecture(NamedTuple):
     audit: int  # its AUDIT_ARCH_ constant
     denied: dict[str, int]
-    missing: dict[str, int]  # the C library falls back to an older call
+    missing: dict[str, int]  # fail with ENOSYS, so that the C library falls back to an older call
     checked: dict[str, int]  # the filter decides by their arguments
 
 
@@ -115,17 +115,17 @@ def extended_program(machine: str, more: dict[int, str], blocks: Blocks, first_m
 
     Args:
         more: call number -> label of the block that decides on it.
-        blocks: further blocks. They replace those of the same label.
+        blocks: further blocks. Each replaces the built-in block with the same label.
         first_missing: calls with this number or a higher one fail with ENOSYS, unless they have a rule.
     """
     architecture = _ARCHITECTURES[machine]
     labels = dict.fromkeys((_DENIED_ANYWHERE | architecture.denied).values(), "denied")
     labels |= dict.fromkeys(architecture.missing.values(), "missing")
     labels |= {number: name for name, number in architecture.checked.items()} | more
-    ranges = [(0, "allowed")]  # of call numbers with the same label, as first number and label
+    ranges = [(0, "allowed")]  # runs of call numbers with the same label, as (first number, label)
     for number in range(max(labels) + 2):
-        usual = "allowed" if first_missing is None or number < first_missing else "missing"
-        if (label := labels.get(number, usual)) != ranges[-1][1]:
+        default_label = "allowed" if first_missing is None or number < first_missing else "missing"
+        if (label := labels.get(number, default_label)) != ranges[-1][1]:
             ranges.append((number, label))
     tree: Blocks = {}
     root = _binary_search(ranges, tree)
@@ -145,7 +145,7 @@ def extended_program(machine: str, more: dict[int, str], blocks: Blocks, first_m
         "no family": fail(errno.EAFNOSUPPORT),
         "foreign": result(_KILL_PROCESS),
     }
-    return _assembled(program)
+    return _assemble(program)
 
 
 def argument(index: int) -> int:
@@ -188,22 +188,22 @@ def _binary_search(ranges: list[tuple[int, str]], tree: Blocks) -> str:
     return name
 
 
-def _assembled(blocks: Blocks) -> bytes:
-    starts, end = {}, 0
+def _assemble(blocks: Blocks) -> bytes:
+    label_offsets, end = {}, 0
     for label, block in blocks.items():
-        starts[label] = end
+        label_offsets[label] = end
         end += len(block)
     program = b""
     for index, instruction in enumerate(instruction for block in blocks.values() for instruction in block):
         if isinstance(instruction, _Jump):
-            skips = (
-                starts[instruction.then] - index - 1,
-                0 if instruction.otherwise == _NEXT else starts[instruction.otherwise] - index - 1,
+            jump_offsets = (
+                label_offsets[instruction.then] - index - 1,
+                0 if instruction.otherwise == _NEXT else label_offsets[instruction.otherwise] - index - 1,
             )
-            instruction = struct.pack(_INSTRUCTION, instruction.test, *skips, instruction.value)
+            instruction = struct.pack(_INSTRUCTION_FORMAT, instruction.test, *jump_offsets, instruction.value)
         program += instruction
     return program
 
 
 def _statement(operation: int, value: int) -> bytes:
-    return struct.pack(_INSTRUCTION, operation, 0, 0, value)
+    return struct.pack(_INSTRUCTION_FORMAT, operation, 0, 0, value)

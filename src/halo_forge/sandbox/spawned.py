@@ -32,10 +32,10 @@ MARK = "HALO_FORGE_JOB"
 _PR_SET_CHILD_SUBREAPER = 36
 _STDERR = 2
 _UMASK = 0o022
-_START_GUARD = "import sys; sys.path.append(sys.argv.pop(1)); from sandbox.sweep import main; main()"
-# A shell waits in place of Python, whose start costs twenty times as much and is needed only after a crash.
-_WAIT_AS_GUARD = "trap '' HUP INT TERM; read -r _ || exec \"$@\""
-_REAPING = threading.Lock()  # of orphans: no thread may reap a process that another thread is about to signal
+_SWEEP_CODE = "import sys; sys.path.append(sys.argv.pop(1)); from sandbox.sweep import main; main()"
+# The guard waits as a shell, and starts Python only after a crash, because Python takes twenty times as long to start.
+_GUARD_SCRIPT = "trap '' HUP INT TERM; read -r _ || exec \"$@\""
+_REAPING_LOCK = threading.Lock()  # no thread may reap an orphan that another thread is about to signal
 _KILL_TIMEOUT_S = 10.0  # for the kernel to end a killed tree; if it takes longer, the machine has a problem
 
 
@@ -46,7 +46,7 @@ class SpawnedProcess:
     Attributes:
         pass_fds: file descriptors that it inherits, under the same numbers.
         niceness: see `Command`.
-        status_output: a stream to read in addition. The caller closes it.
+        status_output: a further stream to read, such as bwrap's ``--json-status-fd``. The caller closes it.
         parse_root: finds the root of the measured tree in the status output received so far, if that is not the spawned
             process itself (but bwrap's child). It must be a descendant that this process may reap (see
             `become_subreaper`).
@@ -54,7 +54,7 @@ class SpawnedProcess:
         root_reaped: whether the root ended before its parent, which reaped it.
         root: the root of the process tree inside the sandbox, once it is known.
         fd: becomes readable when the process has ended.
-        shared: other processes that take part but were started earlier.
+        shared: always empty; see `ForkedProcess.shared`, whose interface is the same.
     """
 
     argv: Sequence[str]
@@ -77,14 +77,10 @@ class SpawnedProcess:
         return self.argv[0]
 
     def start(self, streams: Sequence[int], stack: contextlib.ExitStack) -> None:
-        """Start the process with stdin, stdout and stderr. `stack` is closed when everything is over.
-
-        Raises:
-            OSError: it can't be started.
-        """
+        """Start the process with stdin, stdout and stderr, or raise OSError. `stack` is closed after the run."""
         stdin, stdout, stderr = streams
-        more_nice = self.niceness - os.getpriority(os.PRIO_PROCESS, 0)
-        nice = (find_tool("nice"), "-n", str(more_nice)) if more_nice > 0 else ()
+        niceness_increment = self.niceness - os.getpriority(os.PRIO_PROCESS, 0)
+        nice = (find_tool("nice"), "-n", str(niceness_increment)) if niceness_increment > 0 else ()
         self._process = start_process(
             [*nice, *self.argv], self.pass_fds, self.env, stdin=stdin, stdout=stdout, stderr=stderr, cwd=self.cwd
         )
@@ -93,7 +89,7 @@ class SpawnedProcess:
         self.fd = self._pidfd(self._process.pid)
 
     @property
-    def measured(self) -> Sequence[int]:
+    def measured_pids(self) -> Sequence[int]:
         """The processes to measure, with their descendants. Those that have ended are left out."""
         return (self._process.pid if self.root is None else self.root,)
 
@@ -117,14 +113,10 @@ class SpawnedProcess:
             return  # there are no free descriptors; the root is killed as an orphan
 
     def kill(self) -> None:
-        """Kill the process and wait until it has ended. Safe at any point, even if it has ended already.
-
-        Raises:
-            JudgeError: it did not end.
-        """
+        """Kill the process, even if it has ended, and wait for it. Raises `JudgeError` if it does not end."""
         self._process.returncode = -signal.SIGKILL  # `reap` waits for it, so Popen must not
         kill_process(self.fd)
-        with contextlib.suppress(ProcessLookupError):  # its group; it was not reaped yet, so the id is still its own
+        with contextlib.suppress(ProcessLookupError):  # kill its group too; unreaped, its id can't have been reused
             os.killpg(self._process.pid, signal.SIGKILL)
         _await_end(self.fd)
 
@@ -164,19 +156,15 @@ class Guard:
     """
 
     def __init__(self, directory: Path | None = None) -> None:
-        """Start the guard process. If halo-forge is killed, the guard also removes `directory`.
-
-        Raises:
-            SandboxError: no process can be started.
-        """
+        """Start the guard process, or raise `SandboxError`. After a crash, the guard also removes `directory`."""
         self.mark = secrets.token_hex(8)
-        self._owner = os.getpid()
-        argv = [sys.executable, "-I", "-S", "-c", _START_GUARD, str(Path(__file__).parents[1]), f"{MARK}={self.mark}"]
+        self._owner_pid = os.getpid()
+        argv = [sys.executable, "-I", "-S", "-c", _SWEEP_CODE, str(Path(__file__).parents[1]), f"{MARK}={self.mark}"]
         if directory is not None:
             argv.append(str(directory))
         try:
             self._process = subprocess.Popen(
-                ["/bin/sh", "-c", _WAIT_AS_GUARD, "guard", *argv],
+                ["/bin/sh", "-c", _GUARD_SCRIPT, "guard", *argv],
                 stdin=subprocess.PIPE,
                 stdout=subprocess.DEVNULL,
                 stderr=subprocess.DEVNULL,
@@ -192,7 +180,7 @@ class Guard:
 
     def close(self) -> None:
         """Stop the guard without killing anything, after a normal shutdown. May be called twice."""
-        if self._process.returncode is None and os.getpid() == self._owner:
+        if self._process.returncode is None and os.getpid() == self._owner_pid:
             self._process.communicate(b"\n")
 
 
@@ -231,8 +219,8 @@ def become_subreaper() -> None:
     if libc.prctl(_PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) != 0:
         raise OSError(ctypes.get_errno(), "prctl(PR_SET_CHILD_SUBREAPER) failed")
     if signal.getsignal(signal.SIGCHLD) is signal.SIG_IGN:
-        libc.signal(signal.SIGCHLD, None)  # the default; Python lets only its main thread change it
-    while (fd := os.open(os.devnull, os.O_RDWR)) <= _STDERR:
+        libc.signal(signal.SIGCHLD, None)  # None is SIG_DFL; signal.signal() works only in the main thread
+    while (fd := os.open(os.devnull, os.O_RDWR)) <= _STDERR:  # fills any closed standard stream with /dev/null
         pass
     os.close(fd)
 
@@ -260,7 +248,7 @@ def _end_orphans(leader: int, root: int | None = None) -> None:
     zombies, and a bwrap that was killed during its set-up would leave a process that waits for it forever.
     """
     sessions = {leader, root} - {None}
-    with _REAPING:
+    with _REAPING_LOCK:
         while orphans := [pid for pid in proc.adopted() if pid != leader and _session_of(pid) in sessions]:
             for pid in orphans:
                 os.kill(pid, signal.SIGKILL)  # not reaped yet, so the process id can't have been reused
@@ -279,10 +267,10 @@ def reap_zombies() -> None:
     Children that this process started itself are never reaped here, because they share its session or lead their own.
     Neither are orphans whose session leader is a child that is still supervised.
     """
-    with _REAPING:
-        own = _own_children()
-        for pid, stat in own.items():
-            if stat.state == "Z" and stat.session not in (os.getsid(0), *own):
+    with _REAPING_LOCK:
+        own_children = _own_children()
+        for pid, stat in own_children.items():
+            if stat.state == "Z" and stat.session not in (os.getsid(0), *own_children):
                 _reap(pid)
 
 
@@ -306,14 +294,14 @@ def _reap(pid: int) -> tuple[int, resource.struct_rusage | None]:
     return os.waitstatus_to_exitcode(status), usage
 
 
-_CHUNK = 65536  # default capacity of a pipe
-_MAX_CAPACITY = 1024 * 1024  # for an ordinary user
+_CHUNK_BYTES = 65536  # default capacity of a pipe
+_MAX_PIPE_BYTES = 1024 * 1024  # the largest pipe that an ordinary user may have
 
 
-def _enlarge(fd: int) -> None:
+def _enlarge_pipe(fd: int) -> None:
     """Raise a pipe's capacity. Otherwise a program waits for halo-forge after each chunk, which is slow under load."""
     with contextlib.suppress(OSError):  # the user's pipes take up too much memory already
-        fcntl.fcntl(fd, fcntl.F_SETPIPE_SZ, _MAX_CAPACITY)
+        fcntl.fcntl(fd, fcntl.F_SETPIPE_SZ, _MAX_PIPE_BYTES)
 
 
 class OutputStream:
@@ -324,7 +312,7 @@ class OutputStream:
         self.fd = fd
         self.open = True
         self._max_bytes = max_bytes
-        self._read_size = _CHUNK
+        self._read_size = _CHUNK_BYTES
         self._chunks: list[bytes] = []
         self._size = 0
 
@@ -334,9 +322,9 @@ class OutputStream:
             data = os.read(self.fd, self._read_size)
         except BlockingIOError:
             return False
-        if len(data) == _CHUNK and self._read_size == _CHUNK:  # the pipe was full
-            self._read_size = _MAX_CAPACITY
-            _enlarge(self.fd)
+        if len(data) == _CHUNK_BYTES and self._read_size == _CHUNK_BYTES:  # the pipe was full
+            self._read_size = _MAX_PIPE_BYTES
+            _enlarge_pipe(self.fd)
         self.open = bool(data)
         self._chunks.append(data[: max(0, self._max_bytes - self._size)])
         self._size += len(data)
@@ -353,15 +341,15 @@ class OutputStream:
         return b"".join(self._chunks)
 
 
-_IGNORED_BY_PYTHON = 1 << signal.SIGPIPE - 1 | 1 << signal.SIGXFSZ - 1  # subprocess.Popen restores them
-_SIGNALS = re.compile(r"^Sig(Blk|Ign):\s*([0-9a-f]+)$", re.MULTILINE)  # "SigIgn: 0000000000001000"
+_IGNORED_BY_PYTHON = 1 << signal.SIGPIPE - 1 | 1 << signal.SIGXFSZ - 1  # a bit mask; Popen restores these two
+_SIGNAL_MASK_LINE = re.compile(r"^Sig(Blk|Ign):\s*([0-9a-f]+)$", re.MULTILINE)  # "SigIgn: 0000000000001000"
 
 
 def reset_command() -> tuple[str, ...]:
     """The command prefix that restores default signal handling and personality; empty if they are the defaults."""
     with open("/proc/thread-self/status") as file:  # each thread has its own blocked signals
-        unusual = {name: int(signals, 16) for name, signals in _SIGNALS.findall(file.read())}
-    if unusual["Blk"] or unusual["Ign"] & ~_IGNORED_BY_PYTHON or _has_personality():
+        signal_masks = {name: int(signals, 16) for name, signals in _SIGNAL_MASK_LINE.findall(file.read())}
+    if signal_masks["Blk"] or signal_masks["Ign"] & ~_IGNORED_BY_PYTHON or _has_personality():
         return sys.executable, "-I", "-S", reset.__file__
     return ()
 

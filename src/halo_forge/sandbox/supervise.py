@@ -35,22 +35,22 @@ _MEASURE_EVERY_S = 0.05
 _MEASURE_UNLIMITED_EVERY_S = 0.25  # for trees without a time limit, many of which run at once for hours
 # An exact measurement of memory is slow, so it is reused for this share of the tree's age, up to `_EXACT_EVERY_S`.
 _EXACT_SHARE_OF_AGE, _EXACT_EVERY_S = 0.1, 1.0
-_GROWTH_MB = 8  # it is repeated sooner if the tree's resident size and address space together grow by this much
-_MAX_STARVED = 30.0  # times the wall limit; enough to use all CPU time at the lowest priority, a 70th of a CPU
-_WAITING_S, _WAITING_SHARE = 0.25, 0.1  # a tree is idle if it wanted a CPU for less than this share of this interval
+_REMEASURE_GROWTH_MB = 8  # measure sooner if resident size plus address space grows by this much
+_MAX_STARVED_FACTOR = 30.0  # multiple of the wall limit; the lowest priority gets a 70th of a CPU
+_IDLE_WINDOW_S, _IDLE_SHARE = 0.25, 0.1  # idle means wanting a CPU for less than this share of the window
 
 
 class Gauge:
     """Measures the memory of a process tree that has its own namespaces. Other sandboxes use subclasses.
 
     Attributes:
-        has_too_many_files: whether the tree's files exceeded their limit when `kernel_mb` was last called.
-        until: for a tree without limits on time, whether to end it now. Such a tree is measured less often.
+        files_exceed_limit: whether the tree's files exceeded their limit when `kernel_mb` was last called.
+        until: replaces the time limit: the tree is killed once this returns true. Such a tree is measured less often.
         directory: where the tree's files are, if that is on a disk.
         is_waiting: whether the tree is running but has hardly used a CPU recently. Other threads may read it.
     """
 
-    has_too_many_files = False
+    files_exceed_limit = False
     is_waiting = False
     directory: Path | None = None
     until: Callable[[], bool] | None = None
@@ -65,9 +65,9 @@ class Gauge:
 
     def exceeds_disk_limit(self, pids: Collection[int]) -> bool:
         """Whether the tree must be killed because of its files. Called after `kernel_mb`."""
-        return self.has_too_many_files
+        return self.files_exceed_limit
 
-    def check_share(self, pids: Collection[int]) -> None:
+    def check_disk_share(self, pids: Collection[int]) -> None:
         """Raise `Shortage` if the tree's files are within their limit, but leave too little of the disk to others."""
 
 
@@ -95,7 +95,7 @@ def supervise(
     Raises:
         Cancelled: `cancel` was set before the end.
         JudgeError: the process could not be started or watched, or a killed process did not end.
-        Shortage: the machine ran out of something meanwhile.
+        Shortage: the machine ran out of memory, disk space, processes or open files meanwhile.
     """
     gauge = gauge or Gauge()
     with contextlib.ExitStack() as stack:
@@ -135,14 +135,12 @@ def is_late(wall_s: float, kept_waiting_s: float, limit_s: float) -> bool:
     """
     if wall_s - kept_waiting_s > limit_s:
         return True
-    if wall_s > _MAX_STARVED * limit_s:
+    if wall_s > _MAX_STARVED_FACTOR * limit_s:
         raise JudgeError(f"a program got no CPU for {kept_waiting_s:.0f} of {wall_s:.0f} s; is the machine overloaded?")
     return False
 
 
 class _Supervisor:
-    """The state of one supervised run."""
-
     def __init__(
         self,
         process: SpawnedProcess | ForkedProcess,
@@ -173,7 +171,7 @@ class _Supervisor:
             self.started = time.monotonic()
             self.clock = RunningClock(self.interval_s)
             process.start((child_in, child_out, child_out if merge_stderr else child_err), stack)
-        self.session_is_nice = False
+        self.is_session_niceness_set = False
         self.stdout = OutputStream(stdout, limits.output_bytes)
         self.stderr = OutputStream(stderr, limits.output_bytes)
         self.outputs = [stream for stream in (self.stdout, self.stderr, process.status_output) if stream is not None]
@@ -196,7 +194,7 @@ class _Supervisor:
                 raise Cancelled("stopped")
             ready = {fd for fd, _ in self.poller.poll(max(0.0, (measure_at - time.monotonic()) * 1000))}
             now, ended = time.monotonic(), self.process.fd in ready
-            self._transfer(ready)
+            self._read_ready_streams(ready)
             # A process that has ended was in time, even if this loop comes late because halo-forge itself had to wait.
             if ended:
                 return
@@ -204,7 +202,7 @@ class _Supervisor:
                 self._measure(self.clock.read())
                 measure_at = time.monotonic() + self.interval_s  # on a busy machine measuring can take longer
 
-    def _transfer(self, ready: set[int]) -> None:
+    def _read_ready_streams(self, ready: set[int]) -> None:
         for stream in self.outputs:
             if stream.fd in ready:
                 self._read(stream)
@@ -220,9 +218,8 @@ class _Supervisor:
         return has_read
 
     def _measure(self, wall_s: float) -> None:
-        """Measure the tree once and decide whether it has reached a limit."""
-        if not self.session_is_nice and self.process.root is not None:
-            self.session_is_nice = True
+        if not self.is_session_niceness_set and self.process.root is not None:
+            self.is_session_niceness_set = True
             if (niceness := proc.niceness_of(self.process.root)) > 0:
                 proc.set_session_niceness(self.process.root, niceness)
         usage = self._usage()
@@ -243,14 +240,14 @@ class _Supervisor:
         elif self._is_time_over(wall_s):
             self.killed_by = KilledBy.WALL
         else:
-            self.gauge.check_share(usage.pids)
+            self.gauge.check_disk_share(usage.pids)
             self.machine.sample()
             self._note_waiting(wall_s, usage.cpu_s + self.waits.longest_s)
 
     def _note_waiting(self, wall_s: float, busy_s: float) -> None:
-        """Tell the gauge whether the tree only waits, given the time in which it has used or wanted a CPU so far."""
-        if (passed_s := wall_s - self._noted_wall_s) >= _WAITING_S:
-            self.gauge.is_waiting = busy_s - self._noted_busy_s < _WAITING_SHARE * passed_s
+        """Update `Gauge.is_waiting`. `busy_s` is the total time in which the tree has used or waited for a CPU."""
+        if (elapsed_s := wall_s - self._noted_wall_s) >= _IDLE_WINDOW_S:
+            self.gauge.is_waiting = busy_s - self._noted_busy_s < _IDLE_SHARE * elapsed_s
             self._noted_wall_s, self._noted_busy_s = wall_s, busy_s
 
     def _is_time_over(self, wall_s: float) -> bool:
@@ -259,17 +256,17 @@ class _Supervisor:
         return wall_s > self.limits.wall_s and is_late(wall_s, self.waits.longest_s, self.limits.wall_s)
 
     def _usage(self) -> proc.TreeUsage:
-        measured = self.process.measured
-        return self.meter.measure(measured, self.process.shared) if measured else proc.TreeUsage()
+        measured_pids = self.process.measured_pids
+        return self.meter.measure(measured_pids, self.process.shared) if measured_pids else proc.TreeUsage()
 
     def _tree_mb(self, usage: proc.TreeUsage) -> float:
         """Memory of the tree. The exact measurement is slow, so it is only made if the limit could be exceeded."""
         max_mb, now = self.limits.memory_mb, time.monotonic()
         if usage.virtual_mb <= max_mb:
             return usage.rss_mb
-        # Runtimes such as Java's always reserve more than the limit. So reuse the last figure while the size is steady.
+        # Runtimes such as Java's always reserve more than the limit. So reuse the last value while the size is steady.
         size_mb = usage.rss_mb + usage.virtual_mb
-        is_steady = size_mb < self._exact_at_size_mb + _GROWTH_MB and self._exact_mb < max_mb / 2
+        is_steady = size_mb < self._exact_at_size_mb + _REMEASURE_GROWTH_MB and self._exact_mb < max_mb / 2
         if not is_steady or now >= self._exact_until:
             self._exact_mb, self._exact_at_size_mb = self.gauge.memory_mb(usage.pids), size_mb
             self._exact_until = now + min(_EXACT_EVERY_S, _EXACT_SHARE_OF_AGE * (now - self.started))
@@ -280,7 +277,7 @@ class _Supervisor:
 
     def take_down(self) -> None:
         """Kill and reap the remaining processes, and read their last output. Safe to call even after an exception."""
-        self.clock.read()  # what follows may take long, and is no suspension
+        self.clock.read()  # read it now, so that a slow clean-up does not count as a suspension
         measured_cpu_s = self._usage().cpu_s
         self.process.kill()
         if self.process.status_output is not None:  # a very short run ends before it was read

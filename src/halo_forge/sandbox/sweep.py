@@ -16,23 +16,19 @@ from pathlib import Path
 from .zygote.syscalls import pidfd_open, pidfd_send_signal
 
 _SCAN_EVERY_S = 0.05
-_QUIET_S = 1.0  # a process that was just being started when halo-forge died shows its mark a little later
+_QUIET_S = 1.0  # stop after this long without a match; a process that was just starting shows its mark late
 _MAX_SCANS = 1200  # give up after about a minute
 
 
 def kill_marked(mark: str) -> list[int]:
-    """Send SIGKILL to every process that has `mark` in its environment. Returns their process ids.
-
-    Raises:
-        OSError: the processes of this machine can't be listed.
-    """
+    """Send SIGKILL to every process with `mark` in its environment, and return their pids. May raise OSError."""
     killed = []
     for pid in [int(entry) for entry in os.listdir("/proc") if entry.isdigit()]:
-        with contextlib.ExitStack() as stack, contextlib.suppress(OSError):  # it has ended, or is a different user's
-            process = pidfd_open(pid)  # a process id could be reused before the signal is sent
-            stack.callback(os.close, process)
+        with contextlib.ExitStack() as stack, contextlib.suppress(OSError):  # the process has ended, or is not ours
+            pidfd = pidfd_open(pid)  # a process id could be reused before the signal is sent
+            stack.callback(os.close, pidfd)
             if mark.encode() in Path(f"/proc/{pid}/environ").read_bytes():
-                pidfd_send_signal(process, signal.SIGKILL)
+                pidfd_send_signal(pidfd, signal.SIGKILL)
                 killed.append(pid)
     return killed
 

@@ -43,7 +43,7 @@ class UnsafeSandbox:
             SandboxError: a tool of util-linux is missing, or no process can be started.
         """
         find_tool("prlimit")
-        self._start = (find_tool("setpriv"), "--pdeathsig=KILL", "--")  # the program is killed if halo-forge is
+        self._start = (find_tool("setpriv"), "--pdeathsig=KILL", "--")  # kills the program if halo-forge dies
         self._cancel = cancel
         become_subreaper()
         self._guard = Guard()
@@ -98,19 +98,15 @@ class UnsafeSandbox:
 
 
 def _kill_marked(mark: str) -> None:
-    """Kill processes that left the job's session, found by the job's mark in their environment.
-
-    Raises:
-        JudgeError: the processes of this machine can't be listed.
-    """
+    """Kill processes that left the job's session, by their mark. Raises `JudgeError` if /proc can't be listed."""
     for _ in range(_MAX_ROUNDS):
         try:
-            marked = kill_marked(f"{MARK}={mark}")
+            killed_pids = kill_marked(f"{MARK}={mark}")
         except OSError as error:
             raise JudgeError(f"what a program left behind can't be found: {error.strerror}") from error
-        for pid in marked:
+        for pid in killed_pids:
             with contextlib.suppress(ChildProcessError):  # not an orphan, but the child of a different marked process
                 os.waitpid(pid, 0)
-        if not marked:
+        if not killed_pids:
             break
     reap_zombies()

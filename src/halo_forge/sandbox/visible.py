@@ -31,8 +31,8 @@ _GO_MARKER = "runtime/proc.go"  # identifies the `src` that holds Go's standard 
 
 def hidden_below(visible: Path) -> list[Path]:
     """The directories below `visible` that a program must not see."""
-    own = Path(halo_forge.__file__).parents[1]
-    candidates = [own, *(found for pattern in _HIDDEN for found in visible.glob(pattern))]
-    real = {Path(os.path.realpath(path)) for path in candidates}
-    hidden = (path for path in real if path.is_relative_to(visible) and path.is_dir())
+    own_source_root = Path(halo_forge.__file__).parents[1]
+    candidates = [own_source_root, *(match for pattern in _HIDDEN for match in visible.glob(pattern))]
+    real_paths = {Path(os.path.realpath(path)) for path in candidates}
+    hidden = (path for path in real_paths if path.is_relative_to(visible) and path.is_dir())
     return sorted(path for path in hidden if not os.path.exists(path / _GO_MARKER))

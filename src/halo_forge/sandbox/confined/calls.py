@@ -16,16 +16,16 @@ from halo_forge.sandbox import seccomp
 from halo_forge.sandbox.seccomp import Blocks, any_bit, argument, fail, one_of, result
 
 _NOTIFY = 0x7FC00000  # SECCOMP_RET_USER_NOTIF: stop the call, and ask the monitor
-_FIRST_UNKNOWN = 451  # the number of the first system call that is newer than this file
+_FIRST_UNKNOWN_CALL = 451  # the number of the first system call that is newer than this file
 _MSG_FASTOPEN = 0x20000000  # connects without connect()
 _PR_SET_DUMPABLE = 4
 _SIGNALLING_FCNTLS = (8, 15, 1024, 1026)  # F_SETOWN, F_SETOWN_EX, F_SETLEASE, F_NOTIFY
-_IOCTLS = (0x541B, 0x5421, 0x5450, 0x5451)  # FIONREAD, FIONBIO, FIONCLEX, FIOCLEX; others can change a file's flags
-_CONNECTED_TYPES = (1, 5)  # SOCK_STREAM, SOCK_SEQPACKET
+_ALLOWED_IOCTLS = (0x541B, 0x5421, 0x5450, 0x5451)  # FIONREAD, FIONBIO, FIONCLEX, FIOCLEX; others may set file flags
+_CONNECTED_SOCKET_TYPES = (1, 5)  # SOCK_STREAM, SOCK_SEQPACKET
 _TYPE_MASK = 0xF
 
 _MACHINES = ("x86_64", "aarch64")
-_Calls = dict[str, tuple[int, int | None]]  # name -> number on each of `_MACHINES`
+_Calls = dict[str, tuple[int, int | None]]  # name -> number on each of `_MACHINES`; None if it lacks the call
 
 _MONITORED: _Calls = {
     "access": (21, None),
@@ -85,7 +85,7 @@ _MONITORED: _Calls = {
     "vfork": (58, None),
 }
 _MONITORED_IN_WORKSPACES: _Calls = {"getcwd": (79, 17)}
-_RESTARTED = ("chdir", "execve")  # see `token` in `filter_program`
+_RESTARTED_CALLS = ("chdir", "execve")  # see `token` in `filter_program`
 _DENIED: _Calls = {
     "ioprio_set": (251, 30),
     "mq_open": (240, 180),
@@ -100,7 +100,7 @@ _DENIED: _Calls = {
     "shmat": (30, 196),
     "shmctl": (31, 195),
 }
-_MISSING: _Calls = {  # libraries fall back to calls that are monitored
+_ENOSYS_CALLS: _Calls = {  # libraries fall back to calls that are monitored
     "futimesat": (261, None),
     "inotify_add_watch": (254, 27),
     "openat2": (437, 437),
@@ -114,7 +114,7 @@ _UNSUPPORTED: _Calls = {  # they fail as on a file system that lacks the feature
     "fallocate": (285, 47),  # it can take disk space beyond the limit on the size of a file
     **{f"xattr {offset}": (188 + offset, 5 + offset) for offset in range(12)},
 }
-_CHECKED: _Calls = {  # the filter decides by their arguments
+_ARGUMENT_CHECKED_CALLS: _Calls = {  # the filter decides by their arguments
     "fcntl": (72, 25),
     "prctl": (157, 167),
     "sendmmsg": (307, 269),
@@ -131,12 +131,12 @@ def is_supported() -> bool:
 
 def monitored_calls(machine: str | None = None, *, in_workspace: bool = False) -> dict[str, int]:
     """The numbers, by name, of the system calls that the seccomp filter hands to a monitoring process."""
-    return _numbers(_MONITORED | _MONITORED_IN_WORKSPACES if in_workspace else _MONITORED, machine)
+    return _call_numbers(_MONITORED | _MONITORED_IN_WORKSPACES if in_workspace else _MONITORED, machine)
 
 
 def seccomp_call() -> int:
     """The number of seccomp(2)."""
-    return _numbers(_DENIED, None)["seccomp"]
+    return _call_numbers(_DENIED, machine=None)["seccomp"]
 
 
 @functools.lru_cache(maxsize=8)
@@ -148,20 +148,20 @@ def filter_program(machine: str | None = None, token: int = 0) -> bytes:
             has checked (`halo_forge.sandbox.zygote.restart`). A job that guessed it could skip that check. It would
             gain no more than by changing the path from a second thread, which the monitor can't prevent either.
     """
-    labels: dict[int, str] = {}
-    groups = {"monitored": _MONITORED, "denied": _DENIED, "missing": _MISSING, "unsupported": _UNSUPPORTED}
+    labels: dict[int, str] = {}  # call number -> label of the BPF block that handles it; later entries win
+    groups = {"monitored": _MONITORED, "denied": _DENIED, "missing": _ENOSYS_CALLS, "unsupported": _UNSUPPORTED}
     for label, calls in groups.items():
-        labels |= dict.fromkeys(_numbers(calls, machine).values(), label)
-    labels |= {number: name for name, number in _numbers(_CHECKED, machine).items()}
+        labels |= dict.fromkeys(_call_numbers(calls, machine).values(), label)
+    labels |= {number: name for name, number in _call_numbers(_ARGUMENT_CHECKED_CALLS, machine).items()}
     labels |= {monitored_calls(machine)[name]: name for name in ("clone", "rt_sigaction")}
     blocks: Blocks = {
         **any_bit("clone", argument(0), seccomp.CLONE_NEW_ANY, "denied", "monitored"),
         **one_of("rt_sigaction", argument(0), (signal.SIGCHLD,), "monitored", "allowed"),
-        **one_of("ioctl", argument(1), _IOCTLS, "allowed", "no terminal"),
+        **one_of("ioctl", argument(1), _ALLOWED_IOCTLS, "allowed", "no terminal"),
         **one_of("fcntl", argument(1), _SIGNALLING_FCNTLS, "denied", "allowed"),
-        # The monitor could not read the memory of a process that is not dumpable. It keeps processes apart itself.
+        # The monitor could not read the memory of a process that is not dumpable. So the call is a no-op.
         **one_of("prctl", argument(0), (_PR_SET_DUMPABLE,), "ignored", "allowed"),
-        **one_of("socketpair", argument(1), _CONNECTED_TYPES, "allowed", "denied", mask=_TYPE_MASK),
+        **one_of("socketpair", argument(1), _CONNECTED_SOCKET_TYPES, "allowed", "denied", mask=_TYPE_MASK),
         **any_bit("sendmsg", argument(2), _MSG_FASTOPEN, "denied", "allowed"),
         **any_bit("sendmmsg", argument(3), _MSG_FASTOPEN, "denied", "allowed"),
         **any_bit("sendto", argument(3), _MSG_FASTOPEN, "denied", "allowed"),
@@ -171,16 +171,16 @@ def filter_program(machine: str | None = None, token: int = 0) -> bytes:
         "unsupported": fail(errno.EOPNOTSUPP),
     }
     if token:
-        labels |= dict.fromkeys(_numbers(_MONITORED_IN_WORKSPACES, machine).values(), "monitored")
-        labels |= {monitored_calls(machine)[name]: "restarted" for name in _RESTARTED}
+        labels |= dict.fromkeys(_call_numbers(_MONITORED_IN_WORKSPACES, machine).values(), "monitored")
+        labels |= {monitored_calls(machine)[name]: "restarted" for name in _RESTARTED_CALLS}
         blocks = one_of("restarted", argument(5), (token,), "allowed", "monitored") | blocks
-    return seccomp.extended_program(_machine(machine), labels, blocks, _FIRST_UNKNOWN)
+    return seccomp.extended_program(_machine(machine), labels, blocks, _FIRST_UNKNOWN_CALL)
 
 
 def _machine(machine: str | None) -> str:
     return platform.machine() if machine is None else machine
 
 
-def _numbers(calls: _Calls, machine: str | None) -> dict[str, int]:
+def _call_numbers(calls: _Calls, machine: str | None) -> dict[str, int]:
     column = _MACHINES.index(_machine(machine))
     return {name: number for name, numbers in calls.items() if (number := numbers[column]) is not None}

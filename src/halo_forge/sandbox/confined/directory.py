@@ -26,12 +26,8 @@ WORKSPACE_PREFIX = f"{_PREFIX}workspace-"
 
 
 def temporary_directory() -> Path:
-    """The temporary directory in which the directories of zygotes are created.
-
-    Raises:
-        SandboxError: there is no temporary directory from which programs can be started.
-    """
-    with contextlib.suppress(FileNotFoundError):  # there is no usable one
+    """The parent of the zygotes' directories. Raises `SandboxError` if no temporary directory allows executables."""
+    with contextlib.suppress(FileNotFoundError):  # gettempdir() found no usable directory
         for candidate in (tempfile.gettempdir(), "/tmp", "/var/tmp", "/dev/shm"):
             if os.access(candidate, os.W_OK) and not os.statvfs(candidate).f_flag & os.ST_NOEXEC:
                 return Path(os.path.realpath(candidate))
@@ -41,7 +37,7 @@ def temporary_directory() -> Path:
 def remove_abandoned(parent: Path) -> None:
     """Remove the directories that earlier runs of this user have left in `parent`."""
     for path in parent.glob(f"{_PREFIX}*"):
-        with contextlib.suppress(OSError), contextlib.ExitStack() as stack:  # it is in use, or another user's
+        with contextlib.suppress(OSError), contextlib.ExitStack() as stack:  # the directory is in use, or not ours
             status, user = path.lstat(), os.geteuid()
             is_ours = status.st_uid == user or (user == 0 and status.st_uid - FIRST_UID in range(MAX_UIDS))
             if is_ours and stat.S_ISDIR(status.st_mode):
@@ -80,8 +76,8 @@ class ZygoteDirectory(LockedDirectory):
     Attributes:
         start: where the zygote starts.
         etc: holds the files of /etc that replace the machine's own.
-        empty: stands for every directory whose content is hidden.
-        root: in a workspace, stands for / and the directories that only lead to others, so that they can be listed.
+        empty: an empty directory that is shown in place of every hidden directory.
+        root: in a workspace, holds placeholders for / and the parents of visible paths, so that they can be listed.
     """
 
     def __init__(self, parent: Path) -> None:
@@ -107,7 +103,6 @@ class ZygoteDirectory(LockedDirectory):
                 (directory / name).write_bytes(content)
 
     def give_to(self, uid: int) -> None:
-        """Make `uid` the owner of everything."""
         for path in (*self.path.rglob("*"), self.path):
             os.chown(path, uid, uid)
 

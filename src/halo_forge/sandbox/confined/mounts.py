@@ -17,44 +17,40 @@ from halo_forge.sandbox.confined.directory import ZygoteDirectory
 from halo_forge.sandbox.zygote.view import DEVICE, EMPTY, READ, WRITE
 
 _DEVICES = ("null", "zero", "full", "random", "urandom")
-_STREAMS = ("stdin", "stdout", "stderr", "fd")
-_PROC = ("cpuinfo", "filesystems", "loadavg", "meminfo", "stat", "uptime", "version")
+_STREAM_LINKS = ("stdin", "stdout", "stderr", "fd")
+_PROC_FILES = ("cpuinfo", "filesystems", "loadavg", "meminfo", "stat", "uptime", "version")
 
 Entries = dict[Path, tuple[Path, int]]  # path in the view -> real path, access
 
 
 def shared_entries(directory: ZygoteDirectory, read_only: Iterable[Path], hidden: Iterable[Path] = ()) -> Entries:
-    """The entries of the path table that all forks of a zygote share: system files, devices and `read_only`.
-
-    Raises:
-        OSError: a directory of `read_only` does not exist.
-    """
+    """The entries that all forks share: system files, devices and `read_only`. Raises OSError if one is missing."""
     empty = directory.empty, EMPTY
     entries: Entries = {Path("/"): empty, Path("/proc"): empty}
 
-    def show(path: Path, access: int = READ, *, keep_link: bool = True) -> None:
+    def expose(path: Path, access: int = READ, *, keep_link: bool = True) -> None:
         real = path if keep_link and path.is_symlink() else Path(os.path.realpath(path, strict=True))
         entries[path] = entries[real] = real, access  # the kernel names open files by their real paths
 
     merged = (Path("/", name) for name in visible.MERGED_DIRECTORIES)
     for path in (visible.SYSTEM, *filter(os.path.exists, merged), *read_only):
-        show(path)
+        expose(path)
         real = entries[path][0]
         if not real.is_symlink():
             for below in visible.hidden_below(real):
                 entries[below] = entries[path / below.relative_to(real)] = empty
     entries |= dict.fromkeys(hidden, empty)
     for path in filter(os.path.exists, (Path("/etc", name) for name in visible.ETC)):
-        show(path, keep_link=False)
+        expose(path, keep_link=False)
     for name in visible.NAME_SERVICE:
         entries[Path("/etc", name)] = entries[directory.etc / name] = directory.etc / name, READ
     for path in filter(os.path.exists, (Path("/dev", name) for name in _DEVICES)):
-        show(path, DEVICE)
-    for path in filter(Path.is_symlink, (Path("/dev", name) for name in _STREAMS)):
-        show(path)
-    for path in filter(os.path.exists, (Path("/proc", name) for name in _PROC)):
-        show(path)
-    entries[directory.path.parent] = empty  # it has the directories of other zygotes, and may lie in a visible one
+        expose(path, DEVICE)
+    for path in filter(Path.is_symlink, (Path("/dev", name) for name in _STREAM_LINKS)):
+        expose(path)
+    for path in filter(os.path.exists, (Path("/proc", name) for name in _PROC_FILES)):
+        expose(path)
+    entries[directory.path.parent] = empty  # hide other zygotes' directories, which may lie below a visible path
     return entries
 
 
@@ -73,7 +69,7 @@ def view_table(
         entries |= {Path(path): (file, READ) for path, file in volume.etc.items()}
     for name, real in writable.items():
         entries[Path(name)] = entries[real] = real, WRITE
-    for path in list(entries):  # add the directories that only lead to an entry, as empty ones
+    for path in list(entries):  # add the missing parent directories of each entry, as empty directories
         access = EMPTY
         for parent in reversed(path.parents):
             if parent in entries:
@@ -107,11 +103,11 @@ def _listable_parents(entries: Entries, directory: ZygoteDirectory, volume: Volu
 
 
 def real_paths(entries: Entries, access: int) -> list[Path]:
-    """The paths on the host behind those sandbox paths in `entries` that have this access mode, such as `READ`."""
-    return list({real for real, its_access in entries.values() if its_access == access})
+    """The real paths of those `entries` that have this access mode, such as `READ`."""
+    return list({real for real, entry_access in entries.values() if entry_access == access})
 
 
 def is_open_to_all(path: Path) -> bool:
     """Whether every user may enter all directories above `path`, and `path` itself if it is a directory."""
-    steps = path.parents if path.is_symlink() else (path, *path.parents)
-    return all(step.stat().st_mode & stat.S_IXOTH for step in steps if step.is_dir())
+    ancestors = path.parents if path.is_symlink() else (path, *path.parents)
+    return all(ancestor.stat().st_mode & stat.S_IXOTH for ancestor in ancestors if ancestor.is_dir())

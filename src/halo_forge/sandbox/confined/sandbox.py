@@ -55,20 +55,16 @@ class ConfinedSandbox:
     tier = Tier.CONFINED
 
     def __init__(self, cancel: threading.Event | None = None) -> None:
-        """Set up the sandbox. Once `cancel` is set, `run` kills the running command and raises `Cancelled`.
-
-        Raises:
-            SandboxError: this machine lacks a feature that the sandbox needs.
-        """
+        """Once `cancel` is set, `run` kills its command and raises `Cancelled`. Raises `SandboxError` if unusable."""
         if not calls.is_supported():
             raise SandboxError("there is no system-call filter for this architecture")
         find_tool("prlimit")
         self.landlock = _landlock_abi()
-        self._slots = _uid_slots()
-        if not self.landlock and self._slots is None:
+        self._user_ids = _uid_slots()
+        if not self.landlock and self._user_ids is None:
             raise SandboxError("there is no Landlock (Linux 5.13), and halo-forge can't switch to another user")
-        self._parent = temporary_directory()
-        remove_abandoned(self._parent)
+        self._temporary_directory = temporary_directory()
+        remove_abandoned(self._temporary_directory)
         self._cancel = cancel
         become_subreaper()
         self._zygotes = ZygotePool(self._start_zygote)
@@ -77,7 +73,7 @@ class ConfinedSandbox:
     def description(self) -> str:
         """One line for users that names the protections of this sandbox."""
         landlock = f"Landlock ABI {self.landlock}" if self.landlock else "no Landlock"
-        return f"seccomp, {landlock}, {'a user id for each job' if self._slots else 'your own user id'}"
+        return f"seccomp, {landlock}, {'a user id for each job' if self._user_ids else 'your own user id'}"
 
     def gaps(self) -> list[Gap]:
         """The guarantees of the strict sandbox that are missing on this machine (docs/reference/sandbox.md)."""
@@ -127,14 +123,14 @@ class ConfinedSandbox:
 
     def open_session(self, volume: Volume) -> VolumeSession:
         """Reserve a user id for commands that run in a zygote of their own, which sees `volume`."""
-        held = contextlib.ExitStack()
-        uid = held.enter_context(self._reserved_uid())
+        resources = contextlib.ExitStack()
+        uid = resources.enter_context(self._reserved_uid())
         zygotes = ZygotePool(lambda kind: self._start_as(contextlib.nullcontext(uid), kind, volume))
-        held.callback(zygotes.close)
-        run = functools.partial(self._run_once, zygotes)
-        return VolumeSession(uid, run, held.close, functools.partial(_unpack_tree, volume, uid))
+        resources.callback(zygotes.close)
+        run = functools.partial(self._run_in_session, zygotes)
+        return VolumeSession(uid, run, resources.close, functools.partial(_unpack_tree, volume, uid))
 
-    def _run_once(self, zygotes: ZygotePool, command: Command, gauge: Gauge) -> Execution:
+    def _run_in_session(self, zygotes: ZygotePool, command: Command, gauge: Gauge) -> Execution:
         kind = executor(command.read_only, command.hidden)
         try:
             with zygotes.acquire(kind) as zygote:
@@ -158,7 +154,7 @@ class ConfinedSandbox:
             raise JudgeError(f"the sandbox failed: {error}") from error
 
     def _reserved_uid(self) -> contextlib.AbstractContextManager[int | None]:
-        return self._slots.uid() if self._slots else contextlib.nullcontext()
+        return self._user_ids.uid() if self._user_ids else contextlib.nullcontext()
 
     def _start_zygote(self, kind: Zygote) -> ConfinedZygote:
         return self._start_as(self._reserved_uid(), kind)
@@ -167,19 +163,19 @@ class ConfinedSandbox:
         self, user: contextlib.AbstractContextManager[int | None], kind: Zygote, volume: Volume | None = None
     ) -> ConfinedZygote:
         try:
-            return start_zygote(kind, self._parent, user, self.landlock, volume)
+            return start_zygote(kind, self._temporary_directory, user, self.landlock, volume)
         except OSError as error:
             raise NoZygotes(str(error)) from error
 
     def close(self) -> None:
         """Stop the zygotes, and unlock the user ids."""
         self._zygotes.close()
-        if self._slots:
-            self._slots.close()
+        if self._user_ids:
+            self._user_ids.close()
 
 
 def _unpack_tree(volume: Volume, uid: int | None, name: str) -> None:
-    """See `VolumeSession.unpack`."""
+    """Unpack the archive `name` from the volume's /tmp into its tree, if that is empty; see `VolumeSession.unpack`."""
     if speedups_enabled() and not any(volume.tree.iterdir()):
         archive = volume.tmp / name
         unpack(archive.read_bytes(), volume.tree, uid, "--strip-components=1")
@@ -195,8 +191,8 @@ def _landlock_abi() -> int:
 def _uid_slots() -> UidSlots | None:
     """User ids for jobs, if this process can switch to them. Root in a restricted container may be unable to."""
     status = Path("/proc/self/status").read_text()
-    effective = re.search(r"^CapEff:\s*(\w+)$", status, re.MULTILINE)  # "CapEff: 00000000a80425fb"
-    if os.geteuid() != 0 or not effective or ~int(effective[1], 16) & _CAPABILITIES_FOR_UIDS:
+    effective_capabilities = re.search(r"^CapEff:\s*(\w+)$", status, re.MULTILINE)  # "CapEff: 00000000a80425fb"
+    if os.geteuid() != 0 or not effective_capabilities or ~int(effective_capabilities[1], 16) & _CAPABILITIES_FOR_UIDS:
         return None
     with contextlib.suppress(FileNotFoundError):  # the kernel has no user namespaces, so all ids exist
         ranges = [list(map(int, line.split())) for line in Path("/proc/self/uid_map").read_text().splitlines()]

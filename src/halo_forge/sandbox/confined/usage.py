@@ -25,7 +25,7 @@ _PR_SET_DUMPABLE = 4
 _PR_GET_SECUREBITS = 27
 _BLOCK_BYTES = 512  # the unit of st_blocks
 _MANY_FILES = 500  # a smaller tree is scanned at every measurement
-_PAUSE_IN_SCANS = 100  # the pause after a scan, as a multiple of its CPU time
+_PAUSE_PER_SCAN_TIME = 100  # the pause after a scan, as a multiple of its CPU time
 _MAX_PAUSE_S = 5.0
 _libc = ctypes.CDLL(None)
 
@@ -39,8 +39,8 @@ class ConfinedGauge(Gauge):
         self._max_bytes = max_bytes
         self._uid = uid
         # What the last scan found: the job's files, and the free space of the file system.
-        self._files = 0
-        self._bytes = 0
+        self._file_count = 0
+        self._used_bytes = 0
         self._free_bytes = 0
         self._free_inodes = 0
         self._next_scan = 0.0
@@ -52,39 +52,39 @@ class ConfinedGauge(Gauge):
     def kernel_mb(self, root: int, pids: Collection[int]) -> float:
         if not pids:  # the job has ended, and its files are being removed
             return 0.0
-        opened = open_files(pids, self._uid)
-        sockets = sum(stat.S_ISSOCK(status.st_mode) for status in opened)
+        open_statuses = open_files(pids, self._uid)
+        sockets = sum(stat.S_ISSOCK(status.st_mode) for status in open_statuses)
         try:
             device = self._directories[0].stat().st_dev
             # A file that is deleted but still open takes space, and no scan finds it.
-            deleted = [status for status in opened if status.st_nlink == 0 and status.st_dev == device]
+            deleted_files = [status for status in open_statuses if status.st_nlink == 0 and status.st_dev == device]
             self._scan_if_needed()
         except OSError as error:
             # A tree that is nested too deeply to be measured counts as over the limit.
-            self.has_too_many_files = error.errno == errno.ENAMETOOLONG
+            self.files_exceed_limit = error.errno == errno.ENAMETOOLONG
             return 0.0
-        deleted_bytes = sum(status.st_blocks for status in deleted) * _BLOCK_BYTES
-        self.has_too_many_files = self._bytes + deleted_bytes > self._max_bytes
-        return (self._files + len(deleted)) * proc.INODE_MB + sockets * proc.SOCKET_MB
+        deleted_bytes = sum(status.st_blocks for status in deleted_files) * _BLOCK_BYTES
+        self.files_exceed_limit = self._used_bytes + deleted_bytes > self._max_bytes
+        return (self._file_count + len(deleted_files)) * proc.INODE_MB + sockets * proc.SOCKET_MB
 
     def _scan_if_needed(self) -> None:
-        """Add up the files. For a large tree that is slow, so it waits unless the disk's free space shows growth."""
+        """Add up the file sizes. A large tree is scanned only at intervals, or if the free space suggests growth."""
         disk = os.statvfs(self._directories[0])
         free_bytes = disk.f_bfree * disk.f_frsize
-        may_be_full = self._bytes + self._free_bytes - free_bytes > self._max_bytes
-        has_doubled = self._free_inodes - disk.f_ffree > self._files
-        is_due = self._files < _MANY_FILES or time.monotonic() >= self._next_scan
-        if not (is_due or may_be_full or has_doubled):
+        may_be_full = self._used_bytes + self._free_bytes - free_bytes > self._max_bytes
+        files_may_have_doubled = self._free_inodes - disk.f_ffree > self._file_count
+        is_due = self._file_count < _MANY_FILES or time.monotonic() >= self._next_scan
+        if not (is_due or may_be_full or files_may_have_doubled):
             return
 
         started = time.thread_time()
         blocks = [status.st_blocks for status in _files_below(self._directories)]
-        self._files = len(blocks)
-        self._bytes = sum(blocks) * _BLOCK_BYTES
+        self._file_count = len(blocks)
+        self._used_bytes = sum(blocks) * _BLOCK_BYTES
         self._free_bytes = free_bytes
         self._free_inodes = disk.f_ffree
         scan_s = time.thread_time() - started
-        self._next_scan = time.monotonic() + min(_MAX_PAUSE_S, _PAUSE_IN_SCANS * scan_s)
+        self._next_scan = time.monotonic() + min(_MAX_PAUSE_S, _PAUSE_PER_SCAN_TIME * scan_s)
 
 
 def open_files(pids: Collection[int], uid: int | None) -> Collection[os.stat_result]:
@@ -95,21 +95,21 @@ def open_files(pids: Collection[int], uid: int | None) -> Collection[os.stat_res
 
 
 def _open_files(pid: int) -> Iterator[os.stat_result]:
-    with contextlib.suppress(OSError), os.scandir(f"/proc/{pid}/fd") as entries:  # it may have ended
+    with contextlib.suppress(OSError), os.scandir(f"/proc/{pid}/fd") as entries:  # the process may have ended
         for entry in entries:
             with contextlib.suppress(OSError):
                 yield entry.stat()
 
 
 def _files_below(directories: Sequence[Path]) -> Iterator[os.stat_result]:
-    rest = list(map(str, directories))
-    while rest:
-        with contextlib.suppress(FileNotFoundError, NotADirectoryError), os.scandir(rest.pop()) as entries:
+    unvisited = list(map(str, directories))
+    while unvisited:
+        with contextlib.suppress(FileNotFoundError, NotADirectoryError), os.scandir(unvisited.pop()) as entries:
             for entry in entries:
                 with contextlib.suppress(FileNotFoundError):  # the job keeps running meanwhile
                     yield entry.stat(follow_symlinks=False)
                 if entry.is_dir(follow_symlinks=False):
-                    rest.append(entry.path)
+                    unvisited.append(entry.path)
 
 
 @contextlib.contextmanager
@@ -136,7 +136,7 @@ def reading_as(uid: int | None) -> Iterator[None]:
         _libc.setfsuid(own_uid)
         _libc.setfsgid(own_gid)
         _prctl(PR_SET_SECUREBITS, securebits)
-        _prctl(_PR_SET_PDEATHSIG, death_signal.value)  # a change of ids resets these two
+        _prctl(_PR_SET_PDEATHSIG, death_signal.value)  # changing ids resets the death signal and the dumpable flag
         if dumpable == 1:
             _prctl(_PR_SET_DUMPABLE, 1)
 

@@ -28,7 +28,7 @@ from halo_forge.sandbox.zygote.host import RunningZygote
 from halo_forge.sandbox.zygote.job import ForkedProcess
 from halo_forge.sandbox.zygote.view import DEVICE, READ
 
-_START = (
+_START_CODE = (
     "import sys; sys.path.append(sys.argv[1]); from zygote.confined import exec_programs; "
     "exec_programs(int(sys.argv[2]))"
 )
@@ -42,7 +42,7 @@ def executor(read_only: tuple[Path, ...], hidden: tuple[Path, ...] = ()) -> Zygo
     """The kind of zygote whose forks exec an arbitrary program, with `read_only` visible and `hidden` hidden."""
     # The zygote starts outside the sandbox, so halo-forge's own Python works wherever it is installed.
     env = {"LD_BIND_NOW": "1", **{name: os.environ[name] for name in ("LD_LIBRARY_PATH",) if name in os.environ}}
-    argv = (sys.executable, "-I", "-S", "-c", _START, str(Path(__file__).parents[1]), CONTROL_FD)
+    argv = (sys.executable, "-I", "-S", "-c", _START_CODE, str(Path(__file__).parents[1]), CONTROL_FD)
     return Zygote(Command(argv, _UNUSED_LIMITS, read_only=read_only, hidden=hidden, env=env), runs_programs=True)
 
 
@@ -66,21 +66,18 @@ class ConfinedZygote(RunningZygote):
 
 
 def unpack(archive: bytes, directory: str | Path, uid: int | None, *options: str) -> None:
-    """Unpack gzipped tar archives as `uid`, with further `options` of tar. Inside the sandbox, that is much slower.
+    """Unpack gzipped tar archives as `uid`, with further `options` of tar. This is much faster than in the sandbox.
 
     GNU tar writes nothing outside its directory, and makes links that could lead out of it last. But it follows links
-    that were there before, so `directory` has to be empty.
-
-    Raises:
-        OSError: it failed.
+    that were there before, so `directory` has to be empty. Raises OSError if tar fails.
     """
     argv = [find_tool("tar"), "--extract", "--gzip", "--ignore-zeros", "--no-same-owner", "--file=-", *options]
     user = {} if uid is None else {"user": uid, "group": uid, "extra_groups": []}
     settings: dict[str, Any] = {"cwd": directory, "env": {"PATH": PATH}, "umask": 0o022, **user}
     with contextlib.ExitStack() as stack:
-        done = subprocess.run(argv, stdin=input_file(archive, stack), capture_output=True, check=False, **settings)
-    if done.returncode != 0:
-        raise OSError(errno.EIO, done.stderr.decode(errors="replace").partition("\n")[0])
+        completed = subprocess.run(argv, stdin=input_file(archive, stack), capture_output=True, check=False, **settings)
+    if completed.returncode != 0:
+        raise OSError(errno.EIO, completed.stderr.decode(errors="replace").partition("\n")[0])
 
 
 def start_zygote(
@@ -93,24 +90,25 @@ def start_zygote(
     """Start a zygote with a directory in `parent` and this version of Landlock.
 
     Args:
-        user: provides its user id, and is left when the zygote is closed.
+        user: a context manager that reserves the zygote's user id. It is exited when the zygote is closed.
         volume: the directories that its jobs write to, in place of an empty working directory.
 
     Raises:
         OSError: its files can't be made, or it can't be started.
         NoZygotes: it does not work.
     """
-    with contextlib.ExitStack() as held:
-        uid = held.enter_context(user)
-        directory = held.enter_context(contextlib.closing(ZygoteDirectory(parent)))
+    with contextlib.ExitStack() as resources:
+        uid = resources.enter_context(user)
+        directory = resources.enter_context(contextlib.closing(ZygoteDirectory(parent)))
         directory.fill(kind.start.files)
+        # A workspace's monitor uses this secret to restart system calls; see `calls.filter_program`.
         token = 0 if volume is None else 1 + secrets.randbelow(_MAX_TOKEN)
-        settings = _settings(directory, kind.start, uid, landlock, volume) | {"token": token}
+        settings = _confinement_settings(directory, kind.start, uid, landlock, volume) | {"token": token}
         if uid is not None:
             directory.give_to(uid)
         workdir = str(directory.workdir("job")) if volume is None else WORKDIR
         control, zygote_end = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
-        held.enter_context(control).setblocking(False)
+        resources.enter_context(control).setblocking(False)
         with zygote_end:
             argv = [str(zygote_end.fileno()) if argument == CONTROL_FD else argument for argument in kind.start.argv]
             process = start_process(
@@ -123,17 +121,17 @@ def start_zygote(
                 cwd=str(directory.start),
             )
         writable = directory.workdir("job"), directory.shared_memory("job")
-        zygote = ConfinedZygote(process, control, uid, None, workdir=workdir, writable=writable)
+        zygote = ConfinedZygote(process, control, uid, outer_ids=None, workdir=workdir, writable=writable)
         try:
             zygote.wait_until_ready(calls.filter_program(token=token), settings)
         except BaseException:
             zygote.close()
             raise
-        zygote.on_close = held.pop_all().close
+        zygote.on_close = resources.pop_all().close
         return zygote
 
 
-def _settings(
+def _confinement_settings(
     directory: ZygoteDirectory, start: Command, uid: int | None, landlock: int, volume: Volume | None
 ) -> dict[str, object]:
     shared = mounts.shared_entries(directory, start.read_only, start.hidden)
@@ -142,7 +140,7 @@ def _settings(
     # The monitor writes results into the memory of its callers, through /proc.
     writable = [directory.path, Path("/proc"), *mounts.real_paths(shared, DEVICE)]
     workdirs = {role: directory.workdir(role) for role in ROLES}
-    temporary = [directory.workdir("job"), directory.shared_memory("job")]
+    emptied_after_job = [directory.workdir("job"), directory.shared_memory("job")]
     aliases = {}
     if volume is None:
         views = {role: mounts.view_table(shared, directory, role) for role in ROLES}
@@ -151,7 +149,7 @@ def _settings(
         aliases = {bytes(real): os.fsencode(path) for path, real in volume.mounts.items()}
         aliases[bytes(directory.root)] = b""
         writable.append(volume.directory)
-        workdirs["job"], temporary = volume.tree, [volume.shared_memory]
+        workdirs["job"], emptied_after_job = volume.tree, [volume.shared_memory]
     return {
         "uid": uid,
         "ignores_permissions": uid is not None and not is_reachable,
@@ -161,7 +159,7 @@ def _settings(
         "writable": list(map(bytes, writable)),
         "views": {role.encode(): table for role, table in views.items()},
         "workdirs": {role.encode(): bytes(path) for role, path in workdirs.items()},
-        "temporary": list(map(bytes, temporary)),
+        "temporary": list(map(bytes, emptied_after_job)),
         "numbers": calls.monitored_calls(in_workspace=volume is not None),
         "aliases": aliases,
         "seccomp": calls.seccomp_call(),
@@ -175,11 +173,11 @@ class ConfinedProcess(ForkedProcess):
     """
 
     @property
-    def measured(self) -> Sequence[int]:
+    def measured_pids(self) -> Sequence[int]:
         """The processes whose time and memory count for the job, with their descendants."""
         return () if self._zygote.is_over() or self.root is None else proc.children(self._zygote.pid)
 
     @property
     def shared(self) -> Sequence[int]:
-        """The processes that work for the job but are older: the server, and the zygote, which handles its calls."""
+        """The long-lived processes that also work for the job: the zygote, and its server if one takes part."""
         return [*super().shared, self._zygote.pid]

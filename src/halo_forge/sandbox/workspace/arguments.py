@@ -17,25 +17,24 @@ PathName = str | os.PathLike[str]
 Paths = PathName | Iterable[PathName]
 _Value = TypeVar("_Value")
 
-_SYSTEM = ("bin", "dev", "etc", "lib", "lib32", "lib64", "libx32", "proc", "sbin", "tmp", "usr")
+_SYSTEM_DIRECTORIES = ("bin", "dev", "etc", "lib", "lib32", "lib64", "libx32", "proc", "sbin", "tmp", "usr")
 
 
 def check_type(name: str, value: object, *types: type) -> None:
-    """Check that the argument `name` has one of these types."""
     if not isinstance(value, types):
         expected = " or ".join(kind.__name__ for kind in types)
         raise UserError(f"{name} must be of the type {expected}, not {type(value).__name__}")
 
 
 def check_numbers(**limits: object) -> None:
-    """Check limits that may have a fraction."""
+    """Check that each limit is a positive, finite number."""
     for name, value in limits.items():
         if isinstance(value, bool) or not isinstance(value, Real) or not 0 < float(value) < math.inf:
             raise UserError(f"{name} must be a finite number above 0, not {value!r:.60}")
 
 
 def check_counts(**limits: object) -> None:
-    """Check limits that the kernel takes as integers."""
+    """Check that each limit is a positive integer."""
     check_numbers(**limits)
     for name, value in limits.items():
         if not isinstance(value, Integral):
@@ -60,15 +59,15 @@ def paths(name: str, value: Paths | None) -> tuple[Path, ...]:
 
 def programs(value: Mapping[str, PathName] | None) -> dict[str, Path]:
     """The paths of programs, by the names of their links."""
-    by_name = _mapping("programs", value)
+    by_name = _as_dict("programs", value)
     return {path_name("a program's name", name): Path(path_name("a program", path)) for name, path in by_name.items()}
 
 
-def first_files(value: Mapping[str, str | bytes | File] | PathName | None) -> dict[str, str | bytes | File] | Path:
-    """The files of a new workspace by path, or the directory that has them."""
+def initial_files(value: Mapping[str, str | bytes | File] | PathName | None) -> dict[str, str | bytes | File] | Path:
+    """The files of a new workspace by path, or the host directory to copy them from."""
     if isinstance(value, str | os.PathLike):
         return Path(path_name("files", value))
-    files = {path_name("a file's name", name): content for name, content in _mapping("files", value).items()}
+    files = {path_name("a file's name", name): content for name, content in _as_dict("files", value).items()}
     for name, content in files.items():
         check_type(f"the content of {quote_path(name)}", content, str, bytes, File)
     return files
@@ -76,7 +75,7 @@ def first_files(value: Mapping[str, str | bytes | File] | PathName | None) -> di
 
 def variables(value: Mapping[str, str] | None) -> dict[str, str]:
     """A checked copy of the environment variables."""
-    env = _mapping("env", value)
+    env = _as_dict("env", value)
     for name, text in env.items():
         check_type("the name of an environment variable", name, str)
         check_type(f"the environment variable {name!r}", text, str)
@@ -89,20 +88,20 @@ def tree_path(value: PathName, read_only: Sequence[Path]) -> str:
     """The path at which commands see the files, such as /workspace. It must not overlap the system or `read_only`."""
     path = path_name("path", value)
     tree = PurePosixPath(path)
-    if tree.root != "/" or not tree.name or ".." in tree.parts or tree.parts[1] in _SYSTEM:
+    if tree.root != "/" or not tree.name or ".." in tree.parts or tree.parts[1] in _SYSTEM_DIRECTORIES:
         raise UserError(f"the workspace can't be at {path!r}; give an absolute path of its own, such as /workspace")
     for directory in read_only:
-        shown = quote_path(str(directory))
+        quoted_path = quote_path(str(directory))
         if directory.is_relative_to(tree) or tree.is_relative_to(directory) or directory == Path(WORKDIR):
-            raise UserError(f"{shown} can't be read-only, because it overlaps {tree} or is {WORKDIR}")
+            raise UserError(f"{quoted_path} can't be read-only, because it overlaps {tree} or is {WORKDIR}")
         if directory.parent == Path(WORKDIR) and directory.is_symlink():  # commands could replace it
-            raise UserError(f"{shown} can't be shown in the workspace; name the link's target")
+            raise UserError(f"{quoted_path} can't be shown in the workspace; name the link's target")
         if not os.path.lexists(directory):
-            raise UserError(f"{shown} can't be shown in the workspace, because it does not exist")
+            raise UserError(f"{quoted_path} can't be shown in the workspace, because it does not exist")
     return str(tree)
 
 
-def _mapping(name: str, value: Mapping[str, _Value] | None) -> dict[str, _Value]:
+def _as_dict(name: str, value: Mapping[str, _Value] | None) -> dict[str, _Value]:
     if value is not None and not isinstance(value, Mapping):
         raise UserError(f"{name} must be a dict, not {type(value).__name__}")
     return dict(value or {})

@@ -44,11 +44,11 @@ class Snapshot:
     def __init__(self, tree: Path) -> None:
         self._tree = tree
         os.utime(tree.parent)
-        self._made_ns = tree.parent.stat().st_ctime_ns  # by the file system's clock, which may be coarse
+        self._created_ns = tree.parent.stat().st_ctime_ns  # by the file system's clock, which may be coarse
         self._entries = {path: _Entry(status, self._digest(path, status)) for path, status in self._files().items()}
 
     def changes(self, include: Callable[[str, int], bool]) -> dict[str, File | None]:
-        """The files that were added, changed or deleted (``None``) since, if ``include(path, size)`` is true."""
+        """The files that were added, changed or deleted (``None``), for which ``include(path, size)`` is true."""
         return {
             path: None if status is None else self._read(path, status)
             for path, status in self._changed()
@@ -74,14 +74,14 @@ class Snapshot:
         }
 
     def _differs(self, path: str, status: os.stat_result) -> bool:
-        before = self._entries.get(path)
-        if before is None or _type_mode_and_size(before.status) != _type_mode_and_size(status):
+        old_entry = self._entries.get(path)
+        if old_entry is None or _type_mode_and_size(old_entry.status) != _type_mode_and_size(status):
             return True
-        # A command can set the time of modification, but not the ctime. A write in the same clock tick keeps it.
-        is_untouched = os.path.samestat(before.status, status) and before.status.st_ctime_ns == status.st_ctime_ns
-        if is_untouched and status.st_ctime_ns < self._made_ns:
+        # A command can fake the mtime, but not the ctime. Only a write within the same clock tick keeps the ctime.
+        is_untouched = os.path.samestat(old_entry.status, status) and old_entry.status.st_ctime_ns == status.st_ctime_ns
+        if is_untouched and status.st_ctime_ns < self._created_ns:
             return False
-        return self._digest(path, status) != before.digest
+        return self._digest(path, status) != old_entry.digest
 
     def _digest(self, path: str, status: os.stat_result) -> bytes:
         if stat.S_ISLNK(status.st_mode):
@@ -99,14 +99,14 @@ class Snapshot:
             return File(file.read(), executable=bool(status.st_mode & stat.S_IXUSR))
 
     def _open(self, path: str, status: os.stat_result) -> BinaryIO:
-        real = f"{self._tree}/{path}"
+        real_path = f"{self._tree}/{path}"
         if status.st_mode & stat.S_IRUSR:
-            return open(real, "rb")
-        os.chmod(real, stat.S_IRUSR)
+            return open(real_path, "rb")
+        os.chmod(real_path, stat.S_IRUSR)  # a command has made the file unreadable
         try:
-            return open(real, "rb")
+            return open(real_path, "rb")
         finally:
-            os.chmod(real, stat.S_IMODE(status.st_mode))
+            os.chmod(real_path, stat.S_IMODE(status.st_mode))
 
 
 def _type_mode_and_size(status: os.stat_result) -> tuple[int, int, int]:

@@ -9,7 +9,7 @@ A sparse file counts with its whole length, because reading it takes that much m
 so a small tree is also added up after every command.
 
 The limits of all workspaces together may be far more than the disk has. So each also gets a share of the free space.
-They belong to several processes, and know of each other only by their directories.
+Workspaces may belong to different processes, so they are counted by listing their directories.
 """
 
 from __future__ import annotations
@@ -32,13 +32,13 @@ from halo_forge.sandbox.zygote.confinement import is_disk_full
 _BLOCK_BYTES = 512  # the unit of st_blocks
 _MIN_FILE_BYTES = 4096  # so that the limit also bounds the number of files
 _MIN_INTERVAL_S = 1.0
-_INTERVAL_IN_SCANS = 50  # scans at intervals add at most a fiftieth to the time of commands
-_FEW_FILES = 300  # adding up so many takes about a millisecond
+_INTERVAL_PER_SCAN_TIME = 50  # periodic scans add at most 2% to the time of commands
+_FEW_FILES = 300  # scanning this many files takes about a millisecond
 _CLEAN_UP_BYTES = MEBIBYTE  # what a command may add to a workspace that is already full
-_MAX_SHARES = 16  # a workspace may take so many times its equal share of the free space, because most take none
-_MAX_FRACTION = 0.5  # of the free space, however few workspaces there are
-_MAX_FILE_FRACTION = 0.75  # for one file; an rlimit, as a small disk can fill up between two measurements
-_FULL_DISK_WAIT_S, _FULL_DISK_POLL_S = 2.0, 0.1  # for the workspace that has filled the disk to be removed
+_MAX_SHARES = 16  # a workspace may take this multiple of an equal share of the free space, since most take none
+_MAX_FRACTION = 0.5  # the most of the free space that one workspace may take
+_MAX_FILE_FRACTION = 0.75  # the same for one file, as an rlimit: a small disk can fill up between two measurements
+_FULL_DISK_WAIT_S, _FULL_DISK_POLL_S = 2.0, 0.1  # wait for the workspace that filled the disk to be removed
 _NOTICE_S = 0.5  # long enough for every running command to be measured once
 _ADVICE = "make room, or name a larger one in TMPDIR"
 
@@ -53,23 +53,23 @@ class DiskGauge(Gauge):
         self._device = directory.stat().st_dev
         self._max_mb = max_mb
         self._uid = uid
-        self._allowed = max_mb * MEBIBYTE
+        self._max_bytes = max_mb * MEBIBYTE
         self._free = self._free_space()
         self._checked_at = time.monotonic()
-        self._used = 0  # bytes at the last scan
-        self._growth = 0  # bytes that the files may have gained since
-        self._files = 0  # at the last scan
+        self._used_bytes = 0  # bytes at the last scan
+        self._new_bytes = 0  # bytes that the files may have gained since the last scan
+        self._file_count = 0  # files at the last scan
         self._next_scan_s = 0.0  # elapsed time of commands until the next scan
-        self._on_disk = 0  # bytes at the last scan, without the holes of sparse files
-        self._workspaces: int | None = None  # on this disk; counted at most once for each command
+        self._disk_bytes = 0  # bytes at the last scan, without the holes of sparse files
+        self._workspace_count: int | None = None  # workspaces on this disk; counted at most once per command
         self._scan()
         self.mark()
 
     def mark(self) -> None:
         """Exempt the present files from the workspace's share of the free space. Only later additions count."""
-        if self._growth > MEBIBYTE:
+        if self._new_bytes > MEBIBYTE:
             self._scan()
-        self._at_mark = self._at_start = self._on_disk, self._files  # bytes and files; `_at_start` is set per command
+        self._usage_at_mark = self._usage_at_start = self._disk_bytes, self._file_count  # each is (bytes, files)
 
     @property
     def file_mb(self) -> int:
@@ -78,23 +78,23 @@ class DiskGauge(Gauge):
         A command can overshoot the limit until it is measured. To keep that from adding up, commands can only read and
         delete once the files take twice the limit.
         """
-        if self._used > 2 * self._max_mb * MEBIBYTE:
+        if self._used_bytes > 2 * self._max_mb * MEBIBYTE:
             return 0
         disk = os.statvfs(self.directory)
         if not disk.f_blocks:  # this file system gives no sizes
             return self._max_mb
-        fitting = self._used + self._growth + _MAX_FILE_FRACTION * disk.f_bavail * disk.f_frsize
-        return min(self._max_mb, max(1, int(fitting) // MEBIBYTE))
+        fitting_bytes = self._used_bytes + self._new_bytes + _MAX_FILE_FRACTION * disk.f_bavail * disk.f_frsize
+        return min(self._max_mb, max(1, int(fitting_bytes) // MEBIBYTE))
 
     def note_oversized_file(self, file_mb: int) -> None:
         """Count a file that hit the size limit `file_mb`. Raises `Shortage` if lack of space had lowered that limit."""
         if 0 < file_mb < self._max_mb:
             raise Shortage(f"a file of over {file_mb:,} MB does not fit on the disk; {_ADVICE}")
-        self.add(file_mb * MEBIBYTE)  # others may have freed as much space meanwhile
+        self.add(file_mb * MEBIBYTE)  # count it here, since other processes may have freed as much space
 
     def add(self, size: int) -> None:
         """Count a file that the free space may not show, such as one that halo-forge itself has written."""
-        self._growth += size + _MIN_FILE_BYTES
+        self._new_bytes += size + _MIN_FILE_BYTES
 
     def start(self) -> None:
         """Prepare for a command. Space that others have taken since the last command does not count."""
@@ -102,57 +102,57 @@ class DiskGauge(Gauge):
         while is_disk_full(bytes(self.directory)) and time.monotonic() < give_up_at:
             time.sleep(_FULL_DISK_POLL_S)
         limit = self._max_mb * MEBIBYTE
-        if self._used + self._growth > limit:
+        if self._used_bytes + self._new_bytes > limit:
             self._scan()
-        self._at_start, self._workspaces = (self._on_disk, self._files), None
-        self._allowed = limit if self._used <= limit else self._used + _CLEAN_UP_BYTES
+        self._usage_at_start, self._workspace_count = (self._disk_bytes, self._file_count), None
+        self._max_bytes = limit if self._used_bytes <= limit else self._used_bytes + _CLEAN_UP_BYTES
         self._free, self._checked_at = self._free_space(), time.monotonic()
 
     def exceeds_disk_limit(self, pids: Collection[int]) -> bool:
         """Whether the files take more than the command may use. `pids` is empty once the command has ended."""
         free, now = self._free_space(), time.monotonic()
-        self._growth += sum(max(0, before - after) for before, after in zip(self._free, free, strict=True))
+        self._new_bytes += sum(max(0, before - after) for before, after in zip(self._free, free, strict=True))
         self._next_scan_s -= now - self._checked_at
         self._free, self._checked_at = free, now
         # If the workspace was full, the command may have made room, which the free space does not prove.
-        was_full = not pids and self._used > self._max_mb * MEBIBYTE
-        is_quick = not pids and self._files < _FEW_FILES
-        if was_full or is_quick or self._used + self._growth > self._allowed or self._next_scan_s <= 0:
+        was_full = not pids and self._used_bytes > self._max_mb * MEBIBYTE
+        is_quick = not pids and self._file_count < _FEW_FILES
+        if was_full or is_quick or self._used_bytes + self._new_bytes > self._max_bytes or self._next_scan_s <= 0:
             self._scan(pids)
-        return self._used > self._allowed
+        return self._used_bytes > self._max_bytes
 
-    def check_share(self, pids: Collection[int]) -> None:
+    def check_disk_share(self, pids: Collection[int]) -> None:
         if not self._is_beyond_share():
             return
-        if self._growth:  # which may be that of other workspaces
+        if self._new_bytes:  # the estimated growth may come from other workspaces, so measure exactly
             self._scan(pids)
             if not self._is_beyond_share():
                 return
         raise Shortage(
-            f"a workspace took more than its share of the disk's free space ({self._on_disk // MEBIBYTE:,} MB in "
-            f"{self._files:,} files); {_ADVICE}"
+            f"a workspace took more than its share of the disk's free space ({self._disk_bytes // MEBIBYTE:,} MB in "
+            f"{self._file_count:,} files); {_ADVICE}"
         )
 
     def _is_beyond_share(self) -> bool:
         """Whether the running command may have taken the workspace past its share of the free bytes or inodes."""
         disk = os.statvfs(self.directory)
-        on_disk, files = self._on_disk + self._growth, self._files + self._growth // _MIN_FILE_BYTES
-        has_more_bytes = disk.f_blocks > 0 and on_disk > self._at_start[0] + MEBIBYTE
-        if has_more_bytes and self._is_too_much(on_disk - self._at_mark[0], disk.f_bavail * disk.f_frsize):
+        on_disk, files = self._disk_bytes + self._new_bytes, self._file_count + self._new_bytes // _MIN_FILE_BYTES
+        has_more_bytes = disk.f_blocks > 0 and on_disk > self._usage_at_start[0] + MEBIBYTE
+        if has_more_bytes and self._exceeds_share(on_disk - self._usage_at_mark[0], disk.f_bavail * disk.f_frsize):
             return True
-        has_more_files = disk.f_files > 0 and files > self._at_start[1] + _FEW_FILES
-        return has_more_files and self._is_too_much(files - self._at_mark[1], disk.f_favail)
+        has_more_files = disk.f_files > 0 and files > self._usage_at_start[1] + _FEW_FILES
+        return has_more_files and self._exceeds_share(files - self._usage_at_mark[1], disk.f_favail)
 
-    def _is_too_much(self, taken: int, free: int) -> bool:
+    def _exceeds_share(self, taken: int, free: int) -> bool:
         fraction = taken / max(1, taken + free)
-        if fraction <= _MAX_SHARES / MAX_UIDS:  # there are never more workspaces, so they need not be counted
+        if fraction <= _MAX_SHARES / MAX_UIDS:  # within the share even with the most workspaces possible
             return False
-        if self._workspaces is None:
-            self._workspaces = sum(name.startswith(WORKSPACE_PREFIX) for name in os.listdir(self.directory.parent))
-        return fraction > min(_MAX_FRACTION, _MAX_SHARES / max(1, self._workspaces))
+        if self._workspace_count is None:
+            self._workspace_count = sum(name.startswith(WORKSPACE_PREFIX) for name in os.listdir(self.directory.parent))
+        return fraction > min(_MAX_FRACTION, _MAX_SHARES / max(1, self._workspace_count))
 
-    def let_others_notice(self) -> None:
-        """If the disk is full, keep it so until other workspaces have noticed, so that they blame no program."""
+    def wait_until_others_notice(self) -> None:
+        """If the disk is full, wait until other workspaces have noticed, so they report a shortage, not a verdict."""
         if is_disk_full(bytes(self.directory)):
             time.sleep(_NOTICE_S)
 
@@ -175,20 +175,20 @@ class DiskGauge(Gauge):
             status for status in open_files(pids, self._uid) if not status.st_nlink and status.st_dev == self._device
         ]
         used = sum(map(_size, deleted))
-        self._on_disk = sum(map(_size_on_disk, deleted))
+        self._disk_bytes = sum(map(_size_on_disk, deleted))
         is_complete = True
-        self._files = 0
+        self._file_count = 0
         for _, status in walk(self.directory, is_changing=bool(pids)):
-            self._files += 1
+            self._file_count += 1
             if status is None:
                 is_complete = False
             else:
                 used += _size(status)
-                self._on_disk += _size_on_disk(status)
-        # Anything may lie in a directory that can't be listed, so the estimate stands.
-        self._used = used if is_complete else max(used, self._used + self._growth)
-        self._growth = 0
-        self._next_scan_s = max(_MIN_INTERVAL_S, _INTERVAL_IN_SCANS * (time.monotonic() - started))
+                self._disk_bytes += _size_on_disk(status)
+        # A directory that can't be listed may hold anything, so keep the estimate if it is higher.
+        self._used_bytes = used if is_complete else max(used, self._used_bytes + self._new_bytes)
+        self._new_bytes = 0
+        self._next_scan_s = max(_MIN_INTERVAL_S, _INTERVAL_PER_SCAN_TIME * (time.monotonic() - started))
 
 
 def _size(status: os.stat_result) -> int:

@@ -20,7 +20,7 @@ from halo_forge.sandbox.base import WORKDIR, Volume
 USER = "sandbox"
 _MAX_LINKS = 40  # as in the kernel
 _LISTABLE = stat.S_IRUSR | stat.S_IXUSR
-_REPLACED = (errno.ENOENT, errno.ENOTDIR, errno.ELOOP)  # errors for a directory that is no longer one
+_GONE_ERRNOS = (errno.ENOENT, errno.ENOTDIR, errno.ELOOP)  # a command has removed or replaced the directory
 
 
 class OutsideWorkspace(PermissionError):
@@ -86,7 +86,7 @@ class Files:
             listener = on_failure.enter_context(socket.socket(socket.AF_UNIX))
             directory = os.open(real.parent, os.O_PATH)
             try:
-                listener.bind(f"/proc/self/fd/{directory}/{real.name}")  # an address has at most 107 bytes
+                listener.bind(f"/proc/self/fd/{directory}/{real.name}")  # a socket path is limited to 107 bytes
             finally:
                 os.close(directory)
             real.chmod(0o600)
@@ -100,19 +100,19 @@ class Files:
         pending = [(source, self._volume.tree)]
         while pending:
             old_directory, new_directory = pending.pop()
-            for old in old_directory.iterdir():
-                new, status = new_directory / old.name, old.lstat()
-                if stat.S_ISDIR(status.st_mode) and old != self._volume.directory:
-                    self._make_directory(new)
-                    pending.append((old, new))
+            for original in old_directory.iterdir():
+                copy, status = new_directory / original.name, original.lstat()
+                if stat.S_ISDIR(status.st_mode) and original != self._volume.directory:
+                    self._make_directory(copy)
+                    pending.append((original, copy))
                 elif stat.S_ISLNK(status.st_mode):
-                    new.symlink_to(os.readlink(old))
-                    self._set_owner(new)
+                    copy.symlink_to(os.readlink(original))
+                    self._set_owner(copy)
                 elif stat.S_ISREG(status.st_mode):
-                    shutil.copyfile(old, new)
-                    new.chmod(0o755 if status.st_mode & stat.S_IXUSR else 0o644)
-                    os.utime(new, ns=(status.st_atime_ns, status.st_mtime_ns))  # build tools compare these times
-                    self._set_owner(new)
+                    shutil.copyfile(original, copy)
+                    copy.chmod(0o755 if status.st_mode & stat.S_IXUSR else 0o644)
+                    os.utime(copy, ns=(status.st_atime_ns, status.st_mtime_ns))  # build tools compare these times
+                    self._set_owner(copy)
 
     def _resolve(self, path: str) -> Path:
         """The host path, without links, of what a command means by `path`. It need not exist."""
@@ -141,13 +141,13 @@ class Files:
         return None
 
     def _make_parents(self, real: Path, path: str) -> None:
-        missing = [parent for parent in real.parents if not parent.exists()]
-        mode = real.parents[len(missing)].stat().st_mode
+        missing_parents = [parent for parent in real.parents if not parent.exists()]
+        mode = real.parents[len(missing_parents)].stat().st_mode
         if not stat.S_ISDIR(mode):
             raise _error(errno.ENOTDIR, path)
         if not mode & stat.S_IWUSR:
             raise _error(errno.EACCES, path)
-        for parent in reversed(missing):
+        for parent in reversed(missing_parents):
             self._make_directory(parent)
 
     def _make_directory(self, real: Path) -> None:
@@ -165,10 +165,10 @@ def walk(
 ) -> Iterator[tuple[str, os.stat_result | None]]:
     """The relative path and status of everything below `top`, without following links.
 
-    A directory that can't be listed, because it is locked or nested too deeply, comes once more with ``None``.
+    A directory that can't be listed, for lack of permission or a path too long, is yielded again with ``None``.
 
     Args:
-        is_changing: whether a command is running. Otherwise, locked directories are unlocked for their owner.
+        is_changing: whether a command is running. Otherwise, unlistable directories get their owner's permissions back.
     """
     pending = [""]
     while pending:
@@ -183,7 +183,7 @@ def walk(
         except OSError as error:
             if error.errno in (errno.EACCES, errno.ENAMETOOLONG):
                 yield prefix, None
-            elif not (is_changing and error.errno in _REPLACED):
+            elif not (is_changing and error.errno in _GONE_ERRNOS):
                 raise
 
 

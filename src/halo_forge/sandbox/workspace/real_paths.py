@@ -13,21 +13,19 @@ from pathlib import Path
 
 
 class RealPaths:
-    """Translates between the paths that are the keys of `mounts` and the real ones. Paths below `kept` stay."""
+    """Translates the mount points in `mounts` to real paths, and back. Paths below `kept` are left unchanged."""
 
     def __init__(self, mounts: Mapping[str, Path], kept: Iterable[Path] = ()) -> None:
         self._mounts = mounts
         self._real = {str(path): str(path) for path in kept} | {name: str(real) for name, real in mounts.items()}
         names = "|".join(map(re.escape, sorted(self._real, key=len, reverse=True)))
         # Matches /tmp in "cd /tmp/x", but not in "/var/tmp", "${HOME}/tmp" or "/tmp2".
-        self._whole_name = re.compile(rf"(?<![\w.~/)}}])(?:{names})(?![\w.-])")
+        self._mount_point_pattern = re.compile(rf"(?<![\w.~/)}}])(?:{names})(?![\w.-])")
 
     def to_real(self, text: str) -> str:
-        """`text` with real paths."""
-        return self._whole_name.sub(lambda match: self._real[match[0]], text) if self._mounts else text
+        return self._mount_point_pattern.sub(lambda match: self._real[match[0]], text) if self._mounts else text
 
     def from_real(self, content: bytes) -> bytes:
-        """`content` without real paths."""
         for name, real in self._mounts.items():
             content = content.replace(bytes(real), name.encode())
         return content

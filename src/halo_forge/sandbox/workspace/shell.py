@@ -39,8 +39,8 @@ _BASH = "/bin/bash"
 _MAX_LOAD_FACTOR = 4  # `changes` loads at most this many times the disk limit, which commands can overshoot
 _MAX_ARGUMENT_BYTES = 100_000  # the kernel refuses an argument of 128 KiB
 _RUN_PAYLOAD = 'eval "set --; $(/bin/cat <&"$1")"'  # runs a command that it reads from the descriptor $1
-_CANNOT_EXECUTE = 126  # as in a shell
-_FILE_TOO_LARGE = 153  # a shell's exit status after SIGXFSZ
+_CANNOT_EXECUTE_STATUS = 126  # as in a shell
+_FILE_TOO_LARGE_STATUS = 153  # a shell's exit status after SIGXFSZ
 _YEAR_S = 365 * 24 * 3600
 _PROGRAM_OUTPUT_BYTES = 64 * 1024 * 1024
 
@@ -98,7 +98,7 @@ class Workspace:
         require_linux()
         arguments.check_numbers(timeout_s=timeout_s, cpu_s=timeout_s if cpu_s is None else cpu_s, memory_mb=memory_mb)
         arguments.check_counts(output_bytes=output_bytes, disk_mb=disk_mb, processes=processes)
-        files = arguments.first_files(files)
+        files = arguments.initial_files(files)
         programs = arguments.programs(programs)
         self._read_only = arguments.paths("read_only", read_only)
         self._hidden = arguments.paths("hidden", hidden)
@@ -119,19 +119,19 @@ class Workspace:
         )
         self._lock = threading.Lock()
         self._is_open = True
-        with contextlib.ExitStack() as held:
+        with contextlib.ExitStack() as stack:
             try:
-                self._open(_resolve_sandbox(sandbox, held), held)
+                self._open(_resolve_sandbox(sandbox, stack), stack)
                 self._fill(files, programs)
-                self._measure(disk_mb)
+                self._start_measuring(disk_mb)
                 if archive is not None:  # last, so that its files count as if a command had unpacked them
                     self._session.unpack(archive)
             except OSError as error:
                 reason = f"{error.strerror}: {quote_path(str(error.filename))}" if error.filename else error.strerror
                 raise SandboxError(f"the workspace can't be set up: {reason}") from error
-            self._held = held.pop_all()
+            self._resources = stack.pop_all()
 
-    def _open(self, sandbox: Sandbox, held: contextlib.ExitStack) -> None:
+    def _open(self, sandbox: Sandbox, stack: contextlib.ExitStack) -> None:
         # These modules need Linux.
         from halo_forge.sandbox.confined.directory import (
             WORKSPACE_PREFIX,
@@ -145,16 +145,16 @@ class Workspace:
         self.tier = sandbox.tier
         parent = temporary_directory()
         remove_abandoned(parent)
-        # The files are removed first: until then, the guard must watch them and no other job may get their user id.
-        outlives_files = held.enter_context(contextlib.ExitStack())
-        directory = held.enter_context(contextlib.closing(LockedDirectory(parent, WORKSPACE_PREFIX)))
-        outlives_files.callback(Guard(directory.path).close)
+        # The files are removed first. Until then, the guard process must run and their user id must stay reserved.
+        closed_after_files = stack.enter_context(contextlib.ExitStack())
+        directory = stack.enter_context(contextlib.closing(LockedDirectory(parent, WORKSPACE_PREFIX)))
+        closed_after_files.callback(Guard(directory.path).close)
         self._volume = Volume(directory.path, self.path)
         self._session = sandbox.open_session(self._volume)
-        outlives_files.callback(self._session.close)
+        closed_after_files.callback(self._session.close)
         self._files = Files(self._volume, self._session.uid)
         self._files.create()
-        self._paths = RealPaths(self._volume.mounts if self.tier is Tier.UNSAFE else {}, self._read_only)
+        self._real_paths = RealPaths(self._volume.mounts if self.tier is Tier.UNSAFE else {}, self._read_only)
         self._env = {"PATH": f"{PROGRAMS}:{PATH}", "PWD": self.path, "USER": USER, **self._env}
 
     def _fill(self, files: Mapping[str, str | bytes | File] | Path, programs: Mapping[str, Path]) -> None:
@@ -166,11 +166,11 @@ class Workspace:
         for name, program in programs.items():
             self._files.link(f"{PROGRAMS}/{name}", str(program))
 
-    def _measure(self, disk_mb: int) -> None:
+    def _start_measuring(self, disk_mb: int) -> None:
         from halo_forge.sandbox.workspace.disk import DiskGauge  # needs Linux
 
         self._gauge = DiskGauge(self._volume.directory, disk_mb, self._session.uid)
-        self._base = Snapshot(self._volume.tree)
+        self._snapshot = Snapshot(self._volume.tree)
 
     def run(
         self,
@@ -208,10 +208,10 @@ class Workspace:
         arguments.check_counts(output_bytes=output_bytes)
         cwd = None if cwd is None else arguments.path_name("cwd", cwd)
         if "\0" in command:  # a model can write this, so it is not the caller's mistake
-            return _refused(b"bash: a command cannot contain a NUL byte\n", merge_stderr)
+            return _rejected_execution(b"bash: a command cannot contain a NUL byte\n", merge_stderr)
         all_env = self._env | self._secrets | arguments.variables(env)
-        variables = {name: self._paths.to_real(value) for name, value in all_env.items()}
-        argv, payload = _bash(self._paths.to_real(command), cwd and self._paths.to_real(cwd))
+        variables = {name: self._real_paths.to_real(value) for name, value in all_env.items()}
+        argv, payload = _bash_command(self._real_paths.to_real(command), cwd and self._real_paths.to_real(cwd))
         limits = replace(self._limits, wall_limit_s=timeout_s, cpu_s=cpu_s, output_bytes=output_bytes)
         job = Command(
             argv,
@@ -232,7 +232,7 @@ class Workspace:
 
         Args:
             until: is called several times a second. Once it is true, the command is killed as if its time were over.
-            read_only, memory_mb, processes: what the program gets in addition to those of the workspace.
+            read_only, memory_mb, processes: mounts and limits that are added to the workspace's own.
         """
         arguments.tree_path(self.path, read_only)
         limits = replace(
@@ -242,10 +242,10 @@ class Workspace:
             memory_mb=self._limits.memory_mb + memory_mb,
             processes=self._limits.processes + processes,
         )
-        # The workspace's own come last, because a later mount may cover what an earlier one shows.
+        # The workspace's own mounts come last, because a later mount can cover an earlier one.
         shown = (*(path for path in dict.fromkeys(read_only) if path not in self._read_only), *self._read_only)
-        variables = {name: self._paths.to_real(value) for name, value in self._env.items()}
-        argv, payload = _bash(self._paths.to_real(command), None)
+        variables = {name: self._real_paths.to_real(value) for name, value in self._env.items()}
+        argv, payload = _bash_command(self._real_paths.to_real(command), cwd=None)
         job = Command(
             argv, limits, payload=payload, read_only=shown, hidden=self._hidden, env=variables, merge_stderr=True
         )
@@ -257,14 +257,14 @@ class Workspace:
             try:
                 result = self._run_within_disk(job)
             except Shortage:
-                self._gauge.let_others_notice()  # the caller may remove the files that have filled the disk
+                self._gauge.wait_until_others_notice()  # the caller may remove the files that have filled the disk
                 raise
             except OSError as error:  # halo-forge itself may be out of open files
                 raise JudgeError(f"the workspace can't be measured: {error.strerror}") from error
-        return replace(result, stdout=self._for_caller(result.stdout), stderr=self._for_caller(result.stderr))
+        return replace(result, stdout=self._sanitize(result.stdout), stderr=self._sanitize(result.stderr))
 
-    def _for_caller(self, content: bytes) -> bytes:
-        return masked(self._paths.from_real(content), self._secrets)
+    def _sanitize(self, content: bytes) -> bytes:
+        return masked(self._real_paths.from_real(content), self._secrets)
 
     def _run_within_disk(self, job: Command) -> Execution:
         self._gauge.start()
@@ -273,11 +273,11 @@ class Workspace:
             result = self._session.run(replace(job, limits=limits), self._gauge)
         finally:
             self._files.unlock()
-        if result.exit_code == _FILE_TOO_LARGE:
+        if result.exit_code == _FILE_TOO_LARGE_STATUS:
             self._gauge.note_oversized_file(limits.file_mb)
-        if self._gauge.exceeds_disk_limit(()):
+        if self._gauge.exceeds_disk_limit(pids=()):
             return replace(result, killed_by=result.killed_by or KilledBy.FILES)
-        self._gauge.check_share(())
+        self._gauge.check_disk_share(pids=())
         return result
 
     @property
@@ -299,14 +299,10 @@ class Workspace:
         if max_bytes not in (None, 0):
             arguments.check_counts(max_bytes=max_bytes)
         with self._exclusive():
-            return self._for_caller(self._files.read(arguments.path_name("path", path), max_bytes))
+            return self._sanitize(self._files.read(arguments.path_name("path", path), max_bytes))
 
     def write(self, path: str, content: str | bytes | File) -> None:
-        """Create or overwrite a file in the tree or in /tmp, and create the directories above it.
-
-        Raises:
-            OSError: as for `read`.
-        """
+        """Create or overwrite a file in the tree or in /tmp, with its parent directories. Raises as `read` does."""
         arguments.check_type("content", content, str, bytes, File)
         with self._exclusive():
             self._gauge.add(self._put(arguments.path_name("path", path), content))
@@ -325,7 +321,7 @@ class Workspace:
     def mark(self) -> None:
         """Make the present state of the tree the base of `changes`."""
         with self._exclusive():
-            self._base = Snapshot(self._volume.tree)
+            self._snapshot = Snapshot(self._volume.tree)
             self._gauge.mark()
 
     def changes(self, include: Callable[[str, int], bool] = lambda path, size: True) -> dict[str, File | None]:
@@ -355,23 +351,23 @@ class Workspace:
             return True
 
         with self._exclusive():
-            changes = self._base.changes(include_within_limit)
+            changes = self._snapshot.changes(include_within_limit)
         return {path: file and self._without_real_paths(file) for path, file in changes.items()}
 
     def changed_sizes(self) -> dict[str, int | None]:
         """Like `changes`, but with each file's size in place of the file, so that none is loaded."""
         with self._exclusive():
-            return self._base.changed_sizes()
+            return self._snapshot.changed_sizes()
 
     def _without_real_paths(self, file: File) -> File:
-        link = file.link and os.fsdecode(self._paths.from_real(os.fsencode(file.link)))
-        return replace(file, content=self._for_caller(file.content), link=link)
+        link = file.link and os.fsdecode(self._real_paths.from_real(os.fsencode(file.link)))
+        return replace(file, content=self._sanitize(file.content), link=link)
 
     def close(self) -> None:
         """Wait for a running command, then remove the files. May be called twice."""
         with self._lock:
             self._is_open = False
-            self._held.close()
+            self._resources.close()
 
     def __enter__(self) -> Self:
         return self
@@ -387,7 +383,7 @@ class Workspace:
             yield
 
 
-def _resolve_sandbox(sandbox: Sandbox | str, held: contextlib.ExitStack) -> Sandbox:
+def _resolve_sandbox(sandbox: Sandbox | str, stack: contextlib.ExitStack) -> Sandbox:
     from halo_forge.sandbox.registry import open_sandbox  # needs Linux
 
     if not isinstance(sandbox, str) and hasattr(sandbox, "open_session"):
@@ -395,10 +391,12 @@ def _resolve_sandbox(sandbox: Sandbox | str, held: contextlib.ExitStack) -> Sand
     names = (*SANDBOX_NAMES, Tier.UNSAFE.value)
     if not isinstance(sandbox, str) or sandbox not in names:
         raise UserError(f"there is no sandbox {sandbox!r}; give one of {', '.join(names)}")
-    return held.enter_context(contextlib.closing(open_sandbox(unsafe=sandbox == Tier.UNSAFE, tier=named_tier(sandbox))))
+    return stack.enter_context(
+        contextlib.closing(open_sandbox(unsafe=sandbox == Tier.UNSAFE, tier=named_tier(sandbox)))
+    )
 
 
-def _bash(command: str, cwd: str | None) -> tuple[tuple[str, ...], bytes | None]:
+def _bash_command(command: str, cwd: str | None) -> tuple[tuple[str, ...], bytes | None]:
     """The arguments that run `command`, and the payload that holds it if it is too long for an argument."""
     text = _encoded(command)
     if len(text) > _MAX_ARGUMENT_BYTES:
@@ -410,9 +408,9 @@ def _in_directory(cwd: str | None, argv: tuple[str, ...]) -> tuple[str, ...]:
     return (_BASH, "-c", f'cd -- {shlex.quote(cwd)} && exec "$@"', "bash", *argv) if cwd else argv
 
 
-def _refused(message: bytes, merge_stderr: bool) -> Execution:
+def _rejected_execution(message: bytes, merge_stderr: bool) -> Execution:
     stdout, stderr = (message, b"") if merge_stderr else (b"", message)
-    return Execution(_CANNOT_EXECUTE, None, stdout, stderr, cpu_s=0.0, wall_s=0.0)
+    return Execution(_CANNOT_EXECUTE_STATUS, None, stdout, stderr, cpu_s=0.0, wall_s=0.0)
 
 
 def _encoded(content: str | bytes) -> bytes:

@@ -2,8 +2,8 @@
 
 This runs in the monitor, the trusted process that answers a program's system calls (`monitor`). A workspace's directory
 has a real path, and an alias such as /workspace. For most calls the monitor resolves the alias and acts itself
-(`file_calls`). Only the kernel can perform chdir and execve, so they start again with the real path (`restart`). getcwd
-returns the alias. Judged programs don't get these handlers.
+(`file_calls`). Only the kernel can perform chdir and execve, so these are restarted with the real path (`restart`).
+getcwd returns the alias. Only workspaces get these handlers.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from .caller import CONTINUE, error
 from .restart import WORD_BYTES
 from .view import AT_FDCWD, EMPTY
 
-TYPE_CHECKING = False  # importing typing takes longer than all that is done here
+TYPE_CHECKING = False  # importing `typing` would slow down the zygote's start
 if TYPE_CHECKING:
     from collections.abc import Callable
 
@@ -49,9 +49,9 @@ class AliasCalls:
     def chdir(self, caller: Caller, address: int, *_: int) -> int:
         path = caller.string(address)
         node = self._find(caller, path)
-        if _kernel_finds(caller, path, node):
+        if _resolves_without_view(caller, path, node):
             return CONTINUE
-        # Hidden directories share one real directory, which would not tell where the caller is.
+        # All hidden directories map to one real directory, so getcwd could not tell them apart. Use the visible path.
         is_hidden = node.access == EMPTY and self._view.alias(node.real) == node.real
         return self._restarter.restart(caller, node.path if is_hidden else node.real)
 
@@ -61,21 +61,21 @@ class AliasCalls:
         node = self._find(caller, path)
         if node.real.startswith(b"/proc/self/fd/"):  # a descriptor, which has no alias
             return CONTINUE
-        needs_restart = not _kernel_finds(caller, path, node)
+        needs_restart = not _resolves_without_view(caller, path, node)
         argv_start = [path]  # replaces the first argument, if it is a script
         for _ in range(_MAX_INTERPRETERS):
             if not (interpreter := _interpreter(node)):
                 break
             argv_start = [*interpreter, *argv_start]
             node = self._find(caller, interpreter[0])
-            needs_restart = needs_restart or not _kernel_finds(caller, interpreter[0], node)
+            needs_restart = needs_restart or not _resolves_without_view(caller, interpreter[0], node)
         else:
             raise error(errno.ELOOP)
         if not needs_restart:
             return CONTINUE
         if len(argv_start) == 1:
             return self._restarter.restart(caller, node.real)
-        return self._restarter.restart(caller, node.real, [*argv_start, *_addresses(caller, argv)[1:]])
+        return self._restarter.restart(caller, node.real, [*argv_start, *_read_pointer_array(caller, argv)[1:]])
 
     def handlers(self) -> dict[str, Callable[..., int | None]]:
         """The handlers by system call name."""
@@ -88,8 +88,7 @@ class AliasCalls:
         return node
 
 
-def _kernel_finds(caller: Caller, path: bytes, node: Node) -> bool:
-    """Whether `path` also leads to `node` without the view."""
+def _resolves_without_view(caller: Caller, path: bytes, node: Node) -> bool:
     try:
         status = os.stat(path if path.startswith(b"/") else b"/proc/%d/cwd/%s" % (caller.thread, path))
     except OSError:
@@ -113,7 +112,7 @@ def _interpreter(node: Node) -> list[bytes]:
     return [part for part in (name, line[len(name) :].lstrip(b" \t")) if part]
 
 
-def _addresses(caller: Caller, array: int) -> list[int]:
+def _read_pointer_array(caller: Caller, array: int) -> list[int]:
     """The addresses in an array in the caller's memory, up to the null pointer."""
     pointers: list[int] = []
     while array and (address := int.from_bytes(caller.read(array + len(pointers) * WORD_BYTES, WORD_BYTES), byteorder)):

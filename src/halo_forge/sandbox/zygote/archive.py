@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 from importlib.abc import InspectLoader
 from types import CodeType
 
-_NO_SOURCE = bytes(12)  # flags, time and size in the header of a .pyc without a source file (PEP 552)
+_SOURCELESS_HEADER = bytes(12)  # flags, time and size in the header of a .pyc without a source file (PEP 552)
 
 
 def bytecode(package: str, modules: Sequence[str]) -> dict[str, bytes]:
@@ -27,7 +27,7 @@ def bytecode(package: str, modules: Sequence[str]) -> dict[str, bytes]:
         assert isinstance(spec.loader, InspectLoader)
         code = spec.loader.get_code(spec.name)
         assert code is not None
-        by_path[f"{path}c"] = importlib.util.MAGIC_NUMBER + _NO_SOURCE + marshal.dumps(_with_path(path, code))
+        by_path[f"{path}c"] = importlib.util.MAGIC_NUMBER + _SOURCELESS_HEADER + marshal.dumps(_with_path(path, code))
     return by_path
 
 
@@ -49,8 +49,8 @@ def zipped(files: Mapping[str, bytes]) -> bytes:
 
 
 ZYGOTE_PACKAGE = __name__.rpartition(".")[0]
-_WITHOUT_NAMESPACES = ("confined", "confinement", "monitor", "caller", "view")
-_HANDLERS = ("file_calls", "process_calls", "socket_calls")
-_COMMON = ("__init__", "forking", "isolation", "messages", "server", "syscalls")
-ZYGOTE = (*_COMMON, "namespaced", *_WITHOUT_NAMESPACES, *_HANDLERS)
+_CONFINED_MODULES = ("confined", "confinement", "monitor", "caller", "view")
+_HANDLER_MODULES = ("file_calls", "process_calls", "socket_calls")
+_COMMON_MODULES = ("__init__", "forking", "isolation", "messages", "server", "syscalls")
+ZYGOTE = (*_COMMON_MODULES, "namespaced", *_CONFINED_MODULES, *_HANDLER_MODULES)
 """The modules of this package that run in the sandbox."""

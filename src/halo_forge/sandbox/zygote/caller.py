@@ -2,7 +2,7 @@
 
 The *caller* is the program's thread whose call the kernel has stopped. Its other threads keep running, and may change
 its memory and descriptors at any time. So the monitor copies what it reads, and performs the call itself on the copy.
-`CONTINUE` is only safe if the decision depends on registers alone.
+Letting the kernel perform the call (`CONTINUE`) is only safe if the decision depends on registers alone.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ _NOTIFICATION, _RESPONSE, _NEW_FD, _ID = Struct("QI4xi12x6Q"), Struct("QqiI"), S
 _FLAG_CONTINUE, _FLAG_REPLACE, _FLAG_ANSWER = 1, 1, 2
 _MAX_ADDRESS = 1 << 62  # above all user memory, and still a valid file offset
 _CHUNK_BYTES = 8192
-_BUFFERS = [(bytearray(size), bytes(size)) for size in (256, 4096)]  # for most paths, and for the longest
+_BUFFERS = [(bytearray(size), bytes(size)) for size in (256, 4096)]  # (buffer, zeros to clear it), short and PATH_MAX
 
 
 def error(number: int) -> OSError:
@@ -65,33 +65,33 @@ class Caller:
         self._listener = listener
         self._id = self.thread = self.number = 0
         self.arguments: tuple[int, ...] = ()
-        self._held: list[int] = []
-        self._memory = -1  # the thread's open /proc/PID/mem, kept because that thread often makes the next call
+        self._held_fds: list[int] = []
+        self._memory_fd = -1  # the thread's /proc/PID/mem, kept open because that thread often calls again
 
     def receive(self) -> None:
-        """Take the next call that waits."""
+        """Receive the next stopped system call."""
         notification = bytearray(_NOTIFICATION.size)
         ioctl(self._listener, _RECEIVE, notification)
         fields = _NOTIFICATION.unpack(notification)
-        if fields[1] != self.thread:
+        if fields[1] != self.thread:  # fields: id, thread, call number, six arguments
             self.forget_memory()
         self._id, self.thread, self.number = fields[:3]
         self.arguments = fields[3:]
 
     def hold(self, fd: int) -> int:
         """Keep a descriptor open until `release`."""
-        self._held.append(fd)
+        self._held_fds.append(fd)
         return fd
 
     def release(self) -> None:
-        while self._held:
-            os.close(self._held.pop())
+        while self._held_fds:
+            os.close(self._held_fds.pop())
 
     def forget_memory(self) -> None:
         """Call this at a clone or an exec, after which the thread id may refer to other memory."""
-        if self._memory >= 0:
-            os.close(self._memory)
-            self._memory = -1
+        if self._memory_fd >= 0:
+            os.close(self._memory_fd)
+            self._memory_fd = -1
 
     def is_waiting(self) -> bool:
         """Whether the thread still waits for an answer."""
@@ -139,12 +139,12 @@ class Caller:
     def _open_memory(self, address: int) -> int:
         if address > _MAX_ADDRESS:
             raise error(errno.EFAULT)
-        if self._memory < 0:
-            self._memory = os.open(b"/proc/%d/mem" % self.thread, os.O_RDWR)
-            if not self.is_waiting():  # so the thread id may have been reused
+        if self._memory_fd < 0:
+            self._memory_fd = os.open(b"/proc/%d/mem" % self.thread, os.O_RDWR)
+            if not self.is_waiting():  # the thread has ended, so its id may have been reused
                 self.forget_memory()
                 raise error(errno.ENOENT)
-        return self._memory
+        return self._memory_fd
 
     def give(self, fd: int, flags: int) -> int:
         """Make the stopped system call return a copy of `fd`. Of `flags`, only O_CLOEXEC is used.
@@ -152,21 +152,21 @@ class Caller:
         Returns the value to pass to `answer`: `ANSWERED` if the call was resumed already, or else the copy's number.
         """
         try:
-            self._add(fd, _FLAG_ANSWER, 0, flags)
+            self._add_fd(fd, _FLAG_ANSWER, 0, flags)
         except OSError as failure:
             if failure.errno != errno.EINVAL:
                 raise
-            return self._add(fd, 0, 0, flags)  # before Linux 5.14 it takes two steps
+            return self._add_fd(fd, 0, 0, flags)  # before Linux 5.14 it takes two steps
         return ANSWERED
 
     def replace(self, number: int, fd: int) -> None:
         """Put a copy of `fd` in place of a descriptor of the caller, and keep O_CLOEXEC and O_NONBLOCK."""
         flags = int(field(b"/proc/%d/fdinfo/%d" % (self.thread, number), b"flags"), 8)
         os.set_blocking(fd, not flags & os.O_NONBLOCK)
-        self._add(fd, _FLAG_REPLACE, number, flags)
+        self._add_fd(fd, _FLAG_REPLACE, number, flags)
 
-    def _add(self, fd: int, how: int, number: int, flags: int) -> int:
-        request = bytearray(_NEW_FD.pack(self._id, how, fd, number, flags & os.O_CLOEXEC))
+    def _add_fd(self, fd: int, addfd_flags: int, number: int, flags: int) -> int:
+        request = bytearray(_NEW_FD.pack(self._id, addfd_flags, fd, number, flags & os.O_CLOEXEC))
         return int(ioctl(self._listener, _ADD_FD, request))
 
     def answer(self, result: int, error_number: int = 0) -> None:

@@ -25,14 +25,14 @@ from .process_calls import children, end_processes
 from .server import SIGKILL, reap
 from .syscalls import syscall
 
-TYPE_CHECKING = False  # importing typing takes longer than all that is done here
+TYPE_CHECKING = False  # importing `typing` would slow down the zygote's start
 if TYPE_CHECKING:
     from typing import Any
 
     from .messages import Job
     from .server import Exit
 
-JOB, SERVER = b"job", b"server"  # each has its own view and monitor
+JOB, SERVER = b"job", b"server"  # the roles of forks; each has its own file system view and monitor
 _PR_SET_PDEATHSIG, _PR_SET_CHILD_SUBREAPER = 1, 36
 _SET_MODE_FILTER, _NEW_LISTENER, _WAIT_KILLABLE = 1, 8, 32  # of seccomp(2); a listener receives the stopped calls
 _REAP_EVERY_S = 0.05
@@ -62,7 +62,7 @@ class ConfinedForker(Forker):
 
     def __init__(self, control: Socket, program: bytes, settings: dict[str, Any]) -> None:
         isolation.call(*isolation.BLOCK_SIGNALS)
-        # First, because a monitor may import modules, which are out of reach once the zygote is confined.
+        # Create the monitors first: they may import modules, which can't be read once the zygote is confined.
         self._monitors = {
             role: Monitor(settings["views"][role], settings["numbers"], pids, settings["aliases"], settings["token"])
             for role, pids in ((JOB, self._job_pids), (SERVER, self._server_pids))
@@ -72,14 +72,14 @@ class ConfinedForker(Forker):
         if abi := settings["landlock"]:
             confinement.restrict(abi, settings["readable"], settings["writable"])
         # With ABI 1, the kernel is too old for _WAIT_KILLABLE, or a test simulates such a kernel.
-        self._flags = _NEW_LISTENER | (0 if abi == 1 else _WAIT_KILLABLE)
+        self._seccomp_flags = _NEW_LISTENER | (0 if abi == 1 else _WAIT_KILLABLE)
         self._seccomp, self._program = settings["seccomp"], isolation.filter_argument(program)
         self._listeners, self._to_monitor = socketpair(AF_UNIX, SOCK_SEQPACKET)  # each fork sends its listener
         self._workdirs = settings["workdirs"]
-        self._to_empty = settings["temporary"]
+        self._temporary_directories = settings["temporary"]
         self._has_kept_files = False
         self._umask = os.umask(0)  # the monitor applies the caller's umask instead
-        self._children = os.open(b"/proc/self/task/%d/children" % os.getpid(), os.O_RDONLY)
+        self._children_fd = os.open(b"/proc/self/task/%d/children" % os.getpid(), os.O_RDONLY)
         super().__init__(control)
 
     def _server_pids(self) -> list[int]:
@@ -87,11 +87,11 @@ class ConfinedForker(Forker):
 
     def _job_pids(self) -> list[int]:
         server = self._server_pids()
-        return [pid for pid in map(int, os.pread(self._children, 65536, 0).split()) if pid not in server]
+        return [pid for pid in map(int, os.pread(self._children_fd, 65536, 0).split()) if pid not in server]
 
     def _fork(self, job: Job, fds: list[int], *, is_server: bool = False) -> tuple[int, list[str] | None]:
         self._role = SERVER if is_server else JOB
-        self._channel = len(fds)  # the descriptor number that the channel gets in the fork
+        self._channel_fd = len(fds)  # the descriptor number that the channel gets in the fork
         pid, arguments = super()._fork(job, [*fds, self._to_monitor.fileno()])
         if pid:
             rlimits = job[-1][0]  # see `messages.Job`
@@ -106,7 +106,7 @@ class ConfinedForker(Forker):
         os.chdir(self._workdirs[self._role])
 
     def _drop_privileges(self, job: Job) -> None:
-        channel = Socket(AF_UNIX, SOCK_SEQPACKET, 0, self._channel)
+        channel = Socket(AF_UNIX, SOCK_SEQPACKET, 0, self._channel_fd)
         for which, soft, hard in job[-1][0]:  # the rlimits
             if which == resource.RLIMIT_NPROC:  # this limit counts all the user's processes, so the monitor enforces it
                 soft = hard = resource.getrlimit(which)[0]
@@ -121,7 +121,7 @@ class ConfinedForker(Forker):
 
     def _new_listener(self) -> int:
         try:
-            return syscall(self._seccomp, _SET_MODE_FILTER, self._flags, self._program)
+            return syscall(self._seccomp, _SET_MODE_FILTER, self._seccomp_flags, self._program)
         except OSError as error:
             if error.errno != errno.EINVAL:
                 raise
@@ -169,10 +169,10 @@ class ConfinedForker(Forker):
         end_processes(self._job_pids)  # none of them can fork, since no call is answered meanwhile
         self._take_listeners()
         self._monitors[JOB].stop()
-        # halo-forge has to see that the disk was full. The files then go with this zygote, which is not used again.
-        self._has_kept_files = confinement.is_disk_full(self._to_empty[0])
+        # On a full disk, keep the files so that halo-forge notices. The zygote is then retired, which removes them.
+        self._has_kept_files = confinement.is_disk_full(self._temporary_directories[0])
         if not self._has_kept_files:
-            for directory in self._to_empty:
+            for directory in self._temporary_directories:
                 confinement.empty_directory(directory)
         return end
 

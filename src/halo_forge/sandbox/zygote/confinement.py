@@ -28,7 +28,7 @@ _MIN_FREE_INODES = 16
 _CREATE_RULESET = 444
 _ADD_RULE = 445
 _RESTRICT_SELF = 446
-_VERSION = 1
+_FLAG_VERSION = 1
 _PATH_BENEATH = 1
 
 # Its access rights
@@ -43,14 +43,14 @@ _FILE_RIGHTS = _EXECUTE | _WRITE_FILE | _READ_FILE | _TRUNCATE | _IOCTL_DEV
 _RIGHTS_BY_ABI = {1: 13, 2: 14, 3: 15, 4: 15}  # the number of access rights in each ABI version
 _RIGHTS_OF_LATER_ABIS = 16
 
-_SCOPES = 3  # abstract sockets and signals
+_ALL_SCOPES = 3  # bits that restrict abstract sockets and signals
 _FIRST_ABI_WITH_SCOPES = 6
 
 
 def landlock_abi() -> int:
     """The version of the kernel's Landlock; 0 if there is none."""
     try:
-        return syscall(_CREATE_RULESET, None, 0, _VERSION)
+        return syscall(_CREATE_RULESET, None, 0, _FLAG_VERSION)
     except OSError:
         return 0
 
@@ -78,14 +78,14 @@ def drop_privileges(uid: int | None, *, ignores_permissions: bool) -> None:
 
 def restrict(abi: int, readable: list[bytes], writable: list[bytes]) -> None:
     """Confine this process to these files and directories, using every restriction that this Landlock ABI offers."""
-    everything = (1 << _RIGHTS_BY_ABI.get(abi, _RIGHTS_OF_LATER_ABIS)) - 1
-    scopes = _SCOPES if abi >= _FIRST_ABI_WITH_SCOPES else 0
-    attributes = pack("QQQ", everything, 0, scopes)  # struct landlock_ruleset_attr: files, network, scopes
+    all_rights = (1 << _RIGHTS_BY_ABI.get(abi, _RIGHTS_OF_LATER_ABIS)) - 1
+    scopes = _ALL_SCOPES if abi >= _FIRST_ABI_WITH_SCOPES else 0
+    attributes = pack("QQQ", all_rights, 0, scopes)  # struct landlock_ruleset_attr: files, network, scopes
     ruleset = syscall(_CREATE_RULESET, attributes, ctypes.c_size_t(len(attributes)), 0)
     for path in readable:
         _allow(ruleset, path, _READ_ONLY)
     for path in writable:
-        _allow(ruleset, path, everything)
+        _allow(ruleset, path, all_rights)
     syscall(_RESTRICT_SELF, ruleset, 0)
     os.close(ruleset)
 
@@ -108,7 +108,7 @@ def is_disk_full(path: bytes) -> bool:
         disk = os.statvfs(path)
     except OSError:
         return False
-    # The fraction is for tiny file systems, and for those that report no size or no fixed number of inodes.
+    # The 1/32 cap is for tiny file systems, and for those that report no size or no fixed number of inodes.
     lacks_bytes = disk.f_bavail * disk.f_frsize < min(_MIN_FREE_BYTES, disk.f_blocks * disk.f_frsize // 32)
     return lacks_bytes or disk.f_favail < min(_MIN_FREE_INODES, disk.f_files // 32)
 
@@ -118,7 +118,7 @@ def empty_directory(path: bytes) -> None:
     fd = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW)
     try:
         # No recursion and only one descriptor, because a job can make a tree deeper than the limits of both.
-        levels = [_remove_files(fd)]  # the directories that are left at each depth
+        levels = [_remove_files(fd)]  # for each depth, the subdirectories that remain to be removed
         while levels[0]:
             if levels[-1]:
                 name = levels[-1][-1]

@@ -17,7 +17,7 @@ from .caller import ANSWERED, CONTINUE, error, signed
 from .syscalls import syscall
 from .view import AT_FDCWD, DEVICE, WRITE, descriptor_status, file_status
 
-TYPE_CHECKING = False  # importing typing takes longer than all that is done here
+TYPE_CHECKING = False  # importing `typing` would slow down the zygote's start
 if TYPE_CHECKING:
     from collections.abc import Callable
 
@@ -26,8 +26,8 @@ if TYPE_CHECKING:
 
 _NOFOLLOW, _REMOVEDIR, _FOLLOW, _EMPTY_PATH = 0x100, 0x200, 0x400, 0x1000  # AT_ flags
 _RENAME_NOREPLACE = 1
-_NEW_FILE = os.O_CREAT | os.O_EXCL
-_UNNAMED = os.O_TMPFILE & ~os.O_DIRECTORY
+_CREATE_EXCLUSIVE = os.O_CREAT | os.O_EXCL
+_TMPFILE_BIT = os.O_TMPFILE & ~os.O_DIRECTORY
 _LISTABLE = 0o500  # a directory keeps these permissions, so that its content can be measured
 _TIMES_BYTES = 32  # two struct timespec
 
@@ -73,15 +73,15 @@ class FileCalls:
 
     def openat(self, caller: Caller, at: int, path: int, flags: int, mode: int, *_: int) -> int:
         flags = signed(flags)
-        if only_path := flags & os.O_PATH:  # the kernel does not pass such descriptors on
+        if is_path_only := flags & os.O_PATH:  # seccomp can't hand O_PATH descriptors to the caller
             flags = flags & (os.O_CLOEXEC | os.O_DIRECTORY | os.O_NOFOLLOW) | os.O_NONBLOCK
-        is_new = flags & _NEW_FILE == _NEW_FILE
+        is_new = flags & _CREATE_EXCLUSIVE == _CREATE_EXCLUSIVE
         node = self._find(caller, at, path, _NOFOLLOW if is_new or flags & os.O_NOFOLLOW else 0)
-        if node.link and only_path and not flags & os.O_DIRECTORY:
-            raise error(errno.EOPNOTSUPP)  # lchmod() passes it on, and tar accepts only this error for a link
+        if node.link and is_path_only and not flags & os.O_DIRECTORY:
+            raise error(errno.EOPNOTSUPP)  # lchmod() returns this error, the only one that tar accepts for a link
         if node.link:
             raise error(errno.EEXIST if is_new else errno.ELOOP)
-        creates = flags & _UNNAMED or (flags & os.O_CREAT and not node.mode)
+        creates = flags & _TMPFILE_BIT or (flags & os.O_CREAT and not node.mode)
         if not (node.mode or creates):
             raise error(errno.ENOENT)
         if (creates or flags & (os.O_ACCMODE | os.O_TRUNC)) and node.access not in (WRITE, DEVICE):
@@ -93,7 +93,7 @@ class FileCalls:
             return caller.give(fd, flags)
         except OSError:
             if is_new:
-                os.unlink(node.real)  # an interrupted call is made again
+                os.unlink(node.real)  # the interrupted call will be repeated, and must not find the file
             raise
 
     def _open_fifo(self, caller: Caller, node: Node, flags: int) -> int:
@@ -114,7 +114,7 @@ class FileCalls:
         return ANSWERED
 
     def newfstatat(self, caller: Caller, at: int, address: int, result: int, flags: int, *_: int) -> int:
-        """Most calls of a job are this one, so it asks the kernel only once."""
+        """This is a job's most frequent call, so reuse the status that resolving the path has already read."""
         at = signed(at)
         path = caller.string(address) if address else b""
         if not path and flags & _EMPTY_PATH:
@@ -152,7 +152,7 @@ class FileCalls:
         A second thread could swap the path in between, but Landlock checks it again.
         """
         node = self._find(caller, at, path, flags)
-        if not node.mode or (node.access == WRITE and _is_elsewhere(node)):
+        if not node.mode or (node.access == WRITE and _has_different_real_path(node)):
             raise error(errno.ENOENT)
         return CONTINUE
 
@@ -257,8 +257,8 @@ class FileCalls:
         }
 
 
-def _is_elsewhere(node: Node) -> bool:
-    """Whether the path at which a program sees a file differs from its real path, as for ``/tmp/program``."""
+def _has_different_real_path(node: Node) -> bool:
+    """Whether a file's path in the view differs from its real path, as for ``/tmp/program``."""
     return node.path != node.real and not node.real.startswith(b"/proc/self/fd/")
 
 

@@ -18,7 +18,7 @@ import mmap
 import os
 import select
 
-# From `_signal` and `_socket`, because `signal` and `socket` create enums, which takes as long as everything else here.
+# Imported from `_signal` and `_socket`, because the enums of `signal` and `socket` would double the start-up time.
 from _signal import SIG_DFL, SIGINT, SIGPIPE, SIGXFSZ, default_int_handler, getsignal, signal  # type: ignore[import-not-found]
 from _socket import AF_UNIX, SOCK_SEQPACKET, socketpair
 from _socket import socket as Socket
@@ -28,7 +28,7 @@ from .messages import FILES_FD, GET_PROCESSES, IN_FILE, MAX_BYTES, PROCESSES, ST
 from .server import Server, server_job
 from .syscalls import pidfd_open
 
-TYPE_CHECKING = False  # importing typing takes longer than all that is done here
+TYPE_CHECKING = False  # importing `typing` would slow down the zygote's start
 if TYPE_CHECKING:
     from collections.abc import Iterable
     from typing import NoReturn
@@ -37,7 +37,7 @@ if TYPE_CHECKING:
     from .server import Exit
 
 _FIRST_SPARE_FD = 100  # descriptors are moved to this number and above while they are renumbered
-_NOT_FOUND, _NOT_STARTED, _SIGNALLED = 127, 126, 128  # exit statuses, as in a shell
+_NOT_FOUND_STATUS, _NOT_STARTED_STATUS, _SIGNAL_STATUS_BASE = 127, 126, 128  # exit statuses, as in a shell
 
 
 def run_programs(control_fd: int) -> None:
@@ -49,7 +49,7 @@ def run_programs(control_fd: int) -> None:
     """
     if getsignal(SIGINT) is default_int_handler:
         signal(SIGINT, SIG_DFL)  # process 1 ignores signals with the default action, but Python's handler would run
-    program, environment = split_program(wait_for_job(control_fd, as_first=True))
+    program, environment = split_program(wait_for_job(control_fd, fork_is_init=True))
     isolation.call(*isolation.NOT_DUMPABLE)  # the program must not be able to write into this process's memory
     try:
         # Python ignores these two signals. posix_spawn() copies no memory.
@@ -60,7 +60,7 @@ def run_programs(control_fd: int) -> None:
         pid, status = os.wait()
         if pid == child:
             code = os.waitstatus_to_exitcode(status)
-            os._exit(code if code >= 0 else _SIGNALLED - code)
+            os._exit(code if code >= 0 else _SIGNAL_STATUS_BASE - code)
 
 
 def split_program(arguments: list[str]) -> tuple[list[str], dict[str, str]]:
@@ -72,30 +72,30 @@ def split_program(arguments: list[str]) -> tuple[list[str], dict[str, str]]:
 def fail_to_start(program: str, error: OSError) -> NoReturn:
     """Exit as a shell does if it can't start a program."""
     os.write(2, os.fsencode(f"{program}: {error.strerror}\n"))
-    os._exit(_NOT_FOUND if isinstance(error, FileNotFoundError) else _NOT_STARTED)
+    os._exit(_NOT_FOUND_STATUS if isinstance(error, FileNotFoundError) else _NOT_STARTED_STATUS)
 
 
-def wait_for_job(control_fd: int, *, as_first: bool = False) -> list[str]:
+def wait_for_job(control_fd: int, *, fork_is_init: bool = False) -> list[str]:
     """Serve jobs until the host hangs up. Returns only in forks, once they are isolated, with the job's arguments.
 
     Args:
-        as_first: whether forks are process 1 of their namespace. Otherwise process 1 only waits (see `isolation`).
+        fork_is_init: whether a fork is process 1 of its namespace, instead of an idle process (see `isolation`).
     """
     # Duplicated to get a low number: forks only close low ones (see `_renumber`), and the host may have passed any.
     control = Socket(fileno=os.dup(control_fd))
     os.close(control_fd)
-    program, confinement = marshal.loads(control.recv(MAX_BYTES))
+    program, confinement = marshal.loads(control.recv(MAX_BYTES))  # seccomp filter, confinement settings
     zygote: Forker
     if confinement is None:
         from .namespaced import NamespacedForker
 
-        zygote = NamespacedForker(control, program, as_first=as_first)
+        zygote = NamespacedForker(control, program, fork_is_init=fork_is_init)
     else:
         from .confined import ConfinedForker
 
         zygote = ConfinedForker(control, program, confinement)
-    # Never deallocate it. Forks would do so at the cost of copied memory, and would close descriptors whose numbers
-    # have been reused.
+    # Leak a reference, so that the object is never freed. Freeing it in a fork would copy memory pages, and would
+    # close descriptors whose numbers have been reused.
     ctypes.pythonapi.Py_IncRef(ctypes.py_object(zygote))
     while True:
         arguments = zygote.do_job()
@@ -112,10 +112,10 @@ class Forker:
     def __init__(self, control: Socket) -> None:
         self._control = control
         # The pid of process 1 of the next fork's namespace; 0 if there is none, or it is the fork itself.
-        self._first = 0
-        shared = mmap.mmap(-1, mmap.PAGESIZE)  # a fork notes here that it is isolated, then unmaps it
-        self._isolated = (ctypes.c_ubyte * mmap.PAGESIZE).from_buffer(shared)
-        self._unmap_shared = isolation.unmap_call(self._isolated)
+        self._init_pid = 0
+        shared_page = mmap.mmap(-1, mmap.PAGESIZE)  # a fork notes here that it is isolated, then unmaps it
+        self._isolated_flag = (ctypes.c_ubyte * mmap.PAGESIZE).from_buffer(shared_page)
+        self._unmap_shared = isolation.unmap_call(self._isolated_flag)
         self._server: Server | None = None
         isolation.call(*isolation.BLOCK_SIGNALS)
         gc.freeze()  # else a fork's collector would touch, and so copy, every page
@@ -130,7 +130,7 @@ class Forker:
         connection to the server.
         """
         message, fds = self._receive()
-        while message == GET_PROCESSES:  # a late question about the previous job
+        while message == GET_PROCESSES:  # the host asked about the previous job after it had ended
             message, fds = self._receive()
         job: Job = marshal.loads(message)
         server_arguments = job[-2]
@@ -138,9 +138,9 @@ class Forker:
             pid, arguments = self._fork(job, fds)
             if arguments is not None:
                 return arguments
-            process = pidfd_open(pid)
-            self._wait(process, pid, self._first or pid)
-            os.close(process)
+            pidfd = pidfd_open(pid)
+            self._wait(pidfd, pid, self._init_pid or pid)
+            os.close(pidfd)
             self._finish(self._take_down(pid, had_ended=True), fds)
             return None
         if self._server is not None and not self._server.serves(job):
@@ -152,16 +152,16 @@ class Forker:
                 return arguments
         server = self._server
         assert server is not None
-        connected = server.connect(fds)
-        pid, arguments = self._fork(job, connected)
+        fork_fds = server.connect(fds)
+        pid, arguments = self._fork(job, fork_fds)
         if arguments is not None:
             return arguments
-        _close(connected[-2:])
+        _close_all(fork_fds[-2:])  # the two pipes to the server, which the fork now has
         had_ended = False
-        self._wait(server.control.fileno(), pid, self._first or pid, server.pid)
-        while server.asks():
+        self._wait(server.control.fileno(), pid, self._init_pid or pid, server.pid)
+        while server.receive_question():
             had_ended = server.answer(pid, self._ready)
-            self._wait(server.control.fileno(), pid, self._first or pid, server.pid)
+            self._wait(server.control.fileno(), pid, self._init_pid or pid, server.pid)
         end = server.end(self._take_down(pid, had_ended=had_ended))
         if not server.alive:
             self._server = None
@@ -176,22 +176,22 @@ class Forker:
             control.detach()
             server_end.detach()
             return arguments
-        _close([null])
+        _close_all([null])
         server_end.close()
-        self._server = Server(pid, self._first, control, job)
+        self._server = Server(pid, self._init_pid, control, job)
         self._prepare(has_new_server=True)
         return None
 
     def _fork(self, job: Job, fds: list[int], *, is_server: bool = False) -> tuple[int, list[str] | None]:
         """Fork and isolate the fork. Returns its process id in the zygote, and the job's arguments in the fork."""
-        self._isolated[0] = 0
+        self._isolated_flag[0] = 0
         pid = os.fork()
         if pid != 0:
             return pid, None
         arguments, files, _, _, (_, _, _, niceness) = job
         try:
             _renumber(fds)
-            try:  # noqa: SIM105 - see `server`
+            try:  # noqa: SIM105 - importing contextlib would slow down the start
                 os.setpriority(os.PRIO_PROCESS, 0, niceness)
             except PermissionError:
                 pass  # the niceness of the zygote is higher already
@@ -201,7 +201,7 @@ class Forker:
             os.close(FILES_FD)
             self._drop_privileges(job)
             isolation.call(*isolation.UNBLOCK_SIGNALS)
-            self._isolated[0] = 1
+            self._isolated_flag[0] = 1
             isolation.call(*self._unmap_shared)
         except OSError as error:
             os.write(2, f"{error}\n".encode())
@@ -222,20 +222,20 @@ class Forker:
         """Wait until `fd` is ready. If the host asks for the job's processes meanwhile, send it pidfds of `pids`."""
         while fd not in self._ready((self._control.fileno(), fd)):
             self._receive()
-            processes = [pidfd_open(pid) for pid in pids]
-            send(self._control, PROCESSES, processes)
-            _close(processes)
+            pidfds = [pidfd_open(pid) for pid in pids]
+            send(self._control, PROCESSES, pidfds)
+            _close_all(pidfds)
 
     def _take_down(self, pid: int, *, had_ended: bool) -> Exit:
         """Kill what is left of a fork. Returns how it ended."""
         end = self._end_fork(pid)
         if not had_ended:
-            self._isolated[0] = 1  # the fork was killed, perhaps before it was isolated, which is not a failure
+            self._isolated_flag[0] = 1  # the fork was killed, perhaps before it was isolated, which is not a failure
         return end
 
     def _finish(self, end: Exit, fds: list[int]) -> None:
-        self._control.send(b"%d %d %d %d %d" % (*end, self._isolated[0], self._is_clean()))
-        _close(fds)  # only now, or the host would wake up twice: for the end of the streams and for the answer
+        self._control.send(b"%d %d %d %d %d" % (*end, self._isolated_flag[0], self._is_clean()))
+        _close_all(fds)  # after the answer, or the host would wake up twice: at the streams' EOF, and for the answer
         self._prepare()  # in advance, while the host evaluates the result
 
     def _ready(self, fds: tuple[int, ...], timeout_s: float | None = None) -> list[int]:
@@ -285,6 +285,6 @@ def _write_file(name: str, size: int) -> None:
     os.close(file)
 
 
-def _close(fds: Iterable[int]) -> None:
+def _close_all(fds: Iterable[int]) -> None:
     for fd in fds:
         os.close(fd)

@@ -46,10 +46,10 @@ class RunningZygote:
         control: the control socket, which is non-blocking.
         uid: user id of its forks; ``None`` if they keep the zygote's.
         outer_ids: user and group id of its forks outside the sandbox, if they get their own user namespace.
-        usable: whether it may get another job.
+        usable: whether it may be given another job.
         can_isolate: whether its forks can isolate themselves.
         pinned_cpu: the CPU that it is pinned to.
-        on_close: releases what it held.
+        on_close: releases its user id and its directory.
         workdir: the working directory of its forks.
         pid: the id of the child of `process`, once it is ready.
         answer_timeout_s: how long it may take to answer.
@@ -67,8 +67,8 @@ class RunningZygote:
     pid: int = 0
     answer_timeout_s: float = _ANSWER_TIMEOUT_S
     _niceness: int = 0  # the niceness of its session
-    _root: int | None = None  # a pidfd of process 1 of its sandbox
-    _asked: bool = False  # whether a request for the job's processes is still unanswered
+    _root_pidfd: int | None = None  # a pidfd of process 1 of its sandbox
+    _has_pending_request: bool = False  # whether a request for the job's processes is still unanswered
 
     def wait_until_ready(self, filter_program: bytes, confinement: Mapping[str, object] | None = None) -> None:
         """Send the system-call filter and any confinement settings, and wait until the zygote has started.
@@ -81,7 +81,7 @@ class RunningZygote:
             self.control.send(marshal.dumps(settings))
             if self._receive(_START_TIMEOUT_S)[0] == b"ready":
                 self.pid = proc.children(self.process.pid)[0]
-                self._root = pidfd_open(self.pid)
+                self._root_pidfd = pidfd_open(self.pid)
                 return
         except (OSError, IndexError, ZygoteFailed):
             pass
@@ -90,7 +90,7 @@ class RunningZygote:
         raise NoZygotes(last_line(stderr) or "it does not start")
 
     def pin(self, cpu: int) -> None:
-        """Pin the zygote and its forks to one CPU. They take turns, and waking a different CPU takes time."""
+        """Pin the zygote and its forks to one CPU. They run alternately, and waking another CPU is slow."""
         self.pinned_cpu = cpu
         for pid in proc.tree(self.process.pid):
             pin(pid, {cpu})
@@ -98,8 +98,8 @@ class RunningZygote:
     def fork(self, job: Job, fds: Sequence[int], niceness: int) -> None:
         """Send a job to the zygote, which forks to run it."""
         if niceness != self._niceness:
-            # The kernel also keeps a niceness for the whole session, which is the session of bwrap's child. Forks set
-            # their own.
+            # Set the autogroup niceness of the session that bwrap's child leads. Each fork sets the niceness of its
+            # own process.
             children = proc.children(self.process.pid)
             if all(proc.set_session_niceness(child, max(0, niceness)) for child in children):
                 self._niceness = niceness
@@ -115,19 +115,19 @@ class RunningZygote:
 
     def processes(self, number: int) -> list[int]:
         """The `number` pidfds of the job's processes. There are none if the job is over; call `result` then."""
-        if not self._asked:  # otherwise an earlier wait for the answer was interrupted
-            self._asked = True
+        if not self._has_pending_request:  # otherwise an earlier wait for the answer was interrupted
+            self._has_pending_request = True
             self._send(GET_PROCESSES)
         self._wait(self.answer_timeout_s)
         if self._peek() != PROCESSES:
             return []
-        _, received = self._receive()
-        self._asked = False
-        if len(received) != number:
-            for fd in received:
+        _, pidfds = self._receive()
+        self._has_pending_request = False
+        if len(pidfds) != number:
+            for fd in pidfds:
                 os.close(fd)
             raise ZygoteFailed("its processes can't be watched; too many files are open")
-        return received
+        return pidfds
 
     def result(self) -> tuple[int, float, float]:
         """How a fork ended: exit code or minus the signal, CPU seconds and peak memory in MiB."""
@@ -136,7 +136,7 @@ class RunningZygote:
             for fd in fds:
                 os.close(fd)
             message, fds = self._receive()
-        self._asked = False  # the zygote ignores a question that arrives too late
+        self._has_pending_request = False  # the zygote ignores a question that arrives too late
         try:
             status, cpu_us, peak_kb, isolated, clean = map(int, message.split())
         except ValueError:
@@ -148,17 +148,17 @@ class RunningZygote:
     def kill(self) -> None:
         """Kill the zygote and everything in its sandbox. `close` waits until they have ended."""
         self.control.close()
-        if self._root is not None:
-            kill_process(self._root)
+        if self._root_pidfd is not None:
+            kill_process(self._root_pidfd)
 
     def close(self) -> None:
         """Kill the zygote and everything in its sandbox, wait for their end, and release its resources."""
         self.kill()
         kill_and_reap(self.process)
-        if self._root is not None:
+        if self._root_pidfd is not None:
             with contextlib.suppress(ChildProcessError):  # bwrap has reaped it
-                pidfd_wait(self._root)
-            os.close(self._root)
+                pidfd_wait(self._root_pidfd)
+            os.close(self._root_pidfd)
         for stream in (self.process.stdin, self.process.stdout, self.process.stderr):
             if stream is not None:
                 stream.close()

@@ -5,13 +5,13 @@ each fork gets what bubblewrap gives a command: its own process, mount and IPC n
 `/dev/shm`, a `/proc` that shows only its own processes, limits, a user id without privileges, and the system-call
 filter. All of this ends with the fork. The functions raise OSError if the kernel refuses.
 
-Process 1 of a namespace is one of two things. Either it only waits and shares the memory of the zygote, which costs
-next to nothing. Or it is the fork itself, which starts the program. When process 1 is killed, the kernel ends
-everything left in the namespace.
+Process 1 of a fork's PID namespace is one of two things. Either it is an idle process that shares the zygote's memory,
+which costs next to nothing. Or it is the fork itself, which starts the program. When process 1 is killed, the kernel
+ends everything left in the namespace.
 
-Limits: with a process 1 that only waits, the parent of a fork has the process id 0, and the fork may be pinned to one
+Limits: with an idle process 1, the parent of a fork has the process id 0, and the fork may be pinned to one
 CPU. Forks share the zygote's network namespace, so a fork can read in /proc/net how much earlier ones have sent.
-With a process 1 that only waits, forks also share the zygote's session, and each can lower the priority of that session
+With an idle process 1, forks also share the zygote's session, and each can lower the priority of that session
 (autogroup) for later ones. Forks have the niceness of the host, unless the niceness of the zygote itself is changed.
 """
 
@@ -21,7 +21,7 @@ import ctypes
 import os
 import resource
 
-TYPE_CHECKING = False  # importing typing takes longer than all that is done here
+TYPE_CHECKING = False  # importing `typing` would slow down the zygote's start
 if TYPE_CHECKING:
     from typing import Any
 
@@ -56,14 +56,14 @@ _STACK_BYTES = 16384
 _STACK_ALIGNMENT = 16
 _INSTRUCTION_BYTES = 8
 
-# Functions of the C library, some with arguments for `call`. What forks use is looked up and created here once, because
-# each fork would have to do it again, and would copy the memory that this changes.
+# C library functions. The tuples are a function and its arguments, for `call`. They are built once here, because
+# building them in each fork would take time and copy memory pages.
 _libc = ctypes.CDLL(None)
 _libc.__errno_location.restype = ctypes.POINTER(ctypes.c_int)
 _mount = _libc.mount
 _unshare = _libc.unshare
 prctl = _libc.prctl
-_HARDENED = _MS_NOSUID | _MS_NODEV
+_SAFE_MOUNT_FLAGS = _MS_NOSUID | _MS_NODEV
 _capability_header = (ctypes.c_uint32 * 2)(_LINUX_CAPABILITY_VERSION_3, 0)
 _DROP_CAPABILITIES = _libc.capset, _capability_header, (ctypes.c_uint32 * 6)()
 # Forbid or allow other processes of the same user to inspect this one.
@@ -72,7 +72,7 @@ DUMPABLE = prctl, _PR_SET_DUMPABLE, 1, 0, 0, 0
 _all_signals = (ctypes.c_ubyte * _SIGNAL_SET_BYTES)(*[0xFF] * _SIGNAL_SET_BYTES)
 BLOCK_SIGNALS = _libc.sigprocmask, _SIG_BLOCK, _all_signals, None
 UNBLOCK_SIGNALS = _libc.sigprocmask, _SIG_UNBLOCK, _all_signals, None
-# The stack of every waiting process 1; they can share it because none ever returns.
+# The stack of every idle process 1. They can share it because none ever returns.
 _stack = ctypes.create_string_buffer(_STACK_BYTES)
 
 
@@ -104,9 +104,9 @@ def unmap_call(memory: ctypes.Array[Any]) -> tuple[Any, ...]:
 def enter_namespaces(tmp_size: bytes) -> None:
     """Enter new mount and IPC namespaces, with an empty ``/tmp`` of that size and the fork's own ``/proc``."""
     call(_unshare, _CLONE_NEWNS | _CLONE_NEWIPC)
-    call(_mount, b"tmpfs", b"/tmp", b"tmpfs", _HARDENED, b"mode=1777,size=" + tmp_size)
-    call(_mount, b"tmpfs", b"/dev/shm", b"tmpfs", _HARDENED, b"mode=1777,size=1048576")
-    call(_mount, b"proc", b"/proc", b"proc", _HARDENED | _MS_NOEXEC, b"")
+    call(_mount, b"tmpfs", b"/tmp", b"tmpfs", _SAFE_MOUNT_FLAGS, b"mode=1777,size=" + tmp_size)
+    call(_mount, b"tmpfs", b"/dev/shm", b"tmpfs", _SAFE_MOUNT_FLAGS, b"mode=1777,size=1048576")
+    call(_mount, b"proc", b"/proc", b"proc", _SAFE_MOUNT_FLAGS | _MS_NOEXEC, b"")
     os.chdir("/tmp")
 
 
@@ -142,10 +142,10 @@ def _enter_user_namespace(uid: int, gid: int) -> None:
     descriptors, although it is not dumpable.
     """
     own = os.open("/proc/self", os.O_PATH | os.O_DIRECTORY)
-    call(_mount, b"tmpfs", b"/proc/1", b"tmpfs", _HARDENED | _MS_RDONLY, b"size=4096,mode=0555")
+    call(_mount, b"tmpfs", b"/proc/1", b"tmpfs", _SAFE_MOUNT_FLAGS | _MS_RDONLY, b"size=4096,mode=0555")
     call(_unshare, _CLONE_NEWUSER)
     call(*DUMPABLE)  # otherwise it would not own its files in /proc/self
-    empty_bounding_set()  # a new user namespace fills it again
+    empty_bounding_set()  # a new user namespace starts with a full bounding set
     for name, content in (("setgroups", "deny"), ("uid_map", f"{uid} 0 1"), ("gid_map", f"{gid} 0 1")):
         fd = os.open(name, os.O_WRONLY, dir_fd=own)
         os.write(fd, content.encode())
@@ -156,25 +156,25 @@ def _enter_user_namespace(uid: int, gid: int) -> None:
 def call(function: Any, *arguments: Any) -> None:
     """Call a function of the C library, and raise OSError unless it returns 0."""
     if function(*arguments) != 0:
-        number = _libc.__errno_location()[0]  # if ctypes kept track of it, every call would be slower
+        number = _libc.__errno_location()[0]  # ctypes' use_errno would slow down every call
         raise OSError(number, f"{function.__name__}: {os.strerror(number)}")
 
 
-def new_namespace(own: int, *, as_first: bool) -> int:
+def new_namespace(own: int, *, fork_is_init: bool) -> int:
     """Put later forks into a new PID namespace.
 
-    Its process 1 is the next fork, or a process that only waits and leads a process group. The caller must have blocked
-    all signals. The waiting process inherits that, and needs it because programs in the namespace may send it signals.
+    Its process 1 is the next fork if `fork_is_init`, else an idle process that leads a process group. The caller must
+    have blocked all signals. The idle process inherits that mask, because programs in the namespace may signal it.
 
     Args:
-        own: a descriptor of the namespace that this process is in; the new one is made from there.
+        own: a descriptor of this process's own PID namespace, which becomes the parent of the new one.
 
     Returns:
-        The process id of the process 1 that waits; 0 if `as_first`.
+        The process id of the idle process 1; 0 if `fork_is_init`.
     """
     call(_libc.setns, own, _CLONE_NEWPID)
     call(_unshare, _CLONE_NEWPID)
-    if as_first:
+    if fork_is_init:
         return 0
     _libc.signal(_SIGCHLD, _SIG_IGN)  # process 1 inherits this, so that its orphans are reaped
     stack_top = ctypes.byref(_stack, _STACK_BYTES - _STACK_ALIGNMENT)  # a stack grows downwards

@@ -34,10 +34,10 @@ if TYPE_CHECKING:
     from halo_forge.sandbox.zygote.messages import Job
 
 
-# Bytes in a message: its fixed part, and the overhead of each string, such as a file's size.
+# For estimating a message's size: the bytes of its fixed part, and the overhead of each string.
 _FIXED_BYTES, _SIZE_BYTES = 4096, 24
 _MARK = "halo-forge"  # prefix of the socket names that mark CPUs as in use
-_RANDOM = random.Random()  # the shared generator may be seeded for a training, and must not advance
+_RANDOM = random.Random()  # training may seed the global generator, so we must not draw from it
 _PID = re.compile(r"^Pid:\s*([1-9]\d*)$", re.MULTILINE)  # "Pid: 4711"; it is -1 once the process has ended
 
 
@@ -75,14 +75,14 @@ class ForkedProcess:
         command, kind = self._command, self._kind
         files = {name: content for name, content in command.files.items() if name not in kind.start.files}
         argument_fds = list(self._fds.inherited)
-        if command.uses_server:  # the arguments then name two pipes
+        if command.uses_server:  # the last two arguments are the pipes from and to the zygote's server
             argv = [*kind.client, str(FIRST_NAMED), str(FIRST_NAMED + 1)]
         else:
             argv = self._fds.argv(FIRST_NAMED)[len(kind.replaces) :]
             if kind.runs_programs:
                 variables = [f"{name}={value}" for name, value in environment(command, self._zygote.workdir).items()]
                 argv = [str(len(variables)), *variables, *argv]
-        files_fd = self._fds.memory_file("files", b"".join(files.values())) if files else streams[0]
+        files_fd = self._fds.memory_file("files", b"".join(files.values())) if files else streams[0]  # else a filler
         niceness = os.getpriority(os.PRIO_PROCESS, 0)
         if command.niceness:
             niceness = max(niceness, command.niceness)
@@ -97,10 +97,10 @@ class ForkedProcess:
         self._zygote.fork(job, [*streams, files_fd, *argument_fds], niceness)
 
     @functools.cached_property
-    def _processes(self) -> list[int]:
+    def _pidfds(self) -> list[int]:
         """Pidfds of the fork, of process 1 of its namespace, and of the server if one takes part.
 
-        There are none if the job is over. They are requested late, because most jobs are over by then.
+        The list is empty if the job is over. They are requested lazily, because most jobs end before they are needed.
         """
         number = 3 if self._command.uses_server and self._kind.server else 2
         processes = [] if self._zygote.is_over() else self._zygote.processes(number)
@@ -111,23 +111,23 @@ class ForkedProcess:
     @functools.cached_property
     def root(self) -> int | None:
         """The id of the job's root process. It is only looked up for jobs that take a while."""
-        return _pid_of(self._processes[0]) if self._processes else None
+        return _pid_of(self._pidfds[0]) if self._pidfds else None
 
     @property
-    def measured(self) -> Sequence[int]:
+    def measured_pids(self) -> Sequence[int]:
         """The processes whose time and memory count for the job, with their descendants.
 
-        Orphans are children of process 1, which has no memory of its own if it only waits.
+        Orphans are children of process 1. That process is left out, because an idle one shares the zygote's memory.
         """
         if self._zygote.is_over() or self.root is None:
             return ()
-        first = _pid_of(self._processes[1])
+        first = _pid_of(self._pidfds[1])
         return self.root, *([] if first is None else proc.children(first))
 
     @property
     def shared(self) -> Sequence[int]:
         """The processes that the job shares with other jobs: at most the zygote's server."""
-        return [server for fd in self._processes[2:] if (server := _pid_of(fd)) is not None]
+        return [server for fd in self._pidfds[2:] if (server := _pid_of(fd)) is not None]
 
     def find_root(self) -> None:
         """Do nothing. Unlike a `SpawnedProcess`, a fork has no status output that names its root process."""
@@ -136,7 +136,7 @@ class ForkedProcess:
         """Kill the job, and with it everything in the fork's namespace."""
         if not self._zygote.is_over():
             # Kill the server first. Otherwise it could see the fork end and take that for the fork's own exit.
-            for fd in reversed(self._processes[1:]):
+            for fd in reversed(self._pidfds[1:]):
                 kill_process(fd)
         self.status, *self._usage = self._zygote.result()
 
@@ -173,8 +173,8 @@ class ZygotePool:
     usable: bool = True
     _idle: dict[Zygote, list[RunningZygote]] = field(default_factory=dict)
     _uses: Counter[Zygote] = field(default_factory=Counter)
-    _jobs: Counter[int] = field(default_factory=Counter)  # running jobs, by the CPU they are pinned to
-    _owner: int = field(default_factory=os.getpid)
+    _jobs_by_cpu: Counter[int] = field(default_factory=Counter)  # running jobs, by the CPU they are pinned to
+    _owner_pid: int = field(default_factory=os.getpid)
     _lock: threading.Lock = field(default_factory=threading.Lock)
     # bwrap ends with the thread that started it, but a zygote may outlive the thread that first needs it. So zygotes
     # are started by these threads, which live until the executor is shut down.
@@ -188,7 +188,7 @@ class ZygotePool:
             NoZygotes: it can't be started.
             JudgeError: this process is a fork of the one that made this object.
         """
-        if os.getpid() != self._owner:  # both processes would use the same zygotes
+        if os.getpid() != self._owner_pid:  # both processes would use the same zygotes
             raise JudgeError("a sandbox can't be used on the other side of a fork; open another one there")
         zygote = self._take(kind)
         try:
@@ -205,7 +205,7 @@ class ZygotePool:
             if not reusable:
                 zygote.close()
 
-    def are_worthwhile(self, kind: Zygote, command: Command) -> bool:
+    def should_use_zygote(self, kind: Zygote, command: Command) -> bool:
         """Count `command` as a use of this kind of zygote, and return whether the uses justify starting one.
 
         The answer is always no if the command does not fit into one message.
@@ -221,13 +221,13 @@ class ZygotePool:
 
         In a fork of the process that made this object, nothing is stopped.
         """
-        if os.getpid() != self._owner:
+        if os.getpid() != self._owner_pid:
             return False
         with self._lock:
             first, self.usable = self.usable, False
             idle = [zygote for zygotes in self._idle.values() for zygote in zygotes]
             self._idle.clear()
-        for zygote in idle:  # all of them first, so that they end in parallel
+        for zygote in idle:  # kill all before waiting for any, so that they end in parallel
             zygote.kill()
         for zygote in idle:
             zygote.close()
@@ -240,24 +240,26 @@ class ZygotePool:
                 raise NoZygotes("they were sent away")
             if idle := self._idle.get(kind):
                 return idle.pop()
-            starting = self._starter.submit(self.start, kind)
+            start_future = self._starter.submit(self.start, kind)
         try:
-            return starting.result()
+            return start_future.result()
         except BaseException:  # perhaps only the wait was interrupted, and the zygote still starts
-            starting.add_done_callback(self._stop_started)
+            start_future.add_done_callback(self._close_when_started)
             raise
 
     @contextlib.contextmanager
     def _pinned(self, zygote: RunningZygote) -> Iterator[None]:
-        """Pin a zygote and this thread to the least used CPU for one job. They take turns, so one CPU is enough.
+        """Pin a zygote and this thread to the least used CPU for one job. They run alternately, so one CPU is enough.
 
         The choice is made for each job, because an idle zygote must not keep others from using a CPU.
         """
         allowed = os.sched_getaffinity(0)
         with self._lock:
-            fewest = min(self._jobs[number] for number in allowed)
-            cpu, mark = _claim([number for number in allowed if self._jobs[number] == fewest], zygote.pinned_cpu)
-            self._jobs[cpu] += 1
+            fewest_jobs = min(self._jobs_by_cpu[number] for number in allowed)
+            cpu, claim = _claim_cpu(
+                [number for number in allowed if self._jobs_by_cpu[number] == fewest_jobs], zygote.pinned_cpu
+            )
+            self._jobs_by_cpu[cpu] += 1
         try:
             if cpu != zygote.pinned_cpu:
                 zygote.pin(cpu)
@@ -267,28 +269,28 @@ class ZygotePool:
             if os.sched_getaffinity(0) == {cpu}:  # otherwise other code has changed it
                 pin(0, allowed)
             with self._lock:
-                self._jobs[cpu] -= 1
-                if mark is not None:
-                    mark.close()
+                self._jobs_by_cpu[cpu] -= 1
+                if claim is not None:
+                    claim.close()
 
-    def _stop_started(self, starting: Future[RunningZygote]) -> None:
-        if not starting.cancelled() and starting.exception() is None:
-            starting.result().close()
+    def _close_when_started(self, start_future: Future[RunningZygote]) -> None:
+        if not start_future.cancelled() and start_future.exception() is None:
+            start_future.result().close()
 
 
-def _claim(cpus: list[int], preferred: int | None) -> tuple[int, socket.socket | None]:
+def _claim_cpu(cpus: list[int], preferred: int | None) -> tuple[int, socket.socket | None]:
     """Claim one of `cpus`, if possible one that no other process has. Returns it and the socket that holds the claim.
 
-    Several ranks of a training, or judges of a cluster, would otherwise share CPUs and leave others idle.
+    Several training ranks or judge processes on one machine would otherwise share CPUs and leave others idle.
     """
     order = sorted(cpus, key=lambda number: (number != preferred, _RANDOM.random()))
     try:
-        mark = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
+        claim = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
     except OSError:  # no free descriptor; the job reports that itself
         return order[0], None
     for number in order:
         with contextlib.suppress(OSError):
-            mark.bind(f"\0{_MARK}-{number}")  # an abstract name: no file, and free again when this process has ended
-            return number, mark
-    mark.close()
+            claim.bind(f"\0{_MARK}-{number}")  # an abstract name: no file, and free again when this process has ended
+            return number, claim
+    claim.close()
     return order[0], None

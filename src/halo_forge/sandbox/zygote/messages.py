@@ -11,7 +11,7 @@ import select
 from _socket import CMSG_SPACE, SCM_RIGHTS, SOL_SOCKET
 from sys import byteorder
 
-TYPE_CHECKING = False  # importing typing takes longer than all that is done here
+TYPE_CHECKING = False  # importing `typing` would slow down the zygote's start
 if TYPE_CHECKING:
     from _socket import socket as Socket
     from collections.abc import Sequence
@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     ]
 
 MAX_BYTES = 65536  # maximum size of one message
-STDERR, FILES_FD, FIRST_NAMED = 2, 3, 4  # positions among a job's descriptors; the last is the first for its arguments
+STDERR, FILES_FD, FIRST_NAMED = 2, 3, 4  # indexes in a job's descriptors; those named in argv start at the last
 
 GET_PROCESSES = b"which"  # halo-forge asks for pidfds of the running job's processes
 PROCESSES = b"these"  # the zygote's answer, with the pidfds attached

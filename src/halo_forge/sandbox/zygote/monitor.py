@@ -18,7 +18,7 @@ from .process_calls import ProcessCalls
 from .socket_calls import SocketCalls
 from .view import View
 
-TYPE_CHECKING = False  # importing typing takes longer than all that is done here
+TYPE_CHECKING = False  # importing `typing` would slow down the zygote's start
 if TYPE_CHECKING:
     from collections.abc import Callable
 
@@ -34,7 +34,7 @@ class Monitor:
         numbers: name -> number of the calls that the filter stops.
         root_pids: returns the job's first process and its orphans.
         aliases: real path -> the path that jobs see, such as /workspace. Only a workspace has any.
-        token: see `Restarter`.
+        token: the secret with which a restarted call passes the seccomp filter; see `Restarter`.
 
     Attributes:
         listener: becomes readable when a call waits; -1 between jobs.
@@ -61,7 +61,7 @@ class Monitor:
         self._handlers = {number: handlers[name] for name, number in numbers.items()}
         self._caller = Caller(self.listener)
         self._memory_changing_calls = {numbers.get(name) for name in ("clone", "fork", "vfork", "execve", "execveat")}
-        self._undelivered: dict[int, tuple[int, tuple[int, ...]]] = {}  # thread -> a call done but not answered
+        self._undelivered: dict[int, tuple[int, tuple[int, ...]]] = {}  # thread -> call performed, but not answered
 
     def listen(self, listener: int) -> None:
         """Start monitoring a new job, given the listener descriptor of its seccomp filter."""
@@ -69,13 +69,12 @@ class Monitor:
         self._view.forget_directories()
         self.listener = listener
         self._caller = Caller(listener)
-        try:  # noqa: SIM105 - importing contextlib takes longer than all that is done here
+        try:  # noqa: SIM105 - importing contextlib would slow down the zygote's start
             ioctl(listener, _SET_FLAGS, _SYNC_WAKE_UP)  # caller and monitor take turns on one CPU
         except OSError:
             pass  # before Linux 6.6
 
     def stop(self) -> None:
-        """Stop listening."""
         if self.listener >= 0:
             os.close(self.listener)
             self.listener = -1
@@ -88,7 +87,7 @@ class Monitor:
         try:
             caller.receive()
         except OSError:
-            return  # it was interrupted
+            return  # the call was interrupted
         call = caller.number, caller.arguments
         result: int | None = None
         error_number = 0

@@ -13,7 +13,7 @@ from . import isolation
 from .forking import Forker
 from .server import SIGKILL, reap
 
-TYPE_CHECKING = False  # importing typing takes longer than all that is done here
+TYPE_CHECKING = False  # importing `typing` would slow down the zygote's start
 if TYPE_CHECKING:
     from _socket import socket as Socket
 
@@ -21,32 +21,32 @@ if TYPE_CHECKING:
     from .server import Exit
 
 _SOCKSTAT_BYTES = 4096
-_SOCKET_CHECKS, _SOCKET_CHECK_EVERY_S = 40, 0.005  # because the kernel frees some sockets with a short delay
+_SOCKET_CHECKS, _SOCKET_CHECK_EVERY_S = 40, 0.005  # retries, as the kernel frees some sockets after a delay
 
 
 class NamespacedForker(Forker):
     """A zygote that isolates each fork in new Linux namespaces.
 
-    With `as_first`, the fork is process 1 of its PID namespace. Otherwise an idle process is, whose id is `_first`.
+    With `fork_is_init`, the fork is process 1 of its PID namespace. Otherwise the idle process `_init_pid` is.
     """
 
-    def __init__(self, control: Socket, program: bytes, *, as_first: bool) -> None:
-        self._as_first = as_first
+    def __init__(self, control: Socket, program: bytes, *, fork_is_init: bool) -> None:
+        self._fork_is_init = fork_is_init
         self._filter = isolation.filter_call(program)
         isolation.empty_bounding_set()
-        self._namespace = os.open("/proc/self/ns/pid", os.O_RDONLY)
-        self._sockstat = os.open("/proc/self/net/sockstat", os.O_RDONLY)
-        self._sockets = self._count_sockets()
+        self._pid_namespace_fd = os.open("/proc/self/ns/pid", os.O_RDONLY)
+        self._sockstat_fd = os.open("/proc/self/net/sockstat", os.O_RDONLY)
+        self._socket_count = self._count_sockets()
         isolation.call(*isolation.NOT_DUMPABLE)  # process 1 of each fork shares all memory with this one
         super().__init__(control)
 
     def _prepare(self, *, has_new_server: bool = False) -> None:
         if has_new_server:
-            self._sockets = self._count_sockets()
-        self._first = isolation.new_namespace(self._namespace, as_first=self._as_first)
+            self._socket_count = self._count_sockets()
+        self._init_pid = isolation.new_namespace(self._pid_namespace_fd, fork_is_init=self._fork_is_init)
 
     def _enter(self, job: Job) -> None:
-        if self._first:
+        if self._init_pid:
             os.setpgid(0, 1)  # so that a signal to its process group does not reach the zygote
         else:
             os.setsid()
@@ -57,24 +57,24 @@ class NamespacedForker(Forker):
         isolation.drop_privileges(uid, outer_ids, rlimits, self._filter)
 
     def _end_fork(self, pid: int) -> Exit:
-        if self._first:
-            os.kill(self._first, SIGKILL)
+        if self._init_pid:
+            os.kill(self._init_pid, SIGKILL)
         end = reap(pid)
-        if self._first:
-            os.waitpid(self._first, 0)
+        if self._init_pid:
+            os.waitpid(self._init_pid, 0)
         return end
 
     def _is_clean(self) -> bool:
-        """Whether the ended fork left no sockets behind. A socket that was sent through itself outlives its process."""
+        """Whether the ended fork left no sockets behind. One sent over itself (SCM_RIGHTS) outlives its process."""
         for _ in range(_SOCKET_CHECKS):
             remaining = self._count_sockets()
-            if remaining <= self._sockets:
-                self._sockets = remaining
+            if remaining <= self._socket_count:
+                self._socket_count = remaining
                 return True
             time.sleep(_SOCKET_CHECK_EVERY_S)
         return False
 
     def _count_sockets(self) -> int:
         """The number of sockets, including connections in TIME-WAIT, which keep a port for a minute after they end."""
-        fields = os.pread(self._sockstat, _SOCKSTAT_BYTES, 0).split()  # "sockets: used 3 TCP: inuse 0 orphan 0 tw 1"
+        fields = os.pread(self._sockstat_fd, _SOCKSTAT_BYTES, 0).split()  # "sockets: used 3 TCP: inuse 0 orphan 0 tw 1"
         return int(fields[fields.index(b"used") + 1]) + int(fields[fields.index(b"tw") + 1])

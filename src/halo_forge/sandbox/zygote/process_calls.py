@@ -1,6 +1,6 @@
 """Checks the system calls with which a program (a job) in the confined sandbox starts, signals or affects processes.
 
-This runs in the monitor, the trusted process to which seccomp passes those calls (`monitor`). It is a subreaper, so
+This runs in the monitor, the trusted process to which seccomp passes those calls (`monitor`). That is a subreaper, so
 every process of a job descends from it, and none starts without its consent. So it can limit their number, and can kill
 them all, however quickly they try to fork.
 """
@@ -13,7 +13,7 @@ from sys import byteorder
 
 from .caller import CONTINUE, error, field, read_file, signed
 
-TYPE_CHECKING = False  # importing typing takes longer than all that is done here
+TYPE_CHECKING = False  # importing `typing` would slow down the zygote's start
 if TYPE_CHECKING:
     from collections.abc import Callable
 
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 HOST_NAME = "sandbox"
 _SIGKILL = 9
 _SA_RESTART = 0x10000000
-_WORD_BYTES, _NAME_BYTES = 8, 65  # of a field of struct sigaction, and of struct utsname
+_WORD_BYTES, _NAME_BYTES = 8, 65  # field sizes in struct sigaction and in struct utsname
 _ALL_CHILDREN = 0x40000000  # __WALL
 
 
@@ -35,19 +35,19 @@ class ProcessCalls:
 
     def __init__(self, root_pids: Callable[[], list[int]]) -> None:
         self._root_pids = root_pids
-        self._first = self._max_threads = self._threads = 0
+        self._first_pid = self._max_threads = self._threads = 0
         # Cached, because checking that these threads still exist is much quicker than finding them.
-        self._counted: list[int] = []
+        self._counted_threads: list[int] = []
 
     def begin(self, first: int, max_threads: int) -> None:
         """Start tracking the job whose first process is `first`. It may have `max_threads` processes and threads."""
-        self._first, self._max_threads, self._threads = first, max_threads, 1
-        self._counted = []
+        self._first_pid, self._max_threads, self._threads = first, max_threads, 1
+        self._counted_threads = []
 
     def reap_orphans(self) -> None:
         """Reap the orphans that have ended, as process 1 would."""
         for pid in self._root_pids():
-            if pid != self._first:
+            if pid != self._first_pid:
                 os.waitpid(pid, os.WNOHANG | _ALL_CHILDREN)
 
     def is_member(self, pid: int) -> bool:
@@ -60,15 +60,15 @@ class ProcessCalls:
                     return True
                 pid = int(field(status, b"PPid"))
         except (OSError, IndexError):
-            pass  # it has ended
+            pass  # the process has ended
         return False
 
     def clone(self, *_: object) -> int:
-        if self._threads >= self._max_threads:  # the monitor does not see threads exit, so count again
-            if len(self._counted) < self._max_threads or not all(map(_group, self._counted)):
+        if self._threads >= self._max_threads:  # an upper bound, as the monitor sees no exits; so recount
+            if len(self._counted_threads) < self._max_threads or not all(map(_process_group, self._counted_threads)):
                 self.reap_orphans()
-                self._counted = [int(thread) for pid in self._members() for thread in _threads(pid)]
-            self._threads = len(self._counted)
+                self._counted_threads = [int(thread) for pid in self._members() for thread in _threads(pid)]
+            self._threads = len(self._counted_threads)
             if self._threads >= self._max_threads:
                 raise error(errno.EAGAIN)
         self._threads += 1
@@ -77,21 +77,21 @@ class ProcessCalls:
     def kill(self, caller: Caller, target: int, number: int, *_: int) -> int:
         pid = signed(target)
         if pid >= 0:  # 0 is the caller's group, which lies within the job's own session
-            return self._on_process(caller, pid)
+            return self._allow_within_job(caller, pid)
         if pid == -1:  # every process that the caller may signal
             others = set(self._members()) - {int(caller.status(b"Tgid"))}
-            if not [member for member in others if _signal(member, signed(number))]:
+            if not [member for member in others if _try_signal(member, signed(number))]:
                 raise error(errno.ESRCH)
             return 0
-        if -pid not in map(_group, self._members()):
+        if -pid not in map(_process_group, self._members()):
             raise error(errno.ESRCH)
         return CONTINUE
 
-    def _on_process(self, caller: Caller, target: int, *_: int) -> int:
+    def _allow_within_job(self, caller: Caller, target: int, *_: int) -> int:
         """Allow a call whose first argument is a process or thread of the job."""
         pid = signed(target)
         if pid in (1, os.getpid()):
-            return 0  # like process 1 of a namespace, the monitor is not affected
+            return 0  # ignore the call, as the kernel does for signals to process 1 of a namespace
         if pid not in (0, caller.thread) and not self.is_member(pid):
             raise error(errno.ESRCH)
         return CONTINUE
@@ -99,7 +99,7 @@ class ProcessCalls:
     def setpriority(self, caller: Caller, which: int, who: int, *_: int) -> int:
         if signed(which) != os.PRIO_PROCESS:
             raise error(errno.EPERM)
-        return self._on_process(caller, who)
+        return self._allow_within_job(caller, who)
 
     def rt_sigaction(self, caller: Caller, _sigchld: int, action: int, *_: int) -> int:
         """Add SA_RESTART to a SIGCHLD handler that a program installs, so that interrupted system calls restart.
@@ -122,7 +122,7 @@ class ProcessCalls:
         scheduling = ("sched_setaffinity", "sched_setattr", "sched_setparam", "sched_setscheduler")
         return {
             **dict.fromkeys(("clone", "fork", "vfork"), self.clone),
-            **dict.fromkeys(signals + scheduling, self._on_process),
+            **dict.fromkeys(signals + scheduling, self._allow_within_job),
             **{name: getattr(self, name) for name in ("kill", "setpriority", "rt_sigaction", "uname")},
         }
 
@@ -137,18 +137,15 @@ def children(pid: int) -> list[int]:
     """The children of a process, including zombies."""
     pids: list[int] = []
     for thread in _threads(pid):
-        try:  # noqa: SIM105 - importing contextlib takes longer than all that is done here
+        try:  # noqa: SIM105 - importing contextlib would slow down the zygote's start
             pids += map(int, read_file(b"/proc/%d/task/%s/children" % (pid, thread)).split())
         except OSError:
-            pass  # it has ended
+            pass  # the thread has ended
     return pids
 
 
 def end_processes(root_pids: Callable[[], list[int]]) -> None:
-    """Kill and reap the children that `root_pids` returns, until there are none.
-
-    Their orphans are adopted and killed next.
-    """
+    """Kill and reap the children that `root_pids` returns, and then their adopted orphans, until none is left."""
     while pids := root_pids():
         for pid in pids:
             os.kill(pid, _SIGKILL)
@@ -163,7 +160,7 @@ def _threads(pid: int) -> list[bytes]:
         return []
 
 
-def _signal(pid: int, number: int) -> bool:
+def _try_signal(pid: int, number: int) -> bool:
     try:
         os.kill(pid, number)
     except ProcessLookupError:
@@ -171,7 +168,7 @@ def _signal(pid: int, number: int) -> bool:
     return True
 
 
-def _group(pid: int) -> int:
+def _process_group(pid: int) -> int:
     """The process group of a process or thread; 0 if it has ended."""
     try:
         return os.getpgid(pid)

@@ -1,4 +1,4 @@
-"""Makes a sandboxed program's chdir or execve start again with other arguments, for `alias_calls`.
+"""Makes a sandboxed program's chdir or execve restart with other arguments, for `alias_calls`.
 
 This runs in the monitor, the trusted process that answers the program's system calls (`monitor`). It can't change
 directory or exec for a caller, and seccomp can't change the arguments of a call. So the monitor traces the calling
@@ -19,7 +19,7 @@ from sys import byteorder
 from .caller import ANSWERED, error
 from .syscalls import syscall
 
-TYPE_CHECKING = False  # importing typing takes longer than all that is done here
+TYPE_CHECKING = False  # importing `typing` would slow down the zygote's start
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
@@ -32,19 +32,19 @@ WORD_BYTES = 8
 if os.uname().machine == "x86_64":
     _PTRACE = 101
     _REGISTER_COUNT = 27
-    _FIRST = 14  # rdi
-    _SECOND = 13  # rsi
-    _SIXTH = 8  # r9
+    _FIRST_ARGUMENT = 14  # rdi
+    _SECOND_ARGUMENT = 13  # rsi
+    _SIXTH_ARGUMENT = 8  # r9
     _RESULT = 10  # rax
-    _STACK = 19  # rsp
+    _STACK_POINTER = 19  # rsp
 else:  # aarch64
     _PTRACE = 117
     _REGISTER_COUNT = 34
-    _FIRST = 0
-    _SECOND = 1
-    _SIXTH = 5
+    _FIRST_ARGUMENT = 0
+    _SECOND_ARGUMENT = 1
+    _SIXTH_ARGUMENT = 5
     _RESULT = 0
-    _STACK = 31
+    _STACK_POINTER = 31
 _Registers = ctypes.c_uint64 * _REGISTER_COUNT
 
 # Requests of ptrace, and their options
@@ -57,11 +57,11 @@ _INTERRUPT = 0x4207
 _GENERAL_REGISTERS = 1  # NT_PRSTATUS
 _MARK_SYSCALL_STOPS = 1  # PTRACE_O_TRACESYSGOOD
 
-# Why a thread has stopped. A lower number is that of a signal.
+# Why a thread has stopped. Any lower value is the number of a signal.
 _AT_SYSCALL = SIGTRAP | 0x80
 _INTERRUPTED = SIGTRAP | 0x8000
 
-_ERESTARTNOINTR = 513  # on the way back to the program, the kernel turns this error into a new start of the call
+_ERESTARTNOINTR = 513  # a kernel-internal error number that makes the kernel restart the call
 _RED_ZONE_BYTES = 128  # below the stack pointer; functions may use it
 _ALL_CHILDREN = 0x40000000  # __WALL
 _POLL_EVERY_S = 0.05
@@ -84,27 +84,27 @@ class Restarter:
         """Let the kernel perform the caller's chdir or execve with `path`, and with `argv` if there is one.
 
         Args:
-            argv: new strings, and addresses of strings that the caller has.
+            argv: new strings, or addresses of strings that are already in the caller's memory.
         """
         thread = caller.thread
         process = int(caller.status(b"Tgid"))
         _ptrace(_SEIZE, thread, 0, _MARK_SYSCALL_STOPS)
         is_waiting = caller.is_waiting()  # otherwise a signal came first, and the thread may be anywhere
-        stop = 0
+        stop_reason = 0
         try:
             _ptrace(_INTERRUPT, thread)
-            try:  # noqa: SIM105 - importing contextlib takes longer than all that is done here
+            try:  # noqa: SIM105 - importing contextlib would slow down the zygote's start
                 caller.answer(0, _ERESTARTNOINTR)
             except OSError:
-                pass  # before Linux 5.19, the interruption has ended its wait, to the same effect
-            thread, stop = self._wait(thread, process)
-            if is_waiting and stop == _INTERRUPTED:
+                pass  # before Linux 5.19, the interrupt has already aborted the call, which also restarts it
+            thread, stop_reason = self._wait(thread, process)
+            if is_waiting and stop_reason == _INTERRUPTED:
                 _ptrace(_SYSCALL, thread)  # let it run until it enters the call again
-                thread, stop = self._wait(thread, process)
-            if stop == _AT_SYSCALL:
+                thread, stop_reason = self._wait(thread, process)
+            if stop_reason == _AT_SYSCALL:
                 thread = self._perform(caller, process, path, argv)
             # If a signal has stopped it, the thread gets that signal, and then makes its call again.
-            _ptrace(_DETACH, thread, 0, stop if stop < _AT_SYSCALL else 0)
+            _ptrace(_DETACH, thread, 0, stop_reason if stop_reason < _AT_SYSCALL else 0)
         except ProcessLookupError:  # it was killed
             self._release(thread, process)
         return ANSWERED
@@ -112,36 +112,32 @@ class Restarter:
     def _perform(self, caller: Caller, process: int, path: bytes, argv: Sequence[bytes | int] | None) -> int:
         """Run the call from its entry to its exit. Returns the thread's id, which an exec can change."""
         thread = caller.thread
-        before = _transfer(_GET_REGISTERS, thread, _Registers())
-        changed = _Registers(*before)
-        top = before[_STACK] - _RED_ZONE_BYTES
+        saved_registers = _transfer(_GET_REGISTERS, thread, _Registers())
+        call_registers = _Registers(*saved_registers)
+        top = saved_registers[_STACK_POINTER] - _RED_ZONE_BYTES
         try:
             path_address, argv_address = _push(caller, top, path, argv or ())
         except OSError:
-            changed[_FIRST] = 0  # its stack is too small; the call fails with EFAULT
+            call_registers[_FIRST_ARGUMENT] = 0  # its stack is too small; the call fails with EFAULT
         else:
-            changed[_FIRST] = path_address
+            call_registers[_FIRST_ARGUMENT] = path_address
             if argv is not None:
-                changed[_SECOND] = argv_address
-        changed[_SIXTH] = self._token
-        _transfer(_SET_REGISTERS, thread, changed)
+                call_registers[_SECOND_ARGUMENT] = argv_address
+        call_registers[_SIXTH_ARGUMENT] = self._token
+        _transfer(_SET_REGISTERS, thread, call_registers)
 
         _ptrace(_SYSCALL, thread)
         thread, _ = self._wait(thread, process)
 
-        after = _transfer(_GET_REGISTERS, thread, _Registers())
-        if after[_SIXTH] == self._token:  # an exec that succeeds clears the registers
-            for register in {_FIRST, _SECOND, _SIXTH} - {_RESULT}:
-                after[register] = before[register]
-            _transfer(_SET_REGISTERS, thread, after)
+        exit_registers = _transfer(_GET_REGISTERS, thread, _Registers())
+        if exit_registers[_SIXTH_ARGUMENT] == self._token:  # an exec that succeeds clears the registers
+            for register in {_FIRST_ARGUMENT, _SECOND_ARGUMENT, _SIXTH_ARGUMENT} - {_RESULT}:
+                exit_registers[register] = saved_registers[register]
+            _transfer(_SET_REGISTERS, thread, exit_registers)
         return thread
 
     def _wait(self, thread: int, process: int) -> tuple[int, int]:
-        """Wait until the traced thread stops. Returns its id and why it stopped.
-
-        Raises:
-            ProcessLookupError: it has ended.
-        """
+        """Wait until the traced thread stops. Returns its id and the reason; raises ProcessLookupError if it ended."""
         deadline = time.monotonic() + _MAX_WAIT_S
         while time.monotonic() < deadline:
             try:

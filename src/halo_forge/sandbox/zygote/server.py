@@ -18,7 +18,7 @@ from resource import RLIMIT_CPU
 from .messages import FIRST_NAMED, STDERR, readable, send
 from .syscalls import pidfd_open
 
-TYPE_CHECKING = False  # importing typing takes longer than all that is done here
+TYPE_CHECKING = False  # importing `typing` would slow down the zygote's start
 if TYPE_CHECKING:
     from _socket import socket as Socket
     from collections.abc import Callable
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     Exit: TypeAlias = tuple[int, int, int]  # exit code or minus the signal, CPU microseconds, peak memory in KiB
 
 _MAX_MESSAGE_BYTES = 64
-SIGKILL = 9  # the signal module would create enum members
+SIGKILL = 9  # not imported, because the enums of the signal module would slow down the start
 
 
 class Server:
@@ -42,11 +42,11 @@ class Server:
     """
 
     def __init__(self, pid: int, first: int, control: Socket, job: Job) -> None:
-        """`first` is the idle process 1 of the server's namespace, or 0 if there is none. `job` has started it."""
+        """`first` is the idle process 1 of the server's namespace, or 0 if there is none. `job` is its first job."""
         self.pid = pid
         self.control = control
         self.alive = True
-        self._first = first
+        self._init_pid = first
         self._fixed_settings = _fixed_settings(job)
         self._cpu_limit = b"%d" % _cpu_limit(job)
         self._reported_us = 0  # its CPU time in all finished jobs
@@ -67,15 +67,15 @@ class Server:
         """
         from_server, to_fork = os.pipe()
         from_fork, to_server = os.pipe()
-        try:  # noqa: SIM105 - importing contextlib takes longer than all that is done here
+        try:  # noqa: SIM105 - importing contextlib would slow down the zygote's start
             send(self.control, self._cpu_limit, [fds[STDERR], *fds[FIRST_NAMED:], from_fork, to_fork])
         except OSError:
-            pass  # the server has ended, which `asks` will notice
+            pass  # the server has ended, which `receive_question` will notice
         os.close(from_fork)
         os.close(to_fork)
         return [*fds[:FIRST_NAMED], from_server, to_server]
 
-    def asks(self) -> bool:
+    def receive_question(self) -> bool:
         """Receive the next message. Returns whether the server asks how the job's fork ended.
 
         Otherwise the job is over, or the server has ended.
@@ -95,9 +95,9 @@ class Server:
             ready: waits for descriptors, for at most the given number of seconds.
         """
         (wait_s,) = self._message
-        process = pidfd_open(pid)
-        ended = bool(ready((process,), float(wait_s)))
-        os.close(process)
+        pidfd = pidfd_open(pid)
+        ended = bool(ready((pidfd,), float(wait_s)))
+        os.close(pidfd)
         status = b""
         if ended and (event := os.waitid(os.P_PID, pid, os.WEXITED | os.WNOWAIT)):
             status = b"%d" % (event.si_status if event.si_code == os.CLD_EXITED else -event.si_status)
@@ -126,10 +126,10 @@ class Server:
         """Kill the server. Returns how it ended."""
         self.alive = False
         self.control.close()
-        os.kill(self._first or self.pid, SIGKILL)
+        os.kill(self._init_pid or self.pid, SIGKILL)
         end = reap(self.pid)
-        if self._first:
-            os.waitpid(self._first, 0)
+        if self._init_pid:
+            os.waitpid(self._init_pid, 0)
         return end
 
 

@@ -20,7 +20,7 @@ from sys import byteorder
 from .caller import CONTINUE, error, read_file, signed
 from .view import AT_FDCWD
 
-TYPE_CHECKING = False  # importing typing takes longer than all that is done here
+TYPE_CHECKING = False  # importing `typing` would slow down the zygote's start
 if TYPE_CHECKING:
     from collections.abc import Callable
 
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 
 _TYPE_MASK, _TCP = 0xF, 6
 _IP_BIND_ADDRESS_NO_PORT = 24
-_MAX_ADDRESS_BYTES, _MAX_PATH_BYTES = 128, 107  # of struct sockaddr_storage, and of the path of a Unix socket
+_MAX_ADDRESS_BYTES, _MAX_PATH_BYTES = 128, 107  # sizes of struct sockaddr_storage and of a Unix socket's path
 _CONNECT_TIMEOUT_S = 1.0  # if the server's backlog is full; the monitor answers no other call meanwhile
 
 
@@ -39,7 +39,7 @@ class SocketCalls:
     def __init__(self, view: View) -> None:
         self._view = view
         self._address = bytes((127, *(1 + byte % 254 for byte in os.urandom(3))))
-        self._prefix = b"\0%s/" % os.urandom(6).hex().encode()  # of abstract names
+        self._prefix = b"\0%s/" % os.urandom(6).hex().encode()  # keeps this job's abstract socket names private
 
     def socket(self, caller: Caller, family: int, kind: int, protocol: int, *_: int) -> int:
         if signed(family) not in (AF_UNIX, AF_INET):
@@ -48,41 +48,41 @@ class SocketCalls:
             raise error(errno.EACCES)  # a datagram can be sent to any address
         if signed(family) == AF_UNIX:
             return CONTINUE
-        new = self._tcp_socket(0, takes_port=False)  # otherwise listen() would bind it to every interface
-        new.setblocking(not kind & os.O_NONBLOCK)
-        return caller.give(caller.hold(new.detach()), signed(kind))
+        new_socket = self._tcp_socket(0, takes_port=False)  # otherwise listen() would bind it to every interface
+        new_socket.setblocking(not kind & os.O_NONBLOCK)
+        return caller.give(caller.hold(new_socket.detach()), signed(kind))
 
     def bind(self, caller: Caller, fd: int, address: int, size: int, *_: int) -> None:
-        family, name = self._read(caller, fd, address, size)
+        family, name = self._read_address(caller, fd, address, size)
         if family == AF_INET:
-            new = self._tcp_socket(_port(name, errno.EADDRNOTAVAIL))
+            new_socket = self._tcp_socket(_port(name, errno.EADDRNOTAVAIL))
         else:
-            new = Socket(AF_UNIX)
-            new.bind(self._unix_name(caller, name, follow=False))
-        caller.replace(signed(fd), caller.hold(new.detach()))
+            new_socket = Socket(AF_UNIX)
+            new_socket.bind(self._unix_name(caller, name, follow=False))
+        caller.replace(signed(fd), caller.hold(new_socket.detach()))
 
     def connect(self, caller: Caller, fd: int, address: int, size: int, *_: int) -> None:
-        family, name = self._read(caller, fd, address, size)
+        family, name = self._read_address(caller, fd, address, size)
         if family == AF_INET:
             port = _port(name, errno.ENETUNREACH)
             # Look for the job's own listening socket (state 0A). Otherwise a host's server on 0.0.0.0 would answer.
-            listening = b" %08X:%04X 00000000:0000 0A " % (int.from_bytes(self._address, byteorder), port)
-            if listening not in read_file(b"/proc/self/net/tcp"):
+            listener_entry = b" %08X:%04X 00000000:0000 0A " % (int.from_bytes(self._address, byteorder), port)
+            if listener_entry not in read_file(b"/proc/self/net/tcp"):
                 raise error(errno.ECONNREFUSED)
-            new = self._tcp_socket(0, takes_port=False)
-            new.settimeout(_CONNECT_TIMEOUT_S)
-            new.connect((inet_ntoa(self._address), port))
+            new_socket = self._tcp_socket(0, takes_port=False)
+            new_socket.settimeout(_CONNECT_TIMEOUT_S)
+            new_socket.connect((inet_ntoa(self._address), port))
         else:
-            new = Socket(AF_UNIX)
-            new.settimeout(_CONNECT_TIMEOUT_S)
-            new.connect(self._unix_name(caller, name, follow=True))
-        caller.replace(signed(fd), caller.hold(new.detach()))
+            new_socket = Socket(AF_UNIX)
+            new_socket.settimeout(_CONNECT_TIMEOUT_S)
+            new_socket.connect(self._unix_name(caller, name, follow=True))
+        caller.replace(signed(fd), caller.hold(new_socket.detach()))
 
     def handlers(self) -> dict[str, Callable[..., int | None]]:
         """The handlers by system call name."""
         return {"socket": self.socket, "bind": self.bind, "connect": self.connect}
 
-    def _read(self, caller: Caller, fd: int, address: int, size: int) -> tuple[int, bytes]:
+    def _read_address(self, caller: Caller, fd: int, address: int, size: int) -> tuple[int, bytes]:
         """Read a socket address from the caller's memory. Returns its family and its remaining bytes."""
         if not S_ISSOCK(self._view.descriptor(caller, signed(fd)).mode):
             raise error(errno.ENOTSOCK)
@@ -95,11 +95,11 @@ class SocketCalls:
         return family, content[2:]
 
     def _tcp_socket(self, port: int, *, takes_port: bool = True) -> Socket:
-        new = Socket(AF_INET)
-        new.setsockopt(SOL_SOCKET, SO_REUSEADDR, 1)  # connections of earlier jobs may be in TIME-WAIT
-        new.setsockopt(IPPROTO_IP, _IP_BIND_ADDRESS_NO_PORT, not takes_port)
-        new.bind((inet_ntoa(self._address), port))
-        return new
+        new_socket = Socket(AF_INET)
+        new_socket.setsockopt(SOL_SOCKET, SO_REUSEADDR, 1)  # connections of earlier jobs may be in TIME-WAIT
+        new_socket.setsockopt(IPPROTO_IP, _IP_BIND_ADDRESS_NO_PORT, not takes_port)
+        new_socket.bind((inet_ntoa(self._address), port))
+        return new_socket
 
     def _unix_name(self, caller: Caller, name: bytes, *, follow: bool) -> bytes:
         if name[:1] in (b"", b"\0"):
@@ -113,8 +113,8 @@ class SocketCalls:
         return b"/proc/self/fd/%d/%s" % (caller.hold(os.open(directory, os.O_PATH)), name)
 
 
-def _port(name: bytes, otherwise: int) -> int:
-    """The port of a local IPv4 address. Any other address fails with the error number `otherwise`."""
+def _port(name: bytes, error_number: int) -> int:
+    """The port of a local IPv4 address. Any other address fails with the error number `error_number`."""
     if name[2:3] != b"\x7f" and name[2:6] != bytes(4):  # neither 127.x.x.x nor 0.0.0.0
-        raise error(otherwise)
+        raise error(error_number)
     return int.from_bytes(name[:2], "big")

@@ -16,7 +16,7 @@ from stat import S_IFDIR, S_IFLNK, S_ISDIR, S_ISLNK
 
 from .caller import error
 
-TYPE_CHECKING = False  # importing typing takes longer than all that is done here
+TYPE_CHECKING = False  # importing `typing` would slow down the zygote's start
 if TYPE_CHECKING:
     from collections.abc import Callable
     from typing import TypeAlias
@@ -38,20 +38,20 @@ _PROCESS_ACCESS = (_OWN_PROCESS, _OTHER_PROCESS)
 AT_FDCWD = -100
 AT_SYMLINK_NOFOLLOW = 0x100
 _MAX_LINKS = 40  # as in the kernel
-_MAX_NAMES = 1024  # of a path and its links together, so that no call keeps the monitor busy for long
-_MAX_CACHED = 4096  # each fork of the zygote gets slower as its memory grows
+_MAX_NAMES = 1024  # components of a path and its links, so that no call keeps the monitor busy for long
+_MAX_CACHED = 4096  # entries per cache; forking gets slower as the zygote's memory grows
 _MAX_CACHED_PATH = 256  # bytes
 # The names that a job sees in the directory of a process
 _OTHER_PROCESS_FILES = frozenset((b"cmdline", b"comm", b"stat", b"statm", b"status"))
 _OWN_PROCESS_FILES = _OTHER_PROCESS_FILES | frozenset(
     b"auxv cwd environ exe fd fdinfo io limits maps mem schedstat smaps smaps_rollup task".split()
 )
-_NOT_NAMES = (b"", b".", b"..")
+_SPECIAL_NAMES = (b"", b".", b"..")
 _SLASH = ord("/")
 
 # The number of newfstatat, and the size of the kernel's struct stat with the position of st_mode in it
 _NEWFSTATAT, _STAT = (262, Struct("24xI116x")) if os.uname().machine == "x86_64" else (79, Struct("16xI108x"))
-_status = ctypes.create_string_buffer(_STAT.size)
+_stat_buffer = ctypes.create_string_buffer(_STAT.size)
 _syscall = ctypes.PyDLL(None, use_errno=True).syscall  # unlike CDLL, it spends no time on releasing the GIL
 
 
@@ -62,7 +62,7 @@ class Node:
         path: its path in the view; empty for the root.
         mode: its type; 0 if there is no such file, but its directory exists.
         link: its target, if it is a symbolic link.
-        status: its ``struct stat``, if that was read for the current call. A remembered node has none.
+        status: its ``struct stat``, if that was read for the current call. A cached node has none.
     """
 
     __slots__ = ("access", "link", "mode", "path", "real", "status")
@@ -90,7 +90,7 @@ class View:
         self._is_member = is_member
         self._root = Node(b"", *table[b"/"], S_IFDIR)
         self._writable = tuple({real + b"/" for real, access in table.values() if access == WRITE})
-        self._fixed: dict[bytes, Node] = {}  # path without links -> what it names, if no job can change that
+        self._immutable_nodes: dict[bytes, Node] = {}  # link-free path -> a node that no job can change
         self._directories: dict[bytes, Node] = {}  # path without links -> a directory that a job may change
         self._parents: dict[bytes, Node] = {}  # path as a job has spelled it -> a directory
 
@@ -108,22 +108,22 @@ class View:
         if not path:
             raise error(errno.ENOENT)
         if path[0] != _SLASH:
-            start = os.readlink(_link_of(caller, directory))
+            start = os.readlink(_descriptor_link(caller, directory))
             if start[0] != _SLASH:
                 raise error(errno.ENOTDIR)
             path = self.alias(start) + b"/" + path
 
         # Most calls name a file in a directory that the job has used before. Then only the last name is resolved.
-        above, _, name = path.rpartition(b"/")
-        if name not in _NOT_NAMES:
-            node = self._child(caller, self._parents.get(above) or self._parent(caller, above), name)
+        parent_path, _, name = path.rpartition(b"/")
+        if name not in _SPECIAL_NAMES:
+            node = self._child(caller, self._parents.get(parent_path) or self._parent(caller, parent_path), name)
             if not (node.link and follow):
                 return node
         return self._walk(caller, path, follow)[0]
 
     def _parent(self, caller: Caller, path: bytes) -> Node:
         """Resolve the path of a directory, and remember it if possible."""
-        node, is_stable = self._walk(caller, path + b"/.", True)
+        node, is_stable = self._walk(caller, path + b"/.", follow=True)
         if is_stable:
             _remember(self._parents, path, node)
         return node
@@ -147,7 +147,7 @@ class View:
             parent = nodes[-1]
             if not S_ISDIR(parent.mode):
                 raise error(errno.ENOTDIR if parent.mode else errno.ENOENT)
-            if name in _NOT_NAMES:
+            if name in _SPECIAL_NAMES:
                 if name == b".." and len(nodes) > 1:  # the root is its own parent
                     nodes.pop()
                 continue
@@ -182,7 +182,7 @@ class View:
     def descriptor(self, caller: Caller, number: int) -> Node:
         """The file that a descriptor of the caller refers to now. It may have no name."""
         try:
-            fd = caller.hold(os.open(_link_of(caller, number), os.O_PATH))
+            fd = caller.hold(os.open(_descriptor_link(caller, number), os.O_PATH))
         except FileNotFoundError:
             raise error(errno.EBADF) from None
         real = b"/proc/self/fd/%d" % fd
@@ -215,7 +215,7 @@ class View:
     def _child(self, caller: Caller, parent: Node, name: bytes) -> Node:
         """Resolve one name in a directory, without following a link."""
         path = parent.path + b"/" + name
-        if node := self._fixed.get(path) or self._directories.get(path):
+        if node := self._immutable_nodes.get(path) or self._directories.get(path):
             return node
         if path in self._table:
             node = _stat_node(path, *self._table[path])
@@ -226,22 +226,22 @@ class View:
         else:
             raise error(errno.ENOENT)
         if node.mode and not self.may_change(node):
-            _remember(self._fixed, path, node)
+            _remember(self._immutable_nodes, path, node)
         elif S_ISDIR(node.mode):
             _remember(self._directories, path, node)
         return node
 
     def _in_proc(self, caller: Caller, parent: Node, name: bytes, path: bytes) -> Node:
-        """Resolve a name in /proc. A process sees its own directory, and only what `ps` needs of the job's others.
+        """Resolve a name in /proc. A process sees its own directory, and only what `ps` needs of the job's other ones.
 
-        That keeps a solution away from the memory and the descriptors of its tester.
+        That keeps a solution away from the memory and the descriptors of the process that runs its tests.
         """
         if parent.path == b"/proc":
-            own = caller.status(b"Tgid")
+            own_pid = caller.status(b"Tgid")
             if name in (b"self", b"thread-self"):
-                link = own if name == b"self" else b"%s/task/%d" % (own, caller.thread)
+                link = own_pid if name == b"self" else b"%s/task/%d" % (own_pid, caller.thread)
                 return Node(path, path, READ, S_IFLNK, link)
-            if name == own:
+            if name == own_pid:
                 return _stat_node(path, path, _OWN_PROCESS)
             if name.isdigit() and self._is_member(int(name)):
                 return _stat_node(path, path, _OTHER_PROCESS)
@@ -254,8 +254,8 @@ class View:
 
 def file_status(real: bytes, flags: int) -> bytes:
     """The kernel's ``struct stat`` of a file, as a job expects it; empty if there is no such file."""
-    if _syscall(_NEWFSTATAT, AT_FDCWD, real, _status, flags) == 0:
-        return _status.raw
+    if _syscall(_NEWFSTATAT, AT_FDCWD, real, _stat_buffer, flags) == 0:
+        return _stat_buffer.raw
     if (number := ctypes.get_errno()) != errno.ENOENT:
         raise error(number)
     return b""
@@ -263,7 +263,7 @@ def file_status(real: bytes, flags: int) -> bytes:
 
 def descriptor_status(caller: Caller, number: int) -> bytes:
     """The ``struct stat`` of the file that a descriptor of the caller refers to."""
-    if not (status := file_status(_link_of(caller, number), 0)):
+    if not (status := file_status(_descriptor_link(caller, number), 0)):
         raise error(errno.EBADF)
     return status
 
@@ -276,7 +276,7 @@ def _remember(cache: dict[bytes, Node], path: bytes, node: Node) -> None:
         cache[path] = node
 
 
-def _link_of(caller: Caller, number: int) -> bytes:
+def _descriptor_link(caller: Caller, number: int) -> bytes:
     """The link in /proc to what a descriptor of the caller refers to."""
     if number == AT_FDCWD:
         return b"/proc/%d/cwd" % caller.thread
