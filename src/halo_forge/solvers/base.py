@@ -21,12 +21,12 @@ class AgentSettings:
     """How an agent works, as a part of the run's identity.
 
     Attributes:
-        max_steps: the most replies of the model in one episode; ``None`` for no limit.
+        max_steps: the maximum number of model replies in one episode; ``None`` for no limit.
         prompts: identifies the prompts and the rules of the loop: ``halo-forge 1``, or the hash of a configuration or
             of a program's file.
-        max_cost: the US dollars, at `prices`, after which an episode ends.
+        max_cost: the cost in US dollars, computed from `prices`, at which an episode ends.
         names_limit: whether the prompts tell the model `max_steps`.
-        program, program_version: of the agent program, if the loop is not halo-forge's own.
+        program, program_version: the name and version of the external agent program, if one is used.
     """
 
     format: AgentFormat
@@ -40,13 +40,13 @@ class AgentSettings:
 
     def identity(self) -> JSONObject:
         """The settings as a run stores them."""
-        stored = asdict(self)
-        del stored["names_limit"]  # follows from the other settings
+        identity_fields = asdict(self)
+        del identity_fields["names_limit"]  # follows from the other settings
         if self.program is None:
-            del stored["program"], stored["program_version"]
+            del identity_fields["program"], identity_fields["program_version"]
         if self.prices is not None and self.prices.cache_write is None:
-            del stored["prices"]["cache_write"]  # earlier releases do not have this price
-        return stored
+            del identity_fields["prices"]["cache_write"]  # earlier releases do not have this price
+        return identity_fields
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,10 +55,10 @@ class SolverSession:
 
     Attributes:
         lanes: how many episodes to play at once.
-        workspaces: opens the source of workspaces, which may be in other processes or on other machines.
-        local_workspaces: returns a source in this process. Both raise `UserError` if there can be no workspaces.
+        workspaces: opens a provider of workspaces, which may be in other processes or on other machines.
+        local_workspaces: returns a provider in this process. Both raise `UserError` if workspaces can't be used.
         has_prices: whether the user gave the prices of tokens.
-        on_step: is called, from any thread, with each reply that is not a whole sample.
+        on_step: is called, from any thread, with each reply within an episode.
         on_episode: is called, from any thread, with the progress of an episode.
     """
 
@@ -83,10 +83,10 @@ class Solver(Protocol):
         """How the model works, if the samples are episodes."""
 
     def sampling(self, settings: SamplingSettings) -> SamplingSettings:
-        """The run's settings, with what the engine has to know before it is opened."""
+        """Adjust the run's sampling settings for this solver, before the engine is opened."""
 
     def check(self, model: Engine | Sampler, workspaces: Callable[[], LocalWorkspaces]) -> list[str]:
-        """Make those checks of `open` that generate nothing, for a dry run. Returns warnings for the plan."""
+        """For a dry run: make the checks of `open` that need no generation. Returns warnings for the plan."""
 
     def open(self, model: Engine | Sampler, session: SolverSession) -> AbstractContextManager[Sampler]:
         """The source of samples. Raises `UserError` if the model or the machine does not suit this solver."""

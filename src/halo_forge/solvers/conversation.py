@@ -17,25 +17,26 @@ NO_ANSWER = "(no answer)"  # servers reject an empty message
 
 
 def conversation(episode: Episode, *, with_echo: bool = False) -> tuple[Message, ...]:
-    """The messages of an episode's main conversation, without malformed tool calls, and with unique ids of calls.
+    """The messages of an episode's main conversation, without malformed tool calls, and with unique call ids.
 
-    For an agent program, whose requests are stored, these are the last request and the reply to it.
+    The main conversation excludes side requests (`Step.aside`), such as those for a title or a summary. For an agent
+    program, whose requests are stored, the messages are those of the last request, plus the reply to it.
 
     Args:
         with_echo: keep `Message.echo`, the fields that the server wants to get back, such as signed thinking.
     """
     if episode.has_requests:
         pairs = zip(episode.steps, rebuilt_requests(episode.steps), strict=True)
-        main = [(step, sent) for step, sent in pairs if step.aside is None and step.format_error is None]
-        if not main:
+        main_steps = [(step, sent) for step, sent in pairs if step.aside is None and step.format_error is None]
+        if not main_steps:
             return ()
-        last, sent = main[-1]
+        last, sent = main_steps[-1]
         return (*map(message_without_echo, sent.messages), *_messages_of(without_echo(last), episode.format))
     messages = [Message("system", episode.system), Message("user", episode.task)]
     for step in _with_unique_ids(step for step in episode.steps if step.aside is None):
-        if step.told is not None:
+        if step.told is not None:  # text that an agent program added before this step
             messages.append(Message("user", step.told))
-        if episode.tools is None or step.format_error is None:  # a program never learns of a broken call
+        if episode.tools is None or step.format_error is None:  # agent programs never see a malformed call
             messages += _messages_of(step if with_echo else without_echo(step), episode.format)
     return tuple(messages)
 
@@ -58,7 +59,7 @@ def message_without_echo(message: Message) -> Message:
 
 
 def _with_unique_ids(steps: Iterable[Step]) -> Iterator[Step]:
-    """Some models write the ids of their calls themselves, and repeat them. Servers then refuse the conversation."""
+    """Replace repeated call ids. Some models write the ids themselves and repeat them, which servers refuse."""
     used: set[str] = set()
     for step in steps:
         calls = []
@@ -73,15 +74,15 @@ def _with_unique_ids(steps: Iterable[Step]) -> Iterator[Step]:
 
 
 def _messages_of(step: Step, form: AgentFormat) -> Iterator[Message]:
-    answered = [call for call in step.calls if call.output is not None]
+    answered_calls = [call for call in step.calls if call.output is not None]
     if step.format_error is not None:
         if not step.is_dropped:
             yield Message("assistant", step.text if step.text.strip() else NO_ANSWER, echo=step.echo)
         yield Message("user", step.format_error)
     elif form is AgentFormat.TEXT:
         yield Message("assistant", step.text)
-        yield from (Message("user", str(call.output)) for call in answered)
+        yield from (Message("user", str(call.output)) for call in answered_calls)
     else:
         calls = tuple(ToolCall(call.id, call.tool_name, call.tool_arguments, call.echo) for call in step.calls)
         yield Message("assistant", step.text, calls, echo=step.echo)
-        yield from (Message("tool", str(call.output), tool_call_id=call.id) for call in answered)
+        yield from (Message("tool", str(call.output), tool_call_id=call.id) for call in answered_calls)

@@ -51,9 +51,10 @@ def prompt_for(problem: Problem, settings: SamplingSettings) -> Prompt:
 
 
 def _own_part(problem: Problem, settings: SamplingSettings) -> str:
-    """The end of the prompt that other problems do not share (`Prompt.own_part`), stripped as a template may do."""
-    examples = sum(len(shot.prompt) + len(_solution(shot)) for shot in _shots(problem, settings))
-    shared = len(settings.of(problem).system_prompt or "") + examples + problem.shared_characters
+    """The end of the prompt that other problems don't share, so that engines can cache the rest (`Prompt.own_part`)."""
+    example_characters = sum(len(shot.prompt) + len(_solution(shot)) for shot in _shots(problem, settings))
+    shared = len(settings.of(problem).system_prompt or "") + example_characters + problem.shared_characters
+    # The text is stripped because a chat template may strip it too.
     return problem.prompt[problem.shared_characters :].strip() if shared >= _MIN_SHARED_CHARACTERS else ""
 
 
@@ -89,15 +90,15 @@ def answer_start(problem: Problem, settings: SamplingSettings) -> str:
 
 def completion_text(problem: Problem, settings: SamplingSettings) -> str:
     """The text that a base model continues, solved examples included."""
-    if problem.suffix is not None:  # a run chooses the template before it asks anything
+    if problem.suffix is not None:  # fill-in-the-middle; the run has chosen the template by now
         return fim.render(settings.fim_template or "{prefix}{suffix}", problem.prompt, problem.suffix)
     if settings.protocol is not None:
         return settings.protocol.fill(settings.protocol.completion, problem)
     text = ""
     for shot in _shots(problem, settings):
         is_code = settings.treats_prompt_as_code(shot)
-        solved = _solution(shot) if is_code else f"{shot.prompt.rstrip()}\n\n{_fenced_solution(shot)}"
-        text += f"{solved.rstrip()}\n\n"
+        solved_example = _solution(shot) if is_code else f"{shot.prompt.rstrip()}\n\n{_fenced_solution(shot)}"
+        text += f"{solved_example.rstrip()}\n\n"
     if settings.treats_prompt_as_code(problem):
         return text + problem.prompt
     return f"{text}{problem.prompt.rstrip()}\n\n```{problem.language.value}\n"
@@ -107,7 +108,7 @@ def _ends_before_code(problem: Problem, settings: SamplingSettings) -> bool:
     """Whether code has to follow the prompt: it ends with a space, or with a line break inside a block."""
     if settings.uses_prompt_revision_1 or settings.protocol is not None or not problem.prompt_starts_program:
         return False
-    if problem.suffix is not None:  # the prompt ends with a token of the template
+    if problem.suffix is not None:  # the prompt ends with a fill-in-the-middle token
         return False
     code = problem.prompt.rstrip()
     end, last_line = problem.prompt[len(code) :], code.rpartition("\n")[2]
@@ -115,7 +116,7 @@ def _ends_before_code(problem: Problem, settings: SamplingSettings) -> bool:
         return bool(end)
     if last_line.endswith((":", "{")):
         return True
-    # After an indented line and an empty one, the block may as well be over.
+    # An indented line and then an empty one may end the block, unless the problem asks for a function.
     return last_line[:1].isspace() and (end.count("\n") == 1 or problem.entry_point is not None)
 
 
@@ -147,13 +148,13 @@ def stop_sequences(problem: Problem, settings: SamplingSettings, style: PromptSt
     if settings.stop or problem.stop:
         return settings.stop or problem.stop
     if not settings.treats_prompt_as_code(problem):
-        return (_CLOSING_FENCE,)  # of the fence that `completion_text` opened
+        return (_CLOSING_FENCE,)  # closes the code block that `completion_text` opened
     stops = _PYTHON_STOPS if problem.language is Language.PYTHON else ()
     return stops if settings.uses_prompt_revision_1 else (*stops, _CLOSING_FENCE)
 
 
 def _task(problem: Problem, settings: SamplingSettings) -> str:
-    if problem.suffix is not None:  # it is never sent as a chat, but its length is taken from here
+    if problem.suffix is not None:  # fill-in-the-middle is never sent as a chat; this only serves `longest_prompt`
         return completion_text(problem, settings)
     if not settings.treats_prompt_as_code(problem):
         return problem.prompt

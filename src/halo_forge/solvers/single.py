@@ -35,7 +35,7 @@ class SingleTurnSolver:
         return settings
 
     def check(self, model: Engine | Sampler, workspaces: object) -> list[str]:
-        """Every model can give single answers."""
+        """Return no warnings, because every model can give single answers."""
         return []
 
     def open(self, model: Engine | Sampler, session: SolverSession) -> AbstractContextManager[Sampler]:
@@ -78,7 +78,7 @@ def open_sampler(request: EngineRequest) -> Sampler:
 
 
 def _as_sampler(model: Engine | Sampler) -> Sampler:
-    """A script or a plug-in may answer problems itself."""
+    """Wrap an engine in `SingleTurn`. A script or a plug-in that already is a `Sampler` is returned unchanged."""
     return model if isinstance(model, Sampler) else SingleTurn(model)
 
 

@@ -21,9 +21,9 @@ from halo_forge.models.messages import Message, Tool, ToolCall
 from halo_forge.types import JSONObject
 from halo_forge.types.episode import Piece, Step, StoredRequest
 
-_BLOCK = 64  # characters; a shorter repetition within a text is not worth a copy
-_LONG_TEXT = 4 * _BLOCK
-_RECENT_REQUESTS = 4  # whose texts are kept, so that parts of them can be copied
+_BLOCK_CHARACTERS = 64  # a shorter repetition within a text is not worth a reference
+_MIN_TEXT_CHARACTERS = 4 * _BLOCK_CHARACTERS
+_RECENT_REQUESTS = 4  # the texts of this many requests are kept, so that later ones can refer to them
 _Entry = TypeVar("_Entry", Message, Tool)
 _TextCopy = tuple[int, int, int, int]  # the step, the message's position, and the start and the end in its text
 
@@ -47,48 +47,48 @@ class RequestWriter:
         """The next step's request, as it is stored."""
         step = len(self._messages.requests)
         pieces = self._messages.add(list(map(message_fields, request.messages)))
-        replaced = _TextEncoder(self._replaced_texts(request.messages))
+        text_encoder = _TextEncoder(self._replaced_texts(request.messages))
         self._recent.append((step, request.messages))
         tools = self._tools.add(list(map(msgspec.to_builtins, request.tools)))
-        return StoredRequest(tuple(map(replaced.shortened, pieces)), tuple(tools))
+        return StoredRequest(tuple(map(text_encoder.shortened, pieces)), tuple(tools))
 
     def _replaced_texts(self, messages: Sequence[Message]) -> Iterator[tuple[int, int, str]]:
         """The step, the position and the text of each long message that recent requests have, and this one lacks."""
         seen = {message.content for message in messages}
         for step, earlier in reversed(self._recent):
             for position, message in enumerate(earlier):
-                if len(message.content) >= _LONG_TEXT and message.content not in seen:
+                if len(message.content) >= _MIN_TEXT_CHARACTERS and message.content not in seen:
                     seen.add(message.content)
                     yield step, position, message.content
 
 
 class _ListEncoder:
-    """Encodes the messages, or the tools, of each request as pieces. It keeps only a number for each distinct one."""
+    """Encodes the messages, or the tools, of each request as pieces. It keeps only an id for each distinct entry."""
 
     def __init__(self) -> None:
-        self._numbers: dict[bytes, int] = {}
-        self.requests: list[list[int]] = []
-        self._places: dict[int, tuple[int, int]] = {}  # the latest step that has an entry, and its first position there
+        self._id_by_digest: dict[bytes, int] = {}
+        self.requests: list[list[int]] = []  # for each step, the ids of its entries
+        self._last_location: dict[int, tuple[int, int]] = {}  # id -> its latest step, and first position there
 
     def add(self, entries: Sequence[JSONObject]) -> list[Piece]:
         digests = (hashlib.sha256(json.dumps(entry).encode()).digest() for entry in entries)
-        numbers = [self._numbers.setdefault(digest, len(self._numbers)) for digest in digests]
+        numbers = [self._id_by_digest.setdefault(digest, len(self._id_by_digest)) for digest in digests]
         pieces: list[Piece] = []
         for entry, number in zip(entries, numbers, strict=True):
-            if pieces and (longer := self._extended(pieces[-1], number)) is not None:
-                pieces[-1] = longer
-            elif number in self._places:
-                step, position = self._places[number]
+            if pieces and (extended_piece := self._extended(pieces[-1], number)) is not None:
+                pieces[-1] = extended_piece
+            elif number in self._last_location:
+                step, position = self._last_location[number]
                 pieces.append(Piece(copy=(step, position, position + 1)))
             else:
                 pieces.append(Piece(new=entry))
-        for position, number in reversed(list(enumerate(numbers))):  # backwards, so that the first position stays
-            self._places[number] = (len(self.requests), position)
+        for position, number in reversed(list(enumerate(numbers))):  # backwards, so the first position wins
+            self._last_location[number] = (len(self.requests), position)
         self.requests.append(numbers)
         return pieces
 
     def _extended(self, piece: Piece, number: int) -> Piece | None:
-        """A copy with one more entry, if that is the one with this `number`."""
+        """The reference `piece` extended by one entry, if the next entry of its source has the id `number`."""
         if piece.copy is None:
             return None
         step, start, end = piece.copy
@@ -96,17 +96,17 @@ class _ListEncoder:
 
 
 class _TextEncoder:
-    """Finds the parts of a text that earlier messages have, as rsync does."""
+    """Finds the parts of a text that occur in earlier messages, by matching blocks as rsync does."""
 
     def __init__(self, texts: Iterable[tuple[int, int, str]]) -> None:
         self._blocks: dict[str, tuple[int, int, str, int]] = {}
         for step, position, text in texts:
-            for start in range(0, len(text) - _BLOCK + 1, _BLOCK):
-                self._blocks.setdefault(text[start : start + _BLOCK], (step, position, text, start))
+            for start in range(0, len(text) - _BLOCK_CHARACTERS + 1, _BLOCK_CHARACTERS):
+                self._blocks.setdefault(text[start : start + _BLOCK_CHARACTERS], (step, position, text, start))
 
     def shortened(self, piece: Piece) -> Piece:
-        """A new message with copies in place of its content, if they make up most of it."""
-        if piece.new is None or len(content := piece.new["content"]) < _LONG_TEXT or not self._blocks:
+        """Replace a new message's content with references to earlier texts, if they cover at least half of it."""
+        if piece.new is None or len(content := piece.new["content"]) < _MIN_TEXT_CHARACTERS or not self._blocks:
             return piece
         parts = tuple(part for part in self._parts(content) if part)
         if 2 * sum(len(part) for part in parts if isinstance(part, str)) > len(content):
@@ -114,20 +114,20 @@ class _TextEncoder:
         return Piece(new={name: value for name, value in piece.new.items() if name != "content"}, text=parts)
 
     def _parts(self, text: str) -> Iterator[str | _TextCopy]:
-        emitted = at = 0
-        while at + _BLOCK <= len(text):
-            if (found := self._blocks.get(text[at : at + _BLOCK])) is None:
-                at += 1
+        emitted_until = pos = 0
+        while pos + _BLOCK_CHARACTERS <= len(text):
+            if (block_source := self._blocks.get(text[pos : pos + _BLOCK_CHARACTERS])) is None:
+                pos += 1
                 continue
-            step, position, source, start = found
-            length = _BLOCK
-            for stride in (_BLOCK, 1):
-                while (more := text[at + length : at + length + stride]) and source.startswith(more, start + length):
+            step, position, source, start = block_source
+            length = _BLOCK_CHARACTERS
+            for stride in (_BLOCK_CHARACTERS, 1):  # extend the match by whole blocks, then by characters
+                while (more := text[pos + length : pos + length + stride]) and source.startswith(more, start + length):
                     length += len(more)
-            yield text[emitted:at]
+            yield text[emitted_until:pos]
             yield step, position, start, start + length
-            emitted = at = at + length
-        yield text[emitted:]
+            emitted_until = pos = pos + length
+        yield text[emitted_until:]
 
 
 def message_fields(message: Message) -> JSONObject:
@@ -144,7 +144,7 @@ def _present(**fields: object) -> JSONObject:
 
 
 def new_texts(stored: StoredRequest) -> dict[int, str]:
-    """By their positions, the texts of the messages that no earlier request has. ``[…]`` stands for a copied part."""
+    """Position -> text of each message that no earlier request has. ``[…]`` stands for a copied part."""
     texts, position = {}, 0
     for piece in stored.messages:
         if piece.new is not None:
@@ -155,11 +155,7 @@ def new_texts(stored: StoredRequest) -> dict[int, str]:
 
 
 def rebuilt_requests(steps: Sequence[Step]) -> list[SentRequest]:
-    """What the model was sent in each step of an episode that `has_requests`.
-
-    Raises:
-        SampleFileError: the stored requests are damaged.
-    """
+    """What the model was sent in each step of an episode that `has_requests`. Raises `SampleFileError` if damaged."""
     messages: list[tuple[Message, ...]] = []
     tools: list[tuple[Tool, ...]] = []
     for number, step in enumerate(steps, 1):

@@ -18,7 +18,7 @@ from halo_forge.models.remote.http import RetryPolicy
 from halo_forge.solvers.agent.config import AgentConfig
 from halo_forge.solvers.agent.solver import check_conversation
 from halo_forge.solvers.episodes.parallel import ParallelEpisodes
-from halo_forge.solvers.episodes.watching import CacheWatch, unless_all_refused
+from halo_forge.solvers.episodes.watching import CacheWatch, stop_if_all_refused
 from halo_forge.types import FinishReason, Language, Problem, Sample, Turn
 from support.agents import bash, call, is_probe, said, scripted, step_number
 from support.asking import HASTY, PROBLEM, ask
@@ -211,7 +211,7 @@ def test_a_later_episode_that_is_refused_meanwhile_is_not_stored_either() -> Non
     order = "512340"
     refused = [Sample(task, 0, "", refusal="No.") for task in order]
     with pytest.raises(ModelError, match="first 5 episodes"):
-        next(unless_all_refused(refused, {(task, 0) for task in "01234"}))
+        next(stop_if_all_refused(refused, {(task, 0) for task in "01234"}))
 
 
 def refusing(is_refused: Callable[[list[Body]], bool]) -> Callable[[int, Body], Act]:

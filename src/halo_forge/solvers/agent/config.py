@@ -16,9 +16,9 @@ if TYPE_CHECKING:
     from jinja2 import Template
 
 DEFAULT_MAX_STEPS = 100
-_NAME = "halo-forge 1"  # a part of a run's identity: raise the number for new prompts or rules, not for corrections
+_NAME = "halo-forge 1"  # part of a run's identity: raise the number for new prompts or rules, not for corrections
 
-_SYSTEM = """\
+_SYSTEM_PROMPT = """\
 You are a software engineer who works on a project through a Linux shell.
 
 {how}
@@ -41,10 +41,10 @@ _FORMAT_ERROR = {
     AgentFormat.TOOLS: "{{error}} Nothing was run. Call the tool `bash` with one argument, `command`.",
     AgentFormat.TEXT: "{{error}} Nothing was run. Reply with exactly one code block that starts with ```bash.",
 }
-# What a prompt may call the steps when it states their limit.
+# The words that a prompt may use for "steps" when it states the step limit.
 _STEP_WORD = r"(?:steps?|turns?|commands?|actions?|replies|responses|calls|iterations|rounds)\b"
 # A ```bash code block. A longer fence may enclose a shorter one, as in Markdown.
-_BLOCK = r"(?m)^ {0,3}(`{3,})(?:bash|sh|shell)[ \t]*\r?\n(.*?)\n {0,3}\1[ \t]*\r?$"
+_BASH_BLOCK = r"(?m)^ {0,3}(`{3,})(?:bash|sh|shell)[ \t]*\r?\n(.*?)\n {0,3}\1[ \t]*\r?$"
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,7 +52,7 @@ class SubmitRule:
     """How the model ends an episode. By default it replies without a command, and the files are judged.
 
     Attributes:
-        lines: in mini-swe-agent, the model ends the episode with a command that prints one of these first.
+        lines: in mini-swe-agent, the model submits with a command whose first line of output is one of these.
         may_fail: whether that command may have an exit status other than 0.
         prints_patch: whether the prompts ask for the patch after that line. Otherwise the work is in the files.
     """
@@ -86,13 +86,13 @@ class AgentConfig:
     Attributes:
         name: identifies the configuration in a run's identity.
         timeout_template: replaces `observation_template` for a command that ran out of time.
-        command_pattern: finds the commands in a reply of the format ``text``, as its last group.
+        command_pattern: a regex whose last group is a command, for replies in the ``text`` format.
         skips_here_documents: whether code fences inside a shell here-document are hidden from `command_pattern`.
         submitting: how the model ends the episode.
-        max_format_errors: this many in a row end the episode; ``None`` for no limit.
+        max_format_errors: this many consecutive format errors end the episode; ``None`` for no limit.
         drops_bad_replies: whether a reply with a format error is left out of the conversation.
         command_cpu_s: the CPU time of one command.
-        path: where the workspace is, unless the problem has a place of its own.
+        path: the workspace's directory, unless the problem requires another one.
         variables: further variables for the templates.
         notes: what the user should know about the configuration.
     """
@@ -119,13 +119,9 @@ class AgentConfig:
     notes: tuple[str, ...] = ()
 
     def render(self, template: str, **variables: object) -> str:
-        """Fill in one of the templates.
-
-        Raises:
-            UserError: the template, which is then the user's, is broken.
-        """
+        """Render one of the templates. Raises `UserError` if it is broken, which only a user's template can be."""
         try:
-            return _compiled(template).render({**self.variables, **variables})
+            return _compile_template(template).render({**self.variables, **variables})
         except Exception as error:  # an expression in a template may raise anything
             raise UserError(f"a template of --agent-config fails: {first_line(error)}; correct it") from error
 
@@ -141,7 +137,7 @@ class AgentConfig:
         return re.search("|".join(patterns), prompts, re.IGNORECASE) is not None
 
     def first_messages(self, description: str, path: str, system_prompt: str | None) -> tuple[str, str]:
-        """The system message and the task, for a workspace at `path`. The user's `system_prompt` replaces the first."""
+        """The system message and the task, for a workspace at `path`. `system_prompt` overrides the template."""
         variables = {**template_variables(description), "cwd": path}
         system = self.render(self.system_template, **variables) if system_prompt is None else system_prompt
         return system, self.render(self.task_template, **variables)
@@ -160,18 +156,20 @@ class AgentConfig:
 
 
 def template_variables(task: str, steps: int = 0, cost: float = 0.0, seconds: float = 0.0) -> dict[str, object]:
-    """What every template knows of an episode, under the names of mini-swe-agent."""
+    """The variables that every template gets, named as in mini-swe-agent."""
     return {"task": task, "n_model_calls": steps, "model_cost": cost, "elapsed_seconds": int(seconds)}
 
 
 def own_config(form: AgentFormat) -> AgentConfig:
     """halo-forge's own prompts and rules."""
-    system, task = _SYSTEM.format(how=_HOW[form]), "{{task}}"
-    return AgentConfig(_NAME, form, system, task, _OBSERVATION, _FORMAT_ERROR[form], _BLOCK, skips_here_documents=True)
+    system, task = _SYSTEM_PROMPT.format(how=_HOW[form]), "{{task}}"
+    return AgentConfig(
+        _NAME, form, system, task, _OBSERVATION, _FORMAT_ERROR[form], _BASH_BLOCK, skips_here_documents=True
+    )
 
 
 @functools.cache
-def _compiled(template: str) -> Template:
+def _compile_template(template: str) -> Template:
     from jinja2 import StrictUndefined
     from jinja2.sandbox import ImmutableSandboxedEnvironment  # a configuration may come from anywhere
 

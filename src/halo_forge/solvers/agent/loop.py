@@ -1,7 +1,7 @@
 """Plays one episode: asks the model, runs its commands, and repeats that until the episode ends.
 
 Every reply is stored before its commands run. A resumed episode runs its stored commands again to rebuild its files,
-and keeps the outputs that the model has seen. So does an episode whose workspace was lost with its process or machine.
+and keeps the outputs that the model has seen. The same happens if the process or machine with its workspace is lost.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from halo_forge.errors import HostLost, JudgeError
 from halo_forge.models.base import SamplingSettings, sample_seed
 from halo_forge.models.messages import Prompt, Reply, Request
 from halo_forge.solvers.agent.config import AgentConfig, template_variables
-from halo_forge.solvers.agent.replies import step_of
+from halo_forge.solvers.agent.replies import step_from_reply
 from halo_forge.solvers.base import AgentSettings
 from halo_forge.solvers.conversation import BASH, conversation
 from halo_forge.solvers.episodes.parallel import Ask
@@ -29,11 +29,12 @@ from halo_forge.types.episode import AgentFormat, Call, Ending, Episode, Episode
 _log = logging.getLogger(__name__)
 
 _MESSAGE_TOKENS = 32  # the most that a chat template adds to a message
-_MAX_LOST_HOSTS = 3  # lost workspaces without a step in between; the episode's own command may be the cause
-_CAN_CONTINUE = (Ending.REFUSED, Ending.STEP_LIMIT)  # after these endings, a sample keeps each `Step.echo`
+_MAX_LOST_HOSTS = 3  # give up after this many lost workspaces at one step; its command may be the cause
+# An episode with one of these endings may be continued later, so it keeps the server's opaque fields (`Step.echo`).
+_RESUMABLE_ENDINGS = (Ending.REFUSED, Ending.STEP_LIMIT)
 
 
-class _Interrupted(Exception):
+class _NoReply(Exception):
     """The server gave no reply."""
 
 
@@ -42,8 +43,8 @@ class Agent:
     """What all episodes of a run share.
 
     Attributes:
-        context: the tokens that a conversation may have, if that is known.
-        on_progress: is told how far an episode is, when it starts and after each reply and command.
+        context: the model's context length in tokens, if it is known.
+        on_progress: is called with an episode's progress when it starts and after each reply and command.
     """
 
     config: AgentConfig
@@ -55,19 +56,17 @@ class Agent:
     on_progress: Callable[[EpisodeProgress], None] = lambda progress: None
 
     def play(self, ask: Ask, problem: Problem, index: int, lane: int) -> Sample:
-        """Play an episode, or the rest of it. If the server or the sandbox fails, the sample has only an error."""
+        """Play or resume an episode in the worker `lane`. If the server or sandbox fails, the sample has an error."""
         player = _Player(self, problem, index, lane)
         player.report_progress()
         try:
             return player.play(ask)
-        except (_Interrupted, JudgeError) as error:
-            unfinished = player.sample(None, Answer("", SampleForm.PATCH))
-            return replace(unfinished, finish_reason=FinishReason.ERROR, error=str(error))
+        except (_NoReply, JudgeError) as error:
+            unfinished_sample = player.sample(ending=None, answer=Answer("", SampleForm.PATCH))
+            return replace(unfinished_sample, finish_reason=FinishReason.ERROR, error=str(error))
 
 
 class _Player:
-    """The state of one episode."""
-
     def __init__(self, agent: Agent, problem: Problem, index: int, lane: int) -> None:
         self._agent = agent
         self._config = agent.config
@@ -77,22 +76,22 @@ class _Player:
         self._description = agent.workspaces.describe(problem)
         self._episode = Episode(agent.config.format, "", "", agent.log.earlier(problem, index))
         self._refusal: str | None = None
-        self._submitted: str | None = None
+        self._submission: str | None = None
 
     def play(self, ask: Ask) -> Sample:
         """Play the episode to its end. If its workspace is lost, continue in a new one."""
         config = self._config
         ending: Ending | None = None
-        losses = Counter[int]()  # by the number of steps before them
+        losses_by_step = Counter[int]()  # number of steps -> workspaces lost at that point
         while True:
             try:
                 with self._agent.workspaces.open(self._problem, config.path, config.env, config.command_cpu_s) as shell:
                     self._start(shell)
                     ending = ending or self._play_steps(ask, shell)
-                    return self.sample(ending, shell.answer(config.submitting.patch(self._submitted)))
+                    return self.sample(ending, shell.answer(config.submitting.patch(self._submission)))
             except HostLost:
-                losses[len(self._episode.steps)] += 1
-                if losses[len(self._episode.steps)] == _MAX_LOST_HOSTS:
+                losses_by_step[len(self._episode.steps)] += 1
+                if losses_by_step[len(self._episode.steps)] == _MAX_LOST_HOSTS:
                     raise
 
     def _play_steps(self, ask: Ask, shell: Shell) -> Ending:
@@ -100,14 +99,16 @@ class _Player:
             started = time.monotonic()
             reply = ask(self._request())
             if reply.error is not None:
-                raise _Interrupted(reply.error)
+                raise _NoReply(reply.error)
             if reply.refusal is not None:
                 self._refusal = reply.refusal
                 return Ending.REFUSED
             if reply.finish_reason is FinishReason.CONTEXT or self._has_lost_messages(reply):
                 return Ending.CONTEXT_FULL
-            step = step_of(reply, self._config, len(self._episode.steps), self._variables(more_steps=1))
-            step = _timed(replace(step, duration_s=0.0), started)
+            step = step_from_reply(
+                reply, self._config, len(self._episode.steps), self._template_variables(more_steps=1)
+            )
+            step = _add_elapsed_time(replace(step, duration_s=0.0), started)
             if reply.finish_reason is FinishReason.FILTERED:
                 self._append(replace(step, calls=(), format_error=None, rejected_calls=None))
                 return Ending.FILTERED
@@ -118,14 +119,14 @@ class _Player:
 
     def _start(self, shell: Shell) -> None:
         """Render the first two messages, and replay the commands of the stored steps to rebuild the workspace."""
-        own_system = self._agent.settings.of(self._problem).system_prompt
-        system, task = self._config.first_messages(self._description, shell.path, own_system)
+        user_system_prompt = self._agent.settings.of(self._problem).system_prompt
+        system, task = self._config.first_messages(self._description, shell.path, user_system_prompt)
         self._episode = replace(self._episode, system=system, task=task)
-        self._submitted = None
-        done = [call for step in self._episode.steps for call in step.calls if call.output is not None]
-        if differing := sum(shell.run(call.command).exit_code != call.exit_code for call in done):
+        self._submission = None
+        finished_calls = [call for step in self._episode.steps for call in step.calls if call.output is not None]
+        if changed_exit_codes := sum(shell.run(call.command).exit_code != call.exit_code for call in finished_calls):
             message = "problem '%s' was resumed, and %d of its %d commands had another exit status than before"
-            _log.warning(message, self._problem.id, differing, len(done))
+            _log.warning(message, self._problem.id, changed_exit_codes, len(finished_calls))
         if self._episode.steps:
             self._run_last_step(shell)
 
@@ -136,7 +137,7 @@ class _Player:
         max_errors = self._config.max_format_errors
         if not steps:
             return None
-        if self._submitted is not None or not (steps[-1].calls or steps[-1].format_error is not None):
+        if self._submission is not None or not (steps[-1].calls or steps[-1].format_error is not None):
             return Ending.FINISHED
         if has_filled_context(steps[-1], self._agent.context):
             return Ending.CONTEXT_FULL
@@ -151,14 +152,13 @@ class _Player:
         return None
 
     def _cost(self) -> float:
-        """US dollars so far; 0 without a limit on them."""
+        """The episode's cost so far in US dollars; 0 if there is no cost limit, and so no prices."""
         prices = self._agent.limits.prices
         if prices is None:
             return 0.0
         return sum(prices.cost(step.usage) or 0.0 for step in self._episode.steps)
 
-    def _variables(self, more_steps: int = 0) -> dict[str, object]:
-        """What the templates know of the episode."""
+    def _template_variables(self, more_steps: int = 0) -> dict[str, object]:
         steps = self._episode.steps
         seconds = sum(step.duration_s or 0.0 for step in steps)
         return template_variables(self._description, len(steps) + more_steps, self._cost(), seconds)
@@ -166,7 +166,7 @@ class _Player:
     def _has_lost_messages(self, reply: Reply) -> bool:
         """Whether the server has dropped old messages to fit its context, as Ollama does silently at ``/v1``.
 
-        The prompt has then not grown, although the last step and its outputs may have been too much for the context.
+        The sign is a prompt that has not grown, while the last step and its outputs could have overflowed the context.
         """
         context = self._agent.context
         last = self._episode.steps[-1] if self._episode.steps else Step("")
@@ -196,18 +196,18 @@ class _Player:
         *earlier, step = self._episode.steps
         calls = list(step.calls)
         for position, call in enumerate(tuple(calls)):
-            if call.output is None and self._submitted is None:
+            if call.output is None and self._submission is None:
                 started = time.monotonic()
                 calls[position] = self._with_result(call, shell.run(call.command))
-                step = _timed(replace(step, calls=tuple(calls)), started)
+                step = _add_elapsed_time(replace(step, calls=tuple(calls)), started)
                 self._episode = replace(self._episode, steps=(*earlier, step))
                 self._store_last_step()
 
     def _with_result(self, call: Call, result: CommandResult) -> Call:
-        self._submitted = self._config.submitting.submission(result)
-        if self._submitted is not None:
-            return replace(call, exit_code=result.exit_code)  # without an output, so a resumed episode submits again
-        observation = self._config.observation(call.command, result, **self._variables())
+        self._submission = self._config.submitting.submission(result)
+        if self._submission is not None:
+            return replace(call, exit_code=result.exit_code)  # no output, so that a resumed episode submits again
+        observation = self._config.observation(call.command, result, **self._template_variables())
         return replace(call, output=observation, exit_code=result.exit_code)
 
     def _append(self, step: Step) -> None:
@@ -223,13 +223,13 @@ class _Player:
 
     def sample(self, ending: Ending | None, answer: Answer) -> Sample:
         """The episode so far as a sample."""
-        episode = replace(self._episode, ending=ending, keeps_echo=ending in _CAN_CONTINUE)
+        episode = replace(self._episode, ending=ending, keeps_echo=ending in _RESUMABLE_ENDINGS)
         sample = sample_of(self._problem, self._index, self._seed(), episode, answer)
         return replace(sample, refusal=self._refusal if ending is Ending.REFUSED else None)
 
 
-def _timed(step: Step, since: float) -> Step:
-    """The step with the time that has passed `since` added to its duration, if it has one."""
+def _add_elapsed_time(step: Step, since: float) -> Step:
+    """Add the time elapsed since `since` to the step's duration, if it has one."""
     if step.duration_s is None:
         return step
     return replace(step, duration_s=round(step.duration_s + time.monotonic() - since, 3))

@@ -22,12 +22,12 @@ from halo_forge.solvers.agent.config import AgentConfig, SubmitRule, template_va
 from halo_forge.types import CommandResult
 from halo_forge.types.episode import AgentFormat
 
-_SUBMIT = "COMPLETE_TASK_AND_SUBMIT_FINAL_OUTPUT"
-_SUBMIT_OF_VERSION_1 = "MINI_SWE_AGENT_FINAL_OUTPUT"
-_FENCE = "mswea_bash_command"  # of version 2's text format
+_SUBMIT_LINE = "COMPLETE_TASK_AND_SUBMIT_FINAL_OUTPUT"
+_VERSION_1_SUBMIT_LINE = "MINI_SWE_AGENT_FINAL_OUTPUT"
+_FENCE_LANGUAGE = "mswea_bash_command"  # marks a command's code block in version 2's text format
 _IGNORED_VARIABLES = ("BASH_ENV",)  # activates conda in the official containers
 # What mini-swe-agent 2 uses if the section `model` has no templates.
-_OBSERVATION = (
+_DEFAULT_OBSERVATION = (
     "{% if output.exception_info %}<exception>{{output.exception_info}}</exception>\n{% endif %}"
     "<returncode>{{output.returncode}}</returncode>\n<output>\n{{output.output}}</output>"
 )
@@ -35,7 +35,7 @@ _FORMAT_ERROR = {
     AgentFormat.TOOLS: "{{ error }}",
     AgentFormat.TEXT: "Please always provide EXACTLY ONE action in triple backticks, found {{actions|length}} actions.",
 }
-_NO_TIME_LIMIT = "its limit on elapsed time is left out, because it measures the hardware"
+_NO_TIME_LIMIT_NOTE = "its limit on elapsed time is left out, because it measures the hardware"
 _TEST_TASK = "(the task)"
 _Limit = Annotated[int, Field(ge=0)]  # 0 is no limit
 
@@ -83,37 +83,33 @@ class _File(_Section):
 
 
 def read_config(file: str) -> AgentConfig:
-    """The configuration in a file.
-
-    Raises:
-        UserError: the file can't be read, or is no such configuration.
-    """
+    """Read the configuration in a file. Raises `UserError` if the file is unreadable or invalid."""
     source = Source(f"--agent-config {file}", UserError)
     with open_file(file, source, wanted="a YAML file of mini-swe-agent") as stream:
         text = read_text(stream, source)
     try:
         content = yaml.safe_load(text)
-        config = _config(_File.model_validate(content), content.get("model", {}))
+        config = _to_agent_config(_File.model_validate(content), content.get("model", {}))
         re.compile(config.command_pattern)
     except ValidationError as error:
-        fault = error.errors()[0]
-        where = ".".join(map(str, fault["loc"]))
-        why = f"{where}: {fault['msg']}" if where else "it has no section 'agent'"
-        raise UserError(f"{source.name}: {why}; give a YAML file of mini-swe-agent") from None
+        first_error = error.errors()[0]
+        location = ".".join(map(str, first_error["loc"]))
+        reason = f"{location}: {first_error['msg']}" if location else "it has no section 'agent'"
+        raise UserError(f"{source.name}: {reason}; give a YAML file of mini-swe-agent") from None
     except (yaml.YAMLError, re.error, ValueError, RecursionError) as error:
         raise UserError(f"{source.name}: {' '.join(str(error).split()) or first_line(error)}; correct it") from None
     _try_templates(config, source)
     return config
 
 
-def _config(file: _File, model_keys: Mapping[str, Any]) -> AgentConfig:
+def _to_agent_config(file: _File, model_keys: Mapping[str, Any]) -> AgentConfig:
     agent, model, environment = file.agent, file.model, file.environment
     is_version_1 = agent.action_observation_template is not None
     prompts = agent.system_template + agent.instance_template
     pattern = agent.action_regex or model.action_regex
-    is_text = is_version_1 or pattern or "textbased" in model.model_class or _FENCE in prompts
+    is_text = is_version_1 or pattern or "textbased" in model.model_class or _FENCE_LANGUAGE in prompts
     form = AgentFormat.TEXT if is_text else AgentFormat.TOOLS
-    lines = (_SUBMIT, _SUBMIT_OF_VERSION_1) if is_version_1 else (_SUBMIT,)
+    lines = (_SUBMIT_LINE, _VERSION_1_SUBMIT_LINE) if is_version_1 else (_SUBMIT_LINE,)
     digest = hashlib.sha256(json.dumps(file.model_dump(), sort_keys=True).encode()).hexdigest()
     has_path = PurePosixPath(environment.cwd).is_absolute() and environment.cwd != "/"
     variables = {**model_keys, **agent.model_dump(), **environment.model_dump(), **platform.uname()._asdict()}
@@ -123,9 +119,9 @@ def _config(file: _File, model_keys: Mapping[str, Any]) -> AgentConfig:
         format=form,
         system_template=agent.system_template,
         task_template=agent.instance_template,
-        observation_template=agent.action_observation_template or model.observation_template or _OBSERVATION,
+        observation_template=agent.action_observation_template or model.observation_template or _DEFAULT_OBSERVATION,
         format_error_template=agent.format_error_template or model.format_error_template or _FORMAT_ERROR[form],
-        command_pattern=pattern or rf"```{'bash' if is_version_1 else _FENCE}\s*\n(.*?)\n```",
+        command_pattern=pattern or rf"```{'bash' if is_version_1 else _FENCE_LANGUAGE}\s*\n(.*?)\n```",
         timeout_template=agent.timeout_template,
         submitting=SubmitRule(lines, may_fail=is_version_1, prints_patch=_asks_for_patch(prompts, lines)),
         max_steps=agent.step_limit or None,
@@ -137,12 +133,13 @@ def _config(file: _File, model_keys: Mapping[str, Any]) -> AgentConfig:
         path=environment.cwd if has_path else "/workspace",
         env={name: value for name, value in environment.env.items() if name not in _IGNORED_VARIABLES},
         variables=variables,
-        notes=(_NO_TIME_LIMIT,) if agent.wall_time_limit_seconds else (),
+        notes=(_NO_TIME_LIMIT_NOTE,) if agent.wall_time_limit_seconds else (),
     )
 
 
 def _asks_for_patch(prompts: str, lines: tuple[str, ...]) -> bool:
     """Whether the prompts tell the model to print a patch after the submit line, as in ``echo LINE && git diff``."""
+    # For each mention of a submit line, capture what follows it: "&&", ";", a git or cat line, or nothing.
     continuations = re.findall(rf"(?:{'|'.join(lines)})['\"]?[ \t]*(&&|;|\n\s*(?:git|cat)\b)?", prompts)
     return not continuations or any(continuations)  # prompts that never show the line are assumed to ask for one
 

@@ -8,14 +8,14 @@ from dataclasses import replace
 
 from halo_forge.models.messages import Reply, encodable
 from halo_forge.solvers.agent.config import AgentConfig
-from halo_forge.solvers.episodes.recording import ParsedCalls, plain_step, rejected_calls_of, tool_calls_of
+from halo_forge.solvers.episodes.recording import ParsedCalls, parse_tool_calls, plain_step, rejected_calls_of
 from halo_forge.types import FinishReason
 from halo_forge.types.episode import TOOL_ARGUMENT, TOOL_NAME, AgentFormat, Call, Step
 
 _OPENS_BLOCK = re.compile(r"```(?:bash|sh|shell)\b", re.IGNORECASE)  # anywhere in a line
 _BLOCK_START = re.compile(r" {0,3}`{3,}(?:bash|sh|shell)\s*$")  # alone on its line
 _HERE_DOCUMENT = re.compile(r"(?<!<)<<-?[ \t]*['\"\\]?(?P<end>\w+)")  # <<EOF, <<-'EOF'
-# Marks of a call that the server has left in the text. They are only noticed, never parsed.
+# Signs of a tool call that the server failed to parse and left in the text. We only detect them, and never parse them.
 _UNPARSED_CALL = re.compile(
     r"<[^<>\s]{0,20}(?:tool|function)[_\u2581]?(?:call|use)[^<>]{0,40}>"  # Qwen, DeepSeek, Kimi, MiniMax, Gemma
     r"|<[^<>\s]{0,20}(?:function|invoke)(?:=|\s+name=)|<arg_key>"  # Qwen3-Coder, Claude's style, GLM
@@ -30,13 +30,13 @@ _UNPARSED_CALL = re.compile(
 _SPECIAL_TOKEN = re.compile(r"<\|\w{1,40}\|>|</s>|<end_of_turn>")
 _INLINE_CODE = re.compile(r"(?<!`)`[^`\n]+`(?!`)")
 _MIN_TOKENS_OF_A_CALL = 10
-_CUT = "Your reply reached the token limit before its command was complete."
+_TRUNCATED_ERROR = "Your reply reached the token limit before its command was complete."
 
 
-def step_of(reply: Reply, config: AgentConfig, number: int, variables: Mapping[str, object]) -> Step:
-    """The step for the reply with this number, from 0, in its episode. `variables` are for the templates."""
+def step_from_reply(reply: Reply, config: AgentConfig, number: int, variables: Mapping[str, object]) -> Step:
+    """Convert a reply into a step. `number` is its index in the episode. `variables` are for the templates."""
     step = plain_step(reply)
-    calls, error = _parsed(reply, step, config, number)
+    calls, error = _parse_calls(reply, step, config, number)
     if error is None:
         return replace(step, calls=calls, echo=step.echo if calls else None)
     message = config.render(
@@ -47,38 +47,38 @@ def step_of(reply: Reply, config: AgentConfig, number: int, variables: Mapping[s
         finish_reason=reply.finish_reason.value,
         has_tool_calls=bool(reply.tool_calls or reply.broken_call),
     )
-    # The rejected calls are not sent back to the server. Signed or encrypted thinking is invalid without them.
-    plain = {name: value for name, value in encodable(reply.echo or {}).items() if isinstance(value, str)}
+    # Rejected calls are not sent back, and signed or encrypted thinking is invalid without them. So keep only strings.
+    plain_echo = {name: value for name, value in encodable(reply.echo or {}).items() if isinstance(value, str)}
     return replace(
         step,
         format_error=message,
         rejected_calls=rejected_calls_of(reply),
         is_dropped=config.drops_bad_replies,
-        echo=plain or None,
+        echo=plain_echo or None,
     )
 
 
-def _parsed(reply: Reply, step: Step, config: AgentConfig, number: int) -> ParsedCalls:
+def _parse_calls(reply: Reply, step: Step, config: AgentConfig, number: int) -> ParsedCalls:
     """The calls of a reply. Without calls and without an error, the reply ends its episode."""
     answer, is_text = step.text, config.format is AgentFormat.TEXT
-    parsed = _in_text(answer, config) if is_text else tool_calls_of(reply, number)
+    parsed = _parse_text_calls(answer, config) if is_text else parse_tool_calls(reply, number)
     if reply.finish_reason is FinishReason.LENGTH and not (parsed.calls and is_text):
-        return ParsedCalls(error=_CUT)  # a parser may have completed a call that was cut
+        return ParsedCalls(error=_TRUNCATED_ERROR)  # the server's parser may have completed a truncated call
     if parsed.calls or parsed.error is not None:
         return parsed
     if config.submitting.needs_command:
         return ParsedCalls(error="No tool call was found in the reply, and every reply needs one.")
     if not _SPECIAL_TOKEN.sub("", answer).strip():
-        return ParsedCalls(error=_why_empty(step, is_text=is_text))
-    if _UNPARSED_CALL.search(_INLINE_CODE.sub("", answer)):  # an answer may quote such a mark
+        return ParsedCalls(error=_empty_reply_error(step, is_text=is_text))
+    if _UNPARSED_CALL.search(_INLINE_CODE.sub("", answer)):  # an answer may quote such syntax
         return ParsedCalls(error="The reply has a tool call in its text, where it could not be parsed.")
-    if number == 0 and _OPENS_BLOCK.search(answer):  # later, such a block is more likely a part of a summary
+    if number == 0 and _OPENS_BLOCK.search(answer):  # after the first step, a block is more likely part of a summary
         return ParsedCalls(error="The reply has a command in a code block, and not in a tool call.")
     return parsed
 
 
-def _why_empty(step: Step, *, is_text: bool) -> str:
-    # Ollama drops the call of a tool that does not exist, so that only the count of its tokens is left.
+def _empty_reply_error(step: Step, *, is_text: bool) -> str:
+    # Ollama drops a call to an unknown tool. Only the token count shows that the reply had content.
     has_lost_text = not step.reasoning and not step.think_tokens and (step.n_tokens or 0) >= _MIN_TOKENS_OF_A_CALL
     if has_lost_text and not is_text:
         return (
@@ -87,9 +87,9 @@ def _why_empty(step: Step, *, is_text: bool) -> str:
     return "The reply has neither a command nor an answer. A command in your thinking does not count."
 
 
-def _in_text(text: str, config: AgentConfig) -> ParsedCalls:
-    searched = _without_fences_in_here_documents(text) if config.skips_here_documents else text
-    spans = (match.span(match.re.groups) for match in re.finditer(config.command_pattern, searched, re.DOTALL))
+def _parse_text_calls(text: str, config: AgentConfig) -> ParsedCalls:
+    searchable_text = _without_fences_in_here_documents(text) if config.skips_here_documents else text
+    spans = (match.span(match.re.groups) for match in re.finditer(config.command_pattern, searchable_text, re.DOTALL))
     calls = tuple(Call("", text[start:end].strip()) for start, end in spans)
     if len(calls) == 1 or not (calls or config.submitting.needs_command or _OPENS_BLOCK.search(text)):
         return ParsedCalls(calls)
@@ -97,15 +97,15 @@ def _in_text(text: str, config: AgentConfig) -> ParsedCalls:
 
 
 def _without_fences_in_here_documents(text: str) -> str:
-    """A text of the same length, in which a command that writes Markdown does not end its own code block."""
+    """Replace backticks inside here-documents, so that they can't close the code block. Offsets stay the same."""
     lines = text.split("\n")
-    last_numbers = {line.strip(): number for number, line in enumerate(lines)}
+    last_index_of_line = {line.strip(): number for number, line in enumerate(lines)}
     first = next((number for number, line in enumerate(lines) if _BLOCK_START.match(line)), len(lines))
-    end = None
+    end = None  # the delimiter of the open here-document
     for number, line in enumerate(lines[first:], first):
         if end is not None:
             lines[number] = line.replace("`", "'")
             end = None if line.strip() == end else end
-        elif (opening := _HERE_DOCUMENT.search(line)) and last_numbers.get(opening["end"], 0) > number:
+        elif (opening := _HERE_DOCUMENT.search(line)) and last_index_of_line.get(opening["end"], 0) > number:
             end = opening["end"]
     return "\n".join(lines)

@@ -12,11 +12,11 @@ from halo_forge.models.base import Engine, Sampler, SamplingSettings
 from halo_forge.models.messages import Reply
 from halo_forge.solvers.agent.config import AgentConfig, template_variables
 from halo_forge.solvers.agent.loop import Agent
-from halo_forge.solvers.agent.replies import step_of
+from halo_forge.solvers.agent.replies import step_from_reply
 from halo_forge.solvers.base import AgentSettings, SolverSession
 from halo_forge.solvers.episodes import probe
 from halo_forge.solvers.episodes.parallel import ParallelEpisodes
-from halo_forge.solvers.episodes.watching import watching_cache
+from halo_forge.solvers.episodes.watching import with_cache_watch
 from halo_forge.solvers.episodes.workspaces import LocalWorkspaces
 from halo_forge.store.steps import StepLog
 from halo_forge.types import FinishReason
@@ -52,12 +52,12 @@ class AgentSolver:
         with contextlib.ExitStack() as stack:
             workspaces = stack.enter_context(session.workspaces())
             config = self.config
-            # A model that is a Python function refuses nothing, and the test requests could upset its state.
+            # Skip the test for a Python function as the model: it refuses nothing, and may keep state.
             if self._has_tools or engine.info.engine != "function":
                 config = check_conversation(engine, config, session.cancel)
             context = probe.check_context(engine, session.cancel)
 
-            on_reply = watching_cache(engine, session.on_step, has_prices=session.has_prices)
+            on_reply = with_cache_watch(engine, session.on_step, has_prices=session.has_prices)
             store = session.store
             is_new_run = not (store.judged_keys or store.waiting_keys)
             log = stack.enter_context(contextlib.closing(StepLog(store.files.steps, store.has_answer)))
@@ -73,7 +73,7 @@ def check_conversation(engine: Engine, config: AgentConfig, cancel: threading.Ev
     """Play a small conversation: a call, its result, a format error, and another turn. No command is run.
 
     Returns:
-        `config`, or a variant of it that keeps bad replies if the engine needs turns that alternate.
+        `config`, or a variant of it that keeps replies with a format error, if the engine needs alternating roles.
 
     Raises:
         ModelError: the engine makes no tool call, or refuses the conversation. That would happen in the episodes too,
@@ -82,17 +82,19 @@ def check_conversation(engine: Engine, config: AgentConfig, cancel: threading.Ev
     if config.format is AgentFormat.TOOLS:
         question, first = probe.first_tool_call(engine, probe.tool_advice(engine), cancel)
         reply = probe.next_reply(engine, config.format, question, [first], cancel)
-        second = probe.accepted(reply, engine, "a tool call and its result")
+        second = probe.require_accepted(reply, engine, "a tool call and its result")
     else:  # the conversation is plain text, so invented replies are enough
         question = probe.QUESTIONS[0]
         first = Step("I list the files.", (Call("", "ls", probe.OUTPUT),))
         second = Reply("", 0, "")
-    cut_off = replace(second, finish_reason=FinishReason.LENGTH)  # a format error, with the model's own thinking
-    mistake = step_of(cut_off, config, 1, template_variables(question))
-    reply = probe.next_reply(engine, config.format, question, [first, mistake], cancel)
-    if reply.refusal is not None and mistake.is_dropped:
+    cut_reply = replace(second, finish_reason=FinishReason.LENGTH)  # a format error, with the model's own thinking
+    error_step = step_from_reply(cut_reply, config, 1, template_variables(question))
+    reply = probe.next_reply(engine, config.format, question, [first, error_step], cancel)
+    if reply.refusal is not None and error_step.is_dropped:
         _log.warning("%s needs a reply before each message, so replies with a format error are kept", engine.info.name)
         config = replace(config, drops_bad_replies=False)
-        reply = probe.next_reply(engine, config.format, question, [first, replace(mistake, is_dropped=False)], cancel)
-    probe.accepted(reply, engine, "a format error")
+        reply = probe.next_reply(
+            engine, config.format, question, [first, replace(error_step, is_dropped=False)], cancel
+        )
+    probe.require_accepted(reply, engine, "a format error")
     return config

@@ -2,7 +2,7 @@
 
 Each worker thread plays one episode after another. A worker's number is its *lane* (`Prompt.lane`), by which the engine
 keeps a conversation in the same cache slot. One more thread passes the workers' requests to the engine, so episodes
-never wait for each other's steps. The solver's function `Play` decides what happens within an episode.
+never wait for each other's steps. The solver's `Play` function decides what happens within an episode.
 """
 
 from __future__ import annotations
@@ -18,15 +18,15 @@ from functools import partial
 from halo_forge.models.base import Engine, GenerationRequest, ModelInfo
 from halo_forge.models.messages import Reply, Request
 from halo_forge.solvers.episodes.request_queue import POLL_S, RequestQueue
-from halo_forge.solvers.episodes.watching import FIRST_EPISODES, unless_all_refused
+from halo_forge.solvers.episodes.watching import FIRST_EPISODES, stop_if_all_refused
 from halo_forge.types import Problem, Sample
 
 Ask = Callable[[Request], Reply]
 Play = Callable[[Ask, Problem, int, int], Sample]
 """Plays one episode, given a way to ask the model, the problem, the sample's index and the lane."""
 
-_Unplayed = tuple[Problem, int]  # the problem and the sample's index
-_ENGINE_END_S = 2.0  # how long to wait for the engine's thread after the last episode
+_PendingEpisode = tuple[Problem, int]  # the problem and the sample's index
+_ENGINE_JOIN_TIMEOUT_S = 2.0  # how long to wait for the engine's thread after the last episode
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,7 +36,7 @@ class ParallelEpisodes:
     Attributes:
         on_reply: is called with every reply, from another thread.
         is_new_run: whether the run has no finished episode yet.
-        stop: is set when `generate` ends, for episodes that would otherwise notice only at their next request.
+        stop: is set when `generate` ends, so that episodes can stop without waiting for their next request.
     """
 
     engine: Engine
@@ -52,15 +52,16 @@ class ParallelEpisodes:
 
     def generate(self, requests: Iterable[GenerationRequest], cancel: threading.Event) -> Iterator[Sample]:
         episodes = _episodes_of(requests)
-        first = list(itertools.islice(episodes, FIRST_EPISODES if self.is_new_run else 0))
-        with closing(self._play_all(itertools.chain(first, episodes), cancel)) as samples:
-            yield from unless_all_refused(samples, [(problem.id, index) for problem, index in first])
+        # A new run is stopped early if the server refuses all of its first episodes.
+        first_episodes = list(itertools.islice(episodes, FIRST_EPISODES if self.is_new_run else 0))
+        with closing(self._play_all(itertools.chain(first_episodes, episodes), cancel)) as samples:
+            yield from stop_if_all_refused(samples, [(problem.id, index) for problem, index in first_episodes])
 
-    def _play_all(self, episodes: Iterator[_Unplayed], cancel: threading.Event) -> Generator[Sample, None, None]:
+    def _play_all(self, episodes: Iterator[_PendingEpisode], cancel: threading.Event) -> Generator[Sample, None, None]:
         stop = self.stop or threading.Event()
         request_queue = RequestQueue(self.engine, stop, self.on_reply)
         episodes_lock = threading.Lock()
-        done: queue.SimpleQueue[Sample | BaseException | None] = queue.SimpleQueue()  # `None`: a thread has ended
+        results: queue.SimpleQueue[Sample | BaseException | None] = queue.SimpleQueue()  # `None`: a thread has ended
 
         def play(lane: int) -> None:
             while not stop.is_set():
@@ -68,34 +69,34 @@ class ParallelEpisodes:
                     episode = next(episodes, None)
                 if episode is None:
                     return
-                done.put(self.play(request_queue.ask, *episode, lane))
+                results.put(self.play(request_queue.ask, *episode, lane))
 
-        engine_thread = _start_thread(request_queue.serve, done.put)
-        workers = [_start_thread(partial(play, lane), done.put) for lane in range(self.count)]
+        engine_thread = _start_thread(request_queue.serve, results.put)
+        workers = [_start_thread(partial(play, lane), results.put) for lane in range(self.count)]
         try:
-            playing = len(workers)
-            while playing and not cancel.is_set():
+            running_workers = len(workers)
+            while running_workers and not cancel.is_set():
                 try:
-                    item = done.get(timeout=POLL_S)
+                    item = results.get(timeout=POLL_S)
                 except queue.Empty:
                     continue
                 if isinstance(item, BaseException):
                     raise item
                 if item is None:
-                    playing -= 1
+                    running_workers -= 1
                 else:
                     yield item
         finally:
             stop.set()
             for worker in workers:  # their workspaces have to be closed before the sandbox is
                 worker.join()
-            engine_thread.join(_ENGINE_END_S)
+            engine_thread.join(_ENGINE_JOIN_TIMEOUT_S)
 
     def close(self) -> None:
         """Do nothing: the caller closes the engine."""
 
 
-def _episodes_of(requests: Iterable[GenerationRequest]) -> Iterator[_Unplayed]:
+def _episodes_of(requests: Iterable[GenerationRequest]) -> Iterator[_PendingEpisode]:
     for request in requests:
         for offset in range(request.count):
             yield request.problem, request.first_index + offset

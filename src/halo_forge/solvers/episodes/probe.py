@@ -11,7 +11,7 @@ from halo_forge.errors import Cancelled, ModelError, NoToolCalls, quote
 from halo_forge.models.base import Engine, Sampler, capabilities
 from halo_forge.models.messages import Message, Prompt, Reply, Request, Tool
 from halo_forge.solvers.conversation import BASH, conversation
-from halo_forge.solvers.episodes.recording import plain_step, tool_calls_of
+from halo_forge.solvers.episodes.recording import parse_tool_calls, plain_step
 from halo_forge.types import SamplingOverrides
 from halo_forge.types.episode import AgentFormat, Episode, Step
 
@@ -30,31 +30,31 @@ QUESTIONS = (
 
 
 def as_engine(model: Engine | Sampler) -> Engine:
-    """The model as an engine. Raises `ModelError` if it takes no conversations."""
+    """The model as an engine. Raises `ModelError` if it does not accept conversations."""
     if isinstance(model, Sampler):
         raise ModelError(f"engine {model.info.engine} answers problems, not conversations; it can't be an agent")
     return model
 
 
 def tool_advice(engine: Engine, *, has_text_format: bool = True) -> str:
-    """What to do if the engine's tool calls do not work. Raises `ModelError` if it has none at all."""
-    advice, to_text = capabilities(engine).tool_advice, f"add --agent-format {AgentFormat.TEXT}"
+    """Advice for the user in case tool calls fail. Raises `ModelError` if the engine does not support them."""
+    advice, text_format_advice = capabilities(engine).tool_advice, f"add --agent-format {AgentFormat.TEXT}"
     if advice is None:
-        instead = to_text if has_text_format else "give a GGUF file or a server"
-        raise ModelError(f"engine {engine.info.engine} has no tool calls; {instead}")
-    return f"{advice}, or {to_text}" if has_text_format else advice
+        alternative = text_format_advice if has_text_format else "give a GGUF file or a server"
+        raise ModelError(f"engine {engine.info.engine} has no tool calls; {alternative}")
+    return f"{advice}, or {text_format_advice}" if has_text_format else advice
 
 
 def check_tool_calls(engine: Engine, cancel: threading.Event) -> tuple[Message, ...]:
     """Raise `ModelError` unless the engine makes a tool call and accepts its result. Returns that conversation."""
     question, first = first_tool_call(engine, tool_advice(engine, has_text_format=False), cancel)
     reply = next_reply(engine, AgentFormat.TOOLS, question, [first], cancel)
-    accepted(reply, engine, "a tool call and its result", "fix its server or its chat template")
-    return conversation(Episode(AgentFormat.TOOLS, "", question, (first,)), with_echo=True)[1:]
+    require_accepted(reply, engine, "a tool call and its result", "fix its server or its chat template")
+    return conversation(Episode(AgentFormat.TOOLS, "", question, (first,)), with_echo=True)[1:]  # drop system message
 
 
 def short_reply(engine: Engine, messages: Sequence[Message], tools: Sequence[Tool], cancel: threading.Event) -> Reply:
-    """The start of a reply, to find out whether the engine takes such a request."""
+    """Request a few tokens, to find out whether the engine accepts such a request."""
     few = SamplingOverrides(max_tokens=16)
     prompt = Prompt("a test of a request", tuple(messages), tools=tuple(tools), sampling=few, in_conversation=True)
     return _ask(engine, prompt, cancel)
@@ -68,11 +68,11 @@ def first_tool_call(engine: Engine, advice: str, cancel: threading.Event) -> tup
             reply = _ask(engine, prompt, cancel)
         except NoToolCalls as refusal:
             raise ModelError(f"{refusal}; {advice}") from refusal
-        calls, error = tool_calls_of(reply, number)
+        calls, error = parse_tool_calls(reply, number)
         if calls:
             return question, replace(plain_step(reply), calls=tuple(replace(call, output=OUTPUT) for call in calls))
-    seen = reply.error or reply.refusal or error or f"its last reply was {quote(' '.join(reply.text.split()))}"
-    raise ModelError(f"{engine.info.name} made no valid tool call in {len(QUESTIONS)} tries ({seen}); {advice}")
+    symptom = reply.error or reply.refusal or error or f"its last reply was {quote(' '.join(reply.text.split()))}"
+    raise ModelError(f"{engine.info.name} made no valid tool call in {len(QUESTIONS)} tries ({symptom}); {advice}")
 
 
 def next_reply(engine: Engine, form: AgentFormat, question: str, steps: list[Step], cancel: threading.Event) -> Reply:
@@ -82,7 +82,7 @@ def next_reply(engine: Engine, form: AgentFormat, question: str, steps: list[Ste
     return _ask(engine, Prompt("a test of a conversation", tuple(messages), tools=tools, in_conversation=True), cancel)
 
 
-def accepted(reply: Reply, engine: Engine, what: str, advice: str = _REFUSAL_ADVICE) -> Reply:
+def require_accepted(reply: Reply, engine: Engine, what: str, advice: str = _REFUSAL_ADVICE) -> Reply:
     """Return the reply. Raises `ModelError` if it is a refusal or an error; `what` names the tested feature."""
     if reply.refusal is not None:
         raise ModelError(f"{engine.info.name} refuses a conversation with {what} ({reply.refusal}); {advice}")
@@ -92,8 +92,8 @@ def accepted(reply: Reply, engine: Engine, what: str, advice: str = _REFUSAL_ADV
 
 
 def check_context(engine: Engine, cancel: threading.Event) -> int | None:
-    """The engine's context. Warns if it is short, or if a server does not say."""
-    if capabilities(engine).tells_context_later:
+    """The engine's context length. Warns if it is short, or if the server does not report it."""
+    if capabilities(engine).tells_context_later:  # the length is known only after a first reply
         _ask(engine, Prompt("a test of the context", (Message("user", "Reply with OK."),)), cancel)
     return stated_context(engine)
 

@@ -26,14 +26,14 @@ class ParsedCalls(NamedTuple):
 
 def plain_step(reply: Reply) -> Step:
     """A step with the reply's text, thinking and token counts. The caller adds the tool calls."""
-    thoughts, text = _split_thinking(encodable(reply.text))
+    thinking_text, text = _split_thinking(encodable(reply.text))
     echo = encodable(reply.echo or {})
-    # A server that has the thinking in the text, as MiniMax does, wants it back there.
-    if thoughts and reply.tool_calls:
+    # Some servers, such as MiniMax, return the thinking inside the text and expect it back there (`Step.echo`).
+    if thinking_text and reply.tool_calls:
         echo["content"] = encodable(reply.text)
     return Step(
         text,
-        reasoning=encodable(reply.reasoning) or thoughts or None,
+        reasoning=encodable(reply.reasoning) or thinking_text or None,
         is_cut=reply.finish_reason is FinishReason.LENGTH,
         model=reply.model,
         anomalies=tuple(map(str, reply.anomalies or ())),
@@ -45,14 +45,14 @@ def plain_step(reply: Reply) -> Step:
 def _split_thinking(text: str) -> tuple[str, str]:
     """A reply's thinking, without its tags, and its answer. A command in the thinking is never run."""
     if (marks := thinking.marks_of(text)) is not None:
-        thoughts, _, answer = text.partition(marks.end)
-        return thoughts.partition(marks.start)[2].strip(), answer.lstrip("\n")
-    end = _END_OF_THINKING.search(text)  # the chat template has opened the thinking
+        thinking_text, _, answer = text.partition(marks.end)
+        return thinking_text.partition(marks.start)[2].strip(), answer.lstrip("\n")
+    end = _END_OF_THINKING.search(text)  # the opening tag was in the prompt, added by the chat template
     return ("", text) if end is None else (text[: end.start()].strip(), text[end.end() :].lstrip("\n"))
 
 
-def tool_calls_of(reply: Reply, number: int) -> ParsedCalls:
-    """The tool calls of a reply, if all of them are valid."""
+def parse_tool_calls(reply: Reply, number: int) -> ParsedCalls:
+    """The tool calls of the reply with index `number`, or an error if any of them is invalid."""
     if reply.broken_call is not None:
         return ParsedCalls(error=reply.broken_call)
     calls = []
@@ -75,12 +75,12 @@ def rejected_calls_of(reply: Reply) -> str | None:
 def _call_text(call: ToolCall) -> str:
     try:
         return f"{call.name} {call.encoded_arguments}"
-    except RecursionError:  # such nesting may be the very error
+    except RecursionError:  # the deep nesting may be why the call was rejected
         return f"{call.name} …"
 
 
 def sample_of(problem: Problem, index: int, seed: int, episode: Episode, answer: Answer) -> Sample:
-    """An episode and its answer as a sample, whose counts are the sums over the steps."""
+    """An episode and its answer as a sample, whose token counts are summed over the steps."""
     ending = episode.ending
     steps = episode.steps if episode.keeps_echo else tuple(map(without_echo, episode.steps))
     finish = FinishReason.FILTERED if ending is Ending.FILTERED else FinishReason.STOP
@@ -101,7 +101,7 @@ def sample_of(problem: Problem, index: int, seed: int, episode: Episode, answer:
 
 
 def step_seed(episode_seed: int, number: int) -> int:
-    """The seed of an episode's request with this number, from 0."""
+    """The seed of an episode's request with the zero-based index `number`."""
     return int.from_bytes(hashlib.sha256(f"{episode_seed} {number}".encode()).digest()[:4], "big") % SEED_SPACE
 
 

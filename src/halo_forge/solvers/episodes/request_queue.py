@@ -21,16 +21,16 @@ POLL_S = 0.1  # how soon a thread notices that the run has stopped
 
 
 class RequestQueue:
-    """One thread runs `serve`, and any others call `ask`. The first thread calls `on_reply` with every reply."""
+    """One thread runs `serve`, and any others call `ask`. The serving thread calls `on_reply` with every reply."""
 
     def __init__(self, engine: Engine, stop: threading.Event, on_reply: Callable[[Reply], None]) -> None:
         self._engine = engine
         self._stop = stop
         self._on_reply = on_reply
         self._requests: queue.SimpleQueue[Request] = queue.SimpleQueue()
-        self._waiting: dict[SampleKey, queue.SimpleQueue[Reply]] = {}  # where to put the reply to each open request
+        self._reply_queues: dict[SampleKey, queue.SimpleQueue[Reply]] = {}  # one for each open request
         self._lock = threading.Lock()
-        self._submitted = 0  # requests that the current call of `Engine.reply` has taken
+        self._submitted_count = 0  # requests that the current call of `Engine.reply` has taken
 
     def ask(self, request: Request) -> Reply:
         """Wait for the reply to a request for one sample. Raises `Cancelled` if the run stops first."""
@@ -38,7 +38,7 @@ class RequestQueue:
         prompt = request.prompt
         with self._lock:
             unique_id = self._unused_id(prompt.id, request.first_index)
-            self._waiting[unique_id, request.first_index] = reply_queue
+            self._reply_queues[unique_id, request.first_index] = reply_queue
         self._requests.put(replace(request, prompt=replace(prompt, id=unique_id)))
         while not self._stop.is_set():
             with suppress(queue.Empty):
@@ -52,24 +52,24 @@ class RequestQueue:
                 first = self._requests.get(timeout=POLL_S)
             except queue.Empty:
                 continue
-            self._submitted = 0
-            answered = 0
+            self._submitted_count = 0
+            answered_count = 0
             for reply in self._engine.reply(self._queued_requests(first), self._stop):
-                answered += 1
+                answered_count += 1
                 self._on_reply(reply)
                 with self._lock:
-                    self._waiting.pop(reply.key).put(reply)
-            if answered < self._submitted and not self._stop.is_set():
+                    self._reply_queues.pop(reply.key).put(reply)
+            if answered_count < self._submitted_count and not self._stop.is_set():
                 raise EngineError(f"engine {self._engine.info.engine} left a request without a reply")
 
     def _unused_id(self, prompt_id: str, index: int) -> str:
         """A prompt id that no open request has with this sample index.
 
-        A reply is matched to its request by these two. An agent program may have several requests of one sample open,
+        Replies are matched to requests by id and index. An agent program may have several requests of one sample open,
         and the index can't change because it decides the seed.
         """
         candidate, number = prompt_id, 1
-        while (candidate, index) in self._waiting:
+        while (candidate, index) in self._reply_queues:
             number += 1
             candidate = f"{prompt_id} (request {number})"
         return candidate
@@ -79,7 +79,7 @@ class RequestQueue:
         polls = capabilities(self._engine).polls
         request = first
         while polls or request is not NOTHING_YET:
-            self._submitted += request.count
+            self._submitted_count += request.count
             yield request
             try:
                 request = self._requests.get_nowait()

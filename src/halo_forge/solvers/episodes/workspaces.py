@@ -26,17 +26,17 @@ class Shell(Protocol):
         """Run a command in a new shell."""
 
     def answer(self, submitted: str | None = None) -> Answer:
-        """The changes so far that count for the verdict, or else the patch that the agent has `submitted`."""
+        """The answer to judge: the `submitted` patch if there is one, or else the workspace's changes so far."""
 
 
 class Workspaces(Protocol):
-    """Knows what an agent is told about a problem, and what it gets to work with."""
+    """Provides the task description and the workspace for each problem."""
 
     def describe(self, problem: Problem) -> str:
         """What an agent is told about the problem."""
 
     def open(self, problem: Problem, path: str, env: Mapping[str, str], cpu_s: float) -> AbstractContextManager[Shell]:
-        """A new workspace, in which each command gets `cpu_s` seconds. A problem may insist on another `path`."""
+        """A new workspace, in which each command gets `cpu_s` CPU seconds. A problem may override `path`."""
 
 
 class LocalShell(Shell, Protocol):
@@ -44,7 +44,7 @@ class LocalShell(Shell, Protocol):
 
     @property
     def workspace(self) -> Workspace:
-        """For a solver that needs more than commands."""
+        """The underlying workspace, for a solver that needs more than `run`."""
 
 
 class LocalWorkspaces(Workspaces, Protocol):

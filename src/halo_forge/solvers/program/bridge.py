@@ -2,10 +2,10 @@
 
 It runs outside the sandbox, and trusts no request. It converts a request into our messages, and the reply into the
 request's API; no path, header or setting is passed on. It uses the standard library's server, because agent programs
-have to work without the extra ``serve``.
+have to work without the optional dependencies of ``serve``.
 
 A slow model must not make a program time out. So a response that is not ready soon starts anyway, and sends keep-alive
-chunks. If a program still drops a request and repeats it, it gets the reply to the first one.
+chunks. A program that still drops a request and repeats it gets the first reply. A `Fault` is an HTTP error.
 """
 
 from __future__ import annotations
@@ -40,13 +40,13 @@ MAX_BODY_BYTES = 16 * 1024 * 1024
 MAX_OPEN_REQUESTS = 16
 MAX_CONNECTIONS = 64
 CHARACTERS_PER_TOKEN = 4
-"""Of prose and schemas, for estimates where the model's tokenizer is not known."""
+"""An average for prose and JSON schemas, used for estimates where the model's tokenizer is not known."""
 KEEP_ALIVE_S = 5.0
 _READ_TIMEOUT_S = 60.0
-_COUNT_TOKENS = "/messages/count_tokens"
-_MODELS = {"object": "list", "data": [{"id": MODEL, "object": "model", "created": 0, "owned_by": MODEL}]}
-_CHUNK_SIZE_BYTES = 64  # of the line with a chunk's size
-_PARSING = threading.Lock()  # a small body may take much memory, and can claim it only when it has been parsed
+_COUNT_TOKENS_ROUTE = "/messages/count_tokens"
+_MODEL_LIST = {"object": "list", "data": [{"id": MODEL, "object": "model", "created": 0, "owned_by": MODEL}]}
+_MAX_SIZE_LINE_BYTES = 64  # the line that states a chunk's size in chunked encoding
+_PARSING_LOCK = threading.Lock()  # parse one body at a time: its memory use is only known afterwards
 
 Response = Reply | Fault | None
 """What a request gets. ``None`` means that the episode is over, and that the program is about to be stopped."""
@@ -54,7 +54,7 @@ Response = Reply | Fault | None
 
 @dataclass(eq=False, slots=True)
 class _PendingRequest:
-    """A request whose outcome no client has got yet. `client` is the connection that waits for it, if any does."""
+    """A request whose outcome has not been delivered yet. `client` is the connection that waits for it, if any does."""
 
     digest: bytes
     client: socket.socket | None
@@ -65,9 +65,9 @@ class Bridge:
     """Serves the connections of a listening socket until it is closed. `answer` is called from several threads.
 
     Attributes:
-        token: the API key that every request has to have.
-        in_flight: is shared by all bridges of a run.
-        on_fault: is called for each request for the model that is refused.
+        token: the API key that every request must carry.
+        in_flight: limits the memory of open requests. All bridges of a run share it.
+        on_fault: is called with the error whenever a model request is refused.
     """
 
     def __init__(
@@ -85,9 +85,9 @@ class Bridge:
         self._answer = answer
         self._lock = threading.Lock()
         self._connections: set[socket.socket] = set()
-        self._open: list[_PendingRequest] = []
+        self._requests: list[_PendingRequest] = []
         self._has_warned = False
-        self._acceptor = _started(self._accept)
+        self._acceptor = _start_thread(self._accept)
 
     def close(self) -> None:
         """Close all connections. Replies that the model still works on are dropped."""
@@ -112,16 +112,16 @@ class Bridge:
                     connection.close()
                     continue
                 self._connections.add(connection)
-            _started(self._serve, connection)
+            _start_thread(self._serve, connection)
 
     def _serve(self, connection: socket.socket) -> None:
         try:
-            with suppress(OSError):  # the client has left
+            with suppress(OSError):  # the client has disconnected
                 _Handler(connection, self)
         finally:
             with self._lock:
                 self._connections.remove(connection)
-                for request in self._open:
+                for request in self._requests:
                     if request.client is connection:
                         request.client = None
                 connection.close()
@@ -129,22 +129,24 @@ class Bridge:
     def submit(self, body: bytes, incoming: Incoming, client: socket.socket, claim: Claim) -> _PendingRequest:
         """Ask the model, unless this repeats a request that its client has dropped.
 
-        The `claim` is released when the model has answered, even if the client leaves before that.
+        `claim`, the request's reserved memory, is released when the model has answered, even if the client has left.
         """
         digest = hashlib.sha256(body).digest()
         with self._lock:
-            for request in self._open:
-                if request.digest == digest and (request.client is None or _has_left(request.client)):
+            for request in self._requests:
+                if request.digest == digest and (request.client is None or _has_disconnected(request.client)):
                     self._warn_of_repetition()
                     request.client = client
                     claim.release()
                     return request
-            if len(self._open) >= MAX_OPEN_REQUESTS:
-                self._open = [other for other in self._open if other.client is not None or not other.outcome.done()]
-            if len(self._open) >= MAX_OPEN_REQUESTS:
+            if len(self._requests) >= MAX_OPEN_REQUESTS:
+                self._requests = [
+                    other for other in self._requests if other.client is not None or not other.outcome.done()
+                ]
+            if len(self._requests) >= MAX_OPEN_REQUESTS:
                 raise Fault(HTTPStatus.TOO_MANY_REQUESTS, f"{MAX_OPEN_REQUESTS} requests are open already")
-            self._open.append(request := _PendingRequest(digest, client))
-        _started(self._ask_model, request, incoming, claim)
+            self._requests.append(request := _PendingRequest(digest, client))
+        _start_thread(self._ask_model, request, incoming, claim)
         return request
 
     def _ask_model(self, request: _PendingRequest, incoming: Incoming, claim: Claim) -> None:
@@ -162,8 +164,8 @@ class Bridge:
     def delivered(self, request: _PendingRequest, client: socket.socket) -> None:
         """Forget a request, unless its client has left and may repeat it."""
         with self._lock:
-            if request.client is client and not _has_left(client):
-                self._open.remove(request)
+            if request.client is client and not _has_disconnected(client):
+                self._requests.remove(request)
 
 
 class _Handler(LimitedHandler):
@@ -174,7 +176,7 @@ class _Handler(LimitedHandler):
 
     def __init__(self, connection: socket.socket, bridge: Bridge) -> None:
         self._bridge = bridge
-        super().__init__(connection, "", bridge)  # type: ignore[arg-type]  # it only stores its server
+        super().__init__(connection, "", bridge)  # type: ignore[arg-type]  # the base class only stores its server
 
     def log_message(self, *_: object) -> None:
         """Log nothing."""
@@ -188,12 +190,12 @@ class _Handler(LimitedHandler):
             self._check_token()
             if self._route != "/models":
                 raise Fault(HTTPStatus.NOT_FOUND, "there is no such path")
-            self._send_json(HTTPStatus.OK, _MODELS)
+            self._send_json(HTTPStatus.OK, _MODEL_LIST)
         except Fault as fault:
             self._send_json(fault.status, ChatApi().whole(fault))
 
     def do_POST(self) -> None:
-        route = "/messages" if self._route == _COUNT_TOKENS else self._route
+        route = "/messages" if self._route == _COUNT_TOKENS_ROUTE else self._route
         api = APIS.get(route, ChatApi)()
         try:
             self._check_token()
@@ -207,14 +209,14 @@ class _Handler(LimitedHandler):
             self._send_json(fault.status, api.whole(fault))
 
     def _take_request(self, api: ServedApi) -> tuple[_PendingRequest, bool] | None:
-        """Read a request, and submit it. Returns it, and whether it is streamed; ``None`` if it is answered already."""
+        """Read and submit a request. Returns it and whether it is streamed; ``None`` for a token count, sent here."""
         claim = Claim(self._bridge.in_flight, self._bridge)
         try:
-            body = self._body(claim)
-            with _PARSING:
+            body = self._read_body(claim)
+            with _PARSING_LOCK:
                 incoming = api.read(body)
             claim.grow_to(BYTES_PER_VALUE * incoming.values)
-            if self._route != _COUNT_TOKENS:
+            if self._route != _COUNT_TOKENS_ROUTE:
                 return self._bridge.submit(body, incoming, self.connection, claim), incoming.is_streamed
         except BaseException as error:
             claim.release()
@@ -226,26 +228,26 @@ class _Handler(LimitedHandler):
         return None
 
     def _check_token(self) -> None:
-        offered = (self.headers.get("Authorization", "").rpartition(" ")[2], self.headers.get("x-api-key", ""))
-        if not any(hmac.compare_digest(key.encode(), self._bridge.token.encode()) for key in offered):
+        offered_keys = (self.headers.get("Authorization", "").rpartition(" ")[2], self.headers.get("x-api-key", ""))
+        if not any(hmac.compare_digest(key.encode(), self._bridge.token.encode()) for key in offered_keys):
             raise Fault(HTTPStatus.UNAUTHORIZED, "the API key is wrong; use the one in $OPENAI_API_KEY")
 
-    def _body(self, claim: Claim) -> bytes:
+    def _read_body(self, claim: Claim) -> bytes:
         if self.headers.get("Content-Encoding", "identity") != "identity":
             raise Fault(HTTPStatus.UNSUPPORTED_MEDIA_TYPE, "a request must not be compressed")
         if self.headers.get("Transfer-Encoding", "").lower() != "chunked":
             claim.grow_to(size := _stated_size(self.headers.get("Content-Length", ""), 10, MAX_BODY_BYTES))
             return self.rfile.read(size)
         body = bytearray()
-        while size := _stated_size(self._line().partition(";")[0], 16, MAX_BODY_BYTES - len(body)):
+        while size := _stated_size(self._read_line().partition(";")[0], 16, MAX_BODY_BYTES - len(body)):
             claim.grow_to(len(body) + size)
             body += self.rfile.read(size)
-            self._line()
-        self._line()
+            self._read_line()
+        self._read_line()
         return bytes(body)
 
-    def _line(self) -> str:
-        return self.rfile.readline(_CHUNK_SIZE_BYTES).decode("latin-1")
+    def _read_line(self) -> str:
+        return self.rfile.readline(_MAX_SIZE_LINE_BYTES).decode("latin-1")
 
     def _respond(self, api: ServedApi, request: _PendingRequest, is_streamed: bool) -> None:
         has_started = False
@@ -256,10 +258,10 @@ class _Handler(LimitedHandler):
             self._send_chunk(api.waiting() if is_streamed else b" ")  # JSON may start with white space
         outcome = request.outcome.result()
         if outcome is None:
-            self._bridge.closed.wait()  # an error would make the program act, and perhaps undo its work
+            self._bridge.closed.wait()  # don't answer: on an error, the program might undo its work
             return
         if has_started and isinstance(outcome, Fault):
-            # Status 200 was sent already. The request stays open, so that a repetition gets the error with its status.
+            # Status 200 was sent already. The request stays open, so that a retry gets the error's real status.
             if is_streamed:
                 self._send_chunk(api.last_events(outcome), is_last=True)
             return
@@ -283,10 +285,10 @@ class _Handler(LimitedHandler):
         kind = "text/event-stream" if is_streamed else "application/json"
         self._send_head(HTTPStatus.OK, kind, "Transfer-Encoding", "chunked")
 
-    def _send_head(self, status: int, kind: str, framing: str, value: str) -> None:
+    def _send_head(self, status: int, kind: str, framing_header: str, value: str) -> None:
         self.send_response_only(status)
         self.send_header("Content-Type", kind)
-        self.send_header(framing, value)
+        self.send_header(framing_header, value)
         self.send_header("Connection", "close")
         self.end_headers()
 
@@ -295,7 +297,6 @@ class _Handler(LimitedHandler):
 
 
 def _stated_size(text: str, base: int, max_size: int) -> int:
-    """The size of a body or of a chunk, as its client states it."""
     try:
         size = int(text, base)
     except ValueError:
@@ -307,13 +308,13 @@ def _stated_size(text: str, base: int, max_size: int) -> int:
     return size
 
 
-def _has_left(client: socket.socket) -> bool:
+def _has_disconnected(client: socket.socket) -> bool:
     poller = select.poll()
     poller.register(client, select.POLLRDHUP)
     return bool(poller.poll(0))
 
 
-def _started(work: Callable[..., None], *arguments: object) -> threading.Thread:
+def _start_thread(work: Callable[..., None], *arguments: object) -> threading.Thread:
     thread = threading.Thread(target=work, args=arguments, name="halo-forge-bridge", daemon=True)
     thread.start()
     return thread

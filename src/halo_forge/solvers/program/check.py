@@ -22,11 +22,11 @@ from halo_forge.types import Execution, FinishReason, JSONObject, Language, Prob
 from halo_forge.types.episode import Ending
 
 WORKSPACE = "/workspace"
-_PROBLEM = Problem("a test of the agent program", "Write a program that prints its name.", Language.PYTHON)
-_FILE = "solution.py"
+_TEST_PROBLEM = Problem("a test of the agent program", "Write a program that prints its name.", Language.PYTHON)
+_TEST_FILE = "solution.py"
 _MAX_REQUESTS = 8
 _MAX_SILENCE_S = 180.0
-_MUCH_OF_THE_CONTEXT = 1 / 3  # a first request of this size gets a warning
+_CONTEXT_WARNING_SHARE = 1 / 3  # a first request that takes this share of the context gets a warning
 _DUMMY_ARGUMENTS = {"string": "test", "boolean": False, "array": [], "object": {}}  # by JSON type
 
 
@@ -50,7 +50,7 @@ class _ScriptedModel:
         if not self._has_called and (self.first is None or _rank(request) > _rank(self.first)):
             self.first = request
         self.result = next((message.content for message in prompt.messages if message.role == "tool"), self.result)
-        # Without a shell tool, a request without tools does not end it, because the program may only ask for a title.
+        # With no shell tool, the first request with tools ends the test. One without tools may only ask for a title.
         if (self._settings.shell_tool is None and prompt.tools) or self.result is not None:
             self.controller.end(Ending.FINISHED)
         reply = Reply("", 0, "Done.", finish_reason=FinishReason.STOP)
@@ -59,7 +59,7 @@ class _ScriptedModel:
             return reply
         self.first = request
         self._has_called = True
-        arguments = {**_dummy_arguments(shell), self._settings.shell_argument: f"echo {self.nonce} > {_FILE}"}
+        arguments = {**_dummy_arguments(shell), self._settings.shell_argument: f"echo {self.nonce} > {_TEST_FILE}"}
         return replace(reply, text="", tool_calls=(ToolCall("", shell.name, arguments),))
 
 
@@ -74,13 +74,13 @@ def check_program(launcher: Launcher, workspaces: LocalWorkspaces, max_tokens: i
         the program's first request.
 
     Raises:
-        ToolchainError: the program does not work, with its output; or it sends what the bridge does not know.
+        ToolchainError: the program does not work, or it sends fields that our API server (`Bridge`) does not know.
     """
     settings = launcher.program.settings
-    impatient = structs.replace(settings, max_silence_s=min(settings.max_silence_s, _MAX_SILENCE_S))
-    model = _ScriptedModel(settings, EpisodeRules(impatient, _MAX_REQUESTS, launcher.context))
-    with workspaces.open(_PROBLEM, WORKSPACE, {}, _MAX_SILENCE_S) as shell:
-        done = launcher.run(shell.workspace, workspaces.describe(_PROBLEM), max_tokens, model.controller)
+    test_settings = structs.replace(settings, max_silence_s=min(settings.max_silence_s, _MAX_SILENCE_S))
+    model = _ScriptedModel(settings, EpisodeRules(test_settings, _MAX_REQUESTS, launcher.context))
+    with workspaces.open(_TEST_PROBLEM, WORKSPACE, {}, _MAX_SILENCE_S) as shell:
+        execution = launcher.run(shell.workspace, workspaces.describe(_TEST_PROBLEM), max_tokens, model.controller)
         has_written = model.nonce in shell.answer().text
     program, missing = launcher.program, launcher.installation.missing
     if unknown := model.controller.unknown:
@@ -91,15 +91,15 @@ def check_program(launcher: Launcher, workspaces: LocalWorkspaces, max_tokens: i
         )
     if model.first is not None and (has_written or settings.shell_tool is None):
         return model.first
-    if model.first is None and missing is not None and _is_not_found(missing, done):
+    if model.first is None and missing is not None and _is_not_found(missing, execution):
         raise not_installed(program, missing)
-    raise ToolchainError(f"{program.option} does not work in the sandbox: {_failure(model, settings, done)}")
+    raise ToolchainError(f"{program.option} does not work in the sandbox: {_failure(model, settings, execution)}")
 
 
-def _is_not_found(name: str, done: Execution) -> bool:
+def _is_not_found(name: str, execution: Execution) -> bool:
     """Whether bash has said that there is no such program."""
-    complaints = ("command not found", "not found", "No such file or directory")
-    return any(f": {name}: {complaint}".encode() in done.stdout for complaint in complaints)
+    bash_errors = ("command not found", "not found", "No such file or directory")
+    return any(f": {name}: {bash_error}".encode() in execution.stdout for bash_error in bash_errors)
 
 
 def _dummy_arguments(tool: Tool) -> JSONObject:
@@ -109,20 +109,20 @@ def _dummy_arguments(tool: Tool) -> JSONObject:
     return {name: _DUMMY_ARGUMENTS.get(kind, 60_000) for name, kind in kinds.items()}  # a number may be a timeout in ms
 
 
-def _failure(model: _ScriptedModel, settings: ProgramSettings, done: Execution) -> str:
-    printed = _one_line(done.stdout.decode(errors="replace"))
-    how = f"exit status {done.exit_code}" if done.killed_by is None else "it had to be stopped"
-    details = f"it printed: {printed}" if printed else "it printed nothing"
+def _failure(model: _ScriptedModel, settings: ProgramSettings, execution: Execution) -> str:
+    output_line = _one_line(execution.stdout.decode(errors="replace"))
+    how = f"exit status {execution.exit_code}" if execution.killed_by is None else "it had to be stopped"
+    details = f"it printed: {output_line}" if output_line else "it printed nothing"
     if model.controller.faults:
         return f"the bridge refused its request ({model.controller.faults[0]}); {details}"
     if model.first is None:
-        if "No such file" in printed or "not found" in printed:
+        if "No such file" in output_line or "not found" in output_line:
             details += "; the sandbox shows only the programs in its key `needs` and the files in `read`"
             if settings.read:
                 details += ", whose relative paths the command has to start with $HALO_FORGE_PROGRAM_DIR/"
             if settings.install is not None:
                 details += f"; to install it: {settings.install}"
-        return f"it sent no valid request to the model ({how}); {details}{_misspelt_variable(settings)}"
+        return f"it sent no valid request to the model ({how}); {details}{_misspelt_variable_hint(settings)}"
     if model.result is not None:
         return f"a command did not write its file; the model was told: {_one_line(model.result)}"
     names = [tool.name for tool in model.first.tools]
@@ -132,8 +132,8 @@ def _failure(model: _ScriptedModel, settings: ProgramSettings, done: Execution) 
     return f"it did not run the model's command ({how}); {details}"
 
 
-def _misspelt_variable(settings: ProgramSettings) -> str:
-    """A hint at a ``${NAME}`` that resembles one of ours. It is no error by itself, because a file may be a script."""
+def _misspelt_variable_hint(settings: ProgramSettings) -> str:
+    """A hint if a ``${NAME}`` resembles one of our variables. That alone is no error, as a file may be a script."""
     for name in VARIABLE.findall("\n".join([*settings.env.values(), *settings.files.values()])):
         if name not in (*VARIABLES, *settings.env) and (hint := did_you_mean(name, VARIABLES)):
             return f"; there is no variable {name}{hint}"
@@ -147,7 +147,7 @@ def _one_line(output: str) -> str:
 def context_warning(name: str, first: Incoming, context: int | None) -> str | None:
     """A warning if a program's first request takes much of the context."""
     tokens = first.size // CHARACTERS_PER_TOKEN
-    if context is None or tokens < _MUCH_OF_THE_CONTEXT * context:
+    if context is None or tokens < _CONTEXT_WARNING_SHARE * context:
         return None
     return (
         f"the first request of {name} takes about {tokens:,} of the context's {context:,} tokens without the task; "

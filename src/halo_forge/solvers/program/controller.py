@@ -1,7 +1,8 @@
 """Gets the model's replies for one episode of an agent program, applies the limits, and decides how the episode ends.
 
-The bridge calls `EpisodeController.answer` for each request. The ending is inferred from the requests if possible, and
-only otherwise from the exit status: some programs exit with 0 after an error, and others with 1 after their last reply.
+Our API server (`Bridge`) calls `EpisodeController.answer` for each request. The ending is inferred from the requests,
+or failing that from the exit status: some programs exit with 0 after an error, and others with 1 after their last
+reply. The *main conversation* is the work on the task, as opposed to side requests such as for a title or a summary.
 """
 
 from __future__ import annotations
@@ -25,14 +26,14 @@ from halo_forge.solvers.program.turns import TurnRules
 from halo_forge.types import Execution, FinishReason, SamplingOverrides
 from halo_forge.types.episode import Ending, Step
 
-_MAX_BROKEN_CALLS = 3  # in a row
-MAX_STORED_BYTES = 64 * 1024 * 1024  # of an episode's requests, in which each distinct message counts once
+_MAX_BROKEN_CALLS = 3  # consecutive malformed tool calls that end the episode
+MAX_STORED_BYTES = 64 * 1024 * 1024  # total for an episode's requests; each distinct message counts once
 _POLL_S = 0.25  # how often `is_over` is called
-_SIGNALLED = 128  # a shell's exit status is higher if a signal has ended its command
+_SIGNAL_BASE = 128  # a shell's exit status is higher if a signal has ended its command
 _HEALTH_CHECK = Prompt("", (Message("user", "Reply with OK."),), sampling=SamplingOverrides(max_tokens=16))
 
 AskModel = Callable[[Prompt, int, bool], Reply]
-"""Gets the reply to a prompt, given the request's number from 0, and whether it is of the main conversation."""
+"""Gets the reply to a prompt, given the request's index, and whether it belongs to the main conversation."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,7 +42,7 @@ class EpisodeRules:
 
     Attributes:
         max_requests: the most requests that an episode may send to the model.
-        context: the model's, if it is known.
+        context: the model's context length in tokens, if it is known.
     """
 
     settings: ProgramSettings
@@ -54,13 +55,13 @@ class EpisodeController:
     """The state of one episode.
 
     Args:
-        task: what the program is given.
+        task: the task description that the program is given.
         on_change: is called whenever the transcript has changed, by one thread at a time.
         stop: is set when the run stops.
 
     Attributes:
         refusal: the server's message, if it has refused the main conversation.
-        unknown: what the requests had that the model did not get, unless the program's file allows that.
+        unknown: request fields that could not be passed to the model, except those in the program's `ignore` list.
         faults: why requests were refused.
     """
 
@@ -81,15 +82,15 @@ class EpisodeController:
         self._on_change = on_change
         self._stop = stop
         self._lock = threading.Lock()
-        self._requests = 0
-        self._open: list[ProgramTurn] = []
+        self._request_count = 0
+        self._open_turns: list[ProgramTurn] = []
         self._clock = RunningClock(_POLL_S)
-        self._silent_since: float | None = None  # by that clock
+        self._silent_since: float | None = None  # a reading of `_clock`; None restarts the timer
         self._is_context_full = False
-        self._end: Ending | BaseException | None = None
+        self._outcome: Ending | BaseException | None = None
 
     def answer(self, incoming: Incoming) -> Response:
-        """What a request of the program gets. It raises nothing: `ending` does that, in the episode's own thread."""
+        """The response to a request. Never raises: `ending` re-raises any error in the episode's own thread."""
         try:
             return self._answer(incoming)
         except BaseException as error:
@@ -104,7 +105,7 @@ class EpisodeController:
 
     @property
     def warnings(self) -> tuple[str, ...]:
-        """See `halo_forge.types.episode.Episode.warnings`."""
+        """A message for each unknown field and each refused request, for `Episode.warnings`."""
         with self._lock:
             unknown = (f"the bridge does not know {part}, so the model did not get it" for part in self.unknown)
             return (*unknown, *(f"the bridge refused a request: {fault}" for fault in self.faults))
@@ -112,53 +113,53 @@ class EpisodeController:
     def end(self, how: Ending | BaseException) -> None:
         """End the episode, unless it has ended already."""
         with self._lock:
-            self._end = self._end or how
+            self._outcome = self._outcome or how
 
     def is_over(self) -> bool:
-        """Whether the program has to be stopped. Time in which the model works, or we are suspended, is no silence."""
+        """Whether to stop the program. Time while the model works or we are suspended does not count as silence."""
         with self._lock:
             if self._stop is not None and self._stop.is_set():
-                self._end = self._end or Cancelled("stopped")
+                self._outcome = self._outcome or Cancelled("stopped")
             now = self._clock.read()
             if self._silent_since is None:
                 self._silent_since = now
-            if not self._open and now - self._silent_since > self._rules.settings.max_silence_s:
-                self._end = self._end or self._inferred_ending() or Ending.HUNG
-            return self._end is not None
+            if not self._open_turns and now - self._silent_since > self._rules.settings.max_silence_s:
+                self._outcome = self._outcome or self._inferred_ending() or Ending.HUNG
+            return self._outcome is not None
 
-    def ending(self, done: Execution) -> Ending:
+    def ending(self, result: Execution) -> Ending:
         """How the episode has ended, now that its program is gone. Later replies are no longer recorded.
 
         Raises:
             JudgeError: the episode gets no verdict, because the model's server has failed or was too slow.
         """
         with self._lock:
-            self._end = self._end or self._ending_at_exit(done)
-            if isinstance(self._end, BaseException):
-                raise self._end
-            return self._end
+            self._outcome = self._outcome or self._ending_at_exit(result)
+            if isinstance(self._outcome, BaseException):
+                raise self._outcome
+            return self._outcome
 
     def _answer(self, incoming: Incoming) -> Response:
         with self._lock:
-            if self._end is not None:
+            if self._outcome is not None:
                 return None
             if self.transcript.stored_bytes > MAX_STORED_BYTES:
-                why = f"the requests of an episode may have {MAX_STORED_BYTES // 1024**2} MB of distinct messages"
-                return Fault(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, why)
+                message = f"the requests of an episode may have {MAX_STORED_BYTES // 1024**2} MB of distinct messages"
+                return Fault(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, message)
             unknown = (part for part in incoming.unknown if part.name not in self._rules.settings.ignore)
             self.unknown = list(dict.fromkeys([*self.unknown, *unknown]))[:MAX_UNKNOWN]
             turn = self.transcript.read(incoming)
             self._on_change(self.transcript)
-            self._open.append(turn)
+            self._open_turns.append(turn)
         try:
             return self._reply_without_broken_call(turn, incoming)
         finally:
             with self._lock:
-                self._open = [other for other in self._open if other is not turn]
+                self._open_turns = [other for other in self._open_turns if other is not turn]
                 self._silent_since = None
 
     def _reply_without_broken_call(self, turn: ProgramTurn, incoming: Incoming) -> Response:
-        """Ask again after a malformed tool call. No API can deliver one, and programs retry a real server's error."""
+        """Ask again after a malformed tool call. No API can deliver one, and with a real server programs retry too."""
         for _ in range(_MAX_BROKEN_CALLS):
             if (number := self._admit(turn)) is None:
                 return None
@@ -167,16 +168,16 @@ class EpisodeController:
             if reply.error is not None:
                 return Fault(HTTPStatus.BAD_REQUEST, "the model's server fails on this request, and answers others")
             with self._lock:
-                if self._end is not None:
+                if self._outcome is not None:
                     return None
                 if reply.refusal is not None or reply.finish_reason is FinishReason.CONTEXT:
-                    return self._rejected(turn, incoming, reply)
+                    return self._handle_rejection(turn, incoming, reply)
                 step = self.transcript.add(turn, reply, time.monotonic() - started)
                 self._on_change(self.transcript)
                 if step.aside is None:
                     self._is_context_full = has_filled_context(step, self._rules.context)
                 if reply.finish_reason is FinishReason.FILTERED and step.aside is None:
-                    self._end = Ending.FILTERED
+                    self._outcome = Ending.FILTERED
                     return None
             if step.format_error is None:
                 return _reply_for_program(step, reply, incoming)
@@ -184,18 +185,18 @@ class EpisodeController:
         return None
 
     def _admit(self, turn: ProgramTurn) -> int | None:
-        """The number of the next request to the model; ``None`` if the episode has had its last one."""
+        """Count a request to the model, and return its index; ``None`` if the episode is over or at its limit."""
         with self._lock:
-            if self._requests >= self._rules.max_requests:
+            if self._request_count >= self._rules.max_requests:
                 inferred = None if turn.is_main else self._inferred_ending()  # a program may ask for a title at its end
-                self._end = self._end or inferred or Ending.STEP_LIMIT
-            if self._end is not None:
+                self._outcome = self._outcome or inferred or Ending.STEP_LIMIT
+            if self._outcome is not None:
                 return None
-            self._requests += 1
-            return self._requests - 1
+            self._request_count += 1
+            return self._request_count - 1
 
     def _reply(self, turn: ProgramTurn, number: int) -> Reply:
-        """The model's reply. It has an error only if the server works, and a command of the model may have sent this.
+        """The model's reply. An error is returned only if the server is healthy and the request was unexpected.
 
         Raises:
             JudgeError: the server has failed.
@@ -204,21 +205,22 @@ class EpisodeController:
         reply = self._ask(prompt, number, turn.is_main)
         if reply.error is None:
             return reply
-        # Otherwise a model could avoid a bad verdict, with a command that sends something on which its server fails.
+        # An unexpected request may come from a command of the model, which could break the server on purpose to avoid
+        # a bad verdict. So such a failure counts as the server's only if a health check fails too.
         if turn.is_expected or self._ask(_HEALTH_CHECK, number, False).error is not None:
             raise JudgeError(reply.error)
         return self._ask(prompt, number, turn.is_main)
 
-    def _rejected(self, turn: ProgramTurn, incoming: Incoming, reply: Reply) -> Fault | None:
+    def _handle_rejection(self, turn: ProgramTurn, incoming: Incoming, reply: Reply) -> Fault | None:
         if reply.refusal is None:
             self._is_context_full = True
             tokens = reply.prompt_tokens or incoming.size // CHARACTERS_PER_TOKEN
             context = self._rules.context or tokens - 1
             return ContextFull(max(tokens, context + 1), context)
         if not turn.is_main:
-            return Fault(HTTPStatus.BAD_REQUEST, "the model's server refuses this request")  # its words may name a key
+            return Fault(HTTPStatus.BAD_REQUEST, "the model's server refuses this request")  # its text may quote a key
         self.refusal = reply.refusal
-        self._end = Ending.REFUSED
+        self._outcome = Ending.REFUSED
         return None
 
     def _inferred_ending(self) -> Ending | None:
@@ -226,36 +228,39 @@ class EpisodeController:
         last = self.transcript.last_main_step
         if self._is_context_full:
             return Ending.CONTEXT_FULL
-        if last is None or last.calls or not self.transcript.has_tools:  # a call may submit, and any text may be one
+        # Nothing can be inferred after a call, which may be a submit command, or without tools, where any text may be.
+        if last is None or last.calls or not self.transcript.has_tools:
             return None
         return Ending.FORMAT_ERRORS if last.is_cut else Ending.FINISHED
 
-    def _ending_at_exit(self, done: Execution) -> Ending | JudgeError:
-        if done.killed_by is not None or done.signal is not None:
+    def _ending_at_exit(self, result: Execution) -> Ending | JudgeError:
+        if result.killed_by is not None or result.signal is not None:
             return Ending.CRASHED
-        if (done.exit_code or 0) <= _SIGNALLED and any(self._was_given_up(turn, done) for turn in self._open):
+        if (result.exit_code or 0) <= _SIGNAL_BASE and any(
+            self._was_given_up(turn, result) for turn in self._open_turns
+        ):
             return JudgeError("the agent program gave up while the model worked on a reply; raise its timeout")
-        has_worked = done.exit_code == 0 and self._requests > 0
-        return self._inferred_ending() or (Ending.FINISHED if has_worked else Ending.CRASHED)
+        has_succeeded = result.exit_code == 0 and self._request_count > 0
+        return self._inferred_ending() or (Ending.FINISHED if has_succeeded else Ending.CRASHED)
 
-    def _was_given_up(self, turn: ProgramTurn, done: Execution) -> bool:
+    def _was_given_up(self, turn: ProgramTurn, result: Execution) -> bool:
         """Whether the program needed the reply to a request that was open at its exit."""
         if not turn.is_expected or bool(turn.sent.tools) != self.transcript.has_tools:
             return False
-        # A program may ask several times at once, and be content with the first replies.
+        # A program may ask several times at once, and need only the first replies.
         has_other_reply = any(step.aside is None for step in self.transcript.steps[turn.earlier_steps :])
-        return not (done.exit_code == 0 and has_other_reply)
+        return not (result.exit_code == 0 and has_other_reply)
 
 
 def _reply_for_program(step: Step, reply: Reply, incoming: Incoming) -> Reply:
-    """A reply as the program gets it. Programs decide by the token counts when to summarise, so none is left out."""
+    """A reply as the program gets it. Missing token counts are estimated, as programs use them to compact."""
     calls = tuple(ToolCall(call.id, call.tool_name, call.tool_arguments) for call in step.calls)
-    written = len(step.text) + len(step.reasoning or "") + sum(len(call.encoded_arguments) for call in calls)
+    reply_characters = len(step.text) + len(step.reasoning or "") + sum(len(call.encoded_arguments) for call in calls)
     return replace(
         reply,
         text=step.text,
         reasoning=step.reasoning,
         tool_calls=calls,
         prompt_tokens=reply.prompt_tokens or incoming.size // CHARACTERS_PER_TOKEN,
-        n_tokens=reply.n_tokens or written // CHARACTERS_PER_TOKEN,
+        n_tokens=reply.n_tokens or reply_characters // CHARACTERS_PER_TOKEN,
     )

@@ -16,25 +16,25 @@ from halo_forge._util.files import read_toml
 from halo_forge.errors import UserError, did_you_mean, quote, quote_path
 from halo_forge.types.episode import TOOL_ARGUMENT
 
-_SHIPPED = Path(__file__).with_name("shipped")
-_DESCRIPTIVE = ("name", "install", "ignore")  # these keys change nothing in an episode
+_SHIPPED_DIRECTORY = Path(__file__).with_name("shipped")
+_UNHASHED_KEYS = ("name", "install", "ignore")  # they don't affect an episode, so the digest omits them
 _Text = Annotated[str, msgspec.Meta(pattern=r"\A[^\0]*\Z")]  # without NUL
 _Word = Annotated[str, msgspec.Meta(pattern=r"\A[^\0\n]+\Z")]  # not empty, and on one line
 _Variable = Annotated[str, msgspec.Meta(pattern=r"\A[A-Za-z_][A-Za-z0-9_]*\Z")]
 
 
 class ProgramSettings(msgspec.Struct, frozen=True, omit_defaults=True):
-    """What a program's file says.
+    """The keys of a program's TOML file.
 
     Attributes:
         needs: the programs to find on PATH; by default the first word of `command`.
-        install: how a user gets them.
+        install: the installation command to suggest if a program is missing.
         read: further files and directories of this machine that the program can read.
-        files: contents by their paths below the home directory.
+        files: path below the home directory -> the content to write there.
         shell_tool, shell_argument: the tool with which the model runs a command, and its argument for the command.
         max_silence_s: after this time without an open request, the program counts as hung. The default is above the
             ten minutes that some programs allow one command.
-        ignore: the names of fields, items and the like that the bridge does not know, and may leave out.
+        ignore: unknown request fields or item types that our API server (`Bridge`) may drop without a warning.
     """
 
     command: _Text
@@ -66,35 +66,31 @@ class Program:
 
     @property
     def digest(self) -> str:
-        """Identifies what the file says, whatever its comments and its layout are."""
-        content = {key: value for key, value in msgspec.to_builtins(self.settings).items() if key not in _DESCRIPTIVE}
+        """A hash of the settings, independent of the file's comments and layout."""
+        content = {key: value for key, value in msgspec.to_builtins(self.settings).items() if key not in _UNHASHED_KEYS}
         return hashlib.sha256(json.dumps(content, sort_keys=True).encode()).hexdigest()[:16]
 
 
 def shipped_programs() -> list[str]:
     """The names of the programs that halo-forge has a file for."""
-    return sorted(path.stem for path in _SHIPPED.glob("*.toml"))
+    return sorted(path.stem for path in _SHIPPED_DIRECTORY.glob("*.toml"))
 
 
 def read_program(name: str) -> Program:
-    """The shipped program with this name, or else the one in this file.
-
-    Raises:
-        UserError: there is no such program, or its file is not valid.
-    """
+    """Read the shipped program called `name`, or else the file at that path. Raises `UserError` if it is invalid."""
     option, shipped = f"--agent-program {quote_path(name)}", shipped_programs()
-    path = _SHIPPED / f"{name}.toml" if name in shipped else Path(name)
+    path = _SHIPPED_DIRECTORY / f"{name}.toml" if name in shipped else Path(name)
     if not os.path.lexists(path) and os.sep not in name and not path.suffix:
         raise UserError(f"{option}: there is no such program or file; give a TOML file, or one of {', '.join(shipped)}")
     content = read_toml(str(path), "docs/reference/agent-programs.md")
-    settings = _checked({key.replace("-", "_"): value for key, value in content.items()}, option)
+    settings = _validate_settings({key.replace("-", "_"): value for key, value in content.items()}, option)
     return Program(settings.name or path.stem, option, Path(os.path.abspath(path)).parent, settings)
 
 
-def _checked(content: Mapping[str, object], option: str) -> ProgramSettings:
-    known = ProgramSettings.__struct_fields__
-    if (unknown := next((key for key in content if key not in known), None)) is not None:
-        raise UserError(f"{option}: there is no key {quote(unknown)}{did_you_mean(unknown, known)}")
+def _validate_settings(content: Mapping[str, object], option: str) -> ProgramSettings:
+    known_keys = ProgramSettings.__struct_fields__
+    if (unknown_key := next((key for key in content if key not in known_keys), None)) is not None:
+        raise UserError(f"{option}: there is no key {quote(unknown_key)}{did_you_mean(unknown_key, known_keys)}")
     command = content.get("command")
     if not isinstance(command, str) or not command.strip():
         raise UserError(f"{option}: it needs a command, as one string for bash; write command = '…'")

@@ -1,7 +1,7 @@
 """Limits the memory that the open requests of agent programs take in halo-forge's own process, outside the sandbox.
 
 Each episode has `OWN_BYTES` reserved, so that no other episode can block its ordinary requests. What it needs beyond
-that, up to `EPISODE_BYTES`, comes out of `SHARED_BYTES`. The bridge answers 429 to a request that does not fit.
+that, up to `EPISODE_BYTES`, comes out of `SHARED_BYTES`. A request that does not fit gets HTTP 429 (a `Fault`).
 """
 
 from __future__ import annotations
@@ -24,17 +24,17 @@ class InFlight:
         self._by_episode = Counter[object]()
 
     def change(self, episode: object, amount: int) -> None:
-        """Add bytes of an episode, or remove them. Raises `Fault` if they don't fit."""
+        """Reserve `amount` bytes for an episode; a negative amount releases bytes. Raises `Fault` if they don't fit."""
         with self._lock:
-            before = self._by_episode[episode]
-            after = before + amount
-            if after > EPISODE_BYTES:
-                raise _too_much("an episode", EPISODE_BYTES)
-            others = (used for other, used in self._by_episode.items() if other is not episode)
-            if sum(max(0, used - OWN_BYTES) for used in (after, *others)) > SHARED_BYTES:
-                raise _too_much("all episodes", SHARED_BYTES)
-            self._by_episode[episode] = after
-            if not after:
+            old_bytes = self._by_episode[episode]
+            new_bytes = old_bytes + amount
+            if new_bytes > EPISODE_BYTES:
+                raise _limit_error("an episode", EPISODE_BYTES)
+            other_episodes_bytes = (used for other, used in self._by_episode.items() if other is not episode)
+            if sum(max(0, used - OWN_BYTES) for used in (new_bytes, *other_episodes_bytes)) > SHARED_BYTES:
+                raise _limit_error("all episodes", SHARED_BYTES)
+            self._by_episode[episode] = new_bytes
+            if not new_bytes:
                 del self._by_episode[episode]
 
 
@@ -57,6 +57,6 @@ class Claim:
         self._size = 0
 
 
-def _too_much(whose: str, limit: int) -> Fault:
+def _limit_error(whose: str, limit: int) -> Fault:
     message = f"the open requests of {whose} may have {limit // _MB} MB together; try again"
     return Fault(HTTPStatus.TOO_MANY_REQUESTS, message)

@@ -35,8 +35,8 @@ class Installation:
 
     Attributes:
         commands: the arguments that start each program that it needs, by that program's name.
-        read_only: what the sandbox has to show.
-        version: of the first program that it needs, and of the user's own files that it reads.
+        read_only: the paths to mount in the sandbox.
+        version: the version of the first program that it needs, plus a hash of the files in its `read` key.
         missing: the first word of the command, if it is not on PATH. It may still be a bash builtin or keyword.
     """
 
@@ -65,13 +65,13 @@ def find_installation(program: Program, secrets: Sequence[str] = ()) -> Installa
     Raises:
         ToolchainError: something is missing, or the sandbox would have to show too much.
     """
-    executables = {name: _executable(path, program) for name, path in _needed(program)}
-    readable = [_to_read(name, program) for name in program.settings.read]
-    paths = [*(path for executable in executables.values() for path in executable.read_only), *readable]
+    executables = {name: _inspect_executable(path, program) for name, path in _needed_programs(program)}
+    readable_paths = [_readable_path(name, program) for name in program.settings.read]
+    paths = [*(path for executable in executables.values() for path in executable.read_only), *readable_paths]
     for path in paths:
-        _refuse_secrets(path, program, secrets)
+        _reject_exposed_secrets(path, program, secrets)
     versions = [_version(executable) for executable in list(executables.values())[:1]]
-    if files := [path for path in readable if path.is_file()]:
+    if files := [path for path in readable_paths if path.is_file()]:
         versions.append(_digest(files))
     commands = {name: executable.argv for name, executable in executables.items() if os.sep not in name}
     first = _first_program(program)
@@ -86,20 +86,20 @@ def not_installed(program: Program, name: str) -> ToolchainError:
 
 
 def _first_program(program: Program) -> str | None:
-    """The first word of the command, unless that names a program of the task."""
+    """The first word of the command, unless it is Python or a relative path, which the task's workspace provides."""
     first = _FIRST_WORD.match(program.settings.command)
     if first is None or _PYTHON.fullmatch(first[1]) or (os.sep in first[1] and not os.path.isabs(first[1])):
         return None
     return first[1]
 
 
-def _needed(program: Program) -> Iterator[tuple[str, Path]]:
+def _needed_programs(program: Program) -> Iterator[tuple[str, Path]]:
     """The name and the path of each program to show in the sandbox."""
     settings = program.settings
     if settings.needs is None:
         name = _first_program(program) or ""
         path = shutil.which(name)
-        # If there is none, it may be a bash builtin or keyword. The check before the run finds out.
+        # A name that is not on PATH may be a bash builtin or keyword. The check before the run finds out.
         if path is not None and Path(path).resolve().parent != VISIBLE_INSIDE / "bin":
             yield name, Path(os.path.abspath(path))
         return
@@ -109,30 +109,30 @@ def _needed(program: Program) -> Iterator[tuple[str, Path]]:
         yield name, Path(os.path.abspath(path))
 
 
-def _executable(path: Path, program: Program) -> _Executable:
+def _inspect_executable(path: Path, program: Program) -> _Executable:
     file = path.resolve()
-    shown = _files_of(file)
+    mounted = _mounts_for(file)
     if file != path and not path.is_relative_to(VISIBLE_INSIDE) and str(path) in program.settings.command:
-        shown += (path,)  # the command names the link
+        mounted += (path,)  # the command names the link
     interpreter = _interpreter(file, program)
     if not interpreter:
-        return _Executable(file, (str(file),), shown)
+        return _Executable(file, (str(file),), mounted)
     runtime, *arguments = interpreter
     if not _PYTHON.fullmatch(Path(runtime).name):
         real = Path(runtime).resolve()
-        return _Executable(file, (str(real), *arguments, str(file)), (*_files_of(real), *shown))
+        return _Executable(file, (str(real), *arguments, str(file)), (*_mounts_for(real), *mounted))
     try:
         python = find_interpreter(runtime, f"the Python of {quote_path(str(path))}")
     except ToolchainError as error:
         raise ToolchainError(f"{program.option}: {error}") from None
-    own = (mount for mount in shown if not any(map(mount.is_relative_to, python.read_only)))
-    # -E and -s: the task's PYTHONPATH is for the model's commands.
+    extra_mounts = (mount for mount in mounted if not any(map(mount.is_relative_to, python.read_only)))
+    # -E and -s make it ignore the task's PYTHONPATH and user site, which are meant for the model's commands.
     argv = (str(python.executable), "-E", "-s", str(file))
-    return _Executable(file, argv, (*python.read_only, *own), python.directories)
+    return _Executable(file, argv, (*python.read_only, *extra_mounts), python.directories)
 
 
 def _interpreter(file: Path, program: Program) -> list[str]:
-    """The path and the arguments of what runs a script; empty for any other file."""
+    """The path and the arguments of a script's interpreter; empty for any other file."""
     try:
         with file.open("rb") as stream:
             start = stream.read(_SHEBANG_BYTES)
@@ -152,7 +152,7 @@ def _interpreter(file: Path, program: Program) -> list[str]:
     return [os.path.abspath(runtime), *shebang[1:]]
 
 
-def _files_of(file: Path) -> tuple[Path, ...]:
+def _mounts_for(file: Path) -> tuple[Path, ...]:
     """What an executable needs besides the system's files: npm's packages, a conda environment, or only itself."""
     if file.is_relative_to(VISIBLE_INSIDE):
         return ()
@@ -162,7 +162,7 @@ def _files_of(file: Path) -> tuple[Path, ...]:
     return (prefix,) if (prefix / "conda-meta").is_dir() else (file,)
 
 
-def _to_read(name: str, program: Program) -> Path:
+def _readable_path(name: str, program: Program) -> Path:
     path = Path(os.path.abspath(program.folder / os.path.expanduser(name)))
     if not path.exists():
         raise ToolchainError(f"{program.option}: it is to read {quote_path(str(path))}, which does not exist")
@@ -171,11 +171,11 @@ def _to_read(name: str, program: Program) -> Path:
     return path
 
 
-def _refuse_secrets(shown: Path, program: Program, secrets: Sequence[str]) -> None:
+def _reject_exposed_secrets(mounted: Path, program: Program, secrets: Sequence[str]) -> None:
     for secret in (Path.home(), cache_root(), *map(Path, secrets)):
-        if secret.resolve().is_relative_to(shown.resolve()):
+        if secret.resolve().is_relative_to(mounted.resolve()):
             raise ToolchainError(
-                f"{program.option}: the sandbox would show {quote_path(str(shown))}, and with it "
+                f"{program.option}: the sandbox would show {quote_path(str(mounted))}, and with it "
                 f"{quote_path(str(secret))}; keep the program in a directory of its own"
             )
 
@@ -194,5 +194,5 @@ def _version(executable: _Executable) -> str:
 
 def _digest(files: Sequence[Path]) -> str:
     hashes = [file_sha256(file) for file in files]
-    whole = hashes[0] if len(hashes) == 1 else hashlib.sha256(" ".join(hashes).encode()).hexdigest()
-    return f"sha256:{whole[:16]}"
+    combined_hash = hashes[0] if len(hashes) == 1 else hashlib.sha256(" ".join(hashes).encode()).hexdigest()
+    return f"sha256:{combined_hash[:16]}"

@@ -2,7 +2,7 @@
 
 A program also sends side requests: for a title, for a summary, or for a subagent. They are recognised by which of the
 model's earlier replies they contain. `transcript` stores the label as `Step.aside`. It affects how a step is shown,
-whether it is trained on, its cache slot and the episode's ending, but never what the model gets.
+whether it is trained on, the engine's cache slot and the episode's ending, but never what the model gets.
 """
 
 from __future__ import annotations
@@ -18,13 +18,13 @@ _SUMMARY_LINES, _MIN_DISTINCTIVE_CHARACTERS = 20, 20
 
 
 class MainConversation:
-    """Follows the main conversation from its `first` request. `steps` is the episode's list, which keeps growing."""
+    """Follows the main conversation from its `first` request. `steps` is the episode's own, growing list."""
 
     def __init__(self, first: Incoming, task: str, steps: Sequence[Step]) -> None:
         self.first = first
         self._task = task.strip()
         self._steps = steps
-        self._history: set[int] = set()  # numbers of the steps that its next request should contain
+        self._expected_steps: set[int] = set()  # steps whose replies the next main request should contain
 
     @property
     def last_step(self) -> Step | None:
@@ -37,58 +37,58 @@ class MainConversation:
         return (last := self.last_step) is not None and any(call.output is None for call in last.calls)
 
     def add_reply(self, number: int) -> None:
-        """Note that the step with this number is of the main conversation, and has tool calls."""
-        self._history.add(number)
+        """Note that the step with this number belongs to the main conversation, and has tool calls."""
+        self._expected_steps.add(number)
 
-    def add_request(self, contained: Sequence[int]) -> None:
-        """Note a request of the main conversation. `contained` has the numbers of the steps whose replies are in it."""
-        self._history = {number for number in contained if self._steps[number].aside is None}
+    def add_request(self, contained_steps: Sequence[int]) -> None:
+        """Note a main request. `contained_steps` has the numbers of the steps whose replies the request contains."""
+        self._expected_steps = {number for number in contained_steps if self._steps[number].aside is None}
 
-    def summaries_in(self, incoming: Incoming, contained: Sequence[int]) -> list[int]:
-        """The numbers of the steps that a request quotes in place of the earlier turns, after compacting them."""
-        if self._history <= set(contained) or not self._has_all_tools(incoming):
+    def summaries_in(self, incoming: Incoming, contained_steps: Sequence[int]) -> list[int]:
+        """The numbers of the summary steps: replies that a request quotes in place of compacted earlier turns."""
+        if self._expected_steps <= set(contained_steps) or not self._has_all_tools(incoming):
             return []
         request_text = text_of(incoming.messages, "user", "assistant")
-        later = range(max(self._history) + 1, len(self._steps))
-        quoted = [number for number in later if _is_quoted(self._steps[number], request_text)]
+        later_steps = range(max(self._expected_steps) + 1, len(self._steps))
+        quoted_steps = [number for number in later_steps if _is_quoted(self._steps[number], request_text)]
         if self.first.tools:
-            return quoted
+            return quoted_steps
         # Without tools, every reply is quoted, and a program may just have dropped the oldest ones.
-        return [number for number in quoted if self._steps[number].aside is not None]
+        return [number for number in quoted_steps if self._steps[number].aside is not None]
 
-    def is_continued_by(self, incoming: Incoming, contained: Sequence[int]) -> bool:
-        """Whether a request without a summary is of the main conversation. For `contained`, see `add_request`."""
+    def is_continued_by(self, incoming: Incoming, contained_steps: Sequence[int]) -> bool:
+        """Whether a request without a summary continues the main conversation. See also `add_request`."""
         if bool(incoming.tools) != bool(self.first.tools):
             return False
-        if contained:
-            return self._steps[contained[-1]].aside is not SideStepKind.SIDE
-        if self._is_delegated(incoming):
+        if contained_steps:
+            return self._steps[contained_steps[-1]].aside is not SideStepKind.SIDE
+        if self._is_subagent_task(incoming):
             return False
         # Without tools, a program may send each question on its own.
         roles = ("system", "user") if self.first.tools else ("system",)
         if text_of(incoming.messages, *roles).startswith(text_of(self.first.messages, *roles)):
             return True
-        return self._has_all_tools(incoming) and self._starts_again(incoming)
+        return self._has_all_tools(incoming) and self._restarts_conversation(incoming)
 
     def _has_all_tools(self, incoming: Incoming) -> bool:
         """Whether a request offers all tools of the first one. A subagent usually has fewer."""
         return {tool.name for tool in incoming.tools} >= {tool.name for tool in self.first.tools}
 
-    def _starts_again(self, incoming: Incoming) -> bool:
-        """Whether a request with another opening follows a cut reply, or has the task while no call is running."""
-        if (last := self.last_step) is not None and last.is_cut and not self._history:
+    def _restarts_conversation(self, incoming: Incoming) -> bool:
+        """Whether a request with a new opening follows a truncated reply, or repeats the task while no call runs."""
+        if (last := self.last_step) is not None and last.is_cut and not self._expected_steps:
             return True
         has_task = bool(self._task) and self._task in text_of(incoming.messages, "system", "user")
         return bool(self.first.tools) and has_task and not self.is_running_a_call
 
-    def _is_delegated(self, incoming: Incoming) -> bool:
+    def _is_subagent_task(self, incoming: Incoming) -> bool:
         """Whether this looks like a subagent's task: the last message quotes an argument of a call of the model."""
         last_message = incoming.messages[-1].content
         opening = text_of(self.first.messages, "system", "user")
         return any(text in last_message and text not in opening for text in self._texts_in_calls())
 
     def _texts_in_calls(self) -> Iterator[str]:
-        calls = (call for number in self._history for call in self._steps[number].calls if not call.is_command)
+        calls = (call for number in self._expected_steps for call in self._steps[number].calls if not call.is_command)
         texts = (value.strip() for call in calls for value in call.tool_arguments.values() if isinstance(value, str))
         return (text for text in texts if len(text) >= _MIN_DISTINCTIVE_CHARACTERS and " " in text)
 

@@ -1,4 +1,7 @@
-"""Starts an agent program in a workspace, with a bridge to the model, and waits until it ends or has to be stopped."""
+"""Starts an agent program in a workspace, serves its model requests (`Bridge`), and waits until it ends or is stopped.
+
+In the sandbox, the script `relay` starts the program and forwards its requests to the bridge's Unix socket.
+"""
 
 from __future__ import annotations
 
@@ -24,10 +27,10 @@ VARIABLES = (
     "HALO_FORGE_TASK", "HALO_FORGE_CONTEXT", "HALO_FORGE_MAX_TOKENS", "HALO_FORGE_PROGRAM_DIR",
     "OPENAI_BASE_URL", "OPENAI_API_KEY", "ANTHROPIC_BASE_URL", "ANTHROPIC_API_KEY",
 )  # fmt: skip
-"""What the launcher and the relay add to the workspace's variables."""
-# No path of the relay has "python" in it, so that it survives a model's `pkill python`.
-_FOLDER = f"{WORKDIR}/.halo-forge"
-_START = f"exec {_FOLDER}/relay -I -S {_FOLDER}/relay.py {_FOLDER}"
+"""The environment variables that the launcher and the relay add to those of the workspace."""
+# The relay's command line avoids the word "python", so that the relay survives a model's `pkill python`.
+_RELAY_FOLDER = f"{WORKDIR}/.halo-forge"
+_RELAY_COMMAND = f"exec {_RELAY_FOLDER}/relay -I -S {_RELAY_FOLDER}/relay.py {_RELAY_FOLDER}"
 _MEMORY_MB, _PROCESSES = 2048, 256  # for the program itself, on top of what the task allows
 _ASSUMED_CONTEXT = 128_000  # tokens, if the model's server does not say
 _SHOWN_CHARACTERS = 600
@@ -39,23 +42,19 @@ class Launcher:
 
     program: Program
     installation: Installation
-    context: int | None  # the model's, in tokens; `None` if its server does not say
+    context: int | None  # the model's context length in tokens, if known
     in_flight: InFlight = field(default_factory=InFlight)
 
     def run(self, workspace: Workspace, description: str, max_tokens: int, controller: EpisodeController) -> Execution:
-        """Let the program work on a task's `description` until it exits, or until the `controller` ends the episode.
-
-        Raises:
-            JudgeError: the sandbox failed.
-        """
+        """Run the program until it exits or `controller` ends it. Raises `JudgeError` if the sandbox fails."""
         read_only = (*own_interpreter().read_only, *self.installation.read_only)
         try:
-            workspace.write(f"{_FOLDER}/{relay.TASK}", description)
-            listener = workspace.listen(f"{_FOLDER}/{relay.SOCKET}")
+            workspace.write(f"{_RELAY_FOLDER}/{relay.TASK}", description)
+            listener = workspace.listen(f"{_RELAY_FOLDER}/{relay.SOCKET}")
             with closing(Bridge(listener, controller.answer, self.in_flight, controller.note_fault)) as bridge:
                 self._write_files(workspace, bridge.token, max_tokens)
                 return workspace.run_until(
-                    _START, controller.is_over, read_only=read_only, memory_mb=_MEMORY_MB, processes=_PROCESSES
+                    _RELAY_COMMAND, controller.is_over, read_only=read_only, memory_mb=_MEMORY_MB, processes=_PROCESSES
                 )
         except OSError as error:
             raise JudgeError(f"the agent program could not be set up: {error.strerror}") from error
@@ -65,7 +64,7 @@ class Launcher:
     def _write_files(self, workspace: Workspace, token: str, max_tokens: int) -> None:
         settings = self.program.settings
         variables = {
-            # The token is in a file, because other users can read the variables in a sandbox's command line.
+            # These go into a file, because other users could read the token in a sandbox's command line.
             "OPENAI_API_KEY": token,
             "ANTHROPIC_API_KEY": token,
             "HALO_FORGE_CONTEXT": str(self.context or _ASSUMED_CONTEXT),
@@ -73,15 +72,14 @@ class Launcher:
             "HALO_FORGE_PROGRAM_DIR": str(self.program.folder),
         }
         launch = {"command": settings.command, "given": variables, "env": settings.env, "files": settings.files}
-        workspace.write(f"{_FOLDER}/{relay.LAUNCH}", json.dumps(launch))
-        workspace.write(f"{_FOLDER}/relay.py", Path(relay.__file__).read_bytes())
-        workspace.write(f"{_FOLDER}/relay", File(b"", link=str(own_interpreter().executable)))
+        workspace.write(f"{_RELAY_FOLDER}/{relay.LAUNCH}", json.dumps(launch))
+        workspace.write(f"{_RELAY_FOLDER}/relay.py", Path(relay.__file__).read_bytes())
+        workspace.write(f"{_RELAY_FOLDER}/relay", File(b"", link=str(own_interpreter().executable)))
         for name, argv in self.installation.commands.items():
             script = f'#!/bin/sh\nexec {shlex.join(argv)} "$@"\n'
-            workspace.write(f"{_FOLDER}/{relay.PROGRAMS}/{name}", File(script.encode(), executable=True))
+            workspace.write(f"{_RELAY_FOLDER}/{relay.PROGRAMS}/{name}", File(script.encode(), executable=True))
 
 
 def shortened(output: str) -> str:
-    """The start and the end of what a program has printed."""
     text, half = output.strip(), _SHOWN_CHARACTERS // 2
     return text if len(text) <= _SHOWN_CHARACTERS else f"{text[:half]} … {text[-half:]}"

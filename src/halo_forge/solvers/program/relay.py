@@ -1,7 +1,7 @@
-"""Runs in the sandbox: forwards a loopback port to the bridge's Unix socket, and starts the agent program.
+"""Runs in the sandbox: forwards a loopback port to halo-forge's API server (the bridge), and starts the agent program.
 
-Programs reach a model only over TCP, and the workspace has no network. This script is copied into a directory that
-also has the socket and ``launch.json``. It uses only the standard library.
+Programs reach a model only over TCP, but the workspace has no network, so the bridge listens on a Unix socket. This
+script is copied next to that socket and ``launch.json``. It uses only the standard library.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ SOCKET, LAUNCH, TASK, PROGRAMS = "socket", "launch.json", "task.txt", "bin"
 VARIABLE = re.compile(r"\$\{(\w+)\}")  # ${NAME}
 _MAX_ADDRESS_BYTES = 100  # the path of a Unix socket is limited to 107
 _CHUNK_BYTES = 256 * 1024
-_SIGNALLED = 128  # as a shell reports a signal
+_SIGNAL_STATUS_BASE = 128  # a shell reports signal N as 128 + N
 
 
 def main(folder: Path) -> int:
@@ -33,17 +33,17 @@ def main(folder: Path) -> int:
     env = {**os.environ, **launch["given"], "OPENAI_BASE_URL": f"{url}/v1", "ANTHROPIC_BASE_URL": url}
     env["HALO_FORGE_TASK"] = str(folder / TASK)
     env["PATH"] = f"{folder / PROGRAMS}:{env['PATH']}"
-    env |= {name: _expanded(value, env) for name, value in launch["env"].items()}
+    env |= {name: _expand_variables(value, env) for name, value in launch["env"].items()}
     for name, content in launch["files"].items():
         path = Path(name).expanduser()
         path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_text(_expanded(content, env), encoding="utf-8")
+        path.write_text(_expand_variables(content, env), encoding="utf-8")
 
     status = subprocess.run(["/bin/bash", "-c", "--", launch["command"], "bash"], env=env, check=False).returncode
-    return status if status >= 0 else _SIGNALLED - status
+    return status if status >= 0 else _SIGNAL_STATUS_BASE - status
 
 
-def _expanded(text: str, env: dict[str, str]) -> str:
+def _expand_variables(text: str, env: dict[str, str]) -> str:
     return VARIABLE.sub(lambda match: env.get(match[1], match[0]), text)
 
 
@@ -68,14 +68,14 @@ def _forward(client: socket.socket, address: str) -> None:
 
 
 def _copy(source: socket.socket, target: socket.socket) -> None:
-    while chunk := _received(source):
-        with suppress(OSError):  # the rest of a refused request is dropped, so that its client gets to read the error
+    while chunk := _receive(source):
+        with suppress(OSError):  # keep draining a refused request, so that its client can read the error
             target.sendall(chunk)
     with suppress(OSError):
         target.shutdown(socket.SHUT_WR)
 
 
-def _received(source: socket.socket) -> bytes:
+def _receive(source: socket.socket) -> bytes:
     try:
         return source.recv(_CHUNK_BYTES)
     except OSError:

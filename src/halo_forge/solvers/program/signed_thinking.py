@@ -27,7 +27,7 @@ class _StoredReply:
 
 
 class EchoStore:
-    """Keeps the replies of one episode, by the ids of their calls or else by their text."""
+    """Keeps the replies of one episode, keyed by their call ids, or by their text if they have no calls."""
 
     def __init__(self) -> None:
         self._replies: dict[tuple[str, str], list[_StoredReply]] = {}
@@ -40,7 +40,7 @@ class EchoStore:
             self._replies.setdefault(key, []).append(reply)
 
     def restored(self, messages: Sequence[Message], tools: Sequence[Tool]) -> tuple[tuple[Message, ...], bytes]:
-        """The messages with their echoes, and a digest of the whole request."""
+        """The messages with `Message.echo` restored, and a digest of the whole request."""
         prefix_hash = hashlib.sha256(json.dumps([tool.as_dict() for tool in tools]).encode())
         used: set[int] = set()  # a server refuses an echo that it gets twice
         result = []
@@ -56,8 +56,8 @@ class EchoStore:
     def _find(self, message: Message, request_digest: bytes, used: set[int]) -> _StoredReply | None:
         """The stored reply that an assistant message repeats. One that had the same messages before it is preferred."""
         key = ("call", message.tool_calls[0].id) if message.tool_calls else ("text", message.content.strip())
-        unused = [reply for reply in self._replies.get(key, ()) if id(reply) not in used]
-        return max(unused, key=lambda reply: reply.request_digest == request_digest, default=None)
+        unused_replies = [reply for reply in self._replies.get(key, ()) if id(reply) not in used]
+        return max(unused_replies, key=lambda reply: reply.request_digest == request_digest, default=None)
 
 
 def _with_echo(message: Message, step: Step, *, has_same_prefix: bool) -> Message:

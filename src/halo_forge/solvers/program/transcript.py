@@ -1,7 +1,7 @@
 """Builds an episode's steps from the requests of an agent program and the model's replies. Not thread-safe.
 
 The controller calls `Transcript.read` with each request, and `Transcript.add` with its reply. A step stores the request
-exactly as the model got it. Two fields are derived for human readers: `Step.aside` marks a request that is not of the
+exactly as the model got it. Two fields are derived for human readers: `Step.aside` marks a request that is outside the
 main conversation, and `Step.told` has the text that the program has added since the last request.
 """
 
@@ -24,13 +24,13 @@ from halo_forge.solvers.stored_requests import RequestWriter, SentRequest, new_t
 from halo_forge.types import FinishReason
 from halo_forge.types.episode import AgentFormat, Call, Episode, SideStepKind, Step, StoredRequest
 
-_MAX_CHARACTERS = 1_000_000  # of a text from the program that is stored for readers
-_REPEATED_CHARACTERS = 200  # that `Step.told` shows of a message that the model has had before
-_MAX_ARGUMENT_DEPTH = 32  # the program has to be able to send the call back
+_MAX_CHARACTERS = 1_000_000  # limit for a text from the program that is stored for human readers
+_REPEAT_PREVIEW_CHARACTERS = 200  # how much `Step.told` shows of a message that the model has seen before
+_MAX_ARGUMENT_DEPTH = 32  # the program must be able to send the call back in its next request
 _USABLE_ID = re.compile(r"[\w.:-]{1,64}")
 _MAX_STOPS, _MAX_STOP_CHARACTERS = 4, 100
-_AS_REPLY = "[the program has written this as a reply of the model]"
-_AS_RESULT = "[the program has changed or added the result of a call]"
+_INSERTED_REPLY_NOTE = "[the program has written this as a reply of the model]"
+_CHANGED_RESULT_NOTE = "[the program has changed or added the result of a call]"
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,10 +38,10 @@ class ProgramTurn:
     """A request that waits for its reply.
 
     Attributes:
-        sent, stop: what the model gets.
-        digest: see `EchoStore.restored`.
+        sent, stop: the messages and tools, and the stop sequences, that the model gets.
+        digest: a hash of the request, for restoring signed thinking; see `EchoStore.restored`.
         is_opening: whether it has started the main conversation.
-        is_expected: whether the main conversation needs it now. Any other request may come from a model's command.
+        is_expected: whether the main conversation is due for a reply. Other requests may come from a model's command.
         earlier_steps: how many steps the episode had when the request came.
     """
 
@@ -66,9 +66,9 @@ class Transcript:
         self._main: MainConversation | None = None
         self._writer = RequestWriter()
         self._echoes = EchoStore()
-        self._by_call: dict[str, int] = {}  # the number of a step, by the id of each of its calls
-        self._by_text: dict[str, int] = {}  # the same for a step without calls, by its text
-        self._first_changed = 0
+        self._call_steps: dict[str, int] = {}  # the number of a step, by the id of each of its calls
+        self._text_steps: dict[str, int] = {}  # the same for a step without calls, by its text
+        self._first_changed = 0  # the lowest step number changed since `take_changes`
 
     @property
     def last_main_step(self) -> Step | None:
@@ -90,10 +90,10 @@ class Transcript:
         return changed
 
     def read(self, incoming: Incoming) -> ProgramTurn:
-        """Record the results of calls that a request has, find its conversation, and prepare it for the model."""
+        """Record the tool results in a request, find its conversation, and prepare it for the model."""
         for message in incoming.messages:
-            if message.tool_call_id in self._by_call:
-                self._add_result(self._by_call[message.tool_call_id], message)
+            if message.tool_call_id in self._call_steps:
+                self._add_result(self._call_steps[message.tool_call_id], message)
         is_opening = self._main is None or (bool(incoming.tools) and not self.has_tools)
         if is_opening:
             self._start(incoming)
@@ -110,23 +110,23 @@ class Transcript:
         """Record the reply to a request. Returns its step, whose calls have ids that are unique in the episode."""
         assert self._main is not None
         number = len(self.steps)
-        is_main = turn.is_main and bool(turn.sent.tools) == self.has_tools  # it may have started since
-        request = self._stored(turn, reply.seed)
+        is_main = turn.is_main and bool(turn.sent.tools) == self.has_tools  # the main one may have restarted since
+        request = self._store_request(turn, reply.seed)
         told = self._told(turn.sent, request, is_opening=is_main and turn.is_opening and self.last_main_step is None)
         aside = None if is_main else SideStepKind.SIDE
         step = replace(plain_step(reply), duration_s=round(seconds, 3), aside=aside, told=told, request=request)
         if reply.finish_reason in (FinishReason.LENGTH, FinishReason.FILTERED):
-            step = replace(step, echo=None)  # a parser may have completed a call that was cut, so none is passed on
-        elif (fault := _fault_of_calls(reply)) is not None:
+            step = replace(step, echo=None)  # pass on no calls: a parser may have completed a truncated one
+        elif (call_error := _tool_call_error(reply)) is not None:
             step = replace(
-                step, format_error=fault, rejected_calls=rejected_calls_of(reply), is_dropped=True, echo=None
+                step, format_error=call_error, rejected_calls=rejected_calls_of(reply), is_dropped=True, echo=None
             )
         else:
-            step = replace(step, calls=tuple(self._call(call, number) for call in reply.tool_calls))
+            step = replace(step, calls=tuple(self._register_call(call, number) for call in reply.tool_calls))
         if step.calls and is_main:
             self._main.add_reply(number)
         elif not step.calls:
-            self._by_text[step.text.strip()] = number
+            self._text_steps[step.text.strip()] = number
         self._echoes.add(step, turn.digest)
         self.steps.append(step)
         return step
@@ -139,19 +139,19 @@ class Transcript:
         """Start the main conversation. Earlier requests had no tools, such as one that asks for a title."""
         for number, step in enumerate(self.steps):
             told = step.told if number else "\n\n".join(filter(None, (self._system, step.told or self._task)))
-            self._change(number, replace(step, aside=SideStepKind.SIDE, told=told))
+            self._replace_step(number, replace(step, aside=SideStepKind.SIDE, told=told))
         self._main = MainConversation(incoming, self._task, self.steps)
 
     def _continues_main(self, incoming: Incoming) -> bool:
-        """Whether a request continues the main conversation. The summaries that it has are marked."""
+        """Whether a request continues the main conversation. Steps that it quotes as summaries are marked as such."""
         assert self._main is not None
-        contained = [number for number in map(self._number_of, incoming.messages) if number is not None]
-        summaries = self._main.summaries_in(incoming, contained)
+        contained_steps = [number for number in map(self._step_number_of, incoming.messages) if number is not None]
+        summaries = self._main.summaries_in(incoming, contained_steps)
         for number in summaries:
-            self._change(number, replace(self.steps[number], aside=SideStepKind.SUMMARY))
-        is_main = bool(summaries) or self._main.is_continued_by(incoming, contained)
+            self._replace_step(number, replace(self.steps[number], aside=SideStepKind.SUMMARY))
+        is_main = bool(summaries) or self._main.is_continued_by(incoming, contained_steps)
         if is_main:
-            self._main.add_request(contained)
+            self._main.add_request(contained_steps)
         return is_main
 
     def _needs_reply(self) -> bool:
@@ -164,30 +164,30 @@ class Transcript:
             return not self._main.is_running_a_call
         return last.is_cut or last.is_dropped
 
-    def _number_of(self, message: Message) -> int | None:
-        """The step whose reply a message is."""
+    def _step_number_of(self, message: Message) -> int | None:
+        """The number of the step whose reply this message repeats, if any."""
         if message.role != "assistant":
             return None
         if message.tool_calls:
-            return self._by_call.get(message.tool_calls[0].id)
-        return self._by_text.get(message.content.strip())
+            return self._call_steps.get(message.tool_calls[0].id)
+        return self._text_steps.get(message.content.strip())
 
-    def _stored(self, turn: ProgramTurn, seed: int | None) -> StoredRequest:
+    def _store_request(self, turn: ProgramTurn, seed: int | None) -> StoredRequest:
         request = replace(self._writer.add(turn.sent), stop=turn.stop, seed=seed)
         text = json.dumps(asdict(request)).encode()
         self.stored_bytes += len(text) + BYTES_PER_VALUE * count_values(text, len(text))
         return request
 
     def _told(self, sent: SentRequest, request: StoredRequest, *, is_opening: bool) -> str | None:
-        """See `Step.told`. The episode itself has the opening's system message, and the task."""
+        """The text that the program has added, without the first system message and the task, which `Episode` has."""
         if is_opening:
             new = {at: message.content for at, message in enumerate(sent.messages) if message.role != "system"}
         else:
             new = new_texts(request)
-        added = "\n\n".join(filter(None, self._texts_from_program(sent.messages, new)))
-        if is_opening and added.strip() == self._task.strip():
+        added_text = "\n\n".join(filter(None, self._texts_from_program(sent.messages, new)))
+        if is_opening and added_text.strip() == self._task.strip():
             return None
-        return added[:_MAX_CHARACTERS] or None
+        return added_text[:_MAX_CHARACTERS] or None
 
     def _texts_from_program(self, messages: tuple[Message, ...], new: dict[int, str]) -> Iterator[str]:
         """What is new in the messages, and what is repeated after the model's last reply."""
@@ -198,31 +198,31 @@ class Transcript:
                 continue
             if position not in new:
                 if position > last_reply and message.role == "user":
-                    is_long = len(message.content) > _REPEATED_CHARACTERS
-                    yield message.content[:_REPEATED_CHARACTERS] + ("[…]" if is_long else "")
+                    is_long = len(message.content) > _REPEAT_PREVIEW_CHARACTERS
+                    yield message.content[:_REPEAT_PREVIEW_CHARACTERS] + ("[…]" if is_long else "")
             elif message.role == "assistant":
                 calls = (f"{call.name} {call.encoded_arguments}" for call in message.tool_calls)
-                yield "\n".join(filter(None, (_AS_REPLY, new[position], *calls, "[end of it]")))
+                yield "\n".join(filter(None, (_INSERTED_REPLY_NOTE, new[position], *calls, "[end of it]")))
             elif message.role != "tool":
                 yield new[position]
             elif (output := self._output_of(message)) is not None and message.content.startswith(output):
-                yield message.content.removeprefix(output).strip()  # a note that had to become a part of the result
+                yield message.content.removeprefix(output).strip()  # a user message that `TurnRules` merged into it
             else:
-                yield f"{_AS_RESULT}\n{new[position]}"
+                yield f"{_CHANGED_RESULT_NOTE}\n{new[position]}"
 
     def _is_own_reply(self, message: Message) -> bool:
-        number = self._number_of(message)
+        number = self._step_number_of(message)
         return number is not None and message.content.strip() == self.steps[number].text.strip()
 
     def _output_of(self, result: Message) -> str | None:
-        number = self._by_call.get(result.tool_call_id or "")
+        number = self._call_steps.get(result.tool_call_id or "")
         calls = () if number is None else self.steps[number].calls
         return next((call.output for call in calls if call.id == result.tool_call_id), None)
 
-    def _call(self, call: ToolCall, number: int) -> Call:
-        is_usable = _USABLE_ID.fullmatch(call.id) and call.id not in self._by_call
-        call_id = call.id if is_usable else f"h{len(self._by_call):08}"  # Mistral insists on nine letters or digits
-        self._by_call[call_id] = number
+    def _register_call(self, call: ToolCall, number: int) -> Call:
+        is_usable = _USABLE_ID.fullmatch(call.id) and call.id not in self._call_steps
+        call_id = call.id if is_usable else f"h{len(self._call_steps):08}"  # Mistral insists on nine letters or digits
+        self._call_steps[call_id] = number
         name, arguments = encodable([call.name, dict(call.arguments)])
         command = arguments.get(self._settings.shell_argument) if name == self._settings.shell_tool else None
         command = command if isinstance(command, str) else ""
@@ -238,14 +238,14 @@ class Transcript:
             for call in step.calls
         )
         if calls != step.calls:
-            self._change(number, replace(step, calls=calls))
+            self._replace_step(number, replace(step, calls=calls))
 
-    def _change(self, number: int, step: Step) -> None:
+    def _replace_step(self, number: int, step: Step) -> None:
         self.steps[number] = step
         self._first_changed = min(self._first_changed, number)
 
 
-def _fault_of_calls(reply: Reply) -> str | None:
+def _tool_call_error(reply: Reply) -> str | None:
     if any(is_deeper(dict(call.arguments), _MAX_ARGUMENT_DEPTH) for call in reply.tool_calls):
         return f"The arguments of a tool call are nested more than {_MAX_ARGUMENT_DEPTH} levels deep."
     return reply.broken_call

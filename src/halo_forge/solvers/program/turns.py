@@ -1,7 +1,7 @@
 """Brings a program's conversation into a form that the model's server accepts. No text is dropped.
 
-Most servers refuse empty messages and calls without a result, so those are always repaired. The repairs of `TurnRules`
-are made only for a server that needed them in a test before the run. Other models get the turns unchanged.
+Most servers refuse empty messages and tool calls without a result, so those are always repaired. The repairs of
+`TurnRules` are made only for a server that needed them in a test before the run.
 """
 
 from __future__ import annotations
@@ -34,12 +34,12 @@ class TurnRules:
         """The conversation as the model gets it."""
         turns: Iterable[Message] = _with_results_after_calls(_without_empty_turns(messages))
         if self.no_user_after_result:
-            turns = _with_notes_in_results(turns)
+            turns = _merge_user_messages_into_results(turns)
         return tuple(_alternating(turns) if self.alternates else turns)
 
 
 def _without_empty_turns(messages: Sequence[Message]) -> Iterator[Message]:
-    """A reply is empty if its only call was cut. At the end, an empty reply only asks the model for one."""
+    """Fill empty messages with a placeholder. An empty last assistant message only asks for a reply, so drop it."""
     for position, message in enumerate(messages, 1):
         if message.content.strip() or message.tool_calls or message.role in ("tool", "system"):
             yield message
@@ -50,26 +50,26 @@ def _without_empty_turns(messages: Sequence[Message]) -> Iterator[Message]:
 
 
 def _with_results_after_calls(messages: Iterable[Message]) -> Iterator[Message]:
-    """Each call is followed by one result. Other messages (notes) wait, and a result without a call becomes one."""
-    unanswered = Counter[str | None]()
+    """Put one result right after each call. Other messages (notes) follow, including results that have no call."""
+    unanswered_calls = Counter[str | None]()
     notes: list[Message] = []
-    for message in itertools.chain(messages, [None]):
+    for message in itertools.chain(messages, [None]):  # None flushes the last turn
         if message is None or message.role == "assistant":
-            yield from (Message("tool", _NO_RESULT, tool_call_id=call_id) for call_id in unanswered.elements())
+            yield from (Message("tool", _NO_RESULT, tool_call_id=call_id) for call_id in unanswered_calls.elements())
             yield from notes
             if message is not None:
                 yield message
-                unanswered, notes = Counter(call.id for call in message.tool_calls), []
+                unanswered_calls, notes = Counter(call.id for call in message.tool_calls), []
         elif message.role != "tool":
             notes.append(message)
-        elif unanswered[message.tool_call_id]:
-            unanswered[message.tool_call_id] -= 1
+        elif unanswered_calls[message.tool_call_id]:
+            unanswered_calls[message.tool_call_id] -= 1
             yield message
         else:
             notes.append(Message("user", f"The result of an earlier call:\n{message.content}"))
 
 
-def _with_notes_in_results(messages: Iterable[Message]) -> Iterator[Message]:
+def _merge_user_messages_into_results(messages: Iterable[Message]) -> Iterator[Message]:
     groups: list[list[Message]] = []
     for message in messages:
         if message.role == "user" and groups and groups[-1][0].role == "tool":
@@ -81,8 +81,8 @@ def _with_notes_in_results(messages: Iterable[Message]) -> Iterator[Message]:
 
 def _alternating(messages: Iterable[Message]) -> Iterator[Message]:
     has_question = False
-    for role, run in itertools.groupby(messages, lambda message: message.role):
-        group = list(run)
+    for role, same_role_messages in itertools.groupby(messages, lambda message: message.role):
+        group = list(same_role_messages)
         if role == "assistant" and not has_question:
             yield Message("user", _NO_TEXT)
         has_question = role != "system"
