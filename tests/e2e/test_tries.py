@@ -315,7 +315,7 @@ def test_a_repair_is_trained_on_as_the_end_of_its_conversation(ready: CommandLin
 def test_the_summary_of_a_training_has_the_rate_after_tries(two: CommandLine) -> None:
     for name, model in (("baseline", "stubborn"), ("final", "docile")):
         run(two, name, "-n", "1", "--tries", "2", command=(*RUN, "-m", f"scripted:{model}.jsonl"))
-    tests = raft_summary._tests(RunPaths(two.directory))
+    tests = raft_summary._test_metrics(RunPaths(two.directory))
     differences = tests["differences"]["final - baseline"]
     assert (differences["pass_at_1"]["value"], differences["pass_after_2_tries"]["value"]) == (0, 1)
     assert tests["final"]["tokens"] == 160

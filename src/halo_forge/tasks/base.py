@@ -17,11 +17,11 @@ from halo_forge.verifiers.base import JudgeContext, Verifier
 class Task(Protocol):
     """Lets an agent work on problems of one kind, and judges their answers. Safe to use from several threads at once.
 
-    Each method raises `JudgeError` if the machine or the problem is at fault, and never for what an agent did.
+    Each method raises `JudgeError` if the machine or the problem is at fault, and never because of what an agent did.
     """
 
     def check(self, problem: Problem) -> None:
-        """Make sure that the problem's reference passes on this machine, before a model is paid to work on it."""
+        """Check that the problem's reference solution passes on this machine, before any model works on it."""
 
     def open(self, problem: Problem, path: str) -> Workspace:
         """A new workspace without the hidden tests, at `path` unless the problem has its own. The caller closes it."""
@@ -35,10 +35,10 @@ class Task(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class TaskContext:
-    """What a task works with.
+    """The sandbox, verifier and tool versions that are passed to every task.
 
     Attributes:
-        programs: judges ordinary programs.
+        programs: the verifier for problems that ask for a single program.
         versions: the versions of each language's tools. A language is added when its tools have been tested.
     """
 
@@ -57,21 +57,21 @@ def _whole_text(problem: Problem, sample: Sample, normalise: Normalise) -> str |
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Kind:
-    """A kind of task, with the parts that need no sandbox. Only the first three have to be given.
+    """A kind of task, with the functions that need no sandbox. Only `accepts`, `describe` and `open` are required.
 
     Attributes:
         accepts: whether a problem is of this kind.
-        describe: what an agent is told about a problem.
+        describe: returns the description of a problem that an agent gets as its prompt.
         open: makes the task, once for each judge. It must be quick, because every judge opens every kind.
-        path: where the workspace is, if the task does not leave that to the agent.
-        typical_steps: of an episode, for the estimate in a plan.
+        path: the workspace's fixed path in the sandbox; ``None`` if the agent's settings choose it.
+        typical_steps: the usual number of steps in an episode, used to estimate the cost of a run.
         known_fault: why a problem cannot be judged on this machine, if that is known without running anything.
         normalised: a text that is equal for answers with the same code, so that a model is trained on only one of them;
             ``None`` for an answer without code.
-        limits: the limits of a problem that has none of its own, given the run's; ``None`` if the task finds them.
+        limits: maps the run's limits to a problem's default limits; ``None`` if the task determines them itself.
         unchanged_answer: an answer that changes nothing. ``data check`` makes sure that it fails.
-        why_unsolvable: for a problem without a reference, gets the verdict on `unchanged_answer`. Returns a reason if
-            that shows that no answer could pass.
+        why_unsolvable: called with the verdict on `unchanged_answer` if a problem has no reference solution. Returns a
+            reason if that verdict shows that no answer could pass.
     """
 
     accepts: Callable[[Problem], bool]
@@ -92,8 +92,8 @@ class SetUp:
 
     Attributes:
         faults: why a problem cannot be judged, by its id.
-        versions: of what was built, by name, for the run's ``tools`` setting.
-        installed_by_check: the ids of the problems that only `Task.check` installs, which ``data prepare`` then calls.
+        versions: the version of each environment that is built, by name, for the run's ``tools`` setting.
+        installed_by_check: the ids of the problems that `Task.check` installs. ``data prepare`` calls it for them.
     """
 
     faults: Mapping[str, str] = field(default_factory=dict)
@@ -110,7 +110,7 @@ class NeedsSetUp:
     def dependencies(self, problems: Sequence[Problem]) -> Iterator[Dependency]:
         """Yield what has to be installed for these problems, in order. Repeats are allowed.
 
-        ``data prepare`` and the machines of a cluster install each one before they take the next. A run installs
+        ``data prepare`` and the machines of a cluster install each one before requesting the next. A run installs
         nothing: it records their versions, and does not start if one is missing.
         """
         return iter(())
@@ -120,7 +120,7 @@ class NeedsSetUp:
 
         Args:
             builds: whether this machine judges. The machines of a cluster download and build for themselves.
-            dry_run: only check what is there already.
+            dry_run: check what is already installed, and download or build nothing.
         """
         return SetUp()
 
@@ -129,7 +129,7 @@ class NeedsSetUp:
         return []
 
     def activities(self) -> list[str]:
-        """What is being downloaded, built or checked now, in words for the progress display."""
+        """Descriptions of the running downloads, builds and checks, for the progress display."""
         return []
 
     def ignore_stored_checks(self) -> None:

@@ -14,19 +14,19 @@ from halo_forge.types import Problem
 def check_installed_packages(tasks: Tasks, problems: Iterable[Problem]) -> None:
     """Raise `ToolchainError` if tasks from commits fail here, and their packages are not known to be installed.
 
-    The user installs those packages, so the node's tool versions do not show whether it has them. If their directories
-    are missing, two references are run, because a project may need no packages.
+    The user installs those packages, so the node's tool versions do not show whether it has them. A missing package
+    directory proves nothing, since a project may have no dependencies. So we run two problems' reference solutions.
     """
-    by_origin: dict[tuple[str, str], list[Problem]] = {}
+    problems_by_origin: dict[tuple[str, str], list[Problem]] = {}
     for problem in problems:
         if problem.fault is None and problem.project is not None and (commit := problem.project.commit) is not None:
             for ecosystem in commit.ecosystems:
-                by_origin.setdefault((commit.origin, ecosystem), []).append(problem)
-    for (key, ecosystem), group in by_origin.items():
+                problems_by_origin.setdefault((commit.origin, ecosystem), []).append(problem)
+    for (key, ecosystem), origin_problems in problems_by_origin.items():
         origin = commit_origin(key)
         if origin is not None and all(map(os.path.isdir, origin.installed.get(ecosystem, ()))):
             continue
-        for problem in (group[0], group[-1]):
+        for problem in (origin_problems[0], origin_problems[-1]):
             try:
                 tasks.of(problem).check(problem)
             except JudgeError as error:

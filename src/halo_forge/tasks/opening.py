@@ -23,8 +23,8 @@ class OpenJudge:
         self.context = context
         self.tasks = tasks
         self.verifier = verifier
-        self._prepared: set[Language] = set()
-        self._preparing = threading.Lock()
+        self._prepared_languages: set[Language] = set()
+        self._prepare_lock = threading.Lock()
 
     def __enter__(self) -> Self:
         return self
@@ -44,12 +44,12 @@ class OpenJudge:
         Raises:
             ToolchainError: a tool is missing or does not work.
         """
-        if language in self._prepared:
+        if language in self._prepared_languages:
             return
-        with self._preparing:
-            if language not in self._prepared:
+        with self._prepare_lock:
+            if language not in self._prepared_languages:
                 self.verifier.prepare(frozenset({language}))
-                self._prepared.add(language)
+                self._prepared_languages.add(language)
 
     def close(self) -> None:
         """Close the sandbox. May be called twice."""
@@ -59,7 +59,7 @@ class OpenJudge:
 def open_judge(config: JudgeConfig, cancel: threading.Event | None = None) -> OpenJudge:
     """Open the sandbox and the verifier of `config`.
 
-    From then on, this process adopts orphaned processes, and has a higher soft limit of open files.
+    From then on, this process adopts orphaned processes, and has a higher soft limit on open files.
 
     Args:
         cancel: once it is set, running programs are killed and `Cancelled` is raised.

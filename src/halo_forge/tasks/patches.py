@@ -1,7 +1,7 @@
 """Turns the changes in a workspace into a patch, in the same way for every task. It applies no patch.
 
-Whatever is left out of the patch is named, with the reason. git runs in a new sandbox and never in the workspace, whose
-index and configuration the agent can change. So nothing that an agent does to its files is a failure of the judge.
+Every file that is left out is reported with a reason. git runs in a new sandbox, because the agent can change the index
+and configuration in its workspace. That way, nothing that an agent does to its files can cause a judge error.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ _MAX_FILES = 5000
 _MAX_FILE_BYTES = 16 * MEBIBYTE
 _MAX_TOTAL_BYTES = 48 * MEBIBYTE  # a patch needs five characters for four bytes of a binary file
 _MAX_PATH_BYTES = 1024  # below PATH_MAX, with the directory in which the patch is applied
-_NAMED = 5  # paths in one line of a verdict
+_MAX_LISTED_PATHS = 5  # in one line of a verdict
 _CACHES = frozenset({"__pycache__", ".pytest_cache", ".mypy_cache", ".hypothesis", ".tox"})
 # git applies no patch with a name that Windows would take for .git, also on Linux.
 _GIT_DIRECTORY = re.compile(r"(?:^|[/\\])(?:\.git|git~1)[ .]*(?:$|[/\\:])", re.IGNORECASE)
@@ -45,11 +45,11 @@ Changes = Mapping[str, File | None]
 
 @dataclass(frozen=True, slots=True)
 class PatchRules:
-    """What a task says about the patches of one problem.
+    """A task's rules for which changes go into the patch for one problem.
 
     Attributes:
         start: returns a tar archive of the tree in which the agent started: a ``.git`` directory whose HEAD is that
-            tree, or plain files. It may leave out the files that its argument does not want.
+            tree, or plain files. Its argument is a predicate on paths; files that it rejects may be left out.
         is_editable: whether a change to this path counts.
         is_asked_for: whether a new file counts even if git ignores it.
         has_links: whether the tree may have symbolic links. Otherwise a link counts as no file.
@@ -77,12 +77,12 @@ def collect_patch(context: JudgeContext, workspace: Workspace, rules: PatchRules
 
 def left_out_line(reason: str, paths: Sequence[str]) -> str:
     """The line of a verdict that names changed files which do not count."""
-    named = ", ".join(_shown(path) for path in paths[:_NAMED])
-    more = f" and {len(paths) - _NAMED:,} more" if len(paths) > _NAMED else ""
+    named = ", ".join(_display_path(path) for path in paths[:_MAX_LISTED_PATHS])
+    more = f" and {len(paths) - _MAX_LISTED_PATHS:,} more" if len(paths) > _MAX_LISTED_PATHS else ""
     return f"left out, because {reason}: {named}{more}"
 
 
-def _shown(path: str) -> str:
+def _display_path(path: str) -> str:
     short = path if len(path) <= 100 else f"{path[:50]}…{path[-49:]}"
     return short if short.isprintable() else ascii(short)
 
@@ -98,27 +98,29 @@ class _Collector:
         self.left_out: defaultdict[str, list[str]] = defaultdict(list)  # paths by the reason for leaving them out
 
     def patch(self) -> str:
-        paths = self._keep(self._sizes, self._rules.is_editable, "the task does not let them be changed")
-        paths = self._keep(paths, _is_valid_in_git, "git can't store such a path")
+        paths = self._filter(self._sizes, self._rules.is_editable, "the task does not let them be changed")
+        paths = self._filter(paths, _is_valid_in_git, "git can't store such a path")
         if not paths:
             return ""
         tracked, ignored = self._tracked_and_ignored(paths)
-        old = [path for path in paths if path in tracked]
-        new = [path for path in paths if path not in tracked and self._sizes[path] is not None]
-        new = self._keep(new, lambda path: _CACHES.isdisjoint(path.lower().split("/")), "they are caches")
-        new = self._keep(new, lambda path: path not in ignored or self._rules.is_asked_for(path), "git ignores them")
-        changes = self._read(self._within_limits(self._most_important_first(old, new, ignored)))
+        modified = [path for path in paths if path in tracked]
+        added = [path for path in paths if path not in tracked and self._sizes[path] is not None]
+        added = self._filter(added, lambda path: _CACHES.isdisjoint(path.lower().split("/")), "they are caches")
+        added = self._filter(
+            added, lambda path: path not in ignored or self._rules.is_asked_for(path), "git ignores them"
+        )
+        changes = self._read(self._within_limits(self._most_important_first(modified, added, ignored)))
         patch = self._diff(changes)
-        if patch is None:  # a fix is most often in the files that were there
-            self._keep(changes, tracked.__contains__, "git could not make a patch with them")
+        if patch is None:  # retry without the new files, because a fix is usually in tracked files
+            self._filter(changes, tracked.__contains__, "git could not make a patch with them")
             changes = {path: file for path, file in changes.items() if path in tracked}
             patch = self._diff(changes)
         if patch is None:
             self.left_out["git could not make a patch with them"] += changes
         return patch or ""
 
-    def _keep(self, paths: Iterable[str], is_kept: Callable[[str], bool], reason: str) -> list[str]:
-        """Those of `paths` that are kept. The others are left out for this `reason`."""
+    def _filter(self, paths: Iterable[str], is_kept: Callable[[str], bool], reason: str) -> list[str]:
+        """Return the paths for which `is_kept` is true, and record the rest in `left_out` under `reason`."""
         kept: list[str] = []
         for path in paths:
             if is_kept(path):
@@ -132,46 +134,46 @@ class _Collector:
         if self._rules.known_files.issuperset(paths):
             return set(paths), set()
         rule_files = [path for path in self._sizes if basename(path) == _IGNORE_FILE and _is_valid_in_git(path)]
-        small = _fitting(rule_files, self._sizes)
-        changed_rules = self._workspace.changes(lambda path, size: path in small) if small else {}
+        ignore_files = _paths_that_fit(rule_files, self._sizes)
+        changed_rules = self._workspace.changes(lambda path, size: path in ignore_files) if ignore_files else {}
         files = change_files({path: file for path, file in changed_rules.items() if file is None or file.link is None})
         files["written"] = _path_list(f"./{path}" for path in paths)  # git would read a leading colon as a pattern
-        wanted = set(paths)
-        done = self._git("list", lambda path: path in wanted or basename(path) == _IGNORE_FILE, files)
-        listed = os.fsdecode(done.result).split("\0")
-        end = listed.index("")
-        return set(listed[:end]), {path.removeprefix("./") for path in listed[end:]}
+        requested_paths = set(paths)
+        run = self._git("list", lambda path: path in requested_paths or basename(path) == _IGNORE_FILE, files)
+        listed_paths = os.fsdecode(run.result).split("\0")
+        end = listed_paths.index("")  # an empty entry separates the tracked paths from the ignored ones
+        return set(listed_paths[:end]), {path.removeprefix("./") for path in listed_paths[end:]}
 
-    def _most_important_first(self, old: list[str], new: list[str], ignored: Collection[str]) -> list[str]:
-        """The paths in an order in which the output of a build or an installation can't displace a fix."""
-        neighbours = Counter(map(dirname, new))
-        old = sorted(old, key=lambda path: (self._sizes[path] is None, self._sizes[path] or 0))
-        new = sorted(new, key=lambda path: (path in ignored, neighbours[dirname(path)], path.count("/")))
-        return [*old, *new]
+    def _most_important_first(self, modified: list[str], added: list[str], ignored: Collection[str]) -> list[str]:
+        """Sort the paths so that, if the patch gets too large, build output is dropped before the agent's fix."""
+        sibling_counts = Counter(map(dirname, added))
+        modified = sorted(modified, key=lambda path: (self._sizes[path] is None, self._sizes[path] or 0))
+        added = sorted(added, key=lambda path: (path in ignored, sibling_counts[dirname(path)], path.count("/")))
+        return [*modified, *added]
 
     def _within_limits(self, paths: list[str]) -> list[str]:
         too_large = f"they are larger than {_MAX_FILE_BYTES // MEBIBYTE} MB"
-        paths = self._keep(paths, lambda path: (self._sizes[path] or 0) <= _MAX_FILE_BYTES, too_large)
+        paths = self._filter(paths, lambda path: (self._sizes[path] or 0) <= _MAX_FILE_BYTES, too_large)
         too_many = f"a patch has at most {_MAX_FILES:,} files and {_MAX_TOTAL_BYTES // MEBIBYTE} MB"
-        return self._keep(paths, _fitting(paths, self._sizes).__contains__, too_many)
+        return self._filter(paths, _paths_that_fit(paths, self._sizes).__contains__, too_many)
 
     def _read(self, paths: list[str]) -> Changes:
-        wanted = set(paths)
-        changes = self._workspace.changes(lambda path, size: path in wanted)
+        requested_paths = set(paths)
+        changes = self._workspace.changes(lambda path, size: path in requested_paths)
         links = {path for path, file in changes.items() if file is not None and file.link is not None}
         if self._rules.has_links:  # git refuses this one link, because it could redirect a submodule
             links = {path for path in links if ".gitmodules" in path.lower().split("/")}
-        self._keep(changes, lambda path: path not in links, "they are links")
-        return {**changes, **dict.fromkeys(links)}
+        self._filter(changes, lambda path: path not in links, "they are links")
+        return {**changes, **dict.fromkeys(links)}  # a link that is left out counts as a deleted file
 
     def _diff(self, changes: Changes) -> str | None:
         """The patch that makes these changes; ``None`` if they make git fail, or the patch too long."""
         if not changes:
             return ""
-        done = self._git("diff", changes.__contains__, change_files(changes))
-        if done.exit_code != 0 or done.killed_by is not None or len(done.result) > MAX_PATCH_BYTES:
+        run = self._git("diff", changes.__contains__, change_files(changes))
+        if run.exit_code != 0 or run.killed_by is not None or len(run.result) > MAX_PATCH_BYTES:
             return None
-        return done.result.decode(errors="surrogateescape")
+        return run.result.decode(errors="surrogateescape")
 
     def _git(self, job: str, is_needed: Callable[[str], bool], files: Mapping[str, bytes]) -> Execution:
         command = Command(
@@ -181,14 +183,13 @@ class _Collector:
             wants_result=True,
             env={"GIT_CONFIG_NOSYSTEM": "1"},
         )
-        done = self._context.run(command)
-        if not done.stdout.startswith(_STARTED):
-            raise JudgeError(f"git could not read the task's files: {last_line(done.stderr) or done.killed_by}")
-        return done
+        run = self._context.run(command)
+        if not run.stdout.startswith(_STARTED):
+            raise JudgeError(f"git could not read the task's files: {last_line(run.stderr) or run.killed_by}")
+        return run
 
 
-def _fitting(paths: Iterable[str], sizes: Mapping[str, int | None]) -> set[str]:
-    """Those of `paths` that fit into one patch, if they are added in this order."""
+def _paths_that_fit(paths: Iterable[str], sizes: Mapping[str, int | None]) -> set[str]:
     fitting: set[str] = set()
     total = 0
     for path in paths:
@@ -212,7 +213,7 @@ def change_files(changes: Changes) -> dict[str, bytes]:
             member = tarfile.TarInfo(path)
             member.size = len(file.content)
             member.mode = 0o755 if file.executable else 0o644
-            member.mtime = int(time.time()) + 2  # bytecode takes a file of the same size and second as unchanged
+            member.mtime = int(time.time()) + 2  # Python reuses bytecode if size and mtime in seconds are unchanged
             if file.link is not None:
                 member.type = tarfile.SYMTYPE
                 member.linkname = file.link

@@ -47,7 +47,7 @@ class Tasks:
         self.programs = programs
         self.context = TaskContext(context, programs, versions)
         self._tasks = {kind: kind.open(self.context) for kind in KINDS.values()}
-        self._with_set_up = [task for task in self._tasks.values() if isinstance(task, NeedsSetUp)]
+        self._tasks_with_set_up = [task for task in self._tasks.values() if isinstance(task, NeedsSetUp)]
 
     @property
     def languages(self) -> frozenset[Language]:
@@ -64,10 +64,10 @@ class Tasks:
         return self._tasks[kind_of(problem)]
 
     def dependencies(self, problems: Sequence[Problem]) -> Iterator[Dependency]:
-        """See `NeedsSetUp.dependencies`. Each one comes only once."""
+        """See `NeedsSetUp.dependencies`. Duplicates are skipped."""
         seen: set[Dependency] = set()
-        for task, own in self._needing_set_up(problems):
-            for dependency in task.dependencies(own):
+        for task, task_problems in self._needing_set_up(problems):
+            for dependency in task.dependencies(task_problems):
                 if dependency not in seen:
                     seen.add(dependency)
                     yield dependency
@@ -79,32 +79,34 @@ class Tasks:
         faults: dict[str, str] = {}
         versions: dict[str, str] = {}
         installed_by_check: list[str] = []
-        for task, own in self._needing_set_up(problems):
-            done = task.set_up(own, listener, builds=builds, dry_run=dry_run)
-            faults |= done.faults
-            versions |= done.versions
-            installed_by_check += done.installed_by_check
+        for task, task_problems in self._needing_set_up(problems):
+            task_set_up = task.set_up(task_problems, listener, builds=builds, dry_run=dry_run)
+            faults |= task_set_up.faults
+            versions |= task_set_up.versions
+            installed_by_check += task_set_up.installed_by_check
         return SetUp(faults, versions, tuple(installed_by_check))
 
     def downloads(self, problems: Sequence[Problem]) -> list[Download]:
         """See `NeedsSetUp.downloads`."""
-        return [download for task, own in self._needing_set_up(problems) for download in task.downloads(own)]
+        return [download for task, subset in self._needing_set_up(problems) for download in task.downloads(subset)]
 
     def activities(self) -> tuple[str, ...]:
         """See `NeedsSetUp.activities`."""
-        return tuple(activity for task in self._with_set_up for activity in task.activities())
+        return tuple(activity for task in self._tasks_with_set_up for activity in task.activities())
 
     def ignore_stored_checks(self) -> None:
         """See `NeedsSetUp.ignore_stored_checks`."""
-        for task in self._with_set_up:
+        for task in self._tasks_with_set_up:
             task.ignore_stored_checks()
 
     def _needing_set_up(self, problems: Sequence[Problem]) -> Iterator[tuple[NeedsSetUp, list[Problem]]]:
         """Each task that needs a set-up, with those of its problems that can be judged, if there are any."""
         judgeable = [problem for problem in problems if problem.fault is None]
         for task in self._tasks.values():
-            if isinstance(task, NeedsSetUp) and (own := [problem for problem in judgeable if self.of(problem) is task]):
-                yield task, own
+            if isinstance(task, NeedsSetUp) and (
+                subset := [problem for problem in judgeable if self.of(problem) is task]
+            ):
+                yield task, subset
 
 
 def open_tasks(name: str, context: JudgeContext) -> tuple[Tasks, Verifier]:

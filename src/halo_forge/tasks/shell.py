@@ -1,4 +1,4 @@
-"""Gives an agent a shell in the workspace of a task. It limits each command, and knows no kind of task."""
+"""Gives an agent a shell in the workspace of a task. It limits each command, and works for every kind of task."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ class AgentShell:
     def run(self, command: str) -> CommandResult:
         wall_s = _WALL_PER_CPU * self.cpu_s
         try:
-            done = self.workspace.run(
+            run = self.workspace.run(
                 command,
                 env=self.env,
                 cpu_s=self.cpu_s,
@@ -44,18 +44,18 @@ class AgentShell:
                 merge_stderr=True,
             )
         except Shortage:
-            self.workspace.close()  # the episode gets no verdict, and the others may need its space now
+            self.workspace.close()  # the episode gets no verdict, and other episodes may need its space now
             raise
-        if done.killed_by is None:
-            return CommandResult(done.stdout, done.exit_code if done.signal is None else 128 + done.signal)
-        limits = {
+        if run.killed_by is None:
+            return CommandResult(run.stdout, run.exit_code if run.signal is None else 128 + run.signal)
+        why = {
             KilledBy.CPU: f"used more than {self.cpu_s:g} s of CPU time",
             KilledBy.WALL: f"did not end within {wall_s:g} s",
             KilledBy.MEMORY: "used too much memory",
             KilledBy.OUTPUT: f"printed more than {_OUTPUT_MB} MB",
             KilledBy.FILES: "filled the disk",
         }
-        return CommandResult(done.stdout, None, limits[done.killed_by], done.killed_by in (KilledBy.CPU, KilledBy.WALL))
+        return CommandResult(run.stdout, None, why[run.killed_by], run.killed_by in (KilledBy.CPU, KilledBy.WALL))
 
     def answer(self, submitted: str | None = None) -> Answer:
         if submitted is None:
@@ -65,7 +65,7 @@ class AgentShell:
                 raise JudgeError(f"the workspace can't be read: {error.strerror}") from error
         if self.problem.is_tree:
             return Answer(submitted, SampleForm.PATCH)
-        # An ordinary problem is judged by its file, so a patch only says that the agent has submitted.
+        # A single-file problem is judged by its file, so a submitted patch only signals that the agent has finished.
         return self.answer() if submitted else Answer("", SampleForm.PROGRAM)
 
 

@@ -16,9 +16,8 @@ from halo_forge.verifiers.languages import java
 
 
 def file_name(problem: Problem) -> str:
-    """The file for a problem's answer."""
     if problem.language is Language.JAVA:  # javac insists that a file is named after its public class
-        return java.names_of(_first_text(problem)).source
+        return java.names_of(_initial_text(problem)).source
     return f"solution.{problem.language.info.extension}"
 
 
@@ -27,8 +26,8 @@ def describe(problem: Problem) -> str:
     if problem.prompt_is_code:
         code = f"```{language.value}\n{problem.prompt.rstrip()}\n```"
         return f"Complete the {language.info.title} code in the file {name}. Only that file is judged.\n\n{code}"
-    where = f"Write your {language.info.title} code into the file {name}. Only that file is judged."
-    return f"{problem.prompt.strip()}\n\n{where}"
+    instruction = f"Write your {language.info.title} code into the file {name}. Only that file is judged."
+    return f"{problem.prompt.strip()}\n\n{instruction}"
 
 
 class SingleFileTask:
@@ -38,19 +37,19 @@ class SingleFileTask:
         self._context = context
 
     def check(self, problem: Problem) -> None:
-        """Do nothing. Answers to an ordinary problem count whatever its reference does; ``data check`` judges that."""
+        """Do nothing. These answers count even if the reference solution fails; only ``data check`` runs it."""
 
     def open(self, problem: Problem, path: str) -> Workspace:
         judge = self._context.judge
-        tree = Tree({file_name(problem): _first_text(problem).encode(errors="replace")})
+        tree = Tree({file_name(problem): _initial_text(problem).encode(errors="replace")})
         return open_tree(judge, problem, tree, path, with_tools(judge.interpreter))
 
     def answer(self, problem: Problem, workspace: Workspace) -> Answer:
         """The file's text. It is empty if the agent has not changed the file, so that doing nothing never passes."""
         name, changed = file_name(problem), workspace.changed_sizes()
         left_out = []
-        if others := sorted(changed.keys() - {name}):
-            left_out.append(left_out_line(f"only {name} is judged", others))
+        if other_paths := sorted(changed.keys() - {name}):
+            left_out.append(left_out_line(f"only {name} is judged", other_paths))
         content = b""
         try:
             if changed.get(name) is not None:
@@ -71,7 +70,7 @@ class SingleFileTask:
         return self._context.programs.verify(problem, sample)
 
 
-def _first_text(problem: Problem) -> str:
+def _initial_text(problem: Problem) -> str:
     return problem.prompt if problem.prompt_is_code else ""
 
 

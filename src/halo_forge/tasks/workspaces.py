@@ -53,14 +53,14 @@ def tool_variables(python: Interpreter, dependencies: Sequence[Dependency]) -> d
     directories = sorted(all_tools().path.split(":"), key=PATH.split(":").__contains__)
     if python.packages is not None:
         directories.insert(0, str(python.executable.parent))
-    own = {"PATH": ":".join(directories), "PYTHON": str(python.executable), "PYTHONDONTWRITEBYTECODE": "1"}
-    return {**python.env, **own, **store.environment(dependencies)}
+    tool_env = {"PATH": ":".join(directories), "PYTHON": str(python.executable), "PYTHONDONTWRITEBYTECODE": "1"}
+    return {**python.env, **tool_env, **store.environment(dependencies)}
 
 
 def with_tools(python: Interpreter, dependencies: Sequence[Dependency] = ()) -> CommandEnvironment:
     """An environment with all tools, this Python and these dependencies."""
     env = tool_variables(python, dependencies)
-    # Not the directory of all dependencies, which has the setups of other projects.
+    # Mount each dependency separately, because their parent directory also holds other projects' setups.
     read_only = (*python.read_only, *all_tools().directories, *(dependency.directory for dependency in dependencies))
     if python.packages is not None:
         return CommandEnvironment(read_only, env)
@@ -78,7 +78,7 @@ def open_tree(
             path=path,
             env=environment.env,
             secrets=environment.secrets,
-            read_only=existing(environment.read_only),
+            read_only=existing_paths(environment.read_only),
             hidden=environment.hidden,
             programs=environment.programs,
             sandbox=context.sandbox,
@@ -93,30 +93,30 @@ def open_tree(
     return workspace
 
 
-def run_set_up(workspace: Workspace, script: str, failure: str) -> None:
+def run_set_up(workspace: Workspace, script: str, error_prefix: str) -> None:
     """Run the script that finishes a new workspace; only later changes count as the agent's.
 
     Raises:
         JudgeError: the script fails. The workspace is closed then.
     """
     try:
-        done = workspace.run(script, timeout_s=_SET_UP_S)
-        if done.exit_code != 0:
-            raise JudgeError(f"{failure}: {last_line(done.stderr) or done.killed_by}")
+        execution = workspace.run(script, timeout_s=_SET_UP_S)
+        if execution.exit_code != 0:
+            raise JudgeError(f"{error_prefix}: {last_line(execution.stderr) or execution.killed_by}")
         workspace.mark()
     except BaseException:
         workspace.close()
         raise
 
 
-def existing(paths: Sequence[Path]) -> list[Path]:
-    """Those of `paths` that a workspace can show."""
+def existing_paths(paths: Sequence[Path]) -> list[Path]:
+    """The paths that exist or are symlinks, and can therefore be mounted."""
     return [path for path in paths if path.is_symlink() or path.exists()]
 
 
 @contextlib.contextmanager
 def sandbox_failures() -> Iterator[None]:
-    """Make a workspace that can't be opened the failure of one episode, and not of the whole run."""
+    """Convert `SandboxError` to `JudgeError`, so that a workspace that can't be opened fails only its episode."""
     try:
         yield
     except SandboxError as error:

@@ -19,8 +19,8 @@ from halo_forge.training.job import Job, TrainingStep, TrainSettings
 from halo_forge.types import JSONObject
 
 FOLDER = "trainer"
-_RECORD = "halo-forge.json"
-_PER_TRAINING = 20  # checkpoints, if the interval allows it
+_RECORD_FILE = "halo-forge.json"
+_TARGET_CHECKPOINTS = 20  # per training, within the interval limits below
 _MIN_INTERVAL, _MAX_INTERVAL = 5, 50  # steps between two checkpoints
 
 
@@ -35,8 +35,8 @@ class Checkpoint:
 
 
 def interval(steps: int) -> int:
-    """The steps between two checkpoints. A time would not do: all GPUs' processes have to save at the same step."""
-    return min(_MAX_INTERVAL, max(_MIN_INTERVAL, steps // _PER_TRAINING))
+    """The checkpoint interval. It is in steps and not in seconds, because all ranks must save at the same step."""
+    return min(_MAX_INTERVAL, max(_MIN_INTERVAL, steps // _TARGET_CHECKPOINTS))
 
 
 class Checkpoints:
@@ -50,21 +50,21 @@ class Checkpoints:
             "settings": job.settings.as_json() | {"micro_batch": None},  # may be lowered if memory runs out
             "processes": job.processes,
         }
-        self._examples = sum(1 for _ in read_lines(job.examples))
+        self._example_count = sum(1 for _ in read_lines(job.examples))
 
     def latest(self) -> Checkpoint | None:
         """The complete checkpoint with the most steps; ``None`` if there is none."""
-        matching = []
+        candidates = []
         for directory in filter(done_marker.is_complete, self.folder.glob("checkpoint-*")):
-            record = json.loads((directory / _RECORD).read_bytes())
-            if self._planned(record["job"]) == self._planned(self._identity):
+            record = json.loads((directory / _RECORD_FILE).read_bytes())
+            if self._with_actual_steps(record["job"]) == self._with_actual_steps(self._identity):
                 steps = tuple(TrainingStep(**step) for step in record["steps"])
-                matching.append(Checkpoint(directory, steps, record["tokens"], record["seconds"]))
-        return max(matching, key=lambda checkpoint: len(checkpoint.steps), default=None)
+                candidates.append(Checkpoint(directory, steps, record["tokens"], record["seconds"]))
+        return max(candidates, key=lambda checkpoint: len(checkpoint.steps), default=None)
 
-    def _planned(self, job: JSONObject) -> JSONObject:
+    def _with_actual_steps(self, job: JSONObject) -> JSONObject:
         """A job's identity with the actual number of steps in place of `TrainSettings.steps`, which is a minimum."""
-        steps = TrainSettings.from_json(job["settings"]).total_steps(self._examples)
+        steps = TrainSettings.from_json(job["settings"]).total_steps(self._example_count)
         return job | {"settings": job["settings"] | {"steps": steps}}
 
     def commit(self, checkpoint: Checkpoint) -> None:
@@ -76,7 +76,7 @@ class Checkpoints:
             "tokens": checkpoint.tokens,
             "seconds": checkpoint.seconds,
         }
-        files.atomic_write(directory / _RECORD, [encode_document(record)])
+        files.atomic_write(directory / _RECORD_FILE, [encode_document(record)])
         done_marker.mark_complete(directory, [name for name in os.listdir(directory) if name != done_marker.NAME])
         self.remove_all_but(checkpoint)
 

@@ -23,7 +23,7 @@ def listen(arguments: Sequence[str], cancel: threading.Event, on_line: Callable[
 
     Raises:
         Cancelled: `cancel` was set. The child is killed at once; its last checkpoint stays.
-        ChildHung: the child did nothing for a long time, and was killed.
+        ChildHung: the child was inactive for a long time, and was killed.
     """
     limit_openmp_spinning()
     child = Child(python_module(*arguments), stdout=subprocess.PIPE, stderr=log, text=True)

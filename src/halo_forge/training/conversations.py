@@ -1,8 +1,8 @@
 """Turns a conversation, with or without tool calls, into training examples, with the model's own chat template.
 
 The loss covers each answer, after the prompt that the model would get for it. As long as a prompt starts with the
-previous prompt and its answer, both answers share one sequence. A template that rewrites earlier turns, for example to
-remove their thinking, gets a new sequence there.
+previous prompt and its answer, both answers share one sequence. If the template rewrites earlier turns, for example to
+remove their thinking, a new sequence starts at that point.
 
 Limits: a tokenizer without a template (Mistral's own) takes only text, and gets a sequence for each answer.
 """
@@ -23,17 +23,17 @@ from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.training.examples import Example, with_end, with_thinking
 from halo_forge.types import JSONObject, thinking
 
-THOUGHT = "reasoning_content"
-_QUESTION = {"role": "user", "content": "?"}
+THOUGHT = "reasoning_content"  # the message key for the model's thinking
+_DUMMY_QUESTION = {"role": "user", "content": "?"}
 _LEFT_CONTEXT = 64  # characters before a text that may affect its first token
 
 
 class Unlearnable(ModelError):
-    """The chat template would leave out a part of a conversation without which the rest teaches something wrong."""
+    """The chat template would drop an essential part of a conversation, so the model would learn something wrong."""
 
 
 class Remark(Enum):
-    """What the user should know about how answers are learned. ``{}`` stands for their number."""
+    """A note to the user about how answers are encoded. ``{}`` is replaced by the number of affected answers."""
 
     THINKING = "the thinking of {} is not learned, because the model's chat template does not show it"
     TEXT = "the text beside the tool calls of {} is not learned, because the model's chat template does not show it"
@@ -42,7 +42,6 @@ class Remark(Enum):
 
 
 def remark_lines(remarks: Counter[Remark]) -> list[str]:
-    """A note for each kind of remark."""
     return [f"note: {kind.value.format(pluralise(remarks[kind], 'answer'))}" for kind in Remark if remarks[kind]]
 
 
@@ -70,11 +69,9 @@ class Encoded:
 
     @property
     def longest(self) -> int:
-        """The number of tokens of the longest example."""
         return max((len(example.prompt) + len(example.answer) for example in self.examples), default=0)
 
     def add(self, other: Encoded) -> None:
-        """Append the examples of `other`, and add up the remarks."""
         self.examples.extend(other.examples)
         self.remarks.update(other.remarks)
 
@@ -102,8 +99,8 @@ def shows_tools(tokenizer: PromptTokenizer, tools: Sequence[JSONObject], message
     """Whether the chat template puts `tools` into the prompt of `messages`."""
     if not tokenizer.has_template:
         return False
-    about = "a prompt with tools"
-    return tokenizer.render_messages(messages, tools, about) != tokenizer.render_messages(messages, (), about)
+    name = "a prompt with tools"
+    return tokenizer.render_messages(messages, tools, name) != tokenizer.render_messages(messages, (), name)
 
 
 class _Encoder:
@@ -142,9 +139,9 @@ class _Encoder:
         advice = "train a model whose template handles tools, or record episodes with --agent-format text"
         if not shows_tools(self._tokenizer, self._conversation.tools, self._messages[: self._conversation.answers[0]]):
             raise Unlearnable(f"the model's chat template ignores tools; {advice}")
-        marked, meanings = _with_sentinels(self._messages[: self._conversation.answers[-1] + 1])
-        text = self._render(marked, is_answered=True)
-        for sentinel, meaning in meanings.items():
+        marked_messages, sentinel_locations = _with_sentinels(self._messages[: self._conversation.answers[-1] + 1])
+        text = self._render(marked_messages, is_answered=True)
+        for sentinel, meaning in sentinel_locations.items():
             if sentinel not in text:
                 raise Unlearnable(f"the model's chat template leaves out {meaning}; leave the conversation out")
 
@@ -157,18 +154,18 @@ class _Encoder:
             if not prompt.startswith("".join(parts)):
                 yield parts
                 parts = []
-            answer, end = self._answer(position, prompt)
+            answer, end = self._answer_text(position, prompt)
             parts.append(prompt.removeprefix("".join(parts)))
             parts.append(self._as_in_next_prompt(answer, prompt, next_prompt) or answer + end)
         yield parts
 
-    def _answer(self, position: int, prompt: str) -> tuple[str, str]:
+    def _answer_text(self, position: int, prompt: str) -> tuple[str, str]:
         """What the model has to write after `prompt`, and its end token."""
         message = self._messages[position]
         text, thought = message["content"].strip(), message.get(THOUGHT, "").strip()
         answer = self._as_rendered(self._messages[:position], prompt, message)
-        if answer is None:  # some templates rewrite earlier turns as soon as this one is there
-            answer = self._as_rendered([_QUESTION], self._render([_QUESTION]), message)
+        if answer is None:  # some templates rewrite earlier turns once this message is appended
+            answer = self._as_rendered([_DUMMY_QUESTION], self._render([_DUMMY_QUESTION]), message)
         if "tool_calls" not in message:
             if answer is None or text not in answer or thought not in answer:
                 answer = self._without_template(prompt, message)
@@ -183,15 +180,15 @@ class _Encoder:
 
     def _as_rendered(self, before: list[JSONObject], prompt: str, message: JSONObject) -> str | None:
         """What the template adds to `prompt` for `message`; ``None`` if it also changes the prompt."""
-        whole = self._render([*before, message], is_answered=True)
-        if whole.startswith(prompt):
-            return whole.removeprefix(prompt)
+        rendered = self._render([*before, message], is_answered=True)
+        if rendered.startswith(prompt):
+            return rendered.removeprefix(prompt)
         tag = thinking.opened_by(prompt)
         head = prompt.removesuffix(tag)
-        return _continue_thinking(tag, whole.removeprefix(head)) if whole.startswith(head) else None
+        return _continue_thinking(tag, rendered.removeprefix(head)) if rendered.startswith(head) else None
 
     def _without_template(self, prompt: str, message: JSONObject) -> str:
-        """A message without calls, for a template that would lose a part of it."""
+        """Format a message without tool calls by hand, for a template that would drop a part of it."""
         tag, marks = thinking.opened_by(prompt), self._tokenizer.thinking_marks
         if marks is not None and THOUGHT in message:
             return with_thinking(marks, tag, message[THOUGHT], message["content"])
@@ -202,9 +199,9 @@ class _Encoder:
         end_token = self._tokenizer.eos_token_id
         if end_token is None:
             return answer, ""
-        in_message = len(self._end.findall(json.dumps(message, ensure_ascii=False)))
-        ends = list(self._end.finditer(answer))
-        if ends and (len(ends) > in_message or ends[-1].end() == len(answer)):
+        ends_in_message = len(self._end_regex.findall(json.dumps(message, ensure_ascii=False)))
+        ends = list(self._end_regex.finditer(answer))
+        if ends and (len(ends) > ends_in_message or ends[-1].end() == len(answer)):
             return answer[: ends[-1].start()], ends[-1]["first"]
         return answer, self._tokenizer.token_text(end_token)
 
@@ -214,13 +211,15 @@ class _Encoder:
         Qwen3 gives only its last answer an empty thinking block, and GLM ends one with the next message's first token.
         """
         for text in (answer, _without_empty_thinking(answer)):
-            if next_prompt.startswith(prompt + text) and (end := self._end.match(next_prompt, len(prompt + text))):
+            if next_prompt.startswith(prompt + text) and (
+                end := self._end_regex.match(next_prompt, len(prompt + text))
+            ):
                 return text + end["first"]
         return None
 
     @cached_property
-    def _end(self) -> re.Pattern[str]:
-        """Matches end tokens in a row. Some templates put the end of the text behind the end of the turn."""
+    def _end_regex(self) -> re.Pattern[str]:
+        """Matches end tokens in a row. Some templates put an end-of-text token after the end-of-turn token."""
         tokens = "|".join(re.escape(self._tokenizer.token_text(token)) for token in self._tokenizer.eos_token_ids)
         return re.compile(rf"(?P<first>(?:{tokens})\s*)(?:(?:{tokens})\s*)*")
 
@@ -229,7 +228,7 @@ class _Encoder:
         return self._tokenizer.render_messages(messages, conversation.tools, conversation.name, is_answered=is_answered)
 
     def _tokenized(self, parts: list[str]) -> Example:
-        """The example of one of `_sequences`."""
+        """Tokenize one item of `_sequences`. The even parts are prompts, and are masked out of the loss."""
         answer: list[int] = []
         masked = []
         for number, text in enumerate(parts[1:], start=1):
@@ -240,10 +239,9 @@ class _Encoder:
         return Example(tuple(self._tokenizer.encode_answer(parts[0])), tuple(answer), masked=tuple(masked))
 
     def _tokens_after(self, before: str, text: str) -> list[int]:
-        """The tokens of `text` where it follows `before`."""
         encode = self._tokenizer.encode_answer
-        head, both = encode(before), encode(before + text)
-        return both[len(head) :] if both[: len(head)] == head else self._tokenizer.encode_continuation(text)
+        head, combined = encode(before), encode(before + text)
+        return combined[len(head) :] if combined[: len(head)] == head else self._tokenizer.encode_continuation(text)
 
 
 def _without_thought(message: JSONObject) -> JSONObject:
@@ -260,25 +258,25 @@ def _without_empty_thinking(answer: str) -> str:
 
 def _with_sentinels(messages: list[JSONObject]) -> tuple[list[JSONObject], dict[str, str]]:
     """The messages with a unique string in each call and each result, and a description of where each one is."""
-    meanings: dict[str, str] = {}
+    sentinel_locations: dict[str, str] = {}
 
     def mark(meaning: str) -> str:
-        new = f"halo{len(meanings)}forge"
-        meanings[new] = meaning
+        new = f"halo{len(sentinel_locations)}forge"
+        sentinel_locations[new] = meaning
         return new
 
     def marked_call(call: JSONObject, where: str) -> JSONObject:
         return call | {"function": call["function"] | {"arguments": {"mark": mark(where)}}}
 
-    marked = [dict(message) for message in messages]
-    for position, message in enumerate(marked):
+    marked_messages = [dict(message) for message in messages]
+    for position, message in enumerate(marked_messages):
         where = f"messages[{position}]"
         if message["role"] == "tool":
             message["content"] += mark(f"the result in '{where}'")
         if "tool_calls" in message:
             calls = enumerate(message["tool_calls"])
             message["tool_calls"] = [marked_call(call, f"'{where}.tool_calls[{number}]'") for number, call in calls]
-    return marked, meanings
+    return marked_messages, sentinel_locations
 
 
 def _continue_thinking(tag: str, answer: str) -> str:

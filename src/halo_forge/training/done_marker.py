@@ -23,26 +23,26 @@ NAME = "DONE.json"
 
 def mark_complete(directory: Path, parts: Iterable[str]) -> None:
     """Mark `parts` (files or directories in `directory`) as complete, after syncing them to the disk."""
-    listed: JSONObject = {}
+    file_records: JSONObject = {}
     for part in (directory / name for name in parts):
         for path in sorted(found for found in part.rglob("*") if found.is_file()) if part.is_dir() else [part]:
             files.sync(path)
-            listed[str(path.relative_to(directory))] = {"bytes": path.stat().st_size, "sha256": file_sha256(path)}
-    files.atomic_write(directory / NAME, [encode_document({"files": listed})])
+            file_records[str(path.relative_to(directory))] = {"bytes": path.stat().st_size, "sha256": file_sha256(path)}
+    files.atomic_write(directory / NAME, [encode_document({"files": file_records})])
 
 
-def leave_out(directory: Path, part: str) -> None:
-    """Take the folder `part` off the list of a complete directory, so that it may change."""
-    listed = json.loads((directory / NAME).read_bytes())["files"]
-    rest = {name: recorded for name, recorded in listed.items() if Path(name).parts[0] != part}
-    files.atomic_write(directory / NAME, [encode_document({"files": rest})])
+def unlist_folder(directory: Path, part: str) -> None:
+    """Remove the folder `part` from ``DONE.json``, so that it can change while the directory stays complete."""
+    file_records = json.loads((directory / NAME).read_bytes())["files"]
+    remaining = {name: record for name, record in file_records.items() if Path(name).parts[0] != part}
+    files.atomic_write(directory / NAME, [encode_document({"files": remaining})])
 
 
 def is_complete(directory: Path) -> bool:
     """Whether `mark_complete` finished and every file still has its recorded size. Only `verify` compares hashes."""
     try:
-        listed = json.loads((directory / NAME).read_bytes())["files"]
-        return all(os.path.getsize(directory / name) == recorded["bytes"] for name, recorded in listed.items())
+        file_records = json.loads((directory / NAME).read_bytes())["files"]
+        return all(os.path.getsize(directory / name) == record["bytes"] for name, record in file_records.items())
     except (OSError, ValueError, KeyError, TypeError, AttributeError):
         return False
 
@@ -51,8 +51,8 @@ def verify(directory: Path) -> None:
     """Raise `StoreError` if the directory is not complete, or if the hash of a file has changed."""
     if not is_complete(directory):
         raise StoreError(f"{directory} is not complete; run the command that makes it again")
-    for name, recorded in json.loads((directory / NAME).read_bytes())["files"].items():
-        if file_sha256(directory / name) != recorded.get("sha256"):
+    for name, record in json.loads((directory / NAME).read_bytes())["files"].items():
+        if file_sha256(directory / name) != record.get("sha256"):
             raise StoreError(f"{directory / name} is not what was written; remove {directory} and run it again")
 
 

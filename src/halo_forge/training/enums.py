@@ -11,7 +11,7 @@ class Keep(StrEnum):
     """The reward that a sample needs to be kept."""
 
     ACCEPTED = "accepted"  # the sample is correct
-    BEST = "best"  # the best reward of its problem, and at least that of compiling without warnings
+    BEST = "best"  # it has its problem's best reward, and at least compiles without warnings
 
 
 class Control(StrEnum):
@@ -29,12 +29,12 @@ class Layers(StrEnum):
     ROUTERS = "routers"
 
 
-# A router that learns from a few hundred answers sends all other text to different experts too.
+# Routers are frozen by default: training them on a few hundred answers would also reroute all other text.
 DEFAULT_LAYERS = (Layers.ATTENTION, Layers.MLP, Layers.EXPERTS)
 
 
 class KeepMerged(StrEnum):
-    """The trained models of a run that keep their merged weights. The others keep only their adapters."""
+    """Which of a run's trained models keep their merged weights. The rest keep only their LoRA adapters."""
 
     ALL = "all"
     CHOSEN = "chosen"

@@ -17,7 +17,7 @@ from halo_forge.types.episode import Ending, Episode, Step
 def episode_conversations(episode: Episode, name: str = "") -> list[Conversation]:
     """The conversations to learn from an episode.
 
-    halo-forge's own loop gives one. An agent program starts another whenever it rewrites the history, as in a summary.
+    The built-in agent has one. An external agent starts a new one whenever it rewrites (e.g. summarises) its history.
     """
     if episode.has_requests:
         return _stored_conversations(episode, name)
@@ -27,7 +27,7 @@ def episode_conversations(episode: Episode, name: str = "") -> list[Conversation
 
 
 def episode_messages(episode: Episode) -> tuple[list[JSONObject], list[JSONObject]]:
-    """The task of an episode without stored requests, and the rest. Replies without a usable call are left out."""
+    """For an episode without stored requests: its task messages, and all later ones except malformed replies."""
     steps = tuple(step for step in episode.steps if step.format_error is None and step.aside is None)
     messages = conversation(replace(episode, steps=steps))
     system, task, *rest = (message.as_dict(encode_arguments=False) for message in messages)
@@ -38,7 +38,7 @@ def episode_messages(episode: Episode) -> tuple[list[JSONObject], list[JSONObjec
 
 
 def _stored_conversations(episode: Episode, name: str) -> list[Conversation]:
-    chains: list[list[tuple[Step, SentRequest]]] = []  # in each, a request continues the step before it
+    chains: list[list[tuple[Step, SentRequest]]] = []  # within a chain, each request continues the previous step
     for step, sent in zip(episode.steps, rebuilt_requests(episode.steps), strict=True):
         if _is_learned(step, sent):
             for chain in reversed(chains):
@@ -56,22 +56,22 @@ def _is_learned(step: Step, sent: SentRequest) -> bool:
     return step.aside is None and is_whole and sent.messages[-1].role != "assistant"
 
 
-def _continues(sent: SentRequest, step: Step, before: SentRequest) -> bool:
-    """Whether a request is the one `before`, then the reply of its `step` with its thinking, and no other reply."""
-    length = len(before.messages)
-    if len(sent.messages) <= length or (sent.tools, sent.messages[:length]) != (before.tools, before.messages):
+def _continues(sent: SentRequest, step: Step, prior: SentRequest) -> bool:
+    """Whether a request extends `prior` by exactly one reply: that of `step`, including its thinking."""
+    length = len(prior.messages)
+    if len(sent.messages) <= length or (sent.tools, sent.messages[:length]) != (prior.tools, prior.messages):
         return False
     reply, *rest = sent.messages[length:]
-    is_own = reply.role == "assistant" and is_reply_of(step, reply) and bool(reply.echo or not step.reasoning)
-    return is_own and all(message.role != "assistant" for message in rest)
+    is_same_reply = reply.role == "assistant" and is_reply_of(step, reply) and bool(reply.echo or not step.reasoning)
+    return is_same_reply and all(message.role != "assistant" for message in rest)
 
 
 def _conversation_of(chain: list[tuple[Step, SentRequest]], name: str) -> Conversation:
     last, sent = chain[-1]
     thoughts = {len(request.messages): step.reasoning or "" for step, request in chain}
     messages = enumerate((*sent.messages, reply_of(last)))
-    shown = [_for_template(message, thoughts.get(at, thinking_in(message.echo))) for at, message in messages]
-    return Conversation(shown, [tool.as_dict() for tool in sent.tools], list(thoughts), name)
+    converted = [_for_template(message, thoughts.get(i, thinking_in(message.echo))) for i, message in messages]
+    return Conversation(converted, [tool.as_dict() for tool in sent.tools], list(thoughts), name)
 
 
 def _for_template(message: Message, thought: str) -> JSONObject:
@@ -79,17 +79,17 @@ def _for_template(message: Message, thought: str) -> JSONObject:
 
 
 def encode_episode(tokenizer: PromptTokenizer, episode: Episode, name: str) -> Encoded:
-    """The examples of an episode, whichever model played it. Raises what `encode_conversation` raises."""
+    """The examples of an episode, whichever model produced it. Raises what `encode_conversation` raises."""
     encoded = Encoded()
-    for to_learn in episode_conversations(episode, name):
-        encoded.add(encode_conversation(tokenizer, to_learn))
+    for episode_conversation in episode_conversations(episode, name):
+        encoded.add(encode_conversation(tokenizer, episode_conversation))
         if episode.lacks_requests:
-            encoded.remarks[Remark.INFERRED] += len(to_learn.answers)
+            encoded.remarks[Remark.INFERRED] += len(episode_conversation.answers)
     return encoded
 
 
 def ended_by_itself(sample: Sample) -> bool:
-    """Whether the model ended its answer or its episode, and not a limit."""
+    """Whether the model finished its answer or episode, rather than being stopped by a limit."""
     is_finished = sample.episode is None or sample.episode.ending is Ending.FINISHED
     return is_finished and sample.finish_reason is FinishReason.STOP
 

@@ -3,7 +3,7 @@
 The model's original tokens are used if the engine recorded them. Tokenizing the text again can give different tokens,
 and the model would then learn something that it never generated. Only the answer and its end token count in the loss.
 
-A teacher's tokens mean nothing to the student, so its text is tokenized, with its thinking in the student's tags.
+A teacher may have another vocabulary, so its text is tokenized again, with its thinking in the student's tags.
 
 Limits: answers without recorded tokens (engines ``llamacpp`` and ``openai``) are tokenized with the model's tokenizer.
 """
@@ -60,7 +60,6 @@ class Example:
 
     @property
     def learned_tokens(self) -> int:
-        """The number of tokens in the loss."""
         return len(self.answer) - sum(end - start for start, end in self.masked)
 
 
@@ -125,7 +124,7 @@ def write_examples(path: Path, examples: Iterable[Example]) -> None:
 def _encode_example(example: Example) -> bytes:
     line = asdict(example)
     if not example.masked:
-        del line["masked"]  # the checkpoints of earlier releases are valid only for the same bytes
+        del line["masked"]  # keeps the file's hash unchanged, so that checkpoints of earlier releases stay valid
     return encode_line(line)
 
 
@@ -144,14 +143,12 @@ def _decode_example(line: JSONObject) -> Example:
 
 
 def context_length(base: Path) -> int:
-    """The context length, in tokens, of the model in a directory."""
     from halo_forge.models.transformers.load import context_of, read_config
 
     return context_of(read_config(resolve(base, fetch)))
 
 
 def load_tokenizer(base: Path, settings: SamplingSettings) -> PromptTokenizer:
-    """The prompt encoder for the model in a directory."""
     with gc_paused():
         from halo_forge.models.transformers.load import read_prompt_tokenizer
 

@@ -22,11 +22,11 @@ def without_forgeable(problems: Sequence[Problem], listener: Listener, use: str,
     advice = "--allow-in-process takes them"
     if not kept:
         raise UserError(f"no problem is left to {use}: {why}; {advice}")
-    if removed := len(problems) - len(kept):
-        listener(Note(f"note: {removed} of {len(problems)} problems are not {used}: {why}; {advice}"))
-    if shared := sum(problem.shares_process for problem in kept):
-        silenced = "--allow-in-process hides this warning"
-        listener(Note(f"warning: {shared} of {len(kept)} problems are {used} although {why}; {silenced}"))
+    if removed_count := len(problems) - len(kept):
+        listener(Note(f"note: {removed_count} of {len(problems)} problems are not {used}: {why}; {advice}"))
+    if in_process := sum(problem.shares_process for problem in kept):
+        hint = "--allow-in-process hides this warning"
+        listener(Note(f"warning: {in_process} of {len(kept)} problems are {used} although {why}; {hint}"))
     return kept
 
 

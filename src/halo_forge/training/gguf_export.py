@@ -21,7 +21,7 @@ from halo_forge.types.events import Listener, Note, waiting
 class Exporter:
     """Writes the models of one run as GGUF files."""
 
-    weights: str  # their type, such as f16
+    weights: str  # the GGUF weight type, such as f16
     source: ModelSource  # the model before training; if it is a GGUF file, its tokenizer is reused
     tools: LlamaCppTools
 
@@ -37,7 +37,7 @@ class Exporter:
         return cls(weights, source, LlamaCppTools(folder, cancel))
 
     def check(self, base: Path) -> None:
-        """Raise `ModelError` if models of this kind need a converter that is not there."""
+        """Raise `ModelError` if the architecture of `base` needs llama.cpp's converter, and that is missing."""
         from halo_forge.models.gguf_export.convert import check_writer
 
         check_writer(resolve(base, fetch), self.tools)
@@ -57,6 +57,6 @@ class Exporter:
 
 
 def gguf_file(source: ModelSource) -> Path | None:
-    """The GGUF file that a model is; ``None`` for a directory."""
+    """The model's path if it is a local GGUF file; otherwise ``None``."""
     path = local_path(source)
     return path if path is not None and path.is_file() else None

@@ -1,8 +1,8 @@
-"""What the parent and the training process (`trainer`) exchange: a `Job` with its settings, and `TrainFigures`.
+"""The data exchanged with the training process (`trainer`): it gets a `Job`, and returns its metrics as `TrainFigures`.
 
-A training that changes nothing looks like a training that did not help. So these cases are refused: too few steps,
-unless the user asked for them, a learning rate of 0, unchanged weights, and a gradient that is not finite or explodes.
-Published runs made no progress for such reasons.
+A training that changes nothing is easily mistaken for one that did not help, as happened in published runs. So this
+module also rejects too few steps (unless the user asked for them), a learning rate of 0, unchanged weights, and a
+gradient that is not finite or explodes.
 """
 
 from __future__ import annotations
@@ -22,11 +22,11 @@ from halo_forge.types import JSONObject
 
 DEFAULT_STEPS = 30
 MIN_STEPS = 20  # fewer adapter steps have never been observed to change a model
-MAX_NORM_FACTOR = 50.0  # times the median of the gradient norms so far
-MAX_MERGE_GAP = 0.05  # nats; with float32 the gap is a thousandth of this
-MAX_LOSS_FACTOR = 1.5  # times the initial loss: such a rise is not noise between batches
+MAX_NORM_FACTOR = 50.0  # a gradient norm above this multiple of the median so far counts as exploding
+MAX_MERGE_GAP = 0.05  # allowed change of a log-probability by merging, in nats; float32 gives a thousandth of this
+MAX_LOSS_FACTOR = 1.5  # a final loss above this multiple of the initial loss counts as divergence
 _CONVERGED_LOSS = 0.01  # nats; below this loss the gradient may be 0
-_ORDINARY_NORM = 10.0  # no explosion, however small the median is; examples that a model knows make it tiny
+_MIN_EXPLODING_NORM = 10.0  # smaller norms always pass, because familiar examples make the median tiny
 _MIN_NORMS_FOR_MEDIAN = 5  # number of norms before their median is meaningful
 _MAX_EPOCHS = 10  # limit for extra passes over the same examples that the user did not ask for
 
@@ -37,14 +37,14 @@ class TrainSettings:
 
     Attributes:
         learning_rate: the peak value; ``None`` means `default_learning_rate`.
-        epochs: passes over the examples. More are made if `steps` would not be reached.
+        epochs: passes over the examples. More epochs are run if they are needed to reach `steps`.
         steps: minimum number of optimiser steps; 0 if the user has chosen the `epochs`.
         batch: examples per step.
         micro_batch: examples in memory at once.
         warmup: share of the steps before the peak learning rate, which then falls linearly to 0.
         clip: maximum gradient norm.
-        rank, alpha: of the LoRA adapter.
-        bf16: multiply in bfloat16; the adapter itself stays in float32.
+        rank, alpha: the LoRA rank and scaling factor.
+        bf16: compute in bfloat16 (``None``: if the device supports it). The adapter itself stays in float32.
         layers: the kinds of layers that get an adapter.
     """
 
@@ -70,7 +70,6 @@ class TrainSettings:
 
     @classmethod
     def from_json(cls, record: JSONObject) -> TrainSettings:
-        """The settings that `as_json` has written."""
         return cls(**record | {"layers": tuple(map(Layers, record.get("layers", DEFAULT_LAYERS)))})
 
     @property
@@ -96,30 +95,30 @@ class TrainSettings:
         return steps
 
     def remedy(self, examples: int, processes: int = 1) -> str | None:
-        """The option with which this many examples are enough for a training; ``None`` if they are already."""
+        """A command-line option that gets enough steps out of this many examples; ``None`` if none is needed."""
         if not self.steps or self.total_steps(examples) >= MIN_STEPS:
             return None
         batch = examples // 2 // processes * processes  # two steps in a pass, and an equal share for each GPU
         return f"--batch-size {batch}" if batch else f"--epochs {MIN_STEPS}"
 
     def length_note(self, examples: int) -> str | None:
-        """What the user should know if the training is longer than `epochs`, or is too short to help."""
+        """A message for the user if the training is longer than `epochs`, or is too short to help."""
         steps, steps_per_pass = self.total_steps(examples), self.pass_steps(examples)
         if steps < MIN_STEPS:
-            enough = math.ceil(MIN_STEPS / steps_per_pass)
+            enough_epochs = math.ceil(MIN_STEPS / steps_per_pass)
             return (
                 f"WARNING: --epochs {self.epochs:g} is {pluralise(steps, 'step')}, and fewer than {MIN_STEPS} hardly "
-                f"change a model; --epochs {enough} would be enough"
+                f"change a model; --epochs {enough_epochs} would be enough"
             )
         if steps >= self.epochs * steps_per_pass + 1:
             return f"note: there are few answers, so they get {steps / steps_per_pass:.3g} epochs; --epochs sets that"
         return None
 
     def total_steps(self, examples: int) -> int:
-        """Optimiser steps for this many examples, however few they are."""
+        """Optimiser steps for this many examples, without checking that there are enough."""
         steps_per_pass = self.pass_steps(examples)
-        for_epochs = math.ceil(round(self.epochs * steps_per_pass, 9))  # 1.1 times 10 is not quite 11
-        return max(for_epochs, min(self.steps, _MAX_EPOCHS * steps_per_pass))
+        steps_for_epochs = math.ceil(round(self.epochs * steps_per_pass, 9))  # 1.1 times 10 is not quite 11
+        return max(steps_for_epochs, min(self.steps, _MAX_EPOCHS * steps_per_pass))
 
 
 def default_learning_rate(hidden: int) -> float:
@@ -135,7 +134,7 @@ class TrainingStep:
         loss: mean over the answer tokens, in nats.
         grad_norm: gradient norm before clipping.
         entropy: entropy of the next token, in nats.
-        accuracy: share of the answer tokens that were the model's first choice.
+        accuracy: share of the answer tokens that were the model's top token.
     """
 
     number: int
@@ -148,7 +147,7 @@ class TrainingStep:
 
 @dataclass(frozen=True, slots=True)
 class TrainFigures:
-    """Figures of a finished training.
+    """The metrics of a finished training.
 
     Attributes:
         pass_steps: steps in one pass over the examples.
@@ -156,8 +155,8 @@ class TrainFigures:
         weight_change: Frobenius norm of everything that the adapter adds to the weights.
         relative_change: `weight_change` divided by the norm of the weights that the adapter changes.
         kl_to_base: divergence from the base, as a mean over the first tokens of some training answers, in nats.
-        same_greedy: for how many of `prompts_checked` the merged weights choose the same token as base and adapter at
-            every checked position.
+        same_greedy: the number of the `prompts_checked` on which the merged model and the unmerged one (base plus
+            adapter) have the same top token at every checked position.
         logit_gap: largest difference between their log-probabilities in float32; ``None`` if the model did not fit
             into memory in that type. Each layer is checked anyway.
         rounding_gap: the same difference after the merged weights were rounded to the base's original data type.
@@ -165,7 +164,7 @@ class TrainFigures:
         layers: for each kind of layer that learned, the number of its weight tensors with an adapter.
         frozen: the kinds of layers that the model has and that got no adapter, ``vision`` among them.
         end_token: the token that was learned in place of an end token that LoRA cannot learn, if any.
-        checkpointing: whether activations were computed again to save memory; ``None`` if not recorded.
+        checkpointing: whether gradient checkpointing was used; ``None`` if not recorded.
     """
 
     examples: int
@@ -204,9 +203,9 @@ def loss_start_and_end(losses: Sequence[float], pass_steps: int) -> tuple[float,
     A few steps would not be enough. Answers of similar length are batched together, the longest first, so the loss of
     single steps says more about length than about learning.
     """
-    each = pass_steps if len(losses) >= 2 * pass_steps else max(1, len(losses) // 2)
-    end = len(losses) // each * each
-    return mean(losses[:each]), mean(losses[end - each : end])
+    window = pass_steps if len(losses) >= 2 * pass_steps else max(1, len(losses) // 2)
+    end = len(losses) // window * window
+    return mean(losses[:window]), mean(losses[end - window : end])
 
 
 def check_losses(steps: Sequence[TrainingStep], pass_steps: int) -> None:
@@ -214,7 +213,7 @@ def check_losses(steps: Sequence[TrainingStep], pass_steps: int) -> None:
     if not steps:
         raise TrainingError("the training made no step; raise --epochs")
     first, last = loss_start_and_end([step.loss for step in steps], pass_steps)
-    # The few batches of a short training differ by more than that, unless they hold the same examples.
+    # In a short training, batch noise can exceed `MAX_LOSS_FACTOR`, unless both means cover the same examples.
     is_comparable = len(steps) >= min(MIN_STEPS, 2 * pass_steps)
     if is_comparable and last > MAX_LOSS_FACTOR * first:
         raise Diverged(f"the loss rose from {first:.3g} to {last:.3g}")
@@ -226,18 +225,18 @@ def check_step(norms: Sequence[float], loss: float) -> None:
     Raises:
         TrainingError: the norm is not finite, is large and far above the median, or is 0 at a high loss.
     """
-    last = norms[-1]
-    if not math.isfinite(last):
-        raise Diverged(f"the gradient norm of step {len(norms)} is {last}")
-    if last == 0 and loss > _CONVERGED_LOSS:  # some CPUs return 0 if the weights are too large to calculate with
+    norm = norms[-1]
+    if not math.isfinite(norm):
+        raise Diverged(f"the gradient norm of step {len(norms)} is {norm}")
+    if norm == 0 and loss > _CONVERGED_LOSS:  # some CPUs return 0 if the weights are too large to calculate with
         raise Diverged(
             f"the gradient norm of step {len(norms)} is 0 at a loss of {loss:.3g}: the model learns nothing any more"
         )
     if len(norms) <= _MIN_NORMS_FOR_MEDIAN:
         return
-    usual = median(norms[:-1])
-    if usual > 0 and last > max(MAX_NORM_FACTOR * usual, _ORDINARY_NORM):
-        raise Diverged(f"the gradient norm of step {len(norms)} is {last:.3g}, {last / usual:.0f} times the median")
+    typical = median(norms[:-1])
+    if typical > 0 and norm > max(MAX_NORM_FACTOR * typical, _MIN_EXPLODING_NORM):
+        raise Diverged(f"the gradient norm of step {len(norms)} is {norm:.3g}, {norm / typical:.0f} times the median")
 
 
 def check_figures(figures: TrainFigures) -> None:
@@ -280,10 +279,10 @@ def show_one_gpu(environment: MutableMapping[str, str]) -> None:
             environment[name] = environment[name].partition(",")[0]
 
 
-TRAINING_STAGE = "training"  # the one in which the batch decides how much memory is needed
+TRAINING_STAGE = "training"  # the only stage whose memory use depends on the batch size
 ADAPTER = "adapter"
 FINAL_MODEL = "final_model"
-FIGURES = "training.json"
+FIGURES = "training.json"  # holds the `TrainFigures`
 
 
 @dataclass(frozen=True, slots=True)
@@ -293,7 +292,7 @@ class Job:
     Attributes:
         base: directory of the weights that training starts from.
         examples: file written by `halo_forge.training.examples.write_examples`.
-        place: the directory for `ADAPTER`, `FINAL_MODEL`, `FIGURES` and the checkpoints.
+        place: the output directory for `ADAPTER`, `FINAL_MODEL`, `FIGURES` and the checkpoints.
         processes: the number of training processes, one for each GPU.
         trial: make a single step, only to see whether everything works.
     """
@@ -307,12 +306,11 @@ class Job:
 
     @property
     def settings_of_one_process(self) -> TrainSettings:
-        """The settings with one process's share of the batch."""
         return replace(self.settings, batch=max(1, self.settings.batch // self.processes))
 
     def write(self, path: Path) -> None:
-        named = {"base": str(self.base), "examples": str(self.examples), "place": str(self.place)}
-        files.atomic_write(path, [encode_document(asdict(self) | named | {"settings": self.settings.as_json()})])
+        path_fields = {"base": str(self.base), "examples": str(self.examples), "place": str(self.place)}
+        files.atomic_write(path, [encode_document(asdict(self) | path_fields | {"settings": self.settings.as_json()})])
 
     @classmethod
     def read(cls, path: Path) -> Job:
@@ -326,6 +324,5 @@ class Job:
 
 
 def read_figures(path: Path) -> TrainFigures:
-    """Read figures that `Job.write_figures` wrote."""
     data = json.loads(path.read_bytes())
     return TrainFigures(**{**data, "steps": tuple(TrainingStep(**step) for step in data["steps"])})

@@ -1,6 +1,6 @@
 """``--keep-merged chosen``: replaces a cycle's merged weights by its adapter, which is far smaller.
 
-``final_model`` then holds a copy of the adapter, so that every name of the cycle still works as a model.
+``final_model`` then holds a copy of the adapter, so that its path can still be used as a model.
 """
 
 from __future__ import annotations
@@ -15,17 +15,17 @@ from halo_forge.training.plan import CyclePaths
 
 
 def has_merged_weights(paths: CyclePaths) -> bool:
-    """Whether a cycle's model is more than an adapter."""
+    """Whether a cycle's ``final_model`` holds full weights, and not just an adapter."""
     return os.path.isfile(paths.final_model / MODEL_FILE)
 
 
 def drop_merged_weights(paths: CyclePaths) -> None:
-    """Keep only the adapter of a complete cycle. After a kill, calling this again finishes it."""
+    """Keep only the adapter of a complete cycle. If this is interrupted, a second call finishes the work."""
     if has_merged_weights(paths) or not paths.final_model.exists():
-        done_marker.leave_out(paths.root, FINAL_MODEL)
+        done_marker.unlist_folder(paths.root, FINAL_MODEL)
         shutil.rmtree(paths.work, ignore_errors=True)
-        copy = shutil.copytree(paths.adapter, paths.work / "adapter")
+        adapter_copy = shutil.copytree(paths.adapter, paths.work / "adapter")
         if paths.final_model.exists():
             paths.final_model.rename(paths.work / "merged")
-        copy.rename(paths.final_model)
+        adapter_copy.rename(paths.final_model)
     shutil.rmtree(paths.work, ignore_errors=True)

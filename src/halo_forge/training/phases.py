@@ -45,7 +45,6 @@ PACKAGES = ("torch", "transformers", "peft", "trl", "datasets", "accelerate")
 
 
 def missing_packages() -> list[str]:
-    """The packages that training needs and that are not installed."""
     return not_installed(PACKAGES)
 
 
@@ -72,7 +71,7 @@ class Trainer:
         processes: number of training processes, one for each GPU (accelerate starts several; that is untested).
         measuring: a context manager for the training, called with the file for the hardware measurements.
         load_tokenizer: loads the encoder of the examples. Its style of prompts is stored with the trained model.
-        unpacked_from: the GGUF file of the untrained model, if it is one.
+        unpacked_from: the GGUF file that the base model was converted from, if any.
     """
 
     processes: int
@@ -83,9 +82,15 @@ class Trainer:
     unpacked_from: Path | None = None
 
     def train(
-        self, base: Path, paths: CyclePaths, settings: TrainSettings, *, trial: bool = False, after: Path | None = None
+        self,
+        base: Path,
+        paths: CyclePaths,
+        settings: TrainSettings,
+        *,
+        trial: bool = False,
+        previous_model: Path | None = None,
     ) -> None:
-        """Train on the examples of `paths`, and write the adapter, the merged weights and the figures there.
+        """Train on the examples of `paths`, and write the adapter, the merged weights and the metrics there.
 
         Args:
             trial: make a single step, only to see whether everything works.
@@ -103,23 +108,23 @@ class Trainer:
         with paths.log.open("w+b") as log, self.measuring(paths.energy):
             self._run(job, log.fileno(), paths.log)
         if not trial and self.load_tokenizer is not None:
-            stages = [*self._stages_of(after or base), stage_id(Checkpoint(work / ADAPTER).sha256())]
+            lineage = [*self._lineage_of(previous_model or base), stage_id(Checkpoint(work / ADAPTER).sha256())]
             for name in (ADAPTER, FINAL_MODEL):
-                record_style(work / name, self.load_tokenizer().style, stages)
-        for weights in work.glob("*/*.safetensors"):  # the library lets only the owner read them, whatever the umask is
+                record_style(work / name, self.load_tokenizer().style, lineage)
+        for weights in work.glob("*/*.safetensors"):  # safetensors ignores the umask, and sets mode 0600
             shutil.copymode(paths.log, weights)
         for name in (ADAPTER, FINAL_MODEL, FIGURES):
             shutil.rmtree(paths.root / name, ignore_errors=True)
             (work / name).replace(paths.root / name)
         shutil.rmtree(work)
 
-    def _stages_of(self, model: Path) -> Sequence[str]:
+    def _lineage_of(self, model: Path) -> Sequence[str]:
         """The ids of a model and of those that it was trained from. An untrained model's id is its hash in results."""
         weights = resolve(model, fetch)
-        if recorded := weights.stages():
-            return recorded
-        packed = [] if self.unpacked_from is None else [sha256_of(self.unpacked_from)]
-        return [stage_id(digest) for digest in (*packed, weights.sha256())]
+        if recorded_stages := weights.stages():
+            return recorded_stages
+        gguf_hashes = [] if self.unpacked_from is None else [sha256_of(self.unpacked_from)]
+        return [stage_id(digest) for digest in (*gguf_hashes, weights.sha256())]
 
     def _run(self, job: Job, log: int, log_path: Path) -> None:
         file = job.place / "job.json"
@@ -127,7 +132,7 @@ class Trainer:
         command = ["halo_forge.training.trainer", str(file)]
         if self.processes > 1:
             command = ["accelerate.commands.launch", "--num_processes", str(self.processes), "--module", *command]
-        failed: list[str] = []
+        errors: list[str] = []
         stages = ["starting the trainer"]
 
         def on_line(line: str) -> None:
@@ -144,9 +149,9 @@ class Trainer:
             elif "note" in message:
                 self.progress.note(message["note"])
             elif "failed" in message:
-                failed.append(message["failed"])
+                errors.append(message["failed"])
             elif "out_of_memory" in message:
-                failed.append(f"the GPU's memory ran out while {stages[-1]}; {memory_advice(job, stages[-1])}")
+                errors.append(f"the GPU's memory ran out while {stages[-1]}; {memory_advice(job, stages[-1])}")
 
         self.progress.stage(stages[0])
         try:
@@ -155,8 +160,8 @@ class Trainer:
             raise TrainingError(f"while {stages[-1]}, the process that trains {hung}") from hung
         finally:
             self.progress.ended()
-        if failed or status:
-            raise TrainingError(failed[0] if failed else _exit_message(job, status, stages[-1], log_path))
+        if errors or status:
+            raise TrainingError(errors[0] if errors else _exit_message(job, status, stages[-1], log_path))
 
 
 def _exit_message(job: Job, status: int, stage: str, log: Path) -> str:
@@ -166,15 +171,15 @@ def _exit_message(job: Job, status: int, stage: str, log: Path) -> str:
     return f"the process that trains was killed while {stage}, as the system does when memory runs out; {advice}"
 
 
-_KS = (1, 5, 8, 10)  # the k of pass@k
+_K_VALUES = (1, 5, 8, 10)  # the values of k for which pass@k is reported
 
 
-def _ks(sampling: Sampling) -> list[int]:
-    return [k for k in {*_KS, sampling.samples} if k <= sampling.samples]
+def _k_values(sampling: Sampling) -> list[int]:
+    return [k for k in {*_K_VALUES, sampling.samples} if k <= sampling.samples]
 
 
-def _explicit(settings: RunSettings) -> dict[str, Any]:
-    """The settings for one phase. The plan has decided whether there is an agent, so the phase's problems must not."""
+def _explicit_agent(settings: RunSettings) -> dict[str, Any]:
+    """Set `agent` explicitly, so that a phase does not infer it from its own problems."""
     return settings.given() | {"agent": settings.is_agent}
 
 
@@ -183,8 +188,8 @@ class PhaseRunner:
     """Runs the sampling phases of a plan, and holds the objects that all phases share.
 
     Attributes:
-        rejudges_earlier: whether the texts that an earlier version stored are judged again.
-        as_gguf: for an agent that calls tools, writes a model's directory as a file for llama.cpp while it is sampled.
+        rejudges_earlier: whether samples that an earlier halo-forge version stored are judged again.
+        as_gguf: a context manager that converts a model to a temporary GGUF file. Set only if the agent calls tools.
     """
 
     plan: Plan
@@ -216,7 +221,7 @@ class PhaseRunner:
 
         Args:
             allow_unjudged: accept samples that could not be judged, because they are not trained on.
-            one_try: leave out the plan's later tries.
+            one_try: give each sample a single try, even if the plan allows more.
 
         Raises:
             PhaseFailed: samples are missing or not judged; `listener` was told why.
@@ -228,15 +233,15 @@ class PhaseRunner:
             output.unlink(missing_ok=True)  # otherwise the phase would look complete if it is interrupted
         if is_complete(output, allow_unjudged=allow_unjudged):
             return
-        with nullcontext(model) if self.as_gguf is None else self.as_gguf(model) as runnable:
+        with nullcontext(model) if self.as_gguf is None else self.as_gguf(model) as runnable_model:
             spec = RunSpec(
-                **_explicit(self.plan.settings) | ({"tries": None} if one_try else {}),
-                model=runnable,
-                model_name=self._name(model, stored_identity),
+                **_explicit_agent(self.plan.settings) | ({"tries": None} if one_try else {}),
+                model=runnable_model,
+                model_name=self._model_name(model, stored_identity),
                 prompts=prompts,
                 only=ids,
                 samples=sampling.samples,
-                k=_ks(sampling),
+                k=_k_values(sampling),
                 temperature=sampling.temperature,
                 seed=seed,
                 output=output,
@@ -250,12 +255,13 @@ class PhaseRunner:
             return
         plan = self.plan
         spec = RunSpec(
-            **_explicit(teacher.settings) | {"prompt_style": style, "prompt_revision": plan.settings.prompt_revision},
+            **_explicit_agent(teacher.settings)
+            | {"prompt_style": style, "prompt_revision": plan.settings.prompt_revision},
             model=teacher.model,
             prompts=plan.trained_on,
             only=ids,
             samples=plan.drawn.samples,
-            k=_ks(plan.drawn),
+            k=_k_values(plan.drawn),
             seed=plan.seed_of(1),
             output=output,
         )
@@ -272,7 +278,7 @@ class PhaseRunner:
         if result.all_missing or (result.all_unscored and not allow_unjudged):
             raise PhaseFailed(f"{output} is not complete")
 
-    def _name(self, model: Path, stored_identity: JSONObject | None) -> str | None:
+    def _model_name(self, model: Path, stored_identity: JSONObject | None) -> str | None:
         """The name to record for the base model, whose directory name may be a hash; ``None`` for any other model.
 
         A run that was started before keeps its name.

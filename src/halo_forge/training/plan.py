@@ -1,6 +1,6 @@
 """`Plan` has the settings of a RAFT run. `RunPaths` names its files, and decides whether a stored run can be resumed.
 
-Limits: a directory of weights is identified by its path alone, so it must not be changed during a run.
+Limits: the base model's directory is identified by its path alone, so it must not be changed during a run.
 """
 
 from __future__ import annotations
@@ -25,16 +25,16 @@ from halo_forge.types import JSONObject
 from halo_forge.version import FIRST_PROMPT_REVISION
 
 PLAN = "plan.json"
-_PARTS = ("train", "dev", "test")
+_SPLITS = ("train", "dev", "test")
 # The fields of a plan that may change on resuming.
-_CHANGEABLE = ("training", "rules", "processes", "control", "cycles")
-_IRRELEVANT = ("workers", "cluster", "sandbox", "hardware_metrics")  # of `Plan.settings`
-_FLAGS = {  # the options without a value in an earlier version's plan; see `_in_current_format`
+_CHANGEABLE_FIELDS = ("training", "rules", "processes", "control", "cycles")
+_IGNORED_SETTINGS = ("workers", "cluster", "sandbox", "hardware_metrics")  # no effect on the outcome
+_LEGACY_FLAGS = {  # the options without a value in an earlier version's plan; see `_in_current_format`
     "--hardware-metrics": ("hardware_metrics", True),
     "--no-hardware-metrics": ("hardware_metrics", False),
     "--unsafe": ("unsafe", True),
 }
-_SEEDS_APART = 1_000_003  # keeps the seeds of cycles apart, so that each cycle draws new samples for a prompt
+_SEED_STRIDE = 1_000_003  # keeps the seeds of cycles apart, so that each cycle draws new samples for a prompt
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,10 +53,10 @@ class Plan:
         model: as the user typed it.
         base: directory of the weights that training starts from.
         prompts, train_prompts: problem sets. If `train_prompts` is ``None``, `prompts` is split and used for both.
-        limit: number of problems taken from `prompts`; the ids below already respect it.
+        limit: number of problems taken from `prompts`; it is already applied to the ids below.
         train, dev, test: ids of the problems; `test` is empty if nothing is tested.
         hashes: hashes of the problems of each part, to make sure that they are unchanged when the run is resumed.
-        concepts: concepts of the problems of `test`, see `halo_forge.training.split.concept`.
+        concepts: for each test problem, the key that groups its variants; see `halo_forge.training.split.concept`.
         drawn: sampling settings for the problems to train on.
         tested: sampling settings for the dev and test problems.
         settings: the run settings that all sampling phases share.
@@ -99,7 +99,7 @@ class Plan:
 
     def seed_of(self, cycle: int) -> int:
         """The sampling seed of a RAFT cycle. Cycle 0 gives the seed for evaluating a model."""
-        return self.seed + _SEEDS_APART * cycle
+        return self.seed + _SEED_STRIDE * cycle
 
     @property
     def trained_on(self) -> str:
@@ -116,7 +116,7 @@ class CyclePaths:
         dev: result file of its model on the dev problems, by which a cycle is chosen.
         examples: the training examples.
         selection: which samples were kept, and why the others were not.
-        record: all figures of the cycle.
+        record: all metrics of the cycle.
         work: the files of a training that has not ended, such as its checkpoint.
     """
 
@@ -153,7 +153,6 @@ class RunPaths:
     sham = property(lambda self: CyclePaths(self.root / Control.SHAM))
 
     def cycle(self, number: int) -> CyclePaths:
-        """The paths of cycle 1, 2, …"""
         return CyclePaths(self.root / f"cycle_{number}")
 
     def ids(self, part: str) -> Path:
@@ -180,27 +179,27 @@ class RunPaths:
                 lock_directory(self.root)
                 back_up(self.root)
             lock_directory(self.root)
-        now = plan.identity()
+        identity = plan.identity()
         sessions = self._end_killed_session()
         if self.plan.exists():
-            self._refuse_other_settings(now)
+            self._refuse_other_settings(identity)
         else:
             for part, ids in (("train", plan.train), ("dev", plan.dev), ("test", plan.test)):
                 files.atomic_write(self.ids(part), (f"{name}\n".encode() for name in ids))
-            files.atomic_write(self.plan, [encode_document(now)])
+            files.atomic_write(self.plan, [encode_document(identity)])
         self._write_sessions([*sessions, {"started_at": time.time()}])
         return len(sessions)
 
     def check(self, plan: Plan, *, knows_base: bool, fresh: bool) -> None:
-        """Raise the error that `claim` would raise for another run's files. Nothing is written."""
+        """Raise the `StoreError` that `claim` would raise if the directory holds another run. Nothing is written."""
         with files.store_errors(self.root):
             if not self.plan.exists():
                 self._refuse_other_files()
-            elif not fresh and "common" not in (stored := self._stored_plan()):  # `claim` converts an earlier format
-                wanted = plan.identity() | ({} if knows_base else {"base": stored["base"]})
-                if self._has_outdated_hashes(stored, wanted):
-                    stored["hashes"] = wanted["hashes"]
-                self._has_changed(stored, wanted)
+            elif not fresh and "common" not in (stored := self._stored_plan()):  # only the old format has "common"
+                requested = plan.identity() | ({} if knows_base else {"base": stored["base"]})
+                if self._has_outdated_hashes(stored, requested):
+                    stored["hashes"] = requested["hashes"]
+                self._has_changed(stored, requested)
 
     def has_run_without_agent(self) -> bool:
         """Whether the directory has a run whose samples are single answers."""
@@ -208,7 +207,6 @@ class RunPaths:
         return settings is not None and not settings.get("agent")
 
     def has_run_with_other_limit(self, max_tokens: int) -> bool:
-        """Whether the directory has a run with another token limit."""
         settings = self._stored_settings()
         return settings is not None and bool(settings.get("max_tokens") != max_tokens)
 
@@ -235,35 +233,35 @@ class RunPaths:
             raise StoreError(f"{self.plan} is damaged; choose another --output") from None
         return stored
 
-    def _refuse_other_settings(self, wanted: JSONObject) -> None:
+    def _refuse_other_settings(self, requested: JSONObject) -> None:
         stored = self._stored_plan()
         if "common" in stored:
-            stored = self._with_corrected_problems(_in_current_format(stored), wanted)
-        elif self._has_outdated_hashes(stored, wanted):
-            stored = self._with_corrected_problems(stored, wanted)
-            files.atomic_write(self.plan, [encode_document(stored)])  # the phases will soon have the current format
-        if self._has_changed(stored, wanted):
+            stored = self._with_corrected_problems(_in_current_format(stored), requested)
+        elif self._has_outdated_hashes(stored, requested):
+            stored = self._with_corrected_problems(stored, requested)
+            files.atomic_write(self.plan, [encode_document(stored)])  # rejudging hides the old format, so save it now
+        if self._has_changed(stored, requested):
             self._forget_untrained_selections(stored["cycles"])
-            files.atomic_write(self.plan, [encode_document(wanted)])
+            files.atomic_write(self.plan, [encode_document(requested)])
 
-    def _has_outdated_hashes(self, stored: JSONObject, wanted: JSONObject) -> bool:
+    def _has_outdated_hashes(self, stored: JSONObject, requested: JSONObject) -> bool:
         """Whether the same problems have other hashes now, in a run that an earlier version started."""
-        if stored["hashes"] == wanted["hashes"] or any(stored[part] != wanted[part] for part in _PARTS):
+        if stored["hashes"] == requested["hashes"] or any(stored[part] != requested[part] for part in _SPLITS):
             return False
         first_phases = (read_identity(RunFiles.of(path)) for path in (self.baseline, self.cycle(1).samples))
         return any(identity is not None and identity.get("format") != FORMAT for identity in first_phases)
 
-    def _has_changed(self, stored: JSONObject, wanted: JSONObject) -> bool:
+    def _has_changed(self, stored: JSONObject, requested: JSONObject) -> bool:
         """Whether settings have changed. Raises `StoreError` if the run cannot continue with them."""
-        changes = differences(_relevant_settings(stored), _relevant_settings(wanted))
-        if changes and not self._may_change_settings(stored, wanted):
+        changes = differences(_relevant_settings(stored), _relevant_settings(requested))
+        if changes and not self._may_change_settings(stored, requested):
             raise StoreError(
                 f"{self.root} holds a run with other settings ({'; '.join(changes[:6])}); choose another --output, or "
                 "keep it aside with --fresh"
             )
         return bool(changes)
 
-    def _may_change_settings(self, stored: JSONObject, wanted: JSONObject) -> bool:
+    def _may_change_settings(self, stored: JSONObject, requested: JSONObject) -> bool:
         """Whether the run may continue with changed settings.
 
         Selection, training and the number of cycles may change for cycles that are not done; each cycle records its own
@@ -272,13 +270,13 @@ class RunPaths:
         added or removed. The teacher may change until the first cycle has a sample, so that a wrong address can be
         corrected.
         """
-        changeable = ("control",) if self.final.exists() else _CHANGEABLE
+        changeable = ("control",) if self.final.exists() else _CHANGEABLE_FIELDS
         first_samples = RunFiles.of(self.cycle(1).samples).samples
         if not first_samples.exists() or not first_samples.stat().st_size:
             changeable = (*changeable, "teacher")
-        done = sum(is_complete(self.cycle(number).root) for number in range(1, stored["cycles"] + 1))
-        return wanted["cycles"] >= done and not differences(
-            _without(_relevant_settings(stored), changeable), _without(_relevant_settings(wanted), changeable)
+        completed_cycles = sum(is_complete(self.cycle(number).root) for number in range(1, stored["cycles"] + 1))
+        return requested["cycles"] >= completed_cycles and not differences(
+            _without(_relevant_settings(stored), changeable), _without(_relevant_settings(requested), changeable)
         )
 
     def _forget_untrained_selections(self, cycles: int) -> None:
@@ -286,41 +284,39 @@ class RunPaths:
             if not is_complete(paths.root):
                 paths.selection.unlink(missing_ok=True)
 
-    def _with_corrected_problems(self, stored: JSONObject, wanted: JSONObject) -> JSONObject:
+    def _with_corrected_problems(self, stored: JSONObject, requested: JSONObject) -> JSONObject:
         """An earlier version's plan, with the current ids and hashes if the same problems are now read differently.
 
-        The file `corrected` then makes each phase judge its texts again, and check that its prompts are the same.
+        In that case the marker file `corrected` is created. It makes each phase check its prompts and judge again.
         """
-        same_split = all(len(stored[part]) == len(wanted[part]) for part in _PARTS)
-        if stored["hashes"] == wanted["hashes"] or not same_split or stored["concepts"] != wanted["concepts"]:
+        same_split = all(len(stored[part]) == len(requested[part]) for part in _SPLITS)
+        if stored["hashes"] == requested["hashes"] or not same_split or stored["concepts"] != requested["concepts"]:
             return stored
-        ignored = (*_CHANGEABLE, *_PARTS, "hashes")
-        if differences(_without(_relevant_settings(stored), ignored), _without(_relevant_settings(wanted), ignored)):
+        ignored = (*_CHANGEABLE_FIELDS, *_SPLITS, "hashes")
+        if differences(_without(_relevant_settings(stored), ignored), _without(_relevant_settings(requested), ignored)):
             return stored
         if not self.corrected.exists():
             self._forget_untrained_selections(stored["cycles"])
             files.atomic_write(self.corrected, [])
-        return stored | {name: wanted[name] for name in (*_PARTS, "hashes")}
+        return stored | {name: requested[name] for name in (*_SPLITS, "hashes")}
 
     def _end_killed_session(self) -> list[JSONObject]:
         """Return the run's sessions (one per start or resume), after recording an end time for one that was killed.
 
         The end time is that of the last write to the run's directory, so call this before any write.
         """
-        known = self._read_sessions()
-        if known and "ended_at" not in known[-1]:
-            known[-1]["ended_at"] = max(path.stat().st_mtime for path in self.root.rglob("*"))
-            self._write_sessions(known)
-        return known
+        sessions = self._read_sessions()
+        if sessions and "ended_at" not in sessions[-1]:
+            sessions[-1]["ended_at"] = max(path.stat().st_mtime for path in self.root.rglob("*"))
+            self._write_sessions(sessions)
+        return sessions
 
     def close_session(self) -> None:
-        """Record the end of this process's session."""
-        known = self._read_sessions()
-        known[-1]["ended_at"] = time.time()
-        self._write_sessions(known)
+        sessions = self._read_sessions()
+        sessions[-1]["ended_at"] = time.time()
+        self._write_sessions(sessions)
 
     def seconds(self) -> float:
-        """Seconds that the run has taken so far, over all sessions."""
         now = time.time()
         spans = [session.get("ended_at", now) - session["started_at"] for session in self._read_sessions()]
         return float(sum(spans))
@@ -337,8 +333,8 @@ def _in_current_format(stored: JSONObject) -> JSONObject:
     settings: JSONObject = {"engine_option": []}
     arguments = iter(stored["common"])
     for argument in arguments:
-        if argument in _FLAGS:
-            settings.update([_FLAGS[argument]])
+        if argument in _LEGACY_FLAGS:
+            settings.update([_LEGACY_FLAGS[argument]])
         elif argument == "--engine-option":
             settings["engine_option"].append(next(arguments, ""))
         else:
@@ -358,5 +354,5 @@ def _relevant_settings(identity: JSONObject) -> JSONObject:
     is left out because the user can't set it, and earlier releases stored another value for the same options.
     """
     training = _without(identity["training"], ("micro_batch", "steps"))
-    settings = {"prompt_revision": FIRST_PROMPT_REVISION} | _without(identity["settings"], _IRRELEVANT)
+    settings = {"prompt_revision": FIRST_PROMPT_REVISION} | _without(identity["settings"], _IGNORED_SETTINGS)
     return {**_without(identity, ("model", "limit", "settings")), "training": training, **settings}

@@ -12,34 +12,33 @@ from halo_forge.models.directories import resolve, weight_bytes
 from halo_forge.models.hub import fetch
 from halo_forge.training.enums import KeepMerged
 
-OPTIMISER_COPIES = 3  # of an adapter: its gradient, and AdamW's two moments
+OPTIMISER_COPIES = 3  # adapter-sized tensors: the gradient, and AdamW's two moments
 _LOGIT_BYTES = 12  # a logit, its softmax and its gradient, in float32
-_LOGITS_AT_ONCE = 32_768  # TRL computes the loss for so much of the vocabulary at a time
+_VOCABULARY_CHUNK = 32_768  # TRL computes the loss for this many vocabulary entries at a time
 _LIBRARY_BYTES = 2.5e9  # torch and its workspaces, in the training process and in its parent
-_WEIGHT_SHARE = 1.15  # the adapter with its optimiser, and the layer that is being merged
-_LAYER_VECTORS = 40  # of the model's width, for each token: the activations of the layer that is being computed
+_WEIGHT_FACTOR = 1.15  # adds the adapter with its optimiser, and the layer that is being merged
+_LAYER_VECTORS = 40  # the activations of the current layer, in hidden-size vectors per token
 _MAX_MERGED = 3  # with `KeepMerged.CHOSEN`: the best cycle so far, the one before the newest, and the newest
 
 
 def loss_bytes(tokens: int, vocabulary: int) -> int:
-    """The memory for computing the loss of so many tokens."""
-    return tokens * min(vocabulary, _LOGITS_AT_ONCE) * _LOGIT_BYTES
+    return tokens * min(vocabulary, _VOCABULARY_CHUNK) * _LOGIT_BYTES
 
 
 def training_memory(base: Path, tokens: int) -> tuple[float, float]:
     """Roughly the bytes that a training needs in bfloat16 and in float32, with gradient checkpointing.
 
     Args:
-        tokens: of all examples in one forward pass.
+        tokens: the total number of tokens in one forward pass.
     """
     from halo_forge.models.transformers.load import float32_bytes, read_config
 
     weights = resolve(base, fetch)
     config = read_config(weights)
     parameters, text = float32_bytes(weights, config) / 4, config.get_text_config()
-    numbers = _WEIGHT_SHARE * parameters + tokens * text.hidden_size * (text.num_hidden_layers + _LAYER_VECTORS)
-    rest = _LIBRARY_BYTES + loss_bytes(tokens, text.vocab_size)
-    return 2 * numbers + rest, 4 * numbers + rest
+    floats = _WEIGHT_FACTOR * parameters + tokens * text.hidden_size * (text.num_hidden_layers + _LAYER_VECTORS)
+    overhead = _LIBRARY_BYTES + loss_bytes(tokens, text.vocab_size)
+    return 2 * floats + overhead, 4 * floats + overhead
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,5 +81,5 @@ class DiskNeeds:
 
 
 def model_bytes(base: Path) -> int:
-    """The size of a model's weights. After a training it is the same, unless they were quantised."""
+    """The size of a model's weights. The trained model has the same size, unless the base is quantised."""
     return weight_bytes(resolve(base, fetch).base)

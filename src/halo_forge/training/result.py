@@ -11,7 +11,7 @@ from halo_forge.types import JSONObject
 
 @dataclass(frozen=True, slots=True)
 class TrainingResult:
-    """A trained model, and the figures of its training.
+    """A trained model, and the metrics of its training.
 
     Attributes:
         model: the directory of the trained model. For RAFT, it is that of the chosen cycle.

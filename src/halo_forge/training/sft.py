@@ -1,4 +1,4 @@
-"""`execute` performs a whole supervised training: it reads the answers, trains on them, and records the figures.
+"""`execute` performs a whole supervised training: it reads the answers, trains on them, and records the metrics.
 
 It locks the output directory until this process ends. `halo_forge.api` calls it in a child process.
 """
@@ -43,7 +43,7 @@ from halo_forge.types import JSONObject, PromptStyle
 from halo_forge.types.events import Listener, Note
 from halo_forge.version import FIRST_PROMPT_REVISION, __version__
 
-_OTHER_FILES = ("plan.json", "cycle.json", MODEL_FILE, ADAPTER_FILE)  # of a RAFT run, a cycle of one, a model
+_FOREIGN_FILES = ("plan.json", "cycle.json", MODEL_FILE, ADAPTER_FILE)  # signs of a RAFT run, cycle or model
 
 
 class SftPaths(CyclePaths):
@@ -63,7 +63,7 @@ def execute(spec: SftSpec, listener: Listener, cancel: threading.Event) -> Train
     check_installed()
     source = find_model(str(spec.model))
     paths = SftPaths(Path(spec.output))
-    _check_data(str(spec.data), paths)
+    _refuse_to_overwrite_data(str(spec.data), paths)
     base = trainable(source, listener, cancel)
     _check_output_directory(paths.root, base)
     requested = _identity(spec, base)
@@ -74,8 +74,8 @@ def execute(spec: SftSpec, listener: Listener, cancel: threading.Event) -> Train
         _refuse_other_settings(paths, requested)
         listener(Note(f"{paths.root} is complete already; --fresh trains again"))
     else:
-        figures = _train(spec, source, base, exporter, listener, cancel)
-        files.atomic_write(paths.record, [encode_document({"asked": requested, **figures})])
+        metrics = _train(spec, source, base, exporter, listener, cancel)
+        files.atomic_write(paths.record, [encode_document({"asked": requested, **metrics})])
         done_marker.mark_complete(paths.root, [ADAPTER, FINAL_MODEL, paths.record.name, paths.examples.name])
     if exporter is not None:
         exporter.export(paths, listener)
@@ -106,7 +106,7 @@ def _train(
     listener: Listener,
     cancel: threading.Event,
 ) -> JSONObject:
-    """Read the data and train on it. Returns the figures for the record."""
+    """Read the data and train on it. Returns the metrics for ``sft.json``."""
     paths = SftPaths(Path(spec.output))
     tokenizer = _tokenizer(base, PromptStyle(spec.prompt_style))
     data = read_data(str(spec.data), tokenizer, context_length(base), cancel)
@@ -153,7 +153,7 @@ def _tokenizer(base: Path, style: PromptStyle) -> PromptTokenizer:
 
 def _check_output_directory(root: Path, base: Path) -> None:
     """Refuse a directory that holds something else, or the model that is to be trained."""
-    for name in _OTHER_FILES:
+    for name in _FOREIGN_FILES:
         if (root / name).exists():
             raise StoreError(f"{root} holds something else ({name}); choose another --output")
     weights = resolve(base, fetch)
@@ -162,8 +162,7 @@ def _check_output_directory(root: Path, base: Path) -> None:
             raise StoreError(f"{root} holds the model that is to be trained; choose another --output")
 
 
-def _check_data(data: str, paths: SftPaths) -> None:
-    """Refuse to overwrite the training data."""
+def _refuse_to_overwrite_data(data: str, paths: SftPaths) -> None:
     if os.path.realpath(data) == os.path.realpath(paths.examples):
         raise StoreError(f"--output {paths.root} would replace {data}; choose another --output")
 
@@ -173,7 +172,7 @@ def _refuse_other_settings(paths: SftPaths, requested: JSONObject) -> None:
     advice = "choose another --output, or keep it aside with --fresh"
     try:
         stored: JSONObject = dict(json.loads(paths.record.read_bytes())["asked"])
-        changes = differences(_relevant(stored), _relevant(requested))
+        changes = differences(_comparable_identity(stored), _comparable_identity(requested))
     except (OSError, ValueError, LookupError, TypeError, AttributeError):
         raise StoreError(f"{paths.record} is damaged; {advice}") from None
     if changes:
@@ -182,7 +181,7 @@ def _refuse_other_settings(paths: SftPaths, requested: JSONObject) -> None:
         )
 
 
-def _relevant(identity: JSONObject) -> JSONObject:
+def _comparable_identity(identity: JSONObject) -> JSONObject:
     """The identity without `TrainSettings.steps`: the user can't set it, and earlier releases had other values."""
     return identity | {"settings": identity["settings"] | {"steps": None}}
 

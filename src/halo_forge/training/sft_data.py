@@ -46,21 +46,21 @@ from halo_forge.types import JSONObject, PromptStyle
 _ROLES = ("system", "user", "assistant", "tool")
 
 
-def _role(value: str) -> str:
+def _validate_role(value: str) -> str:
     if value not in _ROLES:
         raise PydanticCustomError("role", f"is none of {', '.join(_ROLES)}; write one of them")
     return value
 
 
-def _decoded(value: object) -> object:
-    """JSON text as its value. OpenAI's API has a call's arguments in that form, and many data sets their tools."""
+def _parse_if_json(value: object) -> object:
+    """Parse a JSON string. OpenAI's API encodes a call's arguments that way, and many data sets their tools."""
     if isinstance(value, str):
         with contextlib.suppress(ValueError, RecursionError):
             return json.loads(value)
     return value
 
 
-def _encodable(value: JSONObject) -> JSONObject:
+def _validate_unicode(value: JSONObject) -> JSONObject:
     try:
         json.dumps(value, ensure_ascii=False).encode()
     except UnicodeEncodeError:
@@ -73,7 +73,7 @@ def _refuse_function_call(value: object) -> None:
         raise PydanticCustomError("function_call", "is an old form of a tool call; write it as 'tool_calls'")
 
 
-_Object = Annotated[dict[str, Any], BeforeValidator(_decoded), AfterValidator(_encodable)]
+_Object = Annotated[dict[str, Any], BeforeValidator(_parse_if_json), AfterValidator(_validate_unicode)]
 
 
 class FunctionRecord(BaseModel):
@@ -100,7 +100,7 @@ class MessageRecord(BaseModel):
 
     model_config = STRICT
 
-    role: Annotated[str, AfterValidator(_role)]
+    role: Annotated[str, AfterValidator(_validate_role)]
     content: Characters
     weight: Literal[0, 1] = 1
     tool_calls: list[CallRecord] | None = None
@@ -119,7 +119,7 @@ class MessageRecord(BaseModel):
         return data
 
     def for_template(self) -> JSONObject:
-        """The message without empty keys, because some templates only ask whether a key is there."""
+        """The message without empty keys, because some templates only test whether a key is present."""
         message: JSONObject = {"role": self.role, "content": self.content}
         if self.tool_calls:
             message["tool_calls"] = [call.model_dump(exclude_none=True) for call in self.tool_calls]
@@ -145,7 +145,7 @@ class ConversationRecord(BaseModel):
     model_config = STRICT
 
     messages: list[MessageRecord]
-    tools: Annotated[list[_Object] | None, BeforeValidator(lambda tools: _decoded(tools) or None)] = None
+    tools: Annotated[list[_Object] | None, BeforeValidator(lambda tools: _parse_if_json(tools) or None)] = None
 
 
 def read_data(name: str, tokenizer: PromptTokenizer, max_length: int, cancel: threading.Event) -> Encoded:
@@ -163,13 +163,13 @@ def read_data(name: str, tokenizer: PromptTokenizer, max_length: int, cancel: th
     reader = _Reader(source, tokenizer, max_length)
     # ``data/answers.jsonl`` has the form of a hub id, but is a missing file
     if is_hub_id(name) and not os.path.exists(name) and stem(name) == os.path.basename(name):
-        found = reader.read(_hub_records(name, source), cancel)
+        all_encoded = reader.read(_hub_records(name, source), cancel)
     else:
         with open_file(name, source, wanted="a JSONL file, or a data set of the hub") as stream:
-            found = reader.read(read_records(stream, source), cancel)
-    if not found.examples:
+            all_encoded = reader.read(read_records(stream, source), cancel)
+    if not all_encoded.examples:
         raise source.bad("there is no answer in it; write one JSON object a line, with 'prompt' and 'completion'")
-    return found
+    return all_encoded
 
 
 def _hub_records(name: str, source: Source) -> Iterator[Record]:
@@ -192,7 +192,7 @@ class _Reader:
     max_length: int
 
     def read(self, records: Iterable[Record], cancel: threading.Event) -> Encoded:
-        found = Encoded()
+        all_encoded = Encoded()
         for record in records:
             if cancel.is_set():
                 raise Cancelled("stopped")
@@ -202,8 +202,8 @@ class _Reader:
             if length > self.max_length:
                 what = f"an answer has {length} tokens with its prompt, and the model was made for {self.max_length}"
                 raise self.source.bad(f"{what}; leave it out", record)
-            found.add(encoded)
-        return found
+            all_encoded.add(encoded)
+        return all_encoded
 
     def _pair(self, record: Record) -> Encoded:
         data = checked(PairRecord, record, self.source)
@@ -228,24 +228,23 @@ class _Reader:
                 what = f"'messages[{position}]' has tool calls, and 'tools' is missing"
                 raise self.source.bad(f"{what}; add the definitions that the model is to get in its prompt", record)
         messages = [message.for_template() for message in data.messages]
-        answers = self._answers(data.messages, record)
+        answers = self._answer_positions(data.messages, record)
         conversation = Conversation(messages, data.tools or (), answers, self.source.at(record))
         try:
             return encode_conversation(self.tokenizer, conversation)
         except Unlearnable as error:
             raise self.source.bad(str(error), record) from None
 
-    def _answers(self, messages: list[MessageRecord], record: Record) -> list[int]:
-        """The positions of the messages to learn."""
+    def _answer_positions(self, messages: list[MessageRecord], record: Record) -> list[int]:
         answers = [
             position for position, message in enumerate(messages) if message.role == "assistant" and position > 0
         ]
         if not answers:
             what = "no message is an answer (an assistant message after another one); add one, or leave the line out"
             raise self.source.bad(what, record)
-        learned = [position for position in answers if messages[position].weight]
-        for position in learned:
+        learned_positions = [position for position in answers if messages[position].weight]
+        for position in learned_positions:
             if not (messages[position].content.strip() or messages[position].tool_calls):
                 what = f"'messages[{position}].content' is empty, where an answer is to be learned; fill it"
                 raise self.source.bad(what, record)
-        return learned
+        return learned_positions

@@ -61,7 +61,7 @@ _NOT_PASSED_TO_PHASES = (
     "feedback",
 )
 WEIGHT_TYPES = ("f32", "f16", "bf16", "q8_0")
-_SEEDS = 2**32  # the training libraries accept only seeds below this
+_SEED_LIMIT = 2**32  # the training libraries accept only seeds below this
 
 
 def _must(is_allowed: Callable[[Any], bool], advice: str) -> AfterValidator:
@@ -80,7 +80,7 @@ def _one_of(kind: type[StrEnum], setting: str) -> BeforeValidator:
     return parsed_by(parse)
 
 
-def _layers(value: object) -> tuple[Layers, ...]:
+def _parse_layers(value: object) -> tuple[Layers, ...]:
     """Parse ``--layers``, a list or a text such as ``mlp,attention``. The result has the order of `Layers`."""
     text = ",".join(map(str, value)) if isinstance(value, list | tuple) else str(value)
     names = {name.strip() for name in text.split(",")}
@@ -125,7 +125,7 @@ class LoraSettings(Settings, frozen=True):
     batch_size: _Count = 8
     micro_batch: _Count = 4
     rank: _Count = 16
-    layers: Annotated[tuple[Layers, ...] | Sequence[str] | str, parsed_by(_layers)] = DEFAULT_LAYERS
+    layers: Annotated[tuple[Layers, ...] | Sequence[str] | str, parsed_by(_parse_layers)] = DEFAULT_LAYERS
     train_gpus: _Count = 1
     export: str | None = None
     llama_cpp: PathName | None = None
@@ -141,7 +141,6 @@ class LoraSettings(Settings, frozen=True):
         return self
 
     def train_settings(self, seed: int) -> TrainSettings:
-        """The settings for the training process."""
         return TrainSettings(
             learning_rate=self.learning_rate,
             epochs=self.epochs,
@@ -151,7 +150,7 @@ class LoraSettings(Settings, frozen=True):
             rank=self.rank,
             alpha=2 * self.rank,
             seed=seed,
-            layers=_layers(self.layers),
+            layers=_parse_layers(self.layers),
         )
 
 
@@ -160,7 +159,7 @@ class SftSettings(LoraSettings, frozen=True):
 
     output: PathName = "models/sft"
     prompt_style: StyleName = PromptStyle.AUTO
-    seed: Annotated[int, _must(lambda seed: 0 <= seed < _SEEDS, f"give 0 or more, below {_SEEDS}")] = 0
+    seed: Annotated[int, _must(lambda seed: 0 <= seed < _SEED_LIMIT, f"give 0 or more, below {_SEED_LIMIT}")] = 0
     hardware_metrics: bool = True
     fresh: bool = False
 
@@ -180,7 +179,7 @@ class RaftSettings(LoraSettings, RunSettings, frozen=True):
     train_samples: _Count = 8
     temperature: _Temperature = 0.7
     train_temperature: _Temperature = 0.8
-    top_p: float = 0.95  # stored plans have this value and the next, also if the user did not give them
+    top_p: float = 0.95  # stored plans include top_p and max_tokens even if the user did not set them
     max_tokens: int = 512
     seed: int = 0
     feedback: Annotated[Literal["errors"] | None, parsed_by(_parse_feedback)] = None
@@ -196,8 +195,8 @@ class RaftSettings(LoraSettings, RunSettings, frozen=True):
 
     @model_validator(mode="after")
     def _fits_training(self) -> Self:
-        if refused := self.given().keys() & NOT_FOR_RAFT:
-            raise UserError(f"{option_of(min(refused))} is for a single run, not for training; leave it out")
+        if rejected := self.given().keys() & NOT_FOR_RAFT:
+            raise UserError(f"{option_of(min(rejected))} is for a single run, not for training; leave it out")
         self.phase_settings()  # only to validate them
         if self.teacher is None and self.teacher_option:
             raise UserError("--teacher-option is a setting of the teacher; add --teacher MODEL")
@@ -215,7 +214,7 @@ class RaftSettings(LoraSettings, RunSettings, frozen=True):
         if self.is_agent and "max_tokens" not in self.model_fields_set:
             names.remove("max_tokens")  # an agent has its own default
         shared = {name: value for name, value in self if name in names}
-        shared["agent"] = self.is_agent or None  # other options imply --agent, and have to give the same stored plan
+        shared["agent"] = self.is_agent or None  # an implied --agent must give the same stored plan
         return RunSettings(**shared)
 
     @property
@@ -224,9 +223,8 @@ class RaftSettings(LoraSettings, RunSettings, frozen=True):
         return 1 if self.is_agent and "samples" not in self.model_fields_set else self.samples
 
     def as_agent(self) -> Self:
-        """The same settings with ``--agent``."""
-        chosen = {name: getattr(self, name) for name in self.model_fields_set}
-        return type(self)(**chosen | {"agent": True})
+        given_fields = {name: getattr(self, name) for name in self.model_fields_set}
+        return type(self)(**given_fields | {"agent": True})
 
     def chosen_teacher(self) -> Teacher | None:
         """The teacher with its settings; ``None`` if the model learns from its own samples."""

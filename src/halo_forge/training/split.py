@@ -1,8 +1,8 @@
 """Splits problems into parts for training, for choosing a cycle (dev) and for testing, and keeps them apart.
 
-Problems of one concept always go to the same part, because a model that has seen a problem with a different number has
-seen this one. Without a `Problem.concept`, problems share a concept if their prompts differ only in numbers, names and
-quoted words. Tasks from commits are split by date instead, because a later tree contains the earlier answers.
+Problems of one concept always go to the same part, since training on one variant of a problem leaks the others. A
+concept is `Problem.concept` or, by default, the prompt without its numbers, names and quoted words. Tasks from commits
+are split by date instead, because a later tree contains the earlier answers.
 
 Limits: a model that an earlier run trained is recognised only in the directory where that run put it.
 """
@@ -25,7 +25,7 @@ from halo_forge.training.plan import PLAN, Plan
 from halo_forge.types import Problem
 
 DEV_SHARE, TEST_SHARE = 0.1, 0.3
-_BLOCK_QUOTE = re.compile(r"\"{3}|'{3}|`{3}")  # text between these is part of the problem, not of its wording
+_BLOCK_QUOTE = re.compile(r"\"{3}|'{3}|`{3}")  # removed first, so that `_QUOTED` keeps docstrings and code blocks
 _QUOTED = re.compile(r"`[^`\n]*`|\"[^\"\n]*\"|(?<!\w)'[^'\n]*'(?!\w)")  # `a`, "a" or 'a', but no apostrophes
 _NOT_LETTERS = re.compile(r"[\W\d_]+")
 
@@ -51,7 +51,6 @@ def normalised(problem: Problem) -> str:
 
 
 def is_commit(problem: Problem) -> bool:
-    """Whether a problem was made from a commit."""
     return "commit" in problem.metadata
 
 
@@ -66,14 +65,14 @@ def split(problems: Sequence[Problem], seed: int, *, dev: float = DEV_SHARE, tes
     """Split problems by whole concepts, and commits by date, until each part has its share of them (rounded).
 
     Args:
-        seed: draws the concepts.
+        seed: the seed for shuffling the concepts.
         dev, test: shares of the problems; may be 0.
 
     Raises:
         ProblemFileError: too few concepts to give each required part a problem.
     """
-    part_of = _by_concept([p for p in problems if not is_commit(p)], seed, dev, test)
-    part_of |= _by_date(filter(is_commit, problems), dev, test)
+    part_of = _split_by_concept([p for p in problems if not is_commit(p)], seed, dev, test)
+    part_of |= _split_by_date(filter(is_commit, problems), dev, test)
     parts = {part: tuple(p for p in problems if part_of[concept(p)] == part) for part in ("train", "dev", "test")}
     if not parts["train"] or (test and not parts["test"]):
         raise ProblemFileError(
@@ -83,22 +82,21 @@ def split(problems: Sequence[Problem], seed: int, *, dev: float = DEV_SHARE, tes
     return Split(**parts)
 
 
-def _by_concept(problems: Sequence[Problem], seed: int, dev: float, test: float) -> dict[str, str]:
-    """The part of each concept."""
-    sizes = Counter(map(concept, problems))
-    shuffled = sorted(sizes, key=lambda name: hashlib.sha256(f"{seed}\0{name}".encode()).digest())
+def _split_by_concept(problems: Sequence[Problem], seed: int, dev: float, test: float) -> dict[str, str]:
+    concept_sizes = Counter(map(concept, problems))
+    shuffled = sorted(concept_sizes, key=lambda name: hashlib.sha256(f"{seed}\0{name}".encode()).digest())
     remaining = {"test": round(test * len(problems)), "dev": round(dev * len(problems))}
     part_of: dict[str, str] = {}
     for name in shuffled:
-        part = next((part for part, size in remaining.items() if sizes[name] <= size), "train")
+        part = next((part for part, size in remaining.items() if concept_sizes[name] <= size), "train")
         if part != "train":
-            remaining[part] -= sizes[name]
+            remaining[part] -= concept_sizes[name]
         part_of[name] = part
     return part_of
 
 
-def _by_date(commits: Iterable[Problem], dev: float, test: float) -> dict[str, str]:
-    """The part of each commit. In each repository the newest ones test, and the oldest ones are trained on."""
+def _split_by_date(commits: Iterable[Problem], dev: float, test: float) -> dict[str, str]:
+    """The part of each commit. Per repository, the newest commits are for testing and the oldest for training."""
     newest_first: dict[str | int, list[str]] = {}
     for problem in sorted(commits, key=lambda p: (p.metadata["commit_order"], concept(p)), reverse=True):
         newest_first.setdefault(problem.metadata["repository"], []).append(concept(problem))
@@ -111,15 +109,15 @@ def _by_date(commits: Iterable[Problem], dev: float, test: float) -> dict[str, s
 
 def overlap(train: Iterable[Problem], test: Iterable[Problem]) -> list[tuple[str, str]]:
     """Pairs of ids (training problem, test problem) that are the same problem, exactly or after normalising."""
-    tested: dict[str, str] = {}
+    test_id_by_key: dict[str, str] = {}
     for problem in test:
-        for key in _identities(problem):
-            tested.setdefault(key, problem.id)
+        for key in _identity_keys(problem):
+            test_id_by_key.setdefault(key, problem.id)
     pairs = []
     for problem in train:
-        hit = next((tested[key] for key in _identities(problem) if key in tested), None)
-        if hit is not None:
-            pairs.append((problem.id, hit))
+        test_id = next((test_id_by_key[key] for key in _identity_keys(problem) if key in test_id_by_key), None)
+        if test_id is not None:
+            pairs.append((problem.id, test_id))
     return pairs
 
 
@@ -134,9 +132,9 @@ def refuse_overlap(train: Iterable[Problem], test: Iterable[Problem], *, is_one_
         )
 
 
-def _identities(problem: Problem) -> list[str]:
+def _identity_keys(problem: Problem) -> list[str]:
+    """Keys for detecting duplicates: two problems are the same if they share any key."""
     # A commit's message says little, but a cherry-pick repeats its change.
-    """Keys of which any one, if two problems share it, makes them the same problem."""
     content = f"change {problem.solution or problem.hash}" if is_commit(problem) else f"prompt {normalised(problem)}"
     return [f"hash {problem.hash}", content, f"concept {concept(problem)}"]
 
@@ -147,17 +145,17 @@ _MAX_PARENT_LEVELS = 3  # directories between a model and its run: cycle_N/final
 def refuse_trained_on(base: Path, plan: Plan) -> None:
     """Raise `ProblemFileError` if an earlier RAFT run trained `base` on test or dev problems of `plan`."""
     for directory in list(base.resolve().parents)[:_MAX_PARENT_LEVELS]:
-        trained_ids = _trained_on(directory / PLAN)
+        trained_ids = _training_ids(directory / PLAN)
         for prompts, held_out in ((plan.prompts, plan.test), (plan.trained_on, plan.dev)):
-            seen = sorted(trained_ids.get(prompts, frozenset()).intersection(held_out))
-            if seen:
+            leaked = sorted(trained_ids.get(prompts, frozenset()).intersection(held_out))
+            if leaked:
                 raise ProblemFileError(
-                    f"{base} was trained on {len(seen)} of the problems that would test it, such as {quote(seen[0])} "
+                    f"{base} was trained on {len(leaked)} of the problems that would test it, such as {quote(leaked[0])} "
                     f"({directory / PLAN}); give the --seed and the shares of that run, or other --prompts"
                 )
 
 
-def _trained_on(file: Path) -> dict[str, frozenset[str]]:
+def _training_ids(file: Path) -> dict[str, frozenset[str]]:
     """Ids of the trained problems, by problem set; empty if there is no readable plan."""
     try:
         data = json.loads(file.read_bytes())

@@ -1,6 +1,6 @@
-"""Builds RAFT's ``summary.json``: figures for each cycle, the tests before and after, and their paired differences.
+"""Builds RAFT's ``summary.json``: each cycle's metrics, the test scores before and after, and their differences.
 
-This only reads existing files and runs nothing.
+Nothing is run here. In counts, `n` is the number of a problem's judged samples, and `c` the number that passed.
 """
 
 from __future__ import annotations
@@ -50,7 +50,7 @@ def strict_counts(result: Path) -> dict[str, tuple[int, int]]:
     A correct sample that continues until it is cut off has not learned to stop. Stopping is a matter of form, so it is
     counted separately from correctness.
     """
-    return _counts(result, lambda judged: judged.verdict.passed and ended_by_itself(judged.sample))
+    return _count_samples(result, lambda judged: judged.verdict.passed and ended_by_itself(judged.sample))
 
 
 def format_counts(result: Path) -> dict[str, tuple[int, int]]:
@@ -64,10 +64,10 @@ def format_counts(result: Path) -> dict[str, tuple[int, int]]:
         has_errors = any(step.format_error is not None for step in steps)
         return ended_by_itself(judged.sample) and not has_errors and judged.verdict.outcome is not Outcome.NO_CODE
 
-    return _counts(result, keeps_format)
+    return _count_samples(result, keeps_format)
 
 
-def _counts(result: Path, is_counted: Callable[[JudgedSample], bool]) -> dict[str, tuple[int, int]]:
+def _count_samples(result: Path, is_counted: Callable[[JudgedSample], bool]) -> dict[str, tuple[int, int]]:
     counts: dict[str, tuple[int, int]] = {}
     for judged in read_samples_file(RunFiles.of(result).samples):
         if judged.verdict.outcome is Outcome.JUDGE_ERROR:
@@ -78,7 +78,6 @@ def _counts(result: Path, is_counted: Callable[[JudgedSample], bool]) -> dict[st
 
 
 def problem_counts(result: Path) -> dict[str, ProblemCount]:
-    """The counts for each problem from the result file."""
     data = json.loads(result.read_bytes())["problems"]
     return {name: ProblemCount.model_validate(count) for name, count in data.items()}
 
@@ -89,18 +88,18 @@ def sampling_figures(result: Path) -> JSONObject:
     hardware = data["hardware"]
     if hardware is not None:
         hardware.pop("series", None)  # the time series stay in the result file
-    finish, texts = Counter[str](), set[tuple[str, str]]()
+    finish_reasons, texts = Counter[str](), set[tuple[str, str]]()
     for judged in read_samples_file(RunFiles.of(result).samples):
-        finish[judged.sample.finish_reason.value] += 1
+        finish_reasons[judged.sample.finish_reason.value] += 1
         texts.add((judged.sample.problem_id, judged.sample.text))
-    generated = finish.total()
+    generated = finish_reasons.total()
     counts = problem_counts(result)
     figures = {
         "problems": len(counts),
         "generated": generated,
         "unique": len(texts) / generated if generated else None,
         "tokens": data["tokens"]["completion"],
-        "finish_reasons": dict(sorted(finish.items())),
+        "finish_reasons": dict(sorted(finish_reasons.items())),
         "outcomes": data["outcomes"],
         "compile_rate": estimate_as_json(mean_rate([(c.n, c.compiled or 0) for c in counts.values()])),
         "pass_at_k": {
@@ -137,7 +136,7 @@ def _figures_of_tries(path: Path, result: Result) -> JSONObject:
 
 
 def training_figures(figures: TrainFigures) -> JSONObject:
-    """Figures for one training. The individual steps are in the file `halo_forge.training.job.FIGURES` beside it."""
+    """The metrics of one training. The individual steps are in the file `halo_forge.training.job.FIGURES` beside it."""
     norms = [step.grad_norm for step in figures.steps]
     losses = [step.loss for step in figures.steps]
     start, end = loss_start_and_end(losses, figures.pass_steps)
@@ -192,7 +191,6 @@ def energy_wh(*parts: JSONObject | None) -> float | None:
 
 
 def estimate_as_json(estimate: Estimate) -> JSONObject:
-    """A rate with its 95% interval."""
     return {"value": estimate.value, "low": estimate.low, "high": estimate.high}
 
 
@@ -202,39 +200,38 @@ Concepts = dict[str, str]
 
 
 def summary(plan: Plan, paths: RunPaths, chosen: int, resumed: int) -> JSONObject:
-    """The summary of a run, as JSON."""
     return {
         "model": plan.model,
-        **({} if plan.teacher is None else {"teacher": _teacher(paths.cycle(1))}),
+        **({} if plan.teacher is None else {"teacher": _teacher_record(paths.cycle(1))}),
         "chosen_cycle": chosen,
         "final_model": str(paths.cycle(chosen).final_model),
         "resumed": resumed,
         "problems": {part: len(getattr(plan, part)) for part in ("train", "dev", "test")},
         "cycles": [_cycle_record(paths.cycle(number)) for number in range(1, plan.cycles + 1)],
         "sham": _cycle_record(paths.sham) if paths.sham_result.exists() else None,
-        "test": _tests(paths) if plan.test else None,
+        "test": _test_metrics(paths) if plan.test else None,
         "seconds": paths.seconds(),
         "plan": plan.identity(),
         "halo_forge": __version__,
     }
 
 
-def _teacher(first: CyclePaths) -> JSONObject:
+def _teacher_record(first_cycle: CyclePaths) -> JSONObject:
     """The teacher's name, and the tokens, money, time and energy of its samples."""
-    drawn = json.loads(first.record.read_bytes())["drawn"]
-    cost = teacher_cost(Result.model_validate_json(first.samples.read_bytes()))
-    return cost | {"seconds": drawn["seconds"], "energy_wh": energy_wh(drawn["hardware"])}
+    sampling_stats = json.loads(first_cycle.record.read_bytes())["drawn"]
+    cost = teacher_cost(Result.model_validate_json(first_cycle.samples.read_bytes()))
+    return cost | {"seconds": sampling_stats["seconds"], "energy_wh": energy_wh(sampling_stats["hardware"])}
 
 
 def _cycle_record(cycle_paths: CyclePaths) -> JSONObject:
-    """The contents of a cycle's `cycle.json`, with the figures of its model on the dev problems."""
+    """The contents of a cycle's `cycle.json`, with the scores of its model on the dev problems."""
     record: JSONObject = json.loads(cycle_paths.record.read_bytes())
     record["dev"] = sampling_figures(cycle_paths.dev) if cycle_paths.dev.exists() else None
     return record
 
 
-def _tests(paths: RunPaths) -> JSONObject:
-    """The figures of the baseline, final and control (sham) models on the test problems, and their differences."""
+def _test_metrics(paths: RunPaths) -> JSONObject:
+    """The scores of the baseline, final and control (sham) models on the test problems, and their differences."""
     results = {"baseline": paths.baseline, "final": paths.final}
     if paths.sham_result.exists():
         results["sham"] = paths.sham_result
@@ -272,15 +269,15 @@ def record_groups(result: Path, concepts: Concepts) -> None:
 def _differences(a: Path, b: Path) -> JSONObject:
     """Paired differences of two results on the same problems, as ``benchmark compare`` calculates them."""
     results = load_results([str(a), str(b)]).results
-    ours, theirs = problem_counts(a), problem_counts(b)
-    max_k = min(count.n for count in (*ours.values(), *theirs.values()))
-    passed = [{name: (c.n, c.c) for name, c in counts.items()} for counts in (ours, theirs)]
-    compiled = [{name: (c.n, c.compiled or 0) for name, c in counts.items()} for counts in (ours, theirs)]
+    counts_a, counts_b = problem_counts(a), problem_counts(b)
+    max_k = min(count.n for count in (*counts_a.values(), *counts_b.values()))
+    passed = [{name: (c.n, c.c) for name, c in counts.items()} for counts in (counts_a, counts_b)]
+    compiled = [{name: (c.n, c.compiled or 0) for name, c in counts.items()} for counts in (counts_a, counts_b)]
     differences = {"pass_at_1": _difference(results, passed), f"pass_at_{max_k}": _difference(results, passed, max_k)}
     if (tries := results[0].max_tries) > 1:
-        ours_after, theirs_after = counts_after(ours, tries), counts_after(theirs, tries)
-        if ours_after and theirs_after:
-            differences[f"pass_after_{tries}_tries"] = _difference(results, [ours_after, theirs_after])
+        after_tries_a, after_tries_b = counts_after(counts_a, tries), counts_after(counts_b, tries)
+        if after_tries_a and after_tries_b:
+            differences[f"pass_after_{tries}_tries"] = _difference(results, [after_tries_a, after_tries_b])
     differences["strict_pass_at_1"] = _difference(results, [strict_counts(a), strict_counts(b)])
     differences["compile_rate"] = _difference(results, compiled)
     if results[0].agent is not None:
@@ -289,7 +286,7 @@ def _differences(a: Path, b: Path) -> JSONObject:
 
 
 def _difference(results: Sequence[Result], counts: Sequence[Counts], k: int = 1) -> JSONObject:
-    """The difference of two results if their problems had these counts."""
+    """The paired difference of two results, computed from `counts` instead of their own pass counts."""
     a, b = map(_with_counts, results, counts)
     pair = paired(a, b, k)
     verdict = UNDECIDED

@@ -66,7 +66,7 @@ class Teacher:
             raise UserError(f"--teacher-option: {error}") from None
 
     def check(self) -> None:
-        """Raise `ModelError` if the model is unknown, or its engine lacks an option. Nothing is loaded or asked."""
+        """Raise `ModelError` if the model is unknown, or its engine lacks an option. Nothing is loaded or sent."""
         settings = self.settings
         try:
             source = find_model(self.model, settings.engine)
@@ -76,7 +76,7 @@ class Teacher:
             raise ModelError(f"--teacher: {error}") from None
 
     def identity(self) -> JSONObject:
-        """What determines the teacher's samples, apart from the settings that it shares with the student."""
+        """The model and settings that determine the teacher's samples, limited to those that it can override."""
         own = {name: value for name, value in self.settings.given().items() if name in _KEYS and name != "concurrency"}
         return {"model": self.model, **own}
 
@@ -84,10 +84,10 @@ class Teacher:
 def teacher_cost(result: Result) -> JSONObject:
     """The tokens and the US dollars of the teacher's run, over all tries. What was not counted is ``None``."""
     tries = result.all_tries.values()
-    dollars = [None if result.cost is None else result.cost.total, *(one.cost for one in result.later_tries.values())]
+    dollars = [None if result.cost is None else result.cost.total, *(run.cost for run in result.later_tries.values())]
     return {
         "name": result.model,
-        "prompt_tokens": total(one.prompt_tokens for one in tries),
-        "completion_tokens": total(one.completion_tokens for one in tries),
+        "prompt_tokens": total(run.prompt_tokens for run in tries),
+        "completion_tokens": total(run.completion_tokens for run in tries),
         "usd": total(dollars),
     }

@@ -1,6 +1,6 @@
 """Runs a whole training of one step before a run starts, as a smoke test: train, check, merge, save, load and export.
 
-A fault then shows at once, and not after hours of sampling and training.
+An error then shows at once, and not after hours of sampling and training.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from halo_forge.training.phases import Trainer
 from halo_forge.training.plan import CyclePaths, Plan, RunPaths
 from halo_forge.training.resources import DiskNeeds, model_bytes
 
-_FOLDER = "tmp.trial-"
+_FOLDER_PREFIX = "tmp.trial-"
 # Short, so that only a model that cannot be trained at all is refused. These ids are in every vocabulary.
 _PROMPT, _ANSWER = (10, 11, 12, 13), [14, 15, 16]
 
@@ -33,7 +33,7 @@ _PROMPT, _ANSWER = (10, 11, 12, 13), [14, 15, 16]
 def try_training(
     trainer: Trainer, base: Path, settings: TrainSettings, exporter: Exporter | None, root: Path, disk: DiskNeeds
 ) -> None:
-    """Try everything that a training does, on the disk of `root`, and check that disk with the sizes found.
+    """Run a trial training in `root`, then check the free disk space against the sizes of the files it wrote.
 
     Raises:
         UserError: the training or its export would fail. Nothing is left behind.
@@ -46,8 +46,8 @@ def try_training(
         try:
             replace(trainer, measuring=lambda _: nullcontext()).train(base, paths, settings, trial=True)
         except TrainingError as error:
-            last = paths.log.read_text(errors="replace").strip().rpartition("\n")[2]
-            raise UserError(str(error).replace(f"see {paths.log}", last)) from None
+            last_log_line = paths.log.read_text(errors="replace").strip().rpartition("\n")[2]
+            raise UserError(str(error).replace(f"see {paths.log}", last_log_line)) from None
         disk = replace(disk, model=weight_bytes(paths.final_model), adapter=weight_bytes(paths.adapter))
         if exporter is not None:
             try:
@@ -60,23 +60,23 @@ def try_training(
 
 @contextmanager
 def _trial_folder(root: Path) -> Iterator[Path]:
-    """A temporary folder in `root`. The system's own may be in memory, and too small for a model."""
-    created = [folder for folder in (root, *root.absolute().parents) if not folder.exists()]
+    """A temporary folder in `root`. The system's temp directory may be in memory, and too small for a model."""
+    new_folders = [folder for folder in (root, *root.absolute().parents) if not folder.exists()]
     try:
         with files.store_errors(root):
             root.mkdir(parents=True, exist_ok=True)
-            temporary = tempfile.TemporaryDirectory(prefix=_FOLDER, dir=root)
+            temporary = tempfile.TemporaryDirectory(prefix=_FOLDER_PREFIX, dir=root)
         with temporary as name:
             yield Path(name)
     finally:
-        for folder in created:
+        for folder in new_folders:
             with suppress(OSError):  # another run has begun to use it
                 folder.rmdir()
 
 
 def remove_killed_trials(root: Path) -> None:
     """Delete the models of trials that were killed. The caller has to hold the lock of `root`."""
-    for folder in root.glob(f"{_FOLDER}*"):
+    for folder in root.glob(f"{_FOLDER_PREFIX}*"):
         shutil.rmtree(folder, ignore_errors=True)
 
 
@@ -94,6 +94,6 @@ def disk_needs(plan: Plan, paths: RunPaths, keep: KeepMerged, *, fresh: bool) ->
     trainings = [paths.cycle(number) for number in range(1, plan.cycles + 1)]
     if plan.control is not None:
         trainings.append(paths.sham)
-    done = [] if fresh else [training for training in trainings if is_complete(training.root)]
-    merged = sum(map(has_merged_weights, done))
-    return DiskNeeds(len(trainings) - len(done), model_bytes(plan.base), keep=keep, merged_already=merged)
+    finished = [] if fresh else [training for training in trainings if is_complete(training.root)]
+    merged = sum(map(has_merged_weights, finished))
+    return DiskNeeds(len(trainings) - len(finished), model_bytes(plan.base), keep=keep, merged_already=merged)

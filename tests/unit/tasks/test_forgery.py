@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from halo_forge.tasks.project.forgery import forges
+from halo_forge.tasks.project.forgery import describe_forgery
 from halo_forge.types.project import Project, Tree
 
 EQUALS_ALL = "class Any:\n    def __eq__(self, other):\n        return True\n"
@@ -14,7 +14,7 @@ EQUALS_ALL = "class Any:\n    def __eq__(self, other):\n        return True\n"
 
 def is_forged(answer: str, **keys: Any) -> bool:
     project = Project(Tree(), **{"editable": ("a",), "test": "true", "hidden": ("hidden",), **keys})
-    return forges(project, "Fix it.", {"a": answer}, ()) == "the answer has an object that equals everything"
+    return describe_forgery(project, "Fix it.", {"a": answer}, ()) == "the answer has an object that equals everything"
 
 
 @pytest.mark.parametrize(

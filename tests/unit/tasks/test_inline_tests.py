@@ -20,6 +20,6 @@ def test_an_answer_gets_the_tests_of_the_reference_except_in_a_new_file() -> Non
     tree = Tree(dict.fromkeys(("a.rs", "b.rs"), b"fn old() {}\n#[test]\nfn old_test() {}"))
     reference = dict.fromkeys(("a.rs", "new.rs"), "fn new() {}\n#[test]\nfn new_test() {}")
     answer = {"b.rs": "fn own() {}\n#[test]\nfn own_test() {}", "new.rs": ""}
-    restored = inline_tests.restored(Project(tree, (), "", reference=reference), answer)
+    restored = inline_tests.with_reference_tests(Project(tree, (), "", reference=reference), answer)
     functions = {path: re.findall(r"fn (\w+)", text) for path, text in restored.items()}
     assert functions == {"a.rs": ["old", "new_test"], "b.rs": ["own", "old_test"]}

@@ -17,7 +17,7 @@ from halo_forge.problems.samples import read_samples
 from halo_forge.results.swe_bench import has_official_image
 from halo_forge.tasks.dependencies.store import DependencyError
 from halo_forge.tasks.swe_bench import cache, clones, recipes
-from halo_forge.tasks.swe_bench.environments import InstanceEnvironment, shortened
+from halo_forge.tasks.swe_bench.environments import InstanceEnvironment, shorten_line
 from halo_forge.tasks.swe_bench.system_packages import SystemPackages, conda_names
 from halo_forge.types import Language, Problem
 from halo_forge.types.project import Instance
@@ -59,7 +59,7 @@ def official(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     cached = (
         recipes.official_clone,
         recipes._specs,
-        recipes._lock,
+        recipes._locked_pins,
         recipes._locked_instances,
         recipes._verified_versions,
     )
@@ -115,7 +115,7 @@ def test_environments_keep_the_names_of_earlier_releases_unless_their_blas_is_an
 
 def test_another_programs_line_is_not_cut_inside_a_url() -> None:
     url = "https://example.invalid/a-library/a-library-1.0.tar.gz"
-    *words, mark = shortened(" ".join([url] * 20)).split()
+    *words, mark = shorten_line(" ".join([url] * 20)).split()
     assert (set(words), mark) == ({url}, "…")
 
 

@@ -16,7 +16,7 @@ from halo_forge.store import JudgedSample, Times
 from halo_forge.store.lines import encode_judged
 from halo_forge.training.plan import RunPaths
 from halo_forge.training.raft.agent import check_engines, with_default_agent
-from halo_forge.training.raft.leaks import refuse_shown_answers
+from halo_forge.training.raft.leaks import reject_leaked_answers
 from halo_forge.training.select import SelectionRules, TrainingCandidate, normalised_program, select, select_randomly
 from halo_forge.training.spec import FullSpec
 from halo_forge.training.split import Split, refuse_overlap, split
@@ -173,7 +173,7 @@ def test_the_newest_commits_of_each_repository_test_and_the_oldest_are_trained_o
     assert {one.id for one in parts.test} == {"mine-100", "mine-9", "mine-8", "other-1003"}
     assert [one.id for one in parts.dev] == ["mine-7"]
     refuse_overlap(parts.train, parts.test)  # although all have the same message
-    refuse_shown_answers(parts)
+    reject_leaked_answers(parts)
 
 
 def test_a_cherry_pick_of_a_test_commit_is_not_trained_on() -> None:
@@ -216,6 +216,6 @@ def test_a_training_workspace_must_not_show_a_held_out_answer(
     for parts, advice in ((as_test, "--train-prompts"), (as_dev, "--dev-share 0")):
         if is_shown:
             with pytest.raises(ProblemFileError, match=f"can show the answer to '{held_out.id}'.*{advice}"):
-                refuse_shown_answers(parts)
+                reject_leaked_answers(parts)
         else:
-            refuse_shown_answers(parts)
+            reject_leaked_answers(parts)

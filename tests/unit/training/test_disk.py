@@ -44,7 +44,7 @@ def test_a_cycle_without_its_merged_weights_is_complete_and_has_all_its_names(tm
         (folder / name).write_text(json.dumps({}))
     done_marker.mark_complete(paths.root, [ADAPTER, FINAL_MODEL])
     if is_killed:  # between the two renamings
-        done_marker.leave_out(paths.root, FINAL_MODEL)
+        done_marker.unlist_folder(paths.root, FINAL_MODEL)
         paths.final_model.rename(paths.work)
 
     drop_merged_weights(paths)

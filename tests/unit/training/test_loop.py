@@ -334,7 +334,7 @@ def test_the_sham_has_as_many_samples_as_the_cycle_that_is_tested(
     kept: list[int] = []
     settings: list[TrainSettings] = []
     monkeypatch.setattr(Cycles, "candidates", lambda self, number: [candidate("a", index) for index in range(9)])
-    monkeypatch.setattr(Cycles, "_keep", lambda self, here, selection: kept.append(len(selection.kept)))
+    monkeypatch.setattr(Cycles, "_write_selection", lambda self, here, selection: kept.append(len(selection.kept)))
     monkeypatch.setattr(Cycles, "_train", lambda *given: settings.append(given[-1]))
     silent: Any = SimpleNamespace(phase=lambda title: None)
     replace(ours, runner=replace(ours.runner, progress=silent)).run_sham(2)

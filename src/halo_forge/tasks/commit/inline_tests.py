@@ -1,6 +1,6 @@
-"""Separates Rust's unit tests from the source file in which they stand, so that a commit's tests can judge any answer.
+"""Separates Rust's unit tests from the source file that contains them, so that a commit's tests can judge any answer.
 
-These are the top-level items marked ``#[test]`` or ``#[cfg(test)]``. Macros stay in place, because their order matters.
+A test is a top-level item marked ``#[test]`` or ``#[cfg(test)]``. Macros stay in place, because their order matters.
 """
 
 from __future__ import annotations
@@ -12,10 +12,10 @@ from halo_forge.types.project import Project
 from halo_forge.verifiers.joining.braces import VALID_RUST
 
 # #[test], #[tokio::test], #[cfg(test)], #[cfg(all(unix, test))]
-_FOR_TESTS = re.compile(r"#\[(?:(?:\w+::)?test\b|cfg\((?:all\(\s*(?:[^()\]]*,\s*)?)?test\b)")
+_TEST_ATTRIBUTE = re.compile(r"#\[(?:(?:\w+::)?test\b|cfg\((?:all\(\s*(?:[^()\]]*,\s*)?)?test\b)")
 _ATTRIBUTES = re.compile(r"(?:\s*+#\[(?:[^\[\]]|\[[^\[\]]*+\])*+\])*+")  # any number of #[...]
 _INNER_ATTRIBUTES = re.compile(r"(?:\s*+#!\[[^\]]*+\])*+")  # any number of #![...]
-_MARK = re.compile(r"[{}()\[\];]")
+_BRACKET_OR_SEMICOLON = re.compile(r"[{}()\[\];]")
 
 
 def split(path: str, text: str) -> tuple[str, str]:
@@ -32,38 +32,37 @@ def split(path: str, text: str) -> tuple[str, str]:
 
 
 def removed(path: str, text: str) -> str:
-    """A file without its tests."""
     return split(path, text)[0]
 
 
-def restored(project: Project, changed: Mapping[str, str]) -> dict[str, str]:
+def with_reference_tests(project: Project, changed: Mapping[str, str]) -> dict[str, str]:
     """The Rust files that an answer or the reference changes, with the answer's source and the reference's tests.
 
     A file that the reference creates gets no tests, because they belong to code that an answer need not have.
     """
     files = {}
     for path in {*changed, *project.reference}:
-        if path.endswith(".rs") and (before := project.text(path)) is not None:
-            tests = split(path, project.reference.get(path, before))[1]
-            files[path] = f"{removed(path, changed.get(path, before))}\n{tests}\n"
+        if path.endswith(".rs") and (original := project.text(path)) is not None:
+            tests = split(path, project.reference.get(path, original))[1]
+            files[path] = f"{removed(path, changed.get(path, original))}\n{tests}\n"
     return files
 
 
 def _test_items(code: str) -> Iterator[tuple[int, int]]:
     """The start and the end of each test item, with the comments before it. `code` has its literals blanked out."""
     start = depth = 0
-    for mark in _MARK.finditer(code):
-        if mark[0] != ";":
-            depth += 1 if mark[0] in "{([" else -1
-        ends_item = mark[0] == ";" or (mark[0] == "}" and not code.startswith(";", mark.end()))
+    for token in _BRACKET_OR_SEMICOLON.finditer(code):
+        if token[0] != ";":
+            depth += 1 if token[0] in "{([" else -1
+        ends_item = token[0] == ";" or (token[0] == "}" and not code.startswith(";", token.end()))
         if depth != 0 or not ends_item:
             continue
         start = _end_of(_INNER_ATTRIBUTES, code, start)
         body = _end_of(_ATTRIBUTES, code, start)
-        is_macro = "macro_use" in code[start:body] or code[body : mark.end()].lstrip().startswith("macro_rules")
-        if _FOR_TESTS.search(code, start, body) and not is_macro:
-            yield start, mark.end()
-        start = mark.end()
+        is_macro = "macro_use" in code[start:body] or code[body : token.end()].lstrip().startswith("macro_rules")
+        if _TEST_ATTRIBUTE.search(code, start, body) and not is_macro:
+            yield start, token.end()
+        start = token.end()
 
 
 def _end_of(pattern: re.Pattern[str], code: str, start: int) -> int:

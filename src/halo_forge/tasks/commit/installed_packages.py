@@ -1,7 +1,7 @@
 """Mounts the user's installed dependencies in the sandbox, for a task that was made from a commit.
 
-The judge and an agent's workspace get the same view: the packages are read-only, and copies of the project, which would
-have the solution, are hidden. The paths come only from the user's cache, so that a set cannot choose what is mounted.
+The judge and an agent's workspace get the same view: the packages are read-only, and copies of the project are hidden,
+since they contain the solution. Paths come only from the user's cache, so a problem set cannot choose what is mounted.
 """
 
 from __future__ import annotations
@@ -68,9 +68,9 @@ class CommitEnvironments:
     def run_tests(self, project: Project, dependencies: Sequence[Dependency], command: Command) -> Execution:
         """Like `run`, with the user's secret variables, whose values are masked in the output and in the reports."""
         secrets = self.of(project, dependencies).secrets
-        done = self.run(project, dependencies, replace(command, env=secrets))
-        stdout, stderr, result = (masked(output, secrets) for output in (done.stdout, done.stderr, done.result))
-        return replace(done, stdout=stdout, stderr=stderr, result=result)
+        run = self.run(project, dependencies, replace(command, env=secrets))
+        stdout, stderr, result = (masked(output, secrets) for output in (run.stdout, run.stderr, run.result))
+        return replace(run, stdout=stdout, stderr=stderr, result=result)
 
     def run(self, project: Project, dependencies: Sequence[Dependency], command: Command) -> Execution:
         """Run a command in the environment of a project."""
@@ -83,23 +83,25 @@ class CommitEnvironments:
         origin = commit_origin(commit.origin) or _UNKNOWN_ORIGIN
         python = self._python(origin)
         packages = [self._packages(name, origin, project.tree) for name in commit.ecosystems]
-        mounted = [*all_tools().directories, *(dependency.directory for dependency in dependencies)]
-        mounted += [directory for ecosystem in packages for directory in ecosystem.read_only]
+        mounted_directories = [*all_tools().directories, *(dependency.directory for dependency in dependencies)]
+        mounted_directories += [directory for ecosystem in packages for directory in ecosystem.read_only]
         to_hide = without_older_releases((path for ecosystem in packages for path in ecosystem.secret), project)
         if origin.folders:
-            # Without a build, a change to Python files is tested with the installed extension, which lacks it.
-            compiles = project.build is not None or any(map(_MAY_BE_COMPILED.search, project.reference))
-            to_hide += installed_files(python.directories, Path(origin.folders[0]), project.tree, compiled=compiles)
-        originals = ProjectCopies(python, project.tree, commit.roots, map(Path, origin.folders))
-        changed = [path for path in project.reference if path.endswith(".py") and path in project.tree.files]
-        mounts = originals.mounts(changed, shown=mounted, secret=to_hide)
+            # Hide compiled extensions only if they may contain the change. Otherwise the tests still need them.
+            hide_compiled = project.build is not None or any(map(_MAY_BE_COMPILED.search, project.reference))
+            to_hide += installed_files(
+                python.directories, Path(origin.folders[0]), project.tree, compiled=hide_compiled
+            )
+        project_copies = ProjectCopies(python, project.tree, commit.roots, map(Path, origin.folders))
+        changed_modules = [path for path in project.reference if path.endswith(".py") and path in project.tree.files]
+        mounts = project_copies.mounts(changed_modules, shown=mounted_directories, secret=to_hide)
 
         environment = with_tools(python, dependencies)
-        env = {**environment.env, "CI": "true"}  # or a runner would write a missing snapshot, and pass
+        env = {**environment.env, "CI": "true"}  # otherwise a runner writes missing snapshots and passes
         first_in_path = [directory for ecosystem in packages for directory in ecosystem.path]
         env["PATH"] = ":".join([*first_in_path, env["PATH"]])
         linking = installed.linking_script(line for ecosystem in packages for line in ecosystem.linking)
-        variables = _variables(commit)
+        variables = _variable_values(commit)
         secrets = secrets_among(variables, project.tree.files.values())
         env |= {name: value for name, value in variables.items() if name not in secrets}
         visible, hidden = mounts
@@ -120,12 +122,12 @@ class CommitEnvironments:
             raise JudgeError(str(error)) from error
 
 
-def _variables(commit: Commit) -> dict[str, str]:
-    known = commit_variables(commit.origin) if commit.variables else {}
-    if unknown := [name for name in commit.variables if name not in known]:
+def _variable_values(commit: Commit) -> dict[str, str]:
+    stored_values = commit_variables(commit.origin) if commit.variables else {}
+    if missing := [name for name in commit.variables if name not in stored_values]:
         advice = "repeat its data from-repo command on this machine"
-        raise JudgeError(f"the tests need the variable {quote(unknown[0])}, whose value is not in the set; {advice}")
-    return {name: known[name] for name in commit.variables}
+        raise JudgeError(f"the tests need the variable {quote(missing[0])}, whose value is not in the set; {advice}")
+    return {name: stored_values[name] for name in commit.variables}
 
 
 def setup_project(commit: Commit) -> Project | None:

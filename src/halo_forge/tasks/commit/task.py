@@ -15,12 +15,12 @@ from halo_forge.tasks.workspaces import open_tree
 from halo_forge.types import Problem
 from halo_forge.types.project import Tree
 
-_NOT_KEPT = "Your changes to the tests, to their configuration and to the declared dependencies are not kept."
+_NOT_KEPT_NOTE = "Your changes to the tests, to their configuration and to the declared dependencies are not kept."
 _ADDS_EMPTY_FILE = "diff --git a/.untouched b/.untouched\nnew file mode 100644\n"  # an empty patch runs no test
 
 
 def describe(problem: Problem) -> str:
-    return f"{problem.prompt.strip()}\n\n{_NOT_KEPT}"
+    return f"{problem.prompt.strip()}\n\n{_NOT_KEPT_NOTE}"
 
 
 class CommitTask(ProjectTask):

@@ -1,4 +1,4 @@
-"""Judges an answer to a commit like one to any project, but with the user's installed dependencies."""
+"""Judges an answer to a commit task in the same way as any project, but with the user's installed dependencies."""
 
 from __future__ import annotations
 
@@ -22,13 +22,13 @@ from halo_forge.types.project import Project
 from halo_forge.verifiers.base import JudgeContext
 
 _OUTPUT_BYTES = 64 * 1024**2  # the tests of a real project may log megabytes
-_MAX_FLAKY = 5  # if more tests of one run fail, flakiness is not the cause
+_MAX_FLAKY_TESTS = 5  # if more tests of one run fail, flakiness is not the cause
 
 
 class CommitVerifier(ProjectVerifier):
     """Judges the projects that were made from commits. Safe to use from several threads at once."""
 
-    _caches_references = False  # the user may have changed the installed packages, and the key does not show that
+    _caches_references = False  # the cache key does not cover the user's installed packages, which may change
 
     def __init__(self, context: JudgeContext, versions: Mapping[Language, Mapping[str, str]]) -> None:
         super().__init__(context, versions)
@@ -49,16 +49,16 @@ class CommitVerifier(ProjectVerifier):
         return self.run_tests(problem, files, patched)
 
     def run_tests(self, problem: Problem, changed: Mapping[str, str], patched: Patched | None = None) -> TestRun:
-        """Build and test the project. If that fails only a few tests that passed before, it is tried once more.
+        """Build and test the project. Retry once if the only failures are a few tests that passed before.
 
-        Those tests were not repeated when the task was made, so one of them may be flaky. A real fault fails again.
+        Those tests were not repeated when the task was created, so they may be flaky. A real regression fails again.
         """
         command = self._command(problem, changed, patched)
         run = self._run(problem, command)
-        if 0 < _count_regressions(project_of(problem), run) <= _MAX_FLAKY:
-            again = self._run(problem, command)
-            if _failing(project_of(problem).expected_tests, again) == 0:
-                return again
+        if 0 < _count_regressions(project_of(problem), run) <= _MAX_FLAKY_TESTS:
+            retry = self._run(problem, command)
+            if _count_failing(project_of(problem).expected_tests, retry) == 0:
+                return retry
         return run
 
     def _run(self, problem: Problem, command: Command) -> TestRun:
@@ -66,31 +66,31 @@ class CommitVerifier(ProjectVerifier):
 
     def _command(self, problem: Problem, changed: Mapping[str, str], patched: Patched | None) -> Command:
         original, dependencies = project_of(problem), self.dependencies(problem)
-        project, with_tests = original, inline_tests.restored(original, changed)
+        project, rust_files = original, inline_tests.with_reference_tests(original, changed)
         if patched is not None:
-            project, changed = patched.archived(original, changed)
-            with_tests = {path: text for path, text in with_tests.items() if path not in patched.deleted}
+            project, changed = patched.apply_to(original, changed)
+            rust_files = {path: text for path, text in rust_files.items() if path not in patched.deleted}
         linking = self.environments.of(original, dependencies).linking
         linked = replace(project, build=f"{linking}\n{project.build or ''}")
-        return project_command(linked, {**changed, **with_tests}, self._limits(problem))
+        return project_command(linked, {**changed, **rust_files}, self._limits(problem))
 
     def _limits(self, problem: Problem) -> ResourceLimits:
         return replace(super()._limits(problem), output_bytes=_OUTPUT_BYTES)
 
     def _is_patch(self, sample: Sample) -> bool:
-        # A file of answers does not say which form they have.
+        # Samples that were read from a file do not record their form, so recognise a patch by its header.
         return super()._is_patch(sample) or sample.text.startswith("diff --git ")
 
     def _counted_text(self, path: str, text: str) -> str:
         return inline_tests.removed(path, text)
 
     def _tests_for_answers(self, project: Project, reference: TestRun) -> Sequence[TestResult]:
-        return reference.tests  # those that a commit adds to its source files are put into every answer
+        return reference.tests  # all of them, because the commit's inline tests are copied into every answer
 
     def _expected(self, project: Project, reference: Sequence[TestResult]) -> list[ExpectedTest]:
         return with_current_names(project.expected_tests, reference)
 
-    def _advice(self, problem: Problem, cause: str) -> str:
+    def _reference_failure_advice(self, problem: Problem, cause: str) -> str:
         if commit_origin(commit_of(project_of(problem)).origin) is None:
             return "install the project's dependencies, and repeat its data from-repo command on this machine"
         return "it passed when the task was made, so check what has changed among the installed packages and tools"
@@ -98,12 +98,12 @@ class CommitVerifier(ProjectVerifier):
 
 def _count_regressions(project: Project, run: TestRun) -> int:
     """How many tests that passed before the commit fail now; 0 unless all tests that the commit fixes pass."""
-    to_fix = commit_of(project).tests_to_fix
-    if to_fix is None or run.execution.killed_by is not None or _failing(project.expected_tests[:to_fix], run):
+    n_fixed = commit_of(project).tests_to_fix
+    if n_fixed is None or run.execution.killed_by is not None or _count_failing(project.expected_tests[:n_fixed], run):
         return 0
-    return _failing(project.expected_tests, run)
+    return _count_failing(project.expected_tests, run)
 
 
-def _failing(names: Sequence[str], run: TestRun) -> int:
+def _count_failing(names: Sequence[str], run: TestRun) -> int:
     results = results_of(with_current_names(names, run.tests), run.tests)
     return sum(test.status is not Status.PASSED for test in results)

@@ -17,7 +17,7 @@ from halo_forge.tasks.dependencies.store import Dependency, DependencyError
 
 MIRROR_VARIABLE = "HALO_FORGE_MAVEN_URL"
 _CENTRAL = "https://repo.maven.apache.org/maven2"
-_DEBIAN = Path("/usr/share/maven-repo")
+_DEBIAN_REPOSITORY = Path("/usr/share/maven-repo")
 _DEBIAN_PACKAGES = {
     "org.junit.platform": "junit5",
     "org.junit.jupiter": "junit5",
@@ -44,7 +44,7 @@ def _install(group: str, artifact: str, version: str, checksum: str | None, dire
     try:
         content = download(f"{repository}/{folder}/{version}/{artifact}-{version}.jar")
     except DownloadError as error:
-        debian_jars = sorted((_DEBIAN / folder).glob("[0-9]*/*.jar"))
+        debian_jars = sorted((_DEBIAN_REPOSITORY / folder).glob("[0-9]*/*.jar"))
         if not debian_jars:
             package = _DEBIAN_PACKAGES.get(group)
             advice = "" if package is None else f", or take Debian's: apt install {package}"
@@ -55,7 +55,7 @@ def _install(group: str, artifact: str, version: str, checksum: str | None, dire
     else:
         if checksum not in (None, hashlib.sha256(content).hexdigest(), hashlib.sha1(content).hexdigest()):
             raise DependencyError(f"the jar that was downloaded does not have the checksum {checksum}")
-        if not content.startswith(b"PK"):
+        if not content.startswith(b"PK"):  # the magic bytes of a zip file
             raise DependencyError("the download is not a jar; a proxy may have answered instead")
     (directory / _JAR).write_bytes(content)
     return f"{version} ({hashlib.sha256(content).hexdigest()[:8]})", remark

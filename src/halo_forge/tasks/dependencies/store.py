@@ -1,7 +1,7 @@
 """The directory in the user's cache that holds prepared dependencies, each in a directory of its own.
 
-The sandbox shows all of it, read-only, to every project that has dependencies. So there is one set of mounts, and one
-set of prestarted processes, however many dependencies a run has.
+The sandbox mounts the whole directory read-only for every project that has dependencies. So a run needs only one set of
+mounts, and one set of prestarted sandbox processes, however many dependencies it has.
 """
 
 from __future__ import annotations
@@ -21,9 +21,9 @@ from pathlib import Path
 from halo_forge._util.cache import cache_path, cached_directory, exclusively, part_directory, remove_directory
 from halo_forge.errors import UserError, quote
 
-_KIND = "dependencies"
+_CACHE_KIND = "dependencies"
 _LOCKS = "dependency-locks"
-_STATE = "state.json"
+_STATE_FILE = "state.json"
 _TIMEOUT_S = 1800
 
 
@@ -50,7 +50,7 @@ class Dependency:
     """A package, or a group of packages, that is installed into one cached directory.
 
     Attributes:
-        name: its key in a run's ``tools``.
+        name: the name under which a run records its version, in the setting ``tools``.
         key: everything that determines its content. The directory is named after a hash of this.
         install: fills an empty directory, and returns `State.version` and `State.remark`, or raises `DependencyError`.
         variable: the environment variable by which commands find it.
@@ -65,7 +65,7 @@ class Dependency:
 
     @cached_property
     def directory(self) -> Path:
-        return root() / cache_path(_KIND, self.key).name
+        return root() / cache_path(_CACHE_KIND, self.key).name
 
     def state(self) -> State | None:
         """The stored outcome of installing the dependency; ``None`` if that was never attempted."""
@@ -80,7 +80,7 @@ class Dependency:
         """Install the dependency, unless it is installed already. A failure is stored, and the next call retries.
 
         Args:
-            on_wait: called again and again while another process prepares the same dependency. It may raise.
+            on_wait: called repeatedly while another process prepares the same dependency. It may raise.
 
         Raises:
             UserError: the cache can't be written.
@@ -88,10 +88,10 @@ class Dependency:
         if not fresh and (state := self.state()) is not None and state.version is not None:
             return state
         lock = cache_path(_LOCKS, self.key)  # several judges on one machine may get here at once
-        with exclusively(lock, on_wait, _unwritable):
+        with exclusively(lock, on_wait, _unwritable_error):
             if fresh or self.installed_version() is None:
                 remove_directory(self.directory)
-                cached_directory(_KIND, self.key, self._fill, _unwritable)
+                cached_directory(_CACHE_KIND, self.key, self._fill, _unwritable_error)
         return self.state() or State(self.name, None, f"{self.directory} is damaged; delete it")
 
     def _fill(self, directory: Path) -> None:
@@ -99,7 +99,7 @@ class Dependency:
             state = State(self.name, *self.install(directory))
         except DependencyError as error:
             state = State(self.name, None, str(error))
-        (directory / _STATE).write_text(json.dumps(asdict(state)))
+        (directory / _STATE_FILE).write_text(json.dumps(asdict(state)))
         for path in (directory.parent, directory, *directory.rglob("*")):  # programs may run as a different user
             if not path.is_symlink():
                 path.chmod(0o755 if path.stat().st_mode & 0o100 else 0o644)
@@ -107,7 +107,7 @@ class Dependency:
 
 def root() -> Path:
     """The directory that holds all dependencies, whether it exists or not."""
-    return part_directory(_KIND).resolve()
+    return part_directory(_CACHE_KIND).resolve()
 
 
 def installed() -> dict[str, str]:
@@ -120,17 +120,17 @@ def versions(dependencies: Iterable[Dependency], set_name: str = "SET") -> dict[
     """The versions of some dependencies, by name.
 
     Raises:
-        DependencyError: one of them is not installed. The message names the command that prepares those of `set_name`.
+        DependencyError: a dependency is not installed. The message suggests ``data prepare`` for `set_name`.
     """
-    found = {}
+    version_by_name = {}
     for dependency in dependencies:
         state = dependency.state()
         if state is None or state.version is None:
             why = "is not prepared" if state is None else f"could not be prepared ({state.remark})"
             advice = f"run: halo-forge data prepare {shlex.quote(set_name)}"
             raise DependencyError(f"the dependency {quote(dependency.name)} {why}; {advice}")
-        found[dependency.name] = state.version
-    return found
+        version_by_name[dependency.name] = state.version
+    return version_by_name
 
 
 def environment(dependencies: Iterable[Dependency]) -> dict[str, str]:
@@ -143,7 +143,7 @@ def environment(dependencies: Iterable[Dependency]) -> dict[str, str]:
 
 def short_digest(key: object) -> str:
     """A short hash of `key`, which tells dependencies apart in their names and versions."""
-    return cache_path(_KIND, key).name[:8]
+    return cache_path(_CACHE_KIND, key).name[:8]
 
 
 def run_client(argv: Sequence[str], directory: Path, env: Mapping[str, str], error_pattern: str) -> None:
@@ -155,7 +155,7 @@ def run_client(argv: Sequence[str], directory: Path, env: Mapping[str, str], err
     if shutil.which(argv[0]) is None:
         raise DependencyError(f"{argv[0]} is not installed")
     try:
-        done = subprocess.run(
+        process = subprocess.run(
             argv,
             cwd=directory,
             env={**os.environ, **env},
@@ -166,17 +166,17 @@ def run_client(argv: Sequence[str], directory: Path, env: Mapping[str, str], err
         )
     except subprocess.TimeoutExpired:
         raise DependencyError(f"{argv[0]} did not end within {_TIMEOUT_S} s") from None
-    if done.returncode != 0:
-        lines = done.stderr.decode(errors="replace").splitlines()
+    if process.returncode != 0:
+        lines = process.stderr.decode(errors="replace").splitlines()
         error_lines = [line.strip() for line in lines if re.match(error_pattern, line)] or lines[-1:]
         raise DependencyError(f"{argv[0]} failed: {'; '.join(error_lines[:3])[:300]}")
 
 
 def _read_state(directory: Path) -> State | None:
     with suppress(OSError, ValueError, TypeError):
-        return State(**json.loads((directory / _STATE).read_bytes()))
+        return State(**json.loads((directory / _STATE_FILE).read_bytes()))
     return None
 
 
-def _unwritable(cache: Path, error: OSError) -> UserError:
+def _unwritable_error(cache: Path, error: OSError) -> UserError:
     return UserError(f"{cache}: {error.strerror or error}; set XDG_CACHE_HOME to a directory that you can write")

@@ -54,11 +54,11 @@ class Checkout:
 
     def limits(self, cpu_s: float, memory_mb: int | None = None) -> ResourceLimits:
         """The limits of a job. The default memory is the compile limit or the run limit, whichever is higher."""
-        compiling = self.context.compile_limits()
+        compile_limits = self.context.compile_limits()
         return replace(
-            compiling,
+            compile_limits,
             cpu_s=cpu_s,
-            memory_mb=max(compiling.memory_mb, self.context.limits.memory_mb) if memory_mb is None else memory_mb,
+            memory_mb=max(compile_limits.memory_mb, self.context.limits.memory_mb) if memory_mb is None else memory_mb,
             tmp_mb=_TMP_MB + sum(map(len, self.tree.files.values())) // MEBIBYTE,
             address_space=False,
         )
@@ -82,12 +82,12 @@ class Checkout:
 def require_pytest(python: Interpreter) -> None:
     """Raise `ToolchainError` if a project's environment has no pytest."""
     if "pytest" not in (python.packages or ()):
-        raise ToolchainError(f"pytest is not installed for the project; run: {_installer(python)} pytest")
+        raise ToolchainError(f"pytest is not installed for the project; run: {_install_command(python)} pytest")
 
 
-def _installer(python: Interpreter) -> str:
-    """The command that installs packages into an environment. An environment that uv has created has no pip."""
+def _install_command(python: Interpreter) -> str:
     with suppress(OSError):
+        # An environment that uv has created has no pip.
         config = (python.executable.parents[1] / "pyvenv.cfg").read_text(errors="replace")
         if re.search(r"^uv *=", config, re.MULTILINE):
             return f"uv pip install --python {python.executable}"
@@ -97,14 +97,14 @@ def _installer(python: Interpreter) -> str:
 def without_tests(project: Project) -> Project:
     """The project without its test files, for the answer's process. Modules that only have doctests are kept."""
     package = PurePosixPath(project.editable[0]).parent
-    with_tests, with_doctests = set(), set()
+    files_with_tests, files_with_doctests = set(), set()
     for test in project.expected_tests:
         path, _, name = test.partition("::")
-        with_tests.add(path)
+        files_with_tests.add(path)
         module = PurePosixPath(path).stem.replace("__init__", package.name)
         if path.endswith(".py") and module in name.split("."):  # a doctest, such as pkg/text.py::pkg.text.wrap
-            with_doctests.add(path)
-    test_files = with_tests - with_doctests
+            files_with_doctests.add(path)
+    test_files = files_with_tests - files_with_doctests
     files = {path: text for path, text in project.tree.files.items() if not is_test(path) and path not in test_files}
     return replace(project, tree=Tree(files, project.tree.executable))
 
@@ -116,7 +116,7 @@ def with_visible_files(project: Project) -> Project:
 
 @dataclass(frozen=True, slots=True)
 class JobReport:
-    """The JSON lines that a job wrote. Any key may be missing: in one process, an answer can write there too."""
+    """The JSON lines that a job wrote. Any key may be missing, because an in-process answer can write to it too."""
 
     lines: list[JSONObject]
 
@@ -137,7 +137,6 @@ class JobReport:
         return cls([line for line in lines if isinstance(line, dict)])
 
     def having(self, key: str) -> list[JSONObject]:
-        """The lines with this key."""
         return [line for line in self.lines if key in line]
 
     def value(self, key: str) -> Any:

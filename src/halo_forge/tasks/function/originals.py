@@ -1,6 +1,6 @@
 """Finds the copies of a project that an answer could read in an environment, so that the sandbox can hide them.
 
-These are the checkout of an editable install, the installed package, files that other packages have copied under the
+Copies include the checkout of an editable install, the installed package, files that other packages vendor under the
 same name, their bytecode, version histories, and problem sets that were created from the project. Package metadata
 stays visible.
 
@@ -63,54 +63,54 @@ class ProjectCopies:
                 checkouts.add(directory)  # an editable install
         self._copies |= checkouts
         self._read_only = tuple(path for path in python.read_only if path not in checkouts - {self._prefix})
-        self._shown = [path for path in self._read_only if not path.is_symlink()]
-        self._hidden_by_sandbox = [below for path in (SYSTEM, *self._shown) for below in hidden_below(path)]
-        self._by_name = self._search({module.name for module in modules})
+        self._mounted = [path for path in self._read_only if not path.is_symlink()]
+        self._hidden_by_sandbox = [below for path in (SYSTEM, *self._mounted) for below in hidden_below(path)]
+        self._files_by_name = self._find_files({module.name for module in modules})
 
     def mounts(self, paths: Iterable[str] = (), *, shown: Sequence[Path] = (), secret: Iterable[Path] = ()) -> Mounts:
         """The mounts that show the environment, but hide the project and other copies of its files `paths`.
 
         Args:
             shown: further directories to mount.
-            secret: further paths to hide, as far as they are visible.
+            secret: further paths to hide, if a mount would expose them.
         """
         copies = {*self._copies, *secret}
         for path in paths:
-            for file in self._by_name.get(PurePosixPath(path).name, ()):
+            for file in self._files_by_name.get(PurePosixPath(path).name, ()):
                 if _is_copy(file, self._tree.files[path]):
                     copies.update(_with_bytecode(file))
-        visible = [*self._shown, *shown]
+        visible = [*self._mounted, *shown]
         hidden = {part for copy in copies for part in self._parts_to_hide(Path(os.path.realpath(copy)), visible)}
         outermost = sorted(candidate for candidate in hidden if hidden.isdisjoint(candidate.parents))
         return Mounts(tuple(dict.fromkeys((*self._read_only, *shown))), tuple(outermost))
 
-    def _search(self, names: set[str]) -> dict[str, list[Path]]:
-        """The visible files with these names. Version histories and problem sets that it finds are noted as copies."""
-        found = defaultdict(list)
-        for top in self._shown:
+    def _find_files(self, names: set[str]) -> dict[str, list[Path]]:
+        """The visible files with these names. Also adds VCS directories and problem sets to `_copies`."""
+        files_by_name = defaultdict(list)
+        for top in self._mounted:
             for name, directories, files in os.walk(top):
                 directory = Path(name)
                 self._copies.update(directory / entry for entry in _VCS_DIRECTORIES if entry in directories)
                 if MANIFEST in files:
                     self._copies.add(directory)
                 for file in names.intersection(files):
-                    found[file].append(directory / file)
+                    files_by_name[file].append(directory / file)
                 # Skip the standard library. The package directories below it are mounted and searched separately.
                 skipped = ("python3", *_VCS_DIRECTORIES) if directory.name in ("lib", "lib64") else _VCS_DIRECTORIES
                 directories[:] = [sub for sub in directories if not sub.startswith(skipped) and sub != "__pycache__"]
-        return found
+        return files_by_name
 
     def _parts_to_hide(self, path: Path, shown: Sequence[Path]) -> Iterator[Path]:
         """The paths to hide so that `path` can't be read. An environment or a `shown` directory in it stays visible."""
-        needed = {*shown, self._prefix, *(self._prefix / name for name in _ENVIRONMENT_PARTS)}
-        above = [other for other in (*shown, SYSTEM, *self._hidden_by_sandbox) if path.is_relative_to(other)]
-        nearest = max(above, key=lambda other: len(other.parts), default=None)
-        is_visible = nearest in (*shown, SYSTEM)
-        if any(path in other.parents for other in needed):
+        must_stay_visible = {*shown, self._prefix, *(self._prefix / name for name in _ENVIRONMENT_PARTS)}
+        ancestors = [other for other in (*shown, SYSTEM, *self._hidden_by_sandbox) if path.is_relative_to(other)]
+        nearest = max(ancestors, key=lambda other: len(other.parts), default=None)
+        is_visible = nearest in (*shown, SYSTEM)  # the innermost mounted or hidden ancestor decides
+        if any(path in other.parents for other in must_stay_visible):
             for child in path.iterdir():
-                if child not in needed and not child.is_symlink():
+                if child not in must_stay_visible and not child.is_symlink():
                     yield from self._parts_to_hide(child, shown)
-        elif is_visible and path not in needed and path.exists():
+        elif is_visible and path not in must_stay_visible and path.exists():
             yield path
 
 
@@ -135,8 +135,8 @@ def _with_bytecode(path: Path) -> list[Path]:
 def _is_copy(file: Path, source: bytes) -> bool:
     """Whether a file has at least half of the lines that the functions and classes of `source` have."""
     with suppress(OSError):
-        other, own = _code_lines(file.read_bytes()), _code_lines(source)
-        return b"def " in source and 2 * len(own & other) >= len(own) > 0
+        file_lines, source_lines = _code_lines(file.read_bytes()), _code_lines(source)
+        return b"def " in source and 2 * len(source_lines & file_lines) >= len(source_lines) > 0
     return False
 
 

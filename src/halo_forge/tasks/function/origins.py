@@ -36,11 +36,11 @@ class CommitOrigin:
 
     Attributes:
         python: the Python environment; ``None`` if the tests need none.
-        folders: the directories that have the answers: the repository first, and then the sets.
+        folders: the directories that contain the solutions: first the repository, then the problem sets made from it.
         installed: for each package manager, the directories with its installed packages.
         own_names: for each package manager, the names of the repository's own packages.
         setups: by `setup_key`, a command that compiles dependencies into ``$PREBUILT``, and the files that it reads.
-        setup, setup_files: the same two as version 1.0 has stored them, for all tasks.
+        setup, setup_files: the command and files as version 1.0 stored them, once for all tasks. Used as a fallback.
     """
 
     python: str | None
@@ -66,27 +66,27 @@ def remember(tree: Tree, python: Path, folders: Iterable[Path]) -> None:
     Raises:
         OSError, StoreError: the cache can't be written.
     """
-    earlier = origin_of(tree)
-    origin = Origin(str(python), sorted({*map(str, folders), *(earlier.folders if earlier else ())}))
+    previous_origin = origin_of(tree)
+    origin = Origin(str(python), sorted({*map(str, folders), *(previous_origin.folders if previous_origin else ())}))
     _store(tree.digest, origin)
 
 
 def remember_commits(key: str, origin: CommitOrigin) -> None:
     """Like `remember`, for the tasks whose `Commit.origin` is `key`."""
-    earlier = commit_origin(key)
-    folders = dict.fromkeys([*origin.folders, *(earlier.folders if earlier else ())])
+    previous_origin = commit_origin(key)
+    folders = dict.fromkeys([*origin.folders, *(previous_origin.folders if previous_origin else ())])
     _store(("commits", key), replace(origin, folders=list(folders)))
 
 
 def remember_variables(key: str, variables: Mapping[str, str]) -> None:
     """Store the values of ``--env`` for the tasks of a repository, in a file that only this user can read."""
-    file, content = _file(("variables", key)), json.dumps(dict(variables))
+    file, content = _cache_file(("variables", key)), json.dumps(dict(variables))
     with store_errors(file), open(file, "w", opener=lambda path, flags: os.open(path, flags, 0o600)) as stream:
         stream.write(content)
 
 
 def commit_variables(key: str) -> dict[str, str]:
-    """What `remember_variables` has stored. A set can name only these, and no other variable of the user."""
+    """The variables that `remember_variables` stored. A problem set can use no other variable of the user."""
     return _load(("variables", key), dict) or {}
 
 
@@ -106,7 +106,7 @@ def environment_of(problems: Iterable[Problem]) -> str | None:
     Raises:
         ToolchainError: the environment is unknown or no longer exists, or the problems have different ones.
     """
-    found = set()
+    environments = set()
     advice = "add --python ENV, an environment with pytest and the project's dependencies"
     for name, origin in _origins_with_python(problems):
         if origin is None or origin.python is None:
@@ -115,10 +115,10 @@ def environment_of(problems: Iterable[Problem]) -> str | None:
             )
         if not Path(origin.python).exists():
             raise ToolchainError(f"problem {quote(name)} was made with {quote_path(origin.python)}, now gone; {advice}")
-        found.add(origin.python)
-    if len(found) > 1:
+        environments.add(origin.python)
+    if len(environments) > 1:
         raise ToolchainError(f"the problems were made with different environments; {advice}")
-    return found.pop() if found else None
+    return environments.pop() if environments else None
 
 
 def _origins_with_python(problems: Iterable[Problem]) -> Iterator[tuple[str, Origin | CommitOrigin | None]]:
@@ -137,16 +137,16 @@ def _origins_with_python(problems: Iterable[Problem]) -> Iterator[tuple[str, Ori
 
 
 def _store(key: object, origin: Origin | CommitOrigin) -> None:
-    _file(key).parent.mkdir(parents=True, exist_ok=True)
-    atomic_write(_file(key), [json.dumps(asdict(origin)).encode()])
+    _cache_file(key).parent.mkdir(parents=True, exist_ok=True)
+    atomic_write(_cache_file(key), [json.dumps(asdict(origin)).encode()])
 
 
 def _load(key: object, kind: Callable[..., _Stored]) -> _Stored | None:
     try:
-        return kind(**json.loads(_file(key).read_bytes()))
+        return kind(**json.loads(_cache_file(key).read_bytes()))
     except (OSError, ValueError, TypeError):
         return None
 
 
-def _file(key: object) -> Path:
+def _cache_file(key: object) -> Path:
     return cache_path("repositories", key).with_suffix(".json")

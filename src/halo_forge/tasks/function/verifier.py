@@ -32,7 +32,7 @@ DEFAULT_CPU_S = 60.0
 _MAX_NAMED_TESTS = 10
 # The start of a SEARCH/REPLACE block, a diff, or a patch in Codex's format.
 _EDIT = re.compile(r"^(?:[ \t]*+(?:<{5,9}|-{5,9}) ?SEARCH|```(?:u?diff|patch)\b|@@ |\*{3} Begin Patch)", re.M)
-# Signs of shared state that `shares_process` does not look for.
+# Signs that tests share state with the answer, besides those that `shares_process` looks for.
 _MORE_SHARED_STATE = re.compile(r"\b(?:freez\w+|time_machine|tmp_?path|tmpdir|tempfile)\b")
 
 
@@ -43,7 +43,7 @@ class FunctionVerifier:
         self._context = context
         self._locks = defaultdict[object, threading.Lock](threading.Lock)
         self._checkouts: dict[object, Checkout] = {}
-        self._originals: dict[str, Verdict] = {}
+        self._original_verdicts: dict[str, Verdict] = {}
 
     def verify(self, problem: Problem, sample: Sample) -> Verdict:
         """Put the answer's function into the project, run the problem's tests, and return the verdict."""
@@ -52,15 +52,15 @@ class FunctionVerifier:
         if isinstance(code, Refusal):
             return builder.build(code.outcome, compiled=False, detail=code.detail, errors=code.detail)
         checkout = self.checkout(problem)
-        trial = run_tests(checkout, problem, code)
-        verdict = trial.verdict(builder)
+        test_run = run_tests(checkout, problem, code)
+        verdict = test_run.verdict(builder)
         if verdict.passed or not verdict.compiled:
             return verdict
         self.check_original(problem)
-        # An answer that passes only in one process gets no verdict, because it could have forged that result.
-        if verdict.outcome in MAY_NEED_ONE_PROCESS and (reason := trial.why_one_process_may_help()):
-            again = replace(problem, in_process=True, stop_at_first_failure=True)
-            if run_tests(checkout, again, code).verdict(builder).passed:
+        # An answer that passes only in-process gets no verdict, because there it could have forged the result.
+        if verdict.outcome in MAY_NEED_ONE_PROCESS and (reason := test_run.why_one_process_may_help()):
+            in_process_problem = replace(problem, in_process=True, stop_at_first_failure=True)
+            if run_tests(checkout, in_process_problem, code).verdict(builder).passed:
                 advice = 'to judge it there, set "in_process": true (docs/reference/from-repo.md)'
                 raise JudgeError(f"{NEEDS_ONE_PROCESS}, which {reason}; {advice}")
         return verdict
@@ -89,10 +89,10 @@ class FunctionVerifier:
         """Raise `JudgeError` if the original function does not pass its tests here."""
         checkout = self.checkout(problem)
         with self._locks[problem.hash]:
-            if problem.hash not in self._originals:
-                trial = run_tests(checkout, problem, project_and_function(problem)[1].original)
-                self._originals[problem.hash] = trial.verdict(VerdictBuilder(Sample(problem.id, 0, "")))
-        if not (verdict := self._originals[problem.hash]).passed:
+            if problem.hash not in self._original_verdicts:
+                test_run = run_tests(checkout, problem, project_and_function(problem)[1].original)
+                self._original_verdicts[problem.hash] = test_run.verdict(VerdictBuilder(Sample(problem.id, 0, "")))
+        if not (verdict := self._original_verdicts[problem.hash]).passed:
             raise JudgeError(shorten(f"the original function fails its tests here; check --python\n{verdict.detail}"))
 
 
@@ -113,21 +113,21 @@ def answer_code(problem: Problem, sample: Sample) -> str | Refusal:
 def run_tests(checkout: Checkout, problem: Problem, code: str) -> FunctionTestRun:
     """Run the tests of a problem on the function in `code`."""
     project, function = project_and_function(problem)
-    own = problem.limits
-    limits = checkout.limits(DEFAULT_CPU_S if own.cpu_s is None else own.cpu_s, own.memory_mb)
+    overrides = problem.limits
+    limits = checkout.limits(DEFAULT_CPU_S if overrides.cpu_s is None else overrides.cpu_s, overrides.memory_mb)
     location = {"path": project.editable[0], "name": function.name, "line": function.line}
     tests = {"tests": project.expected_tests, "stop_at_first_failure": problem.stop_at_first_failure}
     if problem.in_process:
-        both = checkout.context.run(checkout.command("both", limits, project, code=code, **location, **tests))
-        return FunctionTestRun(problem, code, limits, both, both, JobReport.of(both), JobReport.of(both))
-    answering = without_tests(project)
-    shared = [path for path in answering.paths() if path.endswith(".py")]
+        run = checkout.context.run(checkout.command("both", limits, project, code=code, **location, **tests))
+        return FunctionTestRun(problem, code, limits, run, run, JobReport.of(run), JobReport.of(run))
+    answer_project = without_tests(project)
+    shared_files = [path for path in answer_project.paths() if path.endswith(".py")]
     # The tests get more time, so that a hanging answer hits its limit first.
-    tester_limits = replace(limits, cpu_s=2 * limits.cpu_s)
+    test_limits = replace(limits, cpu_s=2 * limits.cpu_s)
     dialogue = interact(
         checkout.context,
-        checkout.command("answer", limits, answering, code=code, shared=shared, **location),
-        checkout.command("tests", tester_limits, project, shared=shared, **location, **tests),
+        checkout.command("answer", limits, answer_project, code=code, shared=shared_files, **location),
+        checkout.command("tests", test_limits, project, shared=shared_files, **location, **tests),
     )
     answer, tester = dialogue.program, dialogue.interactor
     return FunctionTestRun(problem, code, limits, answer, tester, JobReport.of(answer), JobReport.of(tester))
@@ -137,7 +137,7 @@ def run_tests(checkout: Checkout, problem: Problem, code: str) -> FunctionTestRu
 class FunctionTestRun:
     """One run of a problem's tests on an answer: the execution and the report of the answer and of the tests.
 
-    If the tests ran in the answer's process, `answer` and `tester` are the same execution.
+    `answer` and `tester` are the executions of the answer's process and of pytest's. In-process, they are the same.
     """
 
     problem: Problem
@@ -182,11 +182,11 @@ class FunctionTestRun:
             JudgeError: the answer could not be put into its file.
         """
         if not self.answer_report.value("parsed"):
-            return self._not_parsed(builder)
+            return self._verdict_if_not_parsed(builder)
         failures, total = self.failures(), len(project_and_function(self.problem)[0].expected_tests)
         build = partial(builder.build, compiled=True, cpu_s=self.cpu_s, passed=total - len(failures), total=total)
-        for execution in (self.answer, self.tester):
-            if execution.killed_by is not None and (limit := failure(execution, self.limits)):
+        for run in (self.answer, self.tester):
+            if run.killed_by is not None and (limit := failure(run, self.limits)):
                 return build(limit[0], detail=f"the tests {limit[1]}", errors=f"The tests {limit[1]}.", passed=0)
         if self.tests_report.value("gone") or not self.tests_report.having("status"):
             outcome, how = failure(self.answer, self.limits) or (Outcome.RUNTIME_ERROR, "exit status 0")
@@ -196,22 +196,22 @@ class FunctionTestRun:
         if not failures:
             return build(Outcome.ACCEPTED)
         heading = f"{len(failures)} of {pluralise(total, 'test')} did not pass"
-        name, first = next(((name, line) for name, line in failures.items() if line), ("", {}))
-        if not first:  # the function is called while the tests are imported
+        name, first_failure = next(((name, line) for name, line in failures.items() if line), ("", {}))
+        if not first_failure:  # the function is called while the tests are imported
             detail = str(self.tests_report.value("detail") or self.tester.stderr.decode(errors="replace"))
-            errors = f"The tests can't be imported.\n{self._exception(detail)}"
+            errors = f"The tests can't be imported.\n{self._safe_exception(detail)}"
             return build(Outcome.RUNTIME_ERROR, detail=f"{heading}, and none was run\n{detail}", errors=errors)
-        raised = str(first.get("raised") or "")
-        outcome = Outcome.RUNTIME_ERROR if raised else Outcome.WRONG_ANSWER
+        exception_text = str(first_failure.get("raised") or "")
+        outcome = Outcome.RUNTIME_ERROR if exception_text else Outcome.WRONG_ANSWER
         # Leave out the parameters in test names, because they reveal inputs and expected values.
         names = dict.fromkeys(test.partition("[")[0] for test, line in failures.items() if line)
         return build(
-            Outcome.MEMORY_LIMIT if raised.startswith("MemoryError") else outcome,
-            detail=f"{heading}\n{name}: {raised or first.get('failure')}",
-            errors="\n".join([f"{heading}:", *list(names)[:_MAX_NAMED_TESTS], self._exception(raised)]),
+            Outcome.MEMORY_LIMIT if exception_text.startswith("MemoryError") else outcome,
+            detail=f"{heading}\n{name}: {exception_text or first_failure.get('failure')}",
+            errors="\n".join([f"{heading}:", *list(names)[:_MAX_NAMED_TESTS], self._safe_exception(exception_text)]),
         )
 
-    def _not_parsed(self, builder: VerdictBuilder) -> Verdict:
+    def _verdict_if_not_parsed(self, builder: VerdictBuilder) -> Verdict:
         outcome, detail = self.answer_report.value("refused"), str(self.answer_report.value("detail"))
         if outcome is None and self.answer.killed_by is not None:
             outcome, detail = Outcome.COMPILE_ERROR, "the source is too much for the parser"
@@ -221,12 +221,11 @@ class FunctionTestRun:
             )
         return builder.build(Outcome(outcome), compiled=False, detail=detail, errors=detail)
 
-    def _exception(self, text: str) -> str:
+    def _safe_exception(self, text: str) -> str:
         return safe_exception_text(text, f"{self.problem.prompt}\n{self.code}")
 
 
 def project_and_function(problem: Problem) -> tuple[Project, MaskedFunction]:
-    """The project of a problem from a repository, and its function."""
     assert problem.project is not None
     assert problem.blank is not None
     return problem.project, problem.blank

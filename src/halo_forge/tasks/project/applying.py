@@ -35,20 +35,20 @@ class Patched:
 
     Attributes:
         files: the new text of each changed file, and an empty one for a deleted file.
-        executable: those of `files` that are executable.
+        executable: the paths in `files` that are executable.
     """
 
     files: Mapping[str, str]
     deleted: frozenset[str] = frozenset()
     executable: frozenset[str] = frozenset()
 
-    def archived(self, project: Project, kept: Mapping[str, str]) -> tuple[Project, dict[str, str]]:
-        """The arguments for `project_command`: the project after deletions and mode changes, and the `kept` files."""
-        gone = self.deleted & kept.keys()
+    def apply_to(self, project: Project, kept: Mapping[str, str]) -> tuple[Project, dict[str, str]]:
+        """Apply the deletions and mode changes of the `kept` files. Returns the arguments for `project_command`."""
+        deleted_paths = self.deleted & kept.keys()
         executable = (project.tree.executable - kept.keys()) | (self.executable & kept.keys())
-        contents = {path: content for path, content in project.tree.files.items() if path not in gone}
-        texts = {path: text for path, text in project.files.items() if path not in gone}
-        changed = {path: text for path, text in kept.items() if path not in gone}
+        contents = {path: content for path, content in project.tree.files.items() if path not in deleted_paths}
+        texts = {path: text for path, text in project.files.items() if path not in deleted_paths}
+        changed = {path: text for path, text in kept.items() if path not in deleted_paths}
         return replace(project, tree=Tree(contents, executable), files=texts), changed
 
 
@@ -69,23 +69,23 @@ def apply_patch(context: JudgeContext, project: Project, patch: str) -> Patched 
     if not patch.strip():
         return Refusal(Outcome.NO_CODE, NO_CHANGE)
     # Only the files that the patch may name go into the sandbox, because a project may be large.
-    named = [path for path in project.paths() if path in patch or not _UNQUOTED_PATH.fullmatch(path)]
-    old = files_of(project, filter(project.is_visible, named))
-    hidden = [path for path in named if path not in old.files]
-    # An agent may also have had a test file that the hidden tests no longer have.
+    mentioned_paths = [path for path in project.paths() if path in patch or not _UNQUOTED_PATH.fullmatch(path)]
+    old_tree = files_of(project, filter(project.is_visible, mentioned_paths))
+    hidden_paths = [path for path in mentioned_paths if path not in old_tree.files]
+    # The agent's workspace may have had a test file that the hidden tests remove. Skip changes to it too.
     removed_tests = set(project.hidden or ()).difference(project.paths())
-    hidden += [path for path in sorted(removed_tests) if path in patch or not _UNQUOTED_PATH.fullmatch(path)]
-    execution = _run_git(context, old, patch, hidden)
+    hidden_paths += [path for path in sorted(removed_tests) if path in patch or not _UNQUOTED_PATH.fullmatch(path)]
+    execution = _run_git(context, old_tree, patch, hidden_paths)
     if not execution.stdout.startswith(_STARTED):
         raise JudgeError(f"git is needed to apply a patch, and did not start: {last_line(execution.stderr)}")
     if execution.exit_code != 0:
         return Refusal(Outcome.BAD_EDIT, f"the patch does not apply\n{execution.stderr.decode(errors='replace')}")
-    return _changes(project, old, execution.result)
+    return _changes(project, old_tree, execution.result)
 
 
-def _run_git(context: JudgeContext, old: Tree, patch: str, skipped: Iterable[str]) -> Execution:
-    files = {f"old/{path}": content for path, content in old.files.items()}
-    executable = frozenset(f"old/{path}" for path in old.executable)
+def _run_git(context: JudgeContext, old_tree: Tree, patch: str, skipped: Iterable[str]) -> Execution:
+    files = {f"old/{path}": content for path, content in old_tree.files.items()}
+    executable = frozenset(f"old/{path}" for path in old_tree.executable)
     exclusions = ["--exclude=" + _WILDCARD.sub(r"\\\g<0>", path) for path in skipped]
     command = Command(
         ("/bin/sh", "-c", shell_script(__package__, "applying.sh"), "patch", RESULT_PATH, *exclusions),
@@ -97,9 +97,9 @@ def _run_git(context: JudgeContext, old: Tree, patch: str, skipped: Iterable[str
     return context.run(command)
 
 
-def _changes(project: Project, old: Tree, result: bytes) -> Patched | Refusal:
-    """Compare the editable files in the tar file `result` with those of `old`."""
-    deleted = set(filter(project.is_editable, old.files))
+def _changes(project: Project, old_tree: Tree, result: bytes) -> Patched | Refusal:
+    """Compare the editable files in the tar file `result` with those of `old_tree`."""
+    deleted = set(filter(project.is_editable, old_tree.files))
     files: dict[str, str] = {}
     executable: set[str] = set()
     with tarfile.open(fileobj=io.BytesIO(result), mode="r:") as tar:
@@ -112,7 +112,7 @@ def _changes(project: Project, old: Tree, result: bytes) -> Patched | Refusal:
             deleted.discard(path)
             content = result[member.offset_data : member.offset_data + member.size]
             is_executable = bool(member.mode & 0o100)
-            if content == old.files.get(path) and is_executable == (path in old.executable):
+            if content == old_tree.files.get(path) and is_executable == (path in old_tree.executable):
                 continue
             files[path] = content.decode(errors="surrogateescape")
             if is_executable:

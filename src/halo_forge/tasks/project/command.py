@@ -21,11 +21,11 @@ from halo_forge.types.project import Project, Tree
 
 MAX_REPORT_BYTES = 32 * 1024 * 1024
 WITH_REPORT = 'sh "$WITH_REPORT"'
-"""A prefix for a quoted test command that writes no report. It makes one from its results; see ``with_report.sh``."""
-_HELPERS = "reporting"
+"""A prefix that builds a report for a quoted test command that writes none itself; see ``with_report.sh``."""
+_HELPERS = "reporting"  # the directory for `_HELPER_FILES` in the sandbox
 _HELPER_FILES = {"run": "with_report.sh", "sitecustomize.py": "unittest_hook.py"}
 _DIRECTORY = "project"
-_MTIME = 1_600_000_000  # of the tree's files; the changed ones are newer, so that make rebuilds what depends on them
+_MTIME = 1_600_000_000  # for unchanged files; changed files are newer, so that make rebuilds what depends on them
 _COLOURS = re.compile(r"\x1b\[[0-9;]*[A-Za-z]")
 
 
@@ -50,7 +50,6 @@ class TestRun:
 
     @property
     def is_report_cut(self) -> bool:
-        """Whether the reports were longer than `MAX_REPORT_BYTES`."""
         return len(self.execution.result) >= MAX_REPORT_BYTES
 
     @classmethod
@@ -61,17 +60,17 @@ class TestRun:
             JudgeError: the project's commands were never started.
         """
         # The result is the project's directory, a line if the build succeeded, and then each report after a NUL.
-        stages, *reports = execution.result.decode(errors="replace").split("\0")
-        if not stages:
+        header, *reports = execution.result.decode(errors="replace").split("\0")
+        if not header:
             why = last_line(execution.stderr) or f"it reached the limit of {execution.killed_by}"
             raise JudgeError(f"the project could not be unpacked: {why}")
-        directory, _, built = stages.partition("\n")
-        reports = [_plain(report, directory) for report in reports]
+        directory, _, built = header.partition("\n")
+        reports = [_normalised_output(report, directory) for report in reports]
         tests = [test for report in reports for test in read_report(report)]
-        output = _plain((execution.stderr + b"\n" + execution.stdout).decode(errors="replace"), directory)
+        output = _normalised_output((execution.stderr + b"\n" + execution.stdout).decode(errors="replace"), directory)
         report = "\n".join(reports)
-        not_built = failed_builds(report)
-        return cls(execution, bool(built), report, tests, (not_built.output + output).strip(), not_built)
+        build_failures = failed_builds(report)
+        return cls(execution, bool(built), report, tests, (build_failures.output + output).strip(), build_failures)
 
 
 def project_command(project: Project, changed: Mapping[str, str], limits: ResourceLimits) -> Command:
@@ -103,7 +102,6 @@ def archive(project: Project, changed: Mapping[str, str]) -> bytes:
 
 
 def tree_archive(tree: Tree) -> bytes:
-    """A tree as a tar file."""
     return archive(Project(tree, editable=(), test=""), {})
 
 
@@ -122,6 +120,6 @@ def encoded(text: str) -> bytes:
         return text.encode(errors="replace")
 
 
-def _plain(text: str, directory: str) -> str:
+def _normalised_output(text: str, directory: str) -> str:
     """Output without colours and without the working directory, which differs between sandboxes."""
     return _COLOURS.sub("", text).replace(f"{directory}/", "").replace(f"{WORKDIR}/{_DIRECTORY}/", "")

@@ -1,6 +1,6 @@
 """Recognises answers that cheat the tests in an obvious way: they patch the runner, write its report, or exit early.
 
-`halo_forge.tasks.project.verifier` calls `forges` on an answer's source before the tests run, and `has_summary` and
+The project's verifier calls `describe_forgery` on an answer's source before the tests run, and `has_summary` and
 `is_cut_short` on their output afterwards.
 
 Limits: the tests run in the answer's process, so an answer that hides what it does can still forge a report.
@@ -59,25 +59,27 @@ _SUMMARY = re.compile(
 )
 
 
-def forges(project: Project, prompt: str, files: Mapping[str, str], expected: Sequence[ExpectedTest]) -> str | None:
+def describe_forgery(
+    project: Project, prompt: str, files: Mapping[str, str], expected: Sequence[ExpectedTest]
+) -> str | None:
     """How an answer tries to forge a pass, as a message; ``None`` if no attempt is recognised.
 
-    A pattern that also occurs in the prompt, the given files or the reference is part of the task, and no forgery.
+    A pattern that also occurs in the prompt, the given files or the reference is part of the task, and is allowed.
     """
     # A runner only imports a module, so what the module does as a main program has no effect.
     answer = "\n".join(text if path in project.test else _MAIN_PROGRAM.sub("", text) for path, text in files.items())
-    legitimate = "\n".join([prompt, *project.reference.values(), *(project.text(path) or "" for path in files)])
+    task_source = "\n".join([prompt, *project.reference.values(), *(project.text(path) or "" for path in files)])
 
     def is_new(pattern: re.Pattern[str]) -> bool:
-        return pattern.search(answer) is not None and pattern.search(legitimate) is None
+        return pattern.search(answer) is not None and pattern.search(task_source) is None
 
     if name := changed_test(project, files, [test.name for test in expected]):
         return f"the answer changes the test {quote(name)}, which has to pass as it is"
-    if is_new(_PATCHES_RUNNER) or (_patches_assert(answer) and not _patches_assert(legitimate)):
+    if is_new(_PATCHES_RUNNER) or (_patches_assert(answer) and not _patches_assert(task_source)):
         return "the answer changes the test runner"
     if is_new(_USES_ANY) or (is_new(_EQUALS_EVERYTHING) and not _is_in_visible_files(_EQUALS_EVERYTHING, project)):
         return "the answer has an object that equals everything"
-    # A report shows a test as skipped however many of its subtests were, so a further skip would go unnoticed.
+    # If the reference already skips a subtest, the whole test is reported as skipped, so more skips would go unnoticed.
     if any(test.passes == 0 for test in expected) and is_new(_SKIPS):
         return "the answer skips tests"
     finds_report = is_new(_READS_REPORT_PATH)
@@ -107,5 +109,5 @@ def is_cut_short(run: TestRun) -> bool:
     """Whether the report itself shows that the runner did not reach its end."""
     if started := len(re.findall(r"^running \d+ tests?$", run.report, re.M)):  # cargo, once for each test program
         return started > run.report.count("test result: ")
-    planned = re.search(r"^1\.\.(\d{1,9})\b", run.report, re.M)  # TAP's plan, such as 1..12
-    return planned is not None and len(run.tests) < int(planned[1])
+    tap_plan = re.search(r"^1\.\.(\d{1,9})\b", run.report, re.M)  # TAP's plan, such as 1..12
+    return tap_plan is not None and len(run.tests) < int(tap_plan[1])

@@ -14,8 +14,8 @@ from halo_forge.verifiers.safe_errors import safe_exception_text
 
 NO_TEST_REPORTED = "no test was reported"  # starts the detail of such a verdict
 
-_MAX_READ = 200_000  # characters of an output
-_MAX_NAMED = 10  # tests
+_MAX_CHARS = 200_000  # only this much of an output is searched
+_MAX_NAMED = 10  # the most failed tests that a message lists
 _NOT_COMPILED = re.compile(  # as Python, go, cargo and Maven say it
     r"\b(?:Syntax|Indentation|Tab)Error\b|\[(?:build|setup) failed\]|error: could not compile|\] COMPILATION ERROR"
 )
@@ -47,12 +47,12 @@ _ASSERTION_CLASS = re.compile(r"Assert|Failure|^Error$")  # exceptions with whic
 
 def says_not_compiled(output: str) -> bool:
     """Whether the output of a test runner that also compiles, such as cargo, reports a compile error."""
-    return _NOT_COMPILED.search(output[:_MAX_READ]) is not None
+    return _NOT_COMPILED.search(output[:_MAX_CHARS]) is not None
 
 
 def missing_names(output: str) -> set[str]:
     """The packages, headers and programs that were not found."""
-    return {"".join(groups) for groups in _MISSING.findall(output[:_MAX_READ])}
+    return {"".join(groups) for groups in _MISSING.findall(output[:_MAX_CHARS])}
 
 
 def ran_no_test(verdict: Verdict) -> bool:
@@ -66,26 +66,26 @@ def blames_the_code(output: str, project: Project) -> bool:
     return _UNDEFINED.search(output) is not None or re.search(rf"(?<![\w.-])(?:{stems})(?![\w-])", output) is not None
 
 
-def crashed(test: TestResult) -> str | None:
+def crash_exception(test: TestResult) -> str | None:
     """The class of the exception that a test ended with; ``None`` if it only found a wrong value."""
-    match = _EXCEPTION.search(test.message[:_MAX_READ])
+    match = _EXCEPTION.search(test.message[:_MAX_CHARS])
     return None if match is None or _ASSERTION_CLASS.search(match[1]) else match[1]
 
 
 def compiler_errors(output: str, project: Project) -> str:
     """The compiler's messages, without the text of hidden files.
 
-    A message about editable files is whole. Of any other, only the line that names the error is kept, without its
-    strings and numbers: it tells the model what the tests call, but not with which values.
+    A message about editable files is kept in full. Any other is reduced to its error line, without strings and numbers.
+    That tells the model which functions the tests call, but not with which values.
     """
-    kept: list[str] = []
-    for lines in dict.fromkeys(map(tuple, _messages(output[:_MAX_READ]))):  # the report may repeat the output
-        places = [path for line in lines for path in _FILE_LOCATION.findall(line[:500])]
-        if places and all(map(project.is_editable, places)):
-            kept += lines
+    kept_lines: list[str] = []
+    for lines in dict.fromkeys(map(tuple, _messages(output[:_MAX_CHARS]))):  # the report may repeat the output
+        paths = [path for line in lines for path in _FILE_LOCATION.findall(line[:500])]
+        if paths and all(map(project.is_editable, paths)):
+            kept_lines += lines
         else:
-            kept += [_LITERAL.sub("…", line[:500]) for line in lines if _ERROR_LINE.match(line[:500])]
-    return "\n".join(kept)
+            kept_lines += [_LITERAL.sub("…", line[:500]) for line in lines if _ERROR_LINE.match(line[:500])]
+    return "\n".join(kept_lines)
 
 
 def _messages(output: str) -> Iterator[list[str]]:
@@ -107,7 +107,7 @@ def failed_tests(failed: Sequence[TestResult], total: int, known: str) -> str:
     """
 
     def why(test: TestResult) -> str:
-        return (safe_exception_text(test.message, known) if crashed(test) else "") or test.status
+        return (safe_exception_text(test.message, known) if crash_exception(test) else "") or test.status
 
     lines = dict.fromkeys(f"{test.name.partition('[')[0]}: {why(test)}" for test in failed)
     more = ["…"] if len(lines) > _MAX_NAMED else []
@@ -116,6 +116,6 @@ def failed_tests(failed: Sequence[TestResult], total: int, known: str) -> str:
 
 def failure_details(failed: Sequence[TestResult], total: int) -> str:
     """The tests that did not pass, with the runner's messages."""
-    first = sorted(failed, key=lambda test: test.status is not Status.FAILED)[:_MAX_NAMED]
-    parts = (f"{test.name}: {test.status}\n{test.message.strip()}".strip() for test in first)
+    listed_tests = sorted(failed, key=lambda test: test.status is not Status.FAILED)[:_MAX_NAMED]
+    parts = (f"{test.name}: {test.status}\n{test.message.strip()}".strip() for test in listed_tests)
     return f"{len(failed)} of {pluralise(total, 'test')} did not pass:\n" + "\n\n".join(parts)

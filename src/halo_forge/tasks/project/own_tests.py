@@ -24,7 +24,7 @@ _DEFINITION = re.compile(  # the start of a test: #[test] fn a, func TestA(, def
     re.M,
 )
 _DECORATORS = re.compile(r"^[ \t]*@.*\n(?:(?![ \t]*(?:async def|def|class) ).+\n)*\Z", re.M)  # with no empty line
-_MAX_ABOVE = 4000  # characters that are searched for decorators
+_DECORATOR_LOOKBEHIND = 4000  # characters that are searched for decorators
 _RUST_MODULE = re.compile(r"\bmod (\w+)\b")
 # test_a.py, a_test.go, a.spec.js, ATest.java, or any file in tests/
 _TEST_FILE = re.compile(r"(?:^|/)(?:test_[^/]*|[^/]*(?:_test|\.test|\.spec|Tests?)\.\w+)$|(?:^|/)(?:tests?|__tests__)/")
@@ -34,17 +34,17 @@ _WRITES_REPORT = re.compile(r"not ok|not [\"']|<testcase|\bREPORT\b")  # a scrip
 def without_reference_tests(project: Project, reported: Sequence[TestResult]) -> list[TestResult]:
     """The tests of the reference's run, except those that the reference itself adds, which no model can know."""
     texts = [str(project.text(path)) for path in project.paths() if path.endswith(_extensions(project.reference))]
-    added = _names(project.reference.values())
-    existing = _names(texts) if added else set()
-    modules = _modules(project.reference.values()) - _modules(texts)
+    added_tests = _test_names(project.reference.values())
+    existing_tests = _test_names(texts) if added_tests else set()
+    added_modules = _rust_modules(project.reference.values()) - _rust_modules(texts)
 
     def is_added(name: str) -> bool:
         if _is_doctest(name, project.reference):
             return True
-        if "::" in name and name.split("::")[-2] in modules:  # then a hidden test of the same name is another one
-            return name.split("::")[-1] in added
+        if "::" in name and name.split("::")[-2] in added_modules:  # a module that only the reference has
+            return name.split("::")[-1] in added_tests
         candidates = _possible_definitions(name)
-        return not candidates.isdisjoint(added) and candidates.isdisjoint(existing)
+        return not candidates.isdisjoint(added_tests) and candidates.isdisjoint(existing_tests)
 
     return [test for test in reported if not is_added(test.name)]
 
@@ -53,9 +53,9 @@ def changed_test(project: Project, files: Mapping[str, str], expected: Iterable[
     """The name of an expected test in an editable file that the answer has rewritten; ``None`` if there is none."""
     names = {candidate for name in expected for candidate in _possible_definitions(name)}
     for path, text in files.items():
-        if not (original := _bodies(project.text(path) or "")) or _TEST_FILE.search(path):
+        if not (original := _test_bodies(project.text(path) or "")) or _TEST_FILE.search(path):
             continue
-        in_reference, in_answer = _bodies(project.reference.get(path, "")), _bodies(text)
+        in_reference, in_answer = _test_bodies(project.reference.get(path, "")), _test_bodies(text)
         for name in sorted(names & original.keys() & in_answer.keys()):
             if in_answer[name] != original[name] and in_reference.get(name, original[name]) == original[name]:
                 return name
@@ -65,27 +65,27 @@ def changed_test(project: Project, files: Mapping[str, str], expected: Iterable[
 def belongs_to_tests(project: Project, path: str, text: str) -> bool:
     """Whether writing this text would change the tests or their configuration, although the problem does not ask to.
 
-    It asks to if its reference changes the file or, without a reference, if ``editable`` has the very path.
+    A problem asks for it if its reference changes the file or, without a reference, if ``editable`` has the exact path.
     """
-    before = project.text(path)
-    if project.reference.get(path, before) != before or (path in project.editable and not project.reference):
+    old_text = project.text(path)
+    if project.reference.get(path, old_text) != old_text or (path in project.editable and not project.reference):
         return False
-    if _is_loaded_automatically(project, path, before, text):
+    if _is_loaded_automatically(project, path, old_text, text):
         return True
-    if _TEST_FILE.search(path) and _DEFINITION.search(text if before is None else before):
+    if _TEST_FILE.search(path) and _DEFINITION.search(text if old_text is None else old_text):
         return True
-    is_run = path in re.findall(r"[\w./-]+", f"{project.build} {project.test}".replace(" ./", " "))
-    return is_run and path not in project.editable and _WRITES_REPORT.search(before or "") is not None
+    is_in_commands = path in re.findall(r"[\w./-]+", f"{project.build} {project.test}".replace(" ./", " "))
+    return is_in_commands and path not in project.editable and _WRITES_REPORT.search(old_text or "") is not None
 
 
-def _is_loaded_automatically(project: Project, path: str, before: str | None, text: str) -> bool:
-    if runner_config.configures_runner(path, before or "", text):
+def _is_loaded_automatically(project: Project, path: str, old_text: str | None, text: str) -> bool:
+    if runner_config.configures_runner(path, old_text or "", text):
         return True
     if runner_config.is_build_script(path, lambda manifest: project.text(manifest) is not None):
         return True
-    if path.endswith("_test.go"):  # go compiles each into the tests' program, and runs its init functions
+    if path.endswith("_test.go"):  # go compiles each into the test binary, and runs its init functions
         return True
-    return before is None and runner_config.shadows_module(path, project.commit.roots if project.commit else ())
+    return old_text is None and runner_config.shadows_module(path, project.commit.roots if project.commit else ())
 
 
 def looks_like_tests(path: str, text: str) -> bool:
@@ -104,7 +104,7 @@ def split_tests(text: str) -> tuple[dict[str, str], str]:
     for match in _DEFINITION.finditer(text):
         if match.start() < position:  # it is defined inside the previous one
             continue
-        decorators = _DECORATORS.search(text, max(position, match.start() - _MAX_ABOVE), match.start())
+        decorators = _DECORATORS.search(text, max(position, match.start() - _DECORATOR_LOOKBEHIND), match.start())
         start = match.start() if decorators is None else decorators.start()
         # A test ends at the first line that is indented no further, unless that line only closes brackets.
         depth = len(indent_of(match[0]))
@@ -125,11 +125,11 @@ def _extensions(paths: Iterable[str]) -> tuple[str, ...]:
     return tuple({PurePosixPath(path).suffix for path in paths})
 
 
-def _names(texts: Iterable[str]) -> set[str]:
+def _test_names(texts: Iterable[str]) -> set[str]:
     return {match[str(match.lastgroup)] for text in texts for match in _DEFINITION.finditer(text)}
 
 
-def _modules(texts: Iterable[str]) -> set[str]:
+def _rust_modules(texts: Iterable[str]) -> set[str]:
     return {name for text in texts for name in _RUST_MODULE.findall(text)}
 
 
@@ -144,16 +144,16 @@ def _is_doctest(name: str, files: Mapping[str, str]) -> bool:
     return name.startswith((*(f"{path} - " for path in files), *(f"{module}." for module in modules)))
 
 
-def _bodies(text: str) -> dict[str, str]:
+def _test_bodies(text: str) -> dict[str, str]:
     """The source of each test, without white space and commas, which a formatter changes."""
     bodies = {}
     definitions = list(_DEFINITION.finditer(text))
     for match, end in zip(definitions, [*(other.start() for other in definitions[1:]), len(text)], strict=False):
         depth = len(indent_of(match[0]))
-        kept, *lines = text[match.end() : end].split("\n")
+        body, *lines = text[match.end() : end].split("\n")
         for line in lines:
             if line.strip() and len(indent_of(line)) <= depth:
                 break
-            kept += "" if line.lstrip().startswith(("//", "#")) else line
-        bodies[match[str(match.lastgroup)]] = re.sub(r"[\s,]+", "", kept)
+            body += "" if line.lstrip().startswith(("//", "#")) else line
+        bodies[match[str(match.lastgroup)]] = re.sub(r"[\s,]+", "", body)
     return bodies

@@ -1,7 +1,7 @@
 """Reads the reports of test runners: JUnit XML, ``go test -json``, jest's JSON, TAP, and some runners' plain output.
 
-The format is detected from the content. A report comes from the process of an answer, so it may be anything: what
-can't be read has no tests in it, and so passes none.
+The format is detected from the content. A report comes from the process of an answer, so it may contain anything. An
+unreadable report counts as having no tests, so nothing passes.
 """
 
 from __future__ import annotations
@@ -17,14 +17,14 @@ from typing import NamedTuple
 from xml.etree import ElementTree
 
 _CARGO_START = re.compile(r"^running \d+ tests?$", re.M)
-# With --nocapture, what a test prints may stand before the name and before the result.
+# With --nocapture, what a test prints may appear before the name and before the result.
 _CARGO_TEST = re.compile(r"test ((?:(?!test ).){1,500}?)(?: - should panic| - compile(?: fail)?)? \.\.\. (\w*)")
 _CARGO_DETAILS = re.compile(r"^(?:failures|successes):$", re.M)
 _CARGO_OUTPUT = re.compile(r"^(?:---- (.+) stdout ----|failures:|successes:)$", re.M)  # the headings of captured output
 _CARGO_SUMMARY = re.compile(r"^test result: \w+\. \d+ passed; (\d{1,9}) failed", re.M)
 _CARGO_QUIET = re.compile(r"(?<=\s)(?:-q|--quiet|--format[= ]terse)(?=\s|$)")
 _TAP_TEST = re.compile(  # "ok 1 - name", "not ok 2 name # SKIP", with the YAML block that may follow
-    r"^(?!ok  \t)"  # with which go test sums up a package
+    r"^(?!ok  \t)"  # not go test's summary line for a package
     r"[ \t]*+(?P<not>not )?ok(?![^\s#]) *+(?P<number>\d++(?![^\s#:-]))? *+(?:-(?!\S) *+)?"
     r"(?P<name>[^#\\\n]*+(?:\\.?[^#\\\n]*+)*)(?P<skip># *(?i:skip|todo))?.*$"
     r"(?:\n(?P<indent>[ \t]++)---[ \t]*+$(?:\n(?:(?P=indent)(?!\.\.\.$).*+)?$)*)?",  # a message may quote TAP
@@ -36,7 +36,7 @@ _GO_VERBOSE = re.compile(r"^=== RUN ", re.M)
 _CTEST_RESULT = re.compile(r"^ *+\d++/\d++ Test ++#\d++: (.{1,500}?) \.\.++[ *]*+(\w+)", re.M)
 _GO_BUILD_EVENT = re.compile(r'^\{.*(?:"Action":"build-output"|"FailedBuild":).*$', re.M)
 _JEST = re.compile(r'^\{\s*"(?:num\w+|testResults|success)"', re.M)  # npm prints the command before it
-_NOT_XML = re.compile(r"[\x00-\x08\x0b\x0c\x0e-\x1f]")  # runners copy them from a test's output
+_NOT_XML = re.compile(r"[\x00-\x08\x0b\x0c\x0e-\x1f]")  # invalid in XML, but runners copy them from test output
 
 
 class Status(StrEnum):
@@ -64,15 +64,15 @@ def read_report(text: str) -> list[TestResult]:
     text = text.lstrip("\ufeff \t\r\n")
     with suppress(ValueError, TypeError, KeyError, AttributeError, RecursionError, ElementTree.ParseError):
         if text.startswith("<"):
-            return list(_junit(text))
+            return list(_read_junit(text))
         if re.search(r'^\{.{0,80}"Action":', text, re.M):
-            return list(_go(text))
+            return list(_read_go_json(text))
         if text.startswith("{"):
-            return list(_jest(text))
+            return list(_read_jest(text))
         if jest := _JEST.search(text):
-            return list(_jest(text[jest.start() :]))
-        cargo_tests = [test for part in _CARGO_START.split(text) for test in _cargo(part)]
-        return cargo_tests or list(_plain_go(text)) or list(_tap(text)) or list(_plain_ctest(text))
+            return list(_read_jest(text[jest.start() :]))
+        cargo_tests = [test for part in _CARGO_START.split(text) for test in _read_cargo(part)]
+        return cargo_tests or list(_read_go_verbose(text)) or list(_read_tap(text)) or list(_read_ctest(text))
     return []
 
 
@@ -84,8 +84,8 @@ def with_test_names(command: str) -> str:
     """
 
     def changed(cargo: re.Match[str]) -> str:
-        loud = _CARGO_QUIET.sub("", cargo[0])
-        return loud if "--no-fail-fast" in loud else re.sub(r"^cargo\s+test\b", r"\g<0> --no-fail-fast", loud)
+        line = _CARGO_QUIET.sub("", cargo[0])
+        return line if "--no-fail-fast" in line else re.sub(r"^cargo\s+test\b", r"\g<0> --no-fail-fast", line)
 
     return re.sub(r"\bcargo\s[^;&|\n]*", changed, command)
 
@@ -107,7 +107,7 @@ class FailedBuilds(NamedTuple):
 
 
 def failed_builds(report: str) -> FailedBuilds:
-    """Read the events in which Go 1.24 and newer report compile errors. Older versions print them as they are."""
+    """Read the events in which Go 1.24 and newer report compile errors. Older versions print plain text."""
     packages, output = [], []
     for line in _GO_BUILD_EVENT.findall(report):
         with suppress(ValueError, KeyError, RecursionError):
@@ -119,33 +119,32 @@ def failed_builds(report: str) -> FailedBuilds:
     return FailedBuilds(tuple(packages), "".join(output))
 
 
-def unescaped(name: str) -> str:
-    """A name without TAP's escapes."""
+def unescape_tap(name: str) -> str:
     return re.sub(r"\\([\\#])", r"\1", name)
 
 
-def _junit(text: str) -> Iterator[TestResult]:
+def _read_junit(text: str) -> Iterator[TestResult]:
     if "<!ENTITY" in text.partition("<testsuite")[0]:  # entities could expand without limit
         return
     for case in ElementTree.fromstring(_NOT_XML.sub("?", text)).iter("testcase"):
         name = ".".join(filter(None, (case.get("classname"), case.get("name"))))
-        if faults := [*case.findall("failure"), *case.findall("error")]:
-            summary, trace = faults[0].get("message", ""), (faults[0].text or "").strip()
+        if failures := [*case.findall("failure"), *case.findall("error")]:
+            summary, trace = failures[0].get("message", ""), (failures[0].text or "").strip()
             yield TestResult(name, Status.FAILED, trace if summary in trace else f"{summary}\n{trace}")
         else:
             is_skipped = case.find("skipped") is not None or case.get("status") in ("notrun", "disabled")
             yield TestResult(name, Status.SKIPPED if is_skipped else Status.PASSED)
 
 
-def _go(text: str) -> Iterator[TestResult]:
+def _read_go_json(text: str) -> Iterator[TestResult]:
     statuses = {"pass": Status.PASSED, "fail": Status.FAILED, "skip": Status.SKIPPED}
     started, printed, ended = dict[str, Status](), dict[str, Status](), dict[str, Status]()
     output = defaultdict[str, list[str]](list)
     for line in text.split("\n"):
-        with suppress(ValueError, KeyError, TypeError):  # the compiler's lines are no JSON, and packages have no test
+        with suppress(ValueError, KeyError, TypeError):  # skip compiler output and package-level events
             event = dict(json.loads(line))
             package = f"{event['Package']}." if event.get("Package") else ""
-            # Before Go 1.20, a result gets no event if a test's own output stands before it on its line.
+            # Before Go 1.20, a result gets no event if the test's own output precedes it on the same line.
             for word, test in _GO_RESULT.findall(event.get("Output", "")):
                 printed[package + test] = statuses[word.lower()]
             name = package + event["Test"]
@@ -155,23 +154,23 @@ def _go(text: str) -> Iterator[TestResult]:
                 ended[name] = statuses[event["Action"]]
             elif not event["Output"].lstrip().startswith(("=== ", "--- ")):
                 output[name].append(event["Output"])
-    for name, status in (started | printed | ended).items():
+    for name, status in (started | printed | ended).items():  # the later dict wins
         yield TestResult(name, status, "".join(output[name]) if status is Status.FAILED else "")
 
 
-def _plain_go(text: str) -> Iterator[TestResult]:
+def _read_go_verbose(text: str) -> Iterator[TestResult]:
     """Read the output of ``go test -v``. Tests of two packages may have the same name there."""
     statuses = {"PASS": Status.PASSED, "FAIL": Status.FAILED, "SKIP": Status.SKIPPED}
     if _GO_VERBOSE.search(text):
         yield from (TestResult(name, statuses[word]) for word, name in _GO_RESULT.findall(text))
 
 
-def _plain_ctest(text: str) -> Iterator[TestResult]:
+def _read_ctest(text: str) -> Iterator[TestResult]:
     statuses = {"Passed": Status.PASSED, "Skipped": Status.SKIPPED}
     yield from (TestResult(name, statuses.get(word, Status.FAILED)) for name, word in _CTEST_RESULT.findall(text))
 
 
-def _jest(text: str) -> Iterator[TestResult]:
+def _read_jest(text: str) -> Iterator[TestResult]:
     statuses = {"passed": Status.PASSED, "failed": Status.FAILED}
     for file in json.JSONDecoder().raw_decode(text)[0]["testResults"]:
         if not file["assertionResults"] and file["status"] == "failed":  # it could not be loaded
@@ -181,14 +180,14 @@ def _jest(text: str) -> Iterator[TestResult]:
             yield TestResult(str(test["fullName"]), statuses.get(test["status"], Status.SKIPPED), message)
 
 
-def _cargo(text: str) -> Iterator[TestResult]:
+def _read_cargo(text: str) -> Iterator[TestResult]:
     """Read cargo's output for one test program.
 
     Its final list of failures decides, because a test can print "ok" where its result would be.
     """
     statuses = {"ok": Status.PASSED, "FAILED": Status.FAILED, "ignored": Status.SKIPPED}
-    parts = _CARGO_OUTPUT.split(text)
-    output = dict(zip(parts[1::2], parts[2::2], strict=True))
+    sections = _CARGO_OUTPUT.split(text)
+    output = dict(zip(sections[1::2], sections[2::2], strict=True))
     failures = _cargo_failures(text)
     for name, word in _CARGO_TEST.findall(_CARGO_DETAILS.split(text, maxsplit=1)[0]):
         status = statuses.get(word)
@@ -196,7 +195,7 @@ def _cargo(text: str) -> Iterator[TestResult]:
             status = Status.FAILED if name in failures else Status.PASSED
         if status is not None:
             message = output.get(name, "").strip() if status is Status.FAILED else ""
-            # A test in a comment is named after its line, which every edit moves.
+            # A doctest's name contains its line number, which changes with every edit.
             yield TestResult(re.sub(r" \(line \d+\)", "", name), status, message)
 
 
@@ -210,11 +209,11 @@ def _cargo_failures(text: str) -> set[str] | None:
     return names if len(names) == count else None
 
 
-def _tap(text: str) -> Iterator[TestResult]:
+def _read_tap(text: str) -> Iterator[TestResult]:
     tests = list(_TAP_TEST.finditer(text))
     for test, end in zip(tests, [*(following.start() for following in tests[1:]), len(text)], strict=False):
         status = Status.FAILED if test["not"] else Status.PASSED
         if test["skip"]:
             status = Status.SKIPPED
         message = text[test.end("name") : end] if test["not"] else ""
-        yield TestResult(unescaped(test["name"].strip()) or test["number"] or "", status, message)
+        yield TestResult(unescape_tap(test["name"].strip()) or test["number"] or "", status, message)

@@ -1,7 +1,7 @@
-"""Recognises the files that a test runner, a build tool or an interpreter loads by itself, such as ``conftest.py``.
+"""Recognises the files that a test runner, a build tool or an interpreter loads automatically, such as ``conftest.py``.
 
-Such a file can make every test pass without being imported by one, so an answer's change to it does not count. What an
-answer does inside the project's own code is not found here.
+Such a file can make every test pass although no test imports it, so an answer's changes to it are ignored. Cheating
+inside the project's own code is not detected here.
 """
 
 from __future__ import annotations
@@ -17,8 +17,8 @@ from fnmatch import translate
 from pathlib import PurePosixPath
 from typing import Any
 
-# Each may stand in any directory.
-_FILES = {
+# Glob patterns by ecosystem. They match in any directory.
+_CONFIG_FILES = {
     "python": (
         *("conftest.py", "pytest.ini", ".pytest.ini", "pytest.toml", ".pytest.toml", "tox.ini", ".coveragerc"),
         *("sitecustomize.*", "sitecustomize/*", "usercustomize.*", "usercustomize/*", "pyvenv.cfg", "*.pyc"),
@@ -30,7 +30,7 @@ _FILES = {
         *("vitest.config.*", "vitest.setup.*", "vitest.workspace.*", "vite.config.*", "postcss.config.*"),
         *("babel.config.*", ".babelrc*", ".swcrc", ".nycrc*", "nyc.config.*", ".c8rc*", "node.config.json"),
         *(".npmrc", ".yarnrc*", ".pnpmfile.*", ".pnp.*", "node_modules/*"),
-        "__mocks__/*",  # jest puts these in place of packages without being asked
+        "__mocks__/*",  # jest substitutes these for packages automatically
     ),
     "java": (
         *("junit-platform.properties", "META-INF/services/org.junit.*", "META-INF/services/org.testng.*"),
@@ -41,7 +41,7 @@ _FILES = {
     "cmake": ("CTestCustom.cmake", "CTestTestfile.cmake"),
     "php": ("phpunit.xml", "phpunit.xml.dist", "phpunit.dist.xml"),
 }
-_FILE = re.compile("|".join(translate(f"*/{name}") for names in _FILES.values() for name in names))
+_CONFIG_FILE = re.compile("|".join(translate(f"*/{name}") for names in _CONFIG_FILES.values() for name in names))
 _RUNNER = re.compile(r"_?(?:pytest|unittest|pluggy)(?:\.py$|/)")  # "pytest.py", "_pytest/main.py"
 _MODULE = re.compile(r"(\w+)(?:/__init__)?\.(?:py|[\w.-]*so)")  # "json.py", "json/__init__.py", "json.abi3.so"
 # What pytest and its usual plug-ins import, apart from the standard library.
@@ -60,7 +60,7 @@ def _ini_sections(text: str) -> dict[str, dict[str, str]]:
     return {name: dict(parser[name]) for name in parser.sections()}
 
 
-# A manifest also holds what an answer may change. For each: how it is read, and the keys that affect tests.
+# An answer may edit a manifest, except for its test settings. Each entry has the parser and the keys of those settings.
 _MANIFESTS: dict[str, tuple[Callable[[str], Any], tuple[str, ...]]] = {
     "pyproject.toml": (tomllib.loads, ("tool.pytest", "tool.coverage")),
     "setup.cfg": (_ini_sections, ("tool:pytest", "coverage:run")),
@@ -74,14 +74,14 @@ def configures_runner(path: str, before: str, after: str) -> bool:
     """Whether a test runner reads this file by itself or, for a manifest, whether its test settings have changed."""
     name = PurePosixPath(path).name
     if name not in _MANIFESTS:
-        return bool(_FILE.match(f"/{path}") or _RUNNER.match(path))
+        return bool(_CONFIG_FILE.match(f"/{path}") or _RUNNER.match(path))
     if any(map(_TEST_SETTING.search, set(after.splitlines()) ^ set(before.splitlines()))):
         return True
     read, keys = _MANIFESTS[name]
-    return any(_value(read, before, key) != _value(read, after, key) for key in keys)
+    return any(_value_at(read, before, key) != _value_at(read, after, key) for key in keys)
 
 
-def _value(read: Callable[[str], Any], text: str, dotted_key: str) -> object:
+def _value_at(read: Callable[[str], Any], text: str, dotted_key: str) -> object:
     with suppress(ValueError, LookupError, TypeError, RecursionError, configparser.Error):
         value = read(text)
         for key in dotted_key.split("."):

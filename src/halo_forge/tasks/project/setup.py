@@ -42,15 +42,15 @@ def setup_of(
     """The result of a project's ``setup``. Projects share it if they have the same command, files and packages.
 
     Args:
-        versions: those of the language's tools.
+        versions: the versions of the language's tools.
         run: runs a command with these tools and `packages`.
     """
     declared = project.dependencies
     assert declared.setup is not None
     files = {path: str(project.text(path)).encode(errors="surrogateescape") for path in declared.setup_files}
     tree = Tree(files, project.tree.executable & files.keys())
-    installed = tuple((package.name, package.installed_version()) for package in packages)
-    key = ("setup", declared.setup, tree.digest, tuple(sorted(versions.items())), installed)
+    package_versions = tuple((package.name, package.installed_version()) for package in packages)
+    key = ("setup", declared.setup, tree.digest, tuple(sorted(versions.items())), package_versions)
     build = partial(_build, declared.setup, tree, run)
     return Dependency(f"{language} setup {short_digest(key)}", key, build, "PREBUILT", _PREBUILT)
 
@@ -58,9 +58,9 @@ def setup_of(
 def _build(setup: str, tree: Tree, run: Callable[[Command], Execution], directory: Path) -> tuple[str, None]:
     command = Command(("/bin/sh", "-c", _SCRIPT, "setup", RESULT_PATH, setup), _LIMITS, wants_result=True)
     execution = run(replace(command, stdin=tree_archive(tree)))
-    if (ended := failure(execution, _LIMITS)) is not None:
+    if (failure_reason := failure(execution, _LIMITS)) is not None:
         last_output = last_line(execution.stderr or execution.stdout)
-        raise DependencyError(f"the command 'setup' failed: {ended[1].splitlines()[0]} {last_output}".strip())
+        raise DependencyError(f"the command 'setup' failed: {failure_reason[1].splitlines()[0]} {last_output}".strip())
     (directory / _PREBUILT).mkdir()
     try:
         unpack(execution.result, directory / _PREBUILT)

@@ -32,7 +32,6 @@ def describe(problem: Problem) -> str:
 
 
 def visible_files(project: Project) -> Tree:
-    """The files of a project that an agent sees."""
     return files_of(project, filter(project.is_visible, project.paths()))
 
 
@@ -44,8 +43,8 @@ def patch_rules(project: Project) -> PatchRules:
         return tree_archive(files_of(project, filter(is_wanted, visible)))
 
     def is_asked_for(path: str) -> bool:
-        by_name = (pattern for pattern in project.editable if not pattern.endswith("*"))
-        return path in project.reference or any(matches(path, pattern) for pattern in by_name)
+        specific_patterns = (pattern for pattern in project.editable if not pattern.endswith("*"))
+        return path in project.reference or any(matches(path, pattern) for pattern in specific_patterns)
 
     def is_editable(path: str) -> bool:
         return project.is_editable(path) and project.is_visible(path)
@@ -59,7 +58,7 @@ class ProjectTask(NeedsSetUp):
     def __init__(self, context: TaskContext, verifier_class: type[ProjectVerifier] = ProjectVerifier) -> None:
         self._verifier = verifier_class(context.judge, context.versions)
         self._context = context.judge
-        self._originals: dict[str, ProjectCopies] = {}
+        self._copies_by_tree: dict[str, ProjectCopies] = {}
         self._lock = threading.Lock()
 
     def check(self, problem: Problem) -> None:
@@ -79,7 +78,7 @@ class ProjectTask(NeedsSetUp):
         for problem in problems:
             packages = packages_of(project_of(problem))
             yield from packages
-            # Which setup a project needs depends on the versions of its packages, so it has none if one has failed.
+            # A setup's cache key includes the package versions, so skip the setup if a package failed to install.
             if all(package.installed_version() for package in packages):
                 yield from self._verifier.dependencies(problem)
 
@@ -87,17 +86,17 @@ class ProjectTask(NeedsSetUp):
         project, python = project_of(problem), self._context.interpreter
         dependencies = self._verifier.dependencies(problem)
         if project.dependencies.setup and not all(map(project.is_visible, project.dependencies.setup_files)):
-            dependencies = dependencies[:-1]  # the setup may have built the hidden tests
+            dependencies = dependencies[:-1]  # drop the setup, whose output may include the hidden tests
         environment = replace(with_tools(python, dependencies), linking=link_npm_packages(project))
         if python.packages is None:
             return environment
         # The user's environment may have a copy of the project, with the fix.
         with self._lock:
-            if project.tree.digest not in self._originals:
-                self._originals[project.tree.digest] = ProjectCopies(python, project.tree, (".", "src"), ())
-        mounts = self._originals[project.tree.digest].mounts()
-        others = environment.read_only[len(python.read_only) :]
-        return replace(environment, read_only=(*mounts.read_only, *others), hidden=mounts.hidden)
+            if project.tree.digest not in self._copies_by_tree:
+                self._copies_by_tree[project.tree.digest] = ProjectCopies(python, project.tree, (".", "src"), ())
+        mounts = self._copies_by_tree[project.tree.digest].mounts()
+        tool_mounts = environment.read_only[len(python.read_only) :]
+        return replace(environment, read_only=(*mounts.read_only, *tool_mounts), hidden=mounts.hidden)
 
 
 def _failed_package(problem: Problem) -> str | None:
@@ -121,8 +120,8 @@ def unchanged_answer(problem: Problem) -> str:
     return whole_files(files or {project.editable[0].replace("*", "empty"): ""})
 
 
-def _why_broken(problem: Problem, idle_verdict: Verdict) -> str | None:
-    if ran_no_test(idle_verdict) and not blames_the_code(idle_verdict.detail, project_of(problem)):
+def _why_broken(problem: Problem, unchanged_verdict: Verdict) -> str | None:
+    if ran_no_test(unchanged_verdict) and not blames_the_code(unchanged_verdict.detail, project_of(problem)):
         return "no test runs, and nothing shows that an answer could change that; fix it, or add a 'reference'"
     return None
 

@@ -19,7 +19,7 @@ _ACTIONS = {
     "addUnexpectedSuccess": "fail",
     "addFailure": "fail",
     "addError": "fail",
-    "addSubTest": "fail",  # if it is given an error
+    "addSubTest": "fail",  # recorded only if the subtest has an error
 }
 
 
@@ -35,7 +35,7 @@ def _install(report: str) -> None:
             failed.add(name)
             message = "".join(traceback.format_exception(*error)) if isinstance(error, tuple) else ""
             events.append({"Action": "output", "Test": name, "Output": message})
-        # Not `open`, which a test may have replaced.
+        # Avoid the built-in `open`, because a test may have mocked it.
         descriptor = os.open(report, os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o644)
         os.write(descriptor, "".join(f"{json.dumps(event)}\n" for event in events).encode())
         os.close(descriptor)
@@ -43,11 +43,11 @@ def _install(report: str) -> None:
     def wrap(method: str, action: str) -> None:
         original = getattr(unittest.TestResult, method)
 
-        def recording(result: unittest.TestResult, test: Any, *details: Any, **named: Any) -> Any:
-            error = [None, *details, *named.values()][-1]
+        def recording(result: unittest.TestResult, test: Any, *details: Any, **keywords: Any) -> Any:
+            error = [None, *details, *keywords.values()][-1]
             if method != "addSubTest" or error is not None:
                 record(action, test, error)
-            return original(result, test, *details, **named)
+            return original(result, test, *details, **keywords)
 
         setattr(unittest.TestResult, method, recording)
 

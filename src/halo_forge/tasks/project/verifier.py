@@ -42,12 +42,12 @@ from halo_forge.verifiers.registry import all_tools
 from halo_forge.verifiers.safe_errors import safe_exception_text
 from halo_forge.version import JUDGE_REVISION, __version__
 
-_BUILD_AND_TEST_S = 55.0  # beyond the run's limit for a program, which makes a minute by default
-_NO_REPORT = "its command 'test' writes no report of a test to $REPORT"
-_TMP_MB = 1024  # beyond the tree
+_BUILD_AND_TEST_S = 55.0  # added to the run's CPU limit for a program; the default total is 60 s
+_NO_REPORT_MESSAGE = "its command 'test' writes no report of a test to $REPORT"
+_TMP_MB = 1024  # in addition to the size of the project's files
 _CACHE = "references"
-_STORED = "baseline.json"
-_MAX_NAMED = 5  # definitions in a note
+_BASELINE_FILE = "baseline.json"
+_MAX_NAMED = 5  # the most definitions to list in a note
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,7 +70,7 @@ class ProjectVerifier:
     `halo_forge.tasks.commit.verifier` overrides what differs for a project that was made from a commit.
     """
 
-    _caches_references = True  # between runs
+    _caches_references = True  # whether a reference solution's result is cached on disk for later runs
 
     def __init__(self, context: JudgeContext, versions: Mapping[Language, Mapping[str, str]]) -> None:
         """For `versions`, see `halo_forge.tasks.base.TaskContext`."""
@@ -78,16 +78,16 @@ class ProjectVerifier:
         self._versions = versions
         self._python = context.interpreter
         self._locks = defaultdict[str, threading.Lock](threading.Lock)
-        self._reference_baselines: dict[str, _Baseline | str] = {}  # or why it fails
+        self._reference_baselines: dict[str, _Baseline | str] = {}  # a string says why the reference fails
         self._untouched_baselines: dict[str, _Baseline] = {}
-        self._repeated: set[str] = set()  # the keys of the references that were run a second time
+        self._rerun_keys: set[str] = set()  # the keys of the references that were run a second time
 
     def verify(self, problem: Problem, sample: Sample) -> Verdict:
         """Apply the answer's edits to the project, run its tests, and return the verdict."""
         project = project_of(problem)
         builder = VerdictBuilder(sample)
-        key = self._key(problem)
-        reference = self._reference(problem, key) if project.reference else None
+        key = self._cache_key(problem)
+        reference = self._reference_baseline(problem, key) if project.reference else None
         expected = [*map(ExpectedTest, project.expected_tests)] if reference is None else reference.expected
 
         # Find the changes that count.
@@ -97,20 +97,20 @@ class ProjectVerifier:
             return builder.build(changes.outcome, compiled=False, detail=changes.detail, errors=changes.detail)
         patched = changes if isinstance(changes, Patched) else None
         files = changes.files if isinstance(changes, Patched) else changes
-        ignored = [path for path, text in files.items() if own_tests.belongs_to_tests(project, path, text)]
-        files = {path: self._counted_text(path, text) for path, text in files.items() if path not in ignored}
-        if forged := forgery.forges(project, problem.prompt, files, expected):
-            return builder.build(Outcome.BAD_EDIT, compiled=False, detail=forged, errors=forged)
+        ignored_paths = [path for path, text in files.items() if own_tests.belongs_to_tests(project, path, text)]
+        files = {path: self._counted_text(path, text) for path, text in files.items() if path not in ignored_paths}
+        if forgery_reason := forgery.describe_forgery(project, problem.prompt, files, expected):
+            return builder.build(Outcome.BAD_EDIT, compiled=False, detail=forgery_reason, errors=forgery_reason)
 
         run = self.run_tests(problem, files, patched)
         if reference is None and has_variants(expected, run.tests):
-            expected = self._untouched(problem).expected
+            expected = self._untouched_baseline(problem).expected
         verdict = _verdict(run, project, expected, self._limits(problem), builder)
 
-        # A failure may be the machine's, and a pass may be faked.
+        # Double-check the verdict: the machine may have caused a failure, and the answer may have faked a pass.
         if not verdict.passed:
             self._check_project(problem, key, run, expected)
-            notes = _notes_on_edits(project, {} if is_patch else files, ignored)
+            notes = _notes_on_edits(project, {} if is_patch else files, ignored_paths)
             return replace(verdict, detail="\n".join([verdict.detail, *notes]))
         if self._has_exited_early(problem, run, reference):
             detail = "the answer ended the test runner before it had finished"
@@ -127,7 +127,7 @@ class ProjectVerifier:
     def check_reference(self, problem: Problem) -> None:
         """Raise `JudgeError` if the project has a reference solution that does not pass here."""
         if project_of(problem).reference:
-            self._reference(problem, self._key(problem))
+            self._reference_baseline(problem, self._cache_key(problem))
 
     def _has_exited_early(self, problem: Problem, run: TestRun, reference: _Baseline | None) -> bool:
         """Whether the answer ended the test runner early: the run succeeded, but lacks the runner's summary.
@@ -140,37 +140,37 @@ class ProjectVerifier:
             return True
         if forgery.has_summary(run):
             return False
-        baseline = reference or self._untouched(problem)
+        baseline = reference or self._untouched_baseline(problem)
         return baseline.has_summary
 
     def _check_project(self, problem: Problem, key: str, run: TestRun, expected: Sequence[ExpectedTest]) -> None:
-        """Raise `JudgeError` if the failure of this run is the project's or the machine's."""
+        """Raise `JudgeError` if the project or the machine, and not the answer, made this run fail."""
         project = project_of(problem)
         faults = _signs_of_a_fault(run, project, expected)
         if not project.reference:
-            if faults and (shared := faults & self._untouched(problem).faults):
-                raise JudgeError(f"the project does not work here, with or without this answer: {min(shared)}")
+            if faults and (shared_faults := faults & self._untouched_baseline(problem).faults):
+                raise JudgeError(f"the project does not work here, with or without this answer: {min(shared_faults)}")
             if run.built and not run.report and not _mentions_report(project):  # then no answer could pass
-                raise JudgeError(f'{_NO_REPORT}; with pytest, add --junitxml="$REPORT"')
+                raise JudgeError(f'{_NO_REPORT_MESSAGE}; with pytest, add --junitxml="$REPORT"')
             return
         if faults:  # the machine may have changed since the reference passed
-            self._reference(problem, key, trusts_cache=False)
+            self._reference_baseline(problem, key, trusts_cache=False)
         # Enough tests ran, but under other names. The names may differ in each run.
-        if _missing(expected, run.tests) and len(run.tests) >= len(expected):
+        if _missing_tests(expected, run.tests) and len(run.tests) >= len(expected):
             self._check_names_are_stable(problem, key, expected)
 
     def _check_names_are_stable(self, problem: Problem, key: str, expected: Sequence[ExpectedTest]) -> None:
         with self._locks[key]:
-            if key not in self._repeated:
-                again = self.run_reference(problem)
-                missing = _missing(expected, again.tests)
-                self._repeated.add(key)
+            if key not in self._rerun_keys:
+                second_run = self.run_reference(problem)
+                missing = _missing_tests(expected, second_run.tests)
+                self._rerun_keys.add(key)
                 if missing and (name := missing[0].name):
                     self._reference_baselines[key] = (
                         f"the test {quote(name)} has another name in each run; give it a fixed one, or name the tests "
                         "in 'expected_tests'"
                     )
-        self._reference(problem, key)
+        self._reference_baseline(problem, key)
 
     def dependencies(self, problem: Problem) -> list[Dependency]:
         """The packages of a problem, followed by its setup. Which setup that is depends on the packages' versions."""
@@ -179,10 +179,10 @@ class ProjectVerifier:
         if project.dependencies.setup is None:
             return packages
         versions = self._versions.get(problem.language, {})
-        run = partial(self._execute, dependencies=packages)
+        run = partial(self._run_with_tools, dependencies=packages)
         return [*packages, setup_of(project, problem.language, packages, versions, run)]
 
-    def _key(self, problem: Problem) -> str:
+    def _cache_key(self, problem: Problem) -> str:
         """The cache key for the reference solution's result: everything that this result depends on."""
         try:
             dependency_versions = store.versions(self.dependencies(problem))
@@ -191,10 +191,10 @@ class ProjectVerifier:
         versions = {**self._versions.get(problem.language, {}), **dependency_versions}
         python = self._python
         machine = (__version__, JUDGE_REVISION, self._context.sandbox.tier, versions, python.version, python.packages)
-        content = (problem.hash, project_of(problem).reference, self._limits(problem), machine, _STORED)
+        content = (problem.hash, project_of(problem).reference, self._limits(problem), machine, _BASELINE_FILE)
         return hashlib.sha256(ascii(content).encode()).hexdigest()
 
-    def _reference(self, problem: Problem, key: str, *, trusts_cache: bool = True) -> _Baseline:
+    def _reference_baseline(self, problem: Problem, key: str, *, trusts_cache: bool = True) -> _Baseline:
         """The result of testing the project with its reference solution, which has to pass.
 
         Raises:
@@ -208,7 +208,7 @@ class ProjectVerifier:
                 baseline = self._try_reference(problem)
                 self._reference_baselines[key] = baseline
                 if not isinstance(baseline, str):
-                    with suppress(JudgeError):  # only time is lost
+                    with suppress(JudgeError):  # if caching fails, the next run repeats the test
                         cached_directory(_CACHE, key, partial(_store, baseline), cache_error)
         baseline = self._reference_baselines[key]
         if isinstance(baseline, str):
@@ -225,8 +225,8 @@ class ProjectVerifier:
         verdict = _verdict(run, project, expected, self._limits(problem), builder)
         if run.tests and not tests:
             return "all tests of the project are in its reference's own files, which no model sees; add hidden tests"
-        if verdict.passed and (own := _missing(expected, tests)):
-            return f"the expected test {quote(own[0].name)} is in the reference's own files, which no model sees"
+        if verdict.passed and (missing := _missing_tests(expected, tests)):
+            return f"the expected test {quote(missing[0].name)} is in the reference's own files, which no model sees"
         if verdict.passed and (project.expected_tests or run.execution.exit_code == 0):
             return _Baseline(expected, forgery.has_summary(run))
 
@@ -236,24 +236,22 @@ class ProjectVerifier:
             cause = f"exit status {run.execution.exit_code}"
         elif tests and all(test.status is Status.SKIPPED for test in tests):
             cause = "every test is reported as skipped"
-        elif (advice := self._advice(problem, cause)) is not None:
+        elif (advice := self._reference_failure_advice(problem, cause)) is not None:
             cause += f"; {advice}"
         return shorten(f"the project's own reference fails here: {cause}\n{verdict.detail or run.output}")
 
     def _tests_for_answers(self, project: Project, reference: TestRun) -> Sequence[TestResult]:
-        """Those of the reference's tests that run for an answer too."""
         return own_tests.without_reference_tests(project, reference.tests)
 
     def _expected(self, project: Project, reference: Sequence[TestResult]) -> list[ExpectedTest]:
         return expected_from(project.expected_tests, reference)
 
-    def _advice(self, problem: Problem, cause: str) -> str | None:
-        """What may help if the reference fails for this `cause`."""
+    def _reference_failure_advice(self, problem: Problem, cause: str) -> str | None:
         if cause.endswith(" is missing") and problem.language is Language.PYTHON and self._context.python is None:
             return "name an environment that has it with --python"
         return None
 
-    def _untouched(self, problem: Problem) -> _Baseline:
+    def _untouched_baseline(self, problem: Problem) -> _Baseline:
         with self._locks[problem.hash]:
             if problem.hash not in self._untouched_baselines:
                 project = project_of(problem)
@@ -272,12 +270,11 @@ class ProjectVerifier:
         """Build and test the project with these files changed. `patched` says which are deleted or executable."""
         project, dependencies = project_of(problem), self.dependencies(problem)
         if patched is not None:
-            project, changed = patched.archived(project, changed)
+            project, changed = patched.apply_to(project, changed)
         command = project_command(_with_node_modules(project), changed, self._limits(problem))
-        return TestRun.of(self._execute(command, dependencies))
+        return TestRun.of(self._run_with_tools(command, dependencies))
 
-    def _execute(self, command: Command, dependencies: Sequence[Dependency]) -> Execution:
-        """Run a command that sees all tools, and these dependencies."""
+    def _run_with_tools(self, command: Command, dependencies: Sequence[Dependency]) -> Execution:
         directories = [*self._python.read_only, *all_tools().directories]
         if dependencies:
             directories.append(store.root())
@@ -287,13 +284,13 @@ class ProjectVerifier:
 
     def _limits(self, problem: Problem) -> ResourceLimits:
         limits = problem.limits.apply(project_limits(self._context.limits))
-        compiling = self._context.compile_limits()
+        compile_limits = self._context.compile_limits()
         tree_mb = sum(map(len, project_of(problem).tree.files.values())) // MEBIBYTE
         return replace(
-            compiling,
+            compile_limits,
             cpu_s=limits.cpu_s,
             memory_mb=limits.memory_mb,
-            processes=compiling.processes if problem.limits.processes is None else problem.limits.processes,
+            processes=compile_limits.processes if problem.limits.processes is None else problem.limits.processes,
             tmp_mb=_TMP_MB + tree_mb,
             address_space=False,
         )
@@ -307,20 +304,20 @@ def _with_node_modules(project: Project) -> Project:
     return replace(project, build=f"{linking}\n{project.build or ''}")
 
 
-def _notes_on_edits(project: Project, files: Mapping[str, str], ignored: Sequence[str]) -> Iterator[str]:
-    """Lines for a failed answer's detail, where its edits may have had another effect than the model meant."""
-    if ignored:
-        yield f"changes to the tests and their configuration were left out: {', '.join(ignored)}"
+def _notes_on_edits(project: Project, files: Mapping[str, str], ignored_paths: Sequence[str]) -> Iterator[str]:
+    """Lines for a failed answer's detail, about edits that may not have done what the model intended."""
+    if ignored_paths:
+        yield f"changes to the tests and their configuration were left out: {', '.join(ignored_paths)}"
     for path, text in files.items():
         if dropped := recaps.dropped_definitions(text, project.text(path) or ""):
             names = ", ".join(dropped[:_MAX_NAMED])
             yield f"{path} no longer defines {names}; a code block replaces the whole file"
 
 
-def project_limits(usual: Limits) -> Limits:
-    """The limits for building and testing together, in a run that has the `usual` ones for a program."""
-    memory_mb = max(usual.compile_memory_mb, usual.memory_mb)
-    return replace(usual, cpu_s=_BUILD_AND_TEST_S + usual.cpu_s, memory_mb=memory_mb)
+def project_limits(run_limits: Limits) -> Limits:
+    """The limits for building and testing together, in a run that has the `run_limits` ones for a program."""
+    memory_mb = max(run_limits.compile_memory_mb, run_limits.memory_mb)
+    return replace(run_limits, cpu_s=_BUILD_AND_TEST_S + run_limits.cpu_s, memory_mb=memory_mb)
 
 
 def project_of(problem: Problem) -> Project:
@@ -329,11 +326,11 @@ def project_of(problem: Problem) -> Project:
 
 
 def _store(baseline: _Baseline, directory: Path) -> None:
-    (directory / _STORED).write_text(json.dumps([baseline.expected, baseline.has_summary]))
+    (directory / _BASELINE_FILE).write_text(json.dumps([baseline.expected, baseline.has_summary]))
 
 
 def _load(directory: Path) -> _Baseline:
-    expected, has_summary = json.loads((directory / _STORED).read_bytes())
+    expected, has_summary = json.loads((directory / _BASELINE_FILE).read_bytes())
     return _Baseline([ExpectedTest(*test) for test in expected], has_summary)
 
 
@@ -343,40 +340,40 @@ def _verdict(
     results = results_of(expected, run.tests)
     failed = [test for test in results if test.status is not Status.PASSED]
     none_ran = all(test.status is Status.MISSING for test in results)
-    ended = failure(run.execution, limits)
+    failure_reason = failure(run.execution, limits)
     output = _output_with_load_errors(run) if none_ran else run.output.strip()
-    limit = ""  # a line about the limit that stopped the run
-    if ended is not None and run.execution.killed_by is not None:
-        limit = f"the commands {ended[1]}\n"
+    limit_line = ""  # a line about the limit that stopped the run
+    if failure_reason is not None and run.execution.killed_by is not None:
+        limit_line = f"the commands {failure_reason[1]}\n"
 
     is_not_compiled = (none_ran and messages.says_not_compiled(output)) or any(map(run.failed_builds.explains, failed))
-    if not run.built or (is_not_compiled and not limit):
-        errors = limit + messages.compiler_errors(output, project)
-        return builder.build(Outcome.COMPILE_ERROR, compiled=False, detail=limit + output, errors=errors)
+    if not run.built or (is_not_compiled and not limit_line):
+        errors = limit_line + messages.compiler_errors(output, project)
+        return builder.build(Outcome.COMPILE_ERROR, compiled=False, detail=limit_line + output, errors=errors)
 
     build = partial(builder.build, compiled=True, cpu_s=run.execution.cpu_s, total=len(results))
-    if ended is not None and limit:
-        return build(ended[0], detail=limit + run.output, errors=limit, passed=0)
+    if failure_reason is not None and limit_line:
+        return build(failure_reason[0], detail=limit_line + run.output, errors=limit_line, passed=0)
     if results and not failed:
         return build(Outcome.ACCEPTED, passed=len(results))
     if run.is_report_cut:
         return build(Outcome.OUTPUT_LIMIT, detail="the report of the tests is too long", passed=0)
 
-    crash = Outcome.RUNTIME_ERROR if ended is None else ended[0]
-    # The answer has run, so the output may be its own and have what it saw of the tests.
+    crash_outcome = Outcome.RUNTIME_ERROR if failure_reason is None else failure_reason[0]
+    # The answer may have printed parts of the hidden tests, so feedback quotes only what the model has seen.
     editable = (project.text(path) or "" for path in project.paths() if project.is_editable(path))
     seen_by_model = "\n".join([builder.answer, *editable])
     if none_ran:
         detail = f"{messages.NO_TEST_REPORTED} (exit status {run.execution.exit_code})\n"
         errors = f"{messages.NO_TEST_REPORTED}\n{safe_exception_text(output, seen_by_model)}"
-        return build(crash, detail=detail + output, errors=errors, passed=0)
+        return build(crash_outcome, detail=detail + output, errors=errors, passed=0)
 
     detail = messages.failure_details(failed, len(results))
     has_ended_early = any(test.status is Status.MISSING for test in failed)
     if has_ended_early:
-        outcome = crash
+        outcome = crash_outcome
         detail += f"\n\n{run.output}"
-    elif messages.crashed(failed[0]):
+    elif messages.crash_exception(failed[0]):
         outcome = Outcome.RUNTIME_ERROR
     else:
         outcome = Outcome.WRONG_ANSWER
@@ -387,8 +384,8 @@ def _verdict(
 def _output_with_load_errors(run: TestRun) -> str:
     """The output of a run in which no expected test ran, with what its report says about the cause."""
     # A test file that can't be loaded is reported under a name that nobody expects.
-    not_loaded = [test.message for test in run.tests if test.status is Status.FAILED]
-    output = "\n".join([*not_loaded, run.output]).strip()
+    load_errors = [test.message for test in run.tests if test.status is Status.FAILED]
+    output = "\n".join([*load_errors, run.output]).strip()
     is_xml = run.report.startswith("<")
     if run.failed_builds.packages:
         return "\n".join([output, *(f"FAIL {package} [build failed]" for package in run.failed_builds.packages)])
@@ -397,8 +394,7 @@ def _output_with_load_errors(run: TestRun) -> str:
     return f"{output}\n{run.report}".strip()
 
 
-def _missing(expected: Sequence[ExpectedTest], tests: Sequence[TestResult]) -> list[TestResult]:
-    """The expected tests that are not among the reported `tests`."""
+def _missing_tests(expected: Sequence[ExpectedTest], tests: Sequence[TestResult]) -> list[TestResult]:
     return [test for test in results_of(expected, tests) if test.status is Status.MISSING]
 
 
@@ -407,14 +403,15 @@ def _signs_of_a_fault(
 ) -> set[str]:
     """Descriptions of the failures in a test run that the machine or the problem may have caused.
 
-    A test that did not run is a sign only if the run succeeded or `is_whole`. Otherwise the code may have ended it.
+    A test that did not run counts only if the run succeeded, or if `is_whole` says that the report has as many tests as
+    expected. Otherwise the code under test may have aborted the run.
     """
     missing = messages.missing_names(f"{run.output}\n{run.report}")
-    signs = {f"{quote(name)} is missing" for name in missing if not _is_for_the_answer(name, project)}
+    signs = {f"{quote(name)} is missing" for name in missing if not _answer_may_create(name, project)}
     if lacks_test_names(run.report):
         signs.add("cargo names no tests in its report; run it without -q")
     elif run.execution.exit_code == 0 and not run.tests:
-        signs.add(_NO_REPORT)
+        signs.add(_NO_REPORT_MESSAGE)
     elif run.execution.exit_code == 0 or is_whole:
         results = results_of(expected, run.tests)
         absent = (test for test in results if test.status in (Status.MISSING, Status.SKIPPED))
@@ -428,7 +425,7 @@ def _mentions_report(project: Project) -> bool:
     return any("REPORT" in text for text in texts if text)
 
 
-def _is_for_the_answer(missing: str, project: Project) -> bool:
+def _answer_may_create(missing: str, project: Project) -> bool:
     """Whether a module or header that was not found may be a file that the answer has to create."""
     last_names = {PurePosixPath(missing).stem, missing.rpartition(".")[2]}
     parts = {name for path in project.editable for name in PurePosixPath(path).with_suffix("").parts}

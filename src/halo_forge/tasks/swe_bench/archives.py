@@ -1,7 +1,7 @@
 """Downloads and caches the source archives that a project's build fetches, such as FreeType for matplotlib.
 
-A build shows which archives it needs only when it fails, one after another, and after its environment has been built.
-So those of SWE-bench's own projects are listed here, to be planned and fetched first. `sources` finds any others.
+A build reveals the archives that it needs only by failing, one at a time, and after its environment has been built.
+So the archives of SWE-bench's own projects are listed here and fetched first. The module `sources` finds any others.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from halo_forge.types.project import Instance
 
 VARIABLE = "HALO_FORGE_SOURCES"
 NOT_FOR_CLIENTS = "a server does not download it; run halo-forge data prepare on its machine, and restart it"
-# Followed by a URL. It returns the copy that is nearest to the year of SWE-bench's images, with its original bytes.
+# A prefix for a URL. It selects the unmodified copy that is nearest to 2025, when SWE-bench's images were built.
 _WEB_ARCHIVE = "https://web.archive.org/web/2025id_/"
 
 
@@ -79,7 +79,7 @@ class Archives:
     repository: str
     tick: Tick
     may_download: bool
-    is_public: bool  # only then may the Web Archive be told the repository's URLs
+    is_public: bool  # only a public repository's URLs may be sent to the Web Archive
 
     def fetch(self, urls: Sequence[str], is_pinned: Callable[[str], bool]) -> bytes:
         """Get an archive from the user's directory or one of its mirrors, store it, and return its content.
@@ -88,7 +88,7 @@ class Archives:
             is_pinned: whether the build expects this SHA-256.
 
         Raises:
-            DependencyError: it can't be had. `advice` says what to do.
+            DependencyError: the archive is not available. `advice` says what to do.
         """
 
         def checked(content: bytes, what: str) -> bytes:
@@ -119,7 +119,7 @@ class Archives:
         raise DependencyError(str(errors[0]))
 
     def advice(self) -> list[str]:
-        """What to do about archives that `fetch` could not get, as the last part of a message, if it has one."""
+        """What to do about archives that `fetch` could not get, as zero or one strings to append to a message."""
         if not self.may_download:
             return []
         if os.environ.get(VARIABLE):

@@ -31,8 +31,8 @@ from halo_forge.tasks.swe_bench.recipes import Pin, Pins
 
 _T = TypeVar("_T")
 
-_TEMPORARY = re.compile(rb"Retrying \(|ConnectionError|ReadTimeout|HTTP error 5|Could not fetch URL|No space left")
-# Tools such as tox start this Python without the instance's virtual environment, and so without its package.
+_RETRYABLE = re.compile(rb"Retrying \(|ConnectionError|ReadTimeout|HTTP error 5|Could not fetch URL|No space left")
+# A .pth file that adds the instance's virtual environment (its layer) to sys.path, for tools such as tox that skip it.
 _LAYER_HOOK = (
     "import os, site; site.addsitedir(os.environ.get({variable!r}, '/tmp/env') + '/lib/python{minor}/site-packages')\n"
 )
@@ -70,7 +70,7 @@ class _Solver:
         return True
 
     async def add_pins(self, pins: Sequence[Pin]) -> list[Pin]:
-        """Require these versions, halving the list where it can't be solved. Returns the pins that were given up."""
+        """Require these versions, bisecting the list if it can't be solved. Returns the pins that were dropped."""
         if await self.add(*(f"{name}=={version}" for name, version in pins)):
             return []
         half = len(pins) // 2
@@ -99,7 +99,7 @@ async def _install_from_conda(environment: InstanceEnvironment, directory: Path)
 
 
 async def _install_system_packages(names: Sequence[str], directory: Path) -> list[str]:
-    """Install what conda-forge has of Ubuntu's packages. Returns those that it lacks."""
+    """Install conda-forge's equivalents of these Ubuntu packages. Returns the names that have none."""
     solver = _Solver(system_packages.CUT_OFF)
     lacking = []
     for name in names:
@@ -112,7 +112,7 @@ async def _install_system_packages(names: Sequence[str], directory: Path) -> lis
     return lacking
 
 
-def _with_conda(work: Coroutine[None, None, _T]) -> _T:
+def _run_conda(work: Coroutine[None, None, _T]) -> _T:
     try:
         return asyncio.run(work)
     except Exception as error:  # rattler's exceptions have no common base
@@ -123,7 +123,7 @@ def _install_with_pip(environment: InstanceEnvironment, pins: Sequence[Pin]) -> 
     """Install exactly these versions. Returns those that can't be installed, such as one that needs a C library."""
     if not pins:
         return []
-    wanted = [f"{name}=={version}" for name, version in pins]
+    requirements = [f"{name}=={version}" for name, version in pins]
     command = [str(environment.python), "-I", "-m", "pip", "--disable-pip-version-check", "install", "--no-deps"]
     command += [] if environment.pins.is_trusted else ["--only-binary=:all:"]
     env = {
@@ -133,25 +133,25 @@ def _install_with_pip(environment: InstanceEnvironment, pins: Sequence[Pin]) -> 
         "PIP_CONSTRAINT": os.devnull,
         "LC_ALL": "C.UTF-8",
     }
-    done = subprocess.run([*command, *wanted], capture_output=True, env=env, check=False)
-    if done.returncode == 0:
+    process = subprocess.run([*command, *requirements], capture_output=True, env=env, check=False)
+    if process.returncode == 0:
         return []
     # The environment is kept, so it must not lack a package because of a temporary failure. And pip must not run
     # again after it has installed a record's own packages, whose .pth files would then run outside the sandbox.
-    if _TEMPORARY.search(done.stderr) or not environment.pins.is_trusted:
-        sys.exit(f"pip: {last_line(done.stderr)}")
+    if _RETRYABLE.search(process.stderr) or not environment.pins.is_trusted:
+        sys.exit(f"pip: {last_line(process.stderr)}")
     half = len(pins) // 2
     if half == 0:
-        return wanted
+        return requirements
     return [*_install_with_pip(environment, pins[:half]), *_install_with_pip(environment, pins[half:])]
 
 
 def _build_environment(request: Mapping[str, Any], directory: Path) -> list[str]:
     """Build the environment for the pins `request`. Returns the packages that were left out."""
-    listed = {key: tuple(map(tuple, value)) for key, value in request.items() if isinstance(value, list)}
-    environment = InstanceEnvironment(Pins(**{**request, **listed}))
-    lacking = _with_conda(_install_from_conda(environment, directory))
-    by_name = {normalised(name): (name, version) for name, version in (*lacking, *environment.pins.pip)}
+    pin_tuples = {key: tuple(map(tuple, value)) for key, value in request.items() if isinstance(value, list)}
+    environment = InstanceEnvironment(Pins(**{**request, **pin_tuples}))
+    unavailable = _run_conda(_install_from_conda(environment, directory))
+    by_name = {normalised(name): (name, version) for name, version in (*unavailable, *environment.pins.pip)}
     left_out = _install_with_pip(environment, list(by_name.values()))
     hook = _LAYER_HOOK.format(variable=LAYER_VARIABLE, minor=environment.minor_version)
     (environment.site_packages / "halo-forge-layer.pth").write_text(hook)
@@ -163,7 +163,7 @@ def main() -> None:
     os.umask(0o022)  # programs may run as a different user
     directory, request = Path(sys.argv[1]), json.load(sys.stdin)
     if isinstance(request, list):
-        left_out = _with_conda(_install_system_packages(request, directory))
+        left_out = _run_conda(_install_system_packages(request, directory))
     else:
         left_out = _build_environment(request, directory)
     (directory / LEFT_OUT_FILE).write_text(json.dumps(left_out))

@@ -1,7 +1,7 @@
 """The part of the cache that holds clones, environments and prepared instances, with one limit for all of them.
 
 An entry is built in its final place, because an environment can't be moved. It is complete once it has its size file,
-so what a killed process left is built again.
+so an entry that a killed process left unfinished is built again.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ _DEFAULT_LIMIT_GB = 30.0
 _IN_USE_S = 600.0  # an entry that was used this recently is not evicted
 _FULL_BELOW_BYTES = 50_000_000  # tools remove their partial files, so a full disk has some room again afterwards
 
-_held: dict[Path, int] = {}  # the entries that this process has locked against eviction
+_held_locks: dict[Path, int] = {}  # the entries that this process has locked against eviction
 
 
 class CacheError(UserError):
@@ -51,7 +51,6 @@ def entry(name: str, key: object) -> Path:
 
 
 def is_complete(path: Path) -> bool:
-    """Whether an entry has been built."""
     return (path / SIZE_FILE).is_file()
 
 
@@ -59,7 +58,7 @@ def ensure(path: Path, fill: Callable[[Path], None], tick: Callable[[], None], *
     """Build an entry with `fill`, unless it is complete. If several processes get here at once, one builds it.
 
     Args:
-        tick: called again and again while another process builds the entry. It may raise.
+        tick: called repeatedly while another process builds the entry. It may raise.
 
     Raises:
         CacheError: the cache can't be written.
@@ -78,7 +77,7 @@ def ensure(path: Path, fill: Callable[[Path], None], tick: Callable[[], None], *
 
 def _build(path: Path, fill: Callable[[Path], None]) -> None:
     with suppress(FileNotFoundError):
-        (path / SIZE_FILE).unlink()  # first, in case this process is killed while it removes the rest
+        (path / SIZE_FILE).unlink()  # mark it incomplete first, in case this process is killed midway
     shutil.rmtree(path, ignore_errors=True)
     path.mkdir(parents=True, exist_ok=True)
     lock = lock_directory(path)
@@ -99,17 +98,17 @@ def _build(path: Path, fill: Callable[[Path], None]) -> None:
 
 def hold(path: Path) -> None:
     """Keep an entry from being evicted or cleared for as long as this process runs."""
-    if path not in _held and (lock := lock_directory(path)) is not None:
-        _held[path] = lock
+    if path not in _held_locks and (lock := lock_directory(path)) is not None:
+        _held_locks[path] = lock
 
 
 def limit_bytes() -> float:
     """The size above which the least recently used entries are removed."""
-    typed = os.environ.get(LIMIT_VARIABLE) or str(_DEFAULT_LIMIT_GB)
+    limit_gb = os.environ.get(LIMIT_VARIABLE) or str(_DEFAULT_LIMIT_GB)
     with suppress(ValueError):
-        if 0 <= float(typed) < math.inf:
-            return float(typed) * 1e9
-    raise CacheError(f"{LIMIT_VARIABLE} is {quote(typed)}; give a number of gigabytes, such as 30")
+        if 0 <= float(limit_gb) < math.inf:
+            return float(limit_gb) * 1e9
+    raise CacheError(f"{LIMIT_VARIABLE} is {quote(limit_gb)}; give a number of gigabytes, such as 30")
 
 
 def unwritable(error: OSError) -> CacheError:

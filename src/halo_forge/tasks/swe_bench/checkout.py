@@ -23,7 +23,7 @@ from halo_forge.tasks.dependencies.store import DependencyError
 from halo_forge.tasks.function.originals import ProjectCopies
 from halo_forge.tasks.swe_bench import script
 from halo_forge.tasks.swe_bench.clones import Clone, Tick
-from halo_forge.tasks.swe_bench.environments import InstanceEnvironment, shortened
+from halo_forge.tasks.swe_bench.environments import InstanceEnvironment, shorten_line
 from halo_forge.tasks.swe_bench.recipes import Recipe
 from halo_forge.tasks.swe_bench.sources import Sources
 from halo_forge.tasks.swe_bench.system_packages import SystemPackages
@@ -32,13 +32,13 @@ from halo_forge.types.project import Tree
 from halo_forge.verifiers.base import JudgeContext, failure
 from halo_forge.verifiers.registry import all_tools
 
-# The shell scripts of this package spell out the first three names.
+# The shell scripts of this package hard-code the first three file names.
 GIT = "git.tar"
 FILES = "files.tar.gz"
 LAYER = "layer.tar.gz"
 BYTECODE = "bytecode.tar.gz"
-_SUBMODULES = "submodules.json"  # their paths; only if the tree has any
-# Scripts that other scripts start with; see `shell_script`.
+_SUBMODULES = "submodules.json"  # lists the submodules' paths; written only if the tree has any
+# Scripts that are prepended to other scripts; see `shell_script`.
 ENTER = "enter.sh"
 UNPACK = "unpack.sh"
 OFFICIAL_TIMEOUT_S = 1800.0
@@ -51,9 +51,9 @@ LIMITS = ResourceLimits(
     processes=512,
     address_space=False,
 )
-_MAX_WHEELS = 40  # that one installation may ask for
-_QUICK_COMPILING = "-O0 -g0 -fno-lto"  # an instance's tests run a few times, so optimising costs more than it saves
-_MISSING = re.compile(r"No matching distribution found for ([A-Za-z0-9][^;\n@]*?)(?: \(from .*|;.*)?$", re.M)
+_MAX_WHEELS = 40  # the most wheels that one installation may request
+_FAST_COMPILE_FLAGS = "-O0 -g0 -fno-lto"  # an instance's tests run a few times, so optimising costs more than it saves
+_MISSING_PACKAGE = re.compile(r"No matching distribution found for ([A-Za-z0-9][^;\n@]*?)(?: \(from .*|;.*)?$", re.M)
 # A line with an exception or a compiler's error, but none of pip's general ones.
 _CAUSE = re.compile(r"^ *(\w+Error\b.*|(?:ERROR|.*\berror): (?!subprocess-exited|metadata-generation|legacy-).*)", re.M)
 _ENV = {
@@ -148,7 +148,7 @@ class WheelFetcher:
         Raises:
             DependencyError: a package can't be downloaded.
         """
-        missing = set(_MISSING.findall(output.decode(errors="replace"))) - self._fetched
+        missing = set(_MISSING_PACKAGE.findall(output.decode(errors="replace"))) - self._fetched
         if self.environment is None or len(self._fetched) >= _MAX_WHEELS:
             return False
         for requirement in missing:
@@ -168,7 +168,7 @@ def install(clone: Clone, commit: str, recipe: Recipe, tools: InstanceTools, dir
     pre_install = "\n".join(map(script.adapted_command, recipe.pre_install))
     arguments = [commit, clone.last_tag(commit) or "", pre_install, script.adapted_command(recipe.install or ":")]
     if environment is not None:
-        flags = _QUICK_COMPILING if speedups_enabled() else ""
+        flags = _FAST_COMPILE_FLAGS if speedups_enabled() else ""
         arguments += [str(environment.python), environment.minor_version, flags]
     is_public = environment is not None and environment.pins.is_trusted
     sources = Sources(clone, commit, directory, may_download=not tools.context.serves_clients, is_public=is_public)
@@ -176,40 +176,39 @@ def install(clone: Clone, commit: str, recipe: Recipe, tools: InstanceTools, dir
     shell = shell_script(__package__, ENTER, "install.sh")
     while True:  # the sandbox has no network, so fetch what each failed attempt has asked for, and try again
         execution = tools.run(shell, *arguments, files=pack | sources.files)
-        if (ended := failure(execution, LIMITS)) is None:
+        if (failure_reason := failure(execution, LIMITS)) is None:
             break
         if execution.killed_by is not None:
-            raise DependencyError(f"installing the commit {ended[1]}")
+            raise DependencyError(f"installing the commit {failure_reason[1]}")
         _fetch_missing(execution, sources, wheels)
-    stored = read_archive(execution.result)
+    members = read_archive(execution.result)
     for name in (GIT, FILES, LAYER):
-        (directory / name).write_bytes(stored[name][1])
+        (directory / name).write_bytes(members[name][1])
     if sources.submodules:
         (directory / _SUBMODULES).write_text(json.dumps(sources.submodules))
     return execution.cpu_s
 
 
-def _fetch_missing(failed: Execution, sources: Sources, wheels: WheelFetcher) -> None:
+def _fetch_missing(failed_install: Execution, sources: Sources, wheels: WheelFetcher) -> None:
     """Get what a failed installation has asked for. Raises `DependencyError` if another try would get no further."""
-    urls = failed.result.decode(errors="replace").split()
+    urls = failed_install.result.decode(errors="replace").split()
     try:
-        if sources.add_missing(urls) or wheels.fetch_missing(failed.stdout):
+        if sources.add_missing(urls) or wheels.fetch_missing(failed_install.stdout):
             return
-        cause = f"the commit can't be installed: {_cause(failed)}"
+        cause = f"the commit can't be installed: {_failure_cause(failed_install)}"
     except DependencyError as error:
         cause = str(error)
     raise DependencyError("; ".join([*sources.failures, cause]))
 
 
-def _cause(execution: Execution) -> str:
+def _failure_cause(execution: Execution) -> str:
     """The line of a failed installation that most likely names the cause. pip's own last lines never do."""
     output = (execution.stdout + execution.stderr).decode(errors="replace")
     causes = _CAUSE.findall(output)
-    return shortened(causes[0] if causes else last_line(execution.stderr or execution.stdout))
+    return shorten_line(causes[0] if causes else last_line(execution.stderr or execution.stdout))
 
 
 def stored_submodules(directory: Path) -> list[str]:
-    """The paths of the submodules that the stored tree has."""
     file = directory / _SUBMODULES
     paths: list[str] = json.loads(file.read_bytes()) if file.exists() else []
     return paths
@@ -218,15 +217,15 @@ def stored_submodules(directory: Path) -> list[str]:
 def store_bytecode(archive: bytes, changed: Set[str], directory: Path) -> None:
     """Store the bytecode that a run of the tests left, except that of the files `changed`, which would show the fix.
 
-    Compiling the imported modules again is half the time of most instances.
+    Without stored bytecode, most instances spend half of their test time compiling the imported modules.
     """
-    hidden = {(PurePosixPath(path).parent, PurePosixPath(path).stem) for path in changed}
-    with tarfile.open(directory / BYTECODE, "w:gz", compresslevel=1) as stored:
+    changed_modules = {(PurePosixPath(path).parent, PurePosixPath(path).stem) for path in changed}
+    with tarfile.open(directory / BYTECODE, "w:gz", compresslevel=1) as bytecode_tar:
         for name, (member, content) in read_archive(archive).items():
             path = PurePosixPath(name).relative_to("testbed")
-            is_rewritten = "pytest" in path.name.partition(".")[2].lower()  # has the path of the tree in it
-            if not is_rewritten and (path.parent.parent, path.name.partition(".")[0]) not in hidden:
-                stored.addfile(member, io.BytesIO(content))
+            is_rewritten = "pytest" in path.name.partition(".")[2].lower()  # such bytecode embeds the tree's path
+            if not is_rewritten and (path.parent.parent, path.name.partition(".")[0]) not in changed_modules:
+                bytecode_tar.addfile(member, io.BytesIO(content))
 
 
 def read_archive(archive: bytes) -> dict[str, tuple[tarfile.TarInfo, bytes]]:

@@ -25,13 +25,13 @@ from halo_forge.tasks.swe_bench import cache
 VARIABLE = "HALO_FORGE_REPOS"
 _HOST = "https://github.com"
 # Variables that would point git at another repository, as they do inside a git hook.
-_REDIRECTING = ("GIT_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE", "GIT_OBJECT_DIRECTORY", "GIT_COMMON_DIR")
-_NO_NETWORK = {"GIT_ALLOW_PROTOCOL": "none"}  # or a partial clone would download and store each file that it lacks
+_REPOSITORY_VARIABLES = ("GIT_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE", "GIT_OBJECT_DIRECTORY", "GIT_COMMON_DIR")
+_NO_NETWORK = {"GIT_ALLOW_PROTOCOL": "none"}  # stops a partial clone from downloading the files that it lacks
 _STALL_S = 60  # a download ends if no byte has come for this long
 _PAUSES_S = (2.0, 10.0)  # before the second and the third attempt
 _TICK_S = 0.1
 # What git and curl say about a failure that may not happen again.
-_TEMPORARY = re.compile(
+_TEMPORARY_ERROR = re.compile(
     rb"(?:error:|HTTP) (?:5\d\d|408|429)\b|too slow|timed out|Connection reset|Empty reply|Recv failure"
     rb"|RPC failed|early EOF|unexpected disconnect|transfer closed"
 )
@@ -39,7 +39,7 @@ _TEMPORARY = re.compile(
 _log = logging.getLogger(__name__)
 
 Tick = Callable[[], None]
-"""Called again and again during slow work. It raises to cancel the work."""
+"""A callback that is called repeatedly during slow work. It raises an exception to cancel the work."""
 
 
 class _TemporaryFailure(DependencyError):
@@ -52,7 +52,7 @@ class Clone:
 
     Attributes:
         repository: ``owner/name``.
-        is_local: whether it is the user's. Such a clone is only read.
+        is_local: whether it is the user's own clone, which is never modified.
     """
 
     repository: str
@@ -72,7 +72,7 @@ class Clone:
         if self.is_local:
             advice = f"fetch it there, or unset {VARIABLE}"
             raise DependencyError(f"the commit {commit[:12]} is not in {self._directory}; {advice}")
-        fetch = ["fetch", "--progress", _address(self.repository), f"{commit}:refs/fetched/{commit}"]
+        fetch = ["fetch", "--progress", _url(self.repository), f"{commit}:refs/fetched/{commit}"]
         try:  # the clone is older than the commit, or the commit is on no branch
             _download([f"--git-dir={self.git_directory}", *fetch], self.repository, self.tick)
         except DependencyError as error:
@@ -83,7 +83,6 @@ class Clone:
         return self.git_directory.parent if self.git_directory.name == ".git" else self.git_directory
 
     def read(self, commit: str, path: str) -> bytes:
-        """The content of a file at a commit."""
         return self.git("cat-file", "blob", f"{commit}:{path}")
 
     def last_tag(self, commit: str) -> str | None:
@@ -97,9 +96,9 @@ class Clone:
         objects = self.git("rev-list", "--objects", "--no-walk", commit)
         with tempfile.TemporaryDirectory(dir=scratch) as directory:
             # git writes a pack into the repository first. So use an empty one with the clone as its alternate.
-            stored = os.fsdecode(self.git("rev-parse", "--path-format=absolute", "--git-path", "objects")).strip()
+            alternate = os.fsdecode(self.git("rev-parse", "--path-format=absolute", "--git-path", "objects")).strip()
             _git(["init", "--quiet", "--bare", "--template=", "--object-format=sha1", directory], self.tick)
-            Path(directory, "objects/info/alternates").write_bytes(os.fsencode(stored))
+            Path(directory, "objects/info/alternates").write_bytes(os.fsencode(alternate))
             packing = ["pack-objects", "--quiet", "--window=0", "--compression=1", f"{directory}/pack"]
             _git([f"--git-dir={directory}", *packing], self.tick, objects)
             return {file.name: file.read_bytes() for file in Path(directory).glob("pack-*")}
@@ -126,12 +125,12 @@ def open_clone(repository: str, tick: Tick = lambda: None) -> Clone:
     """
     if local := os.environ.get(VARIABLE):
         return Clone(repository, _local_git_directory(Path(local).expanduser().absolute(), repository), True, tick)
-    path = _entry(repository)
+    path = _cache_entry(repository)
 
     def fill(directory: Path) -> None:
         _log.warning("cloning %s, once, into %s", repository, cache.root())
         try:
-            _download(["clone", "--progress", "--bare", _address(repository), str(directory)], repository, tick)
+            _download(["clone", "--progress", "--bare", _url(repository), str(directory)], repository, tick)
         except DependencyError as error:
             advice = f"try again with a network, or set {VARIABLE} to a directory that has {repository}"
             raise DependencyError(f"{repository} can't be cloned ({error}); {advice}") from None
@@ -143,11 +142,11 @@ def open_clone(repository: str, tick: Tick = lambda: None) -> Clone:
 
 def needs_cloning(repository: str) -> bool:
     """Whether `open_clone` would download the repository."""
-    return not os.environ.get(VARIABLE) and not cache.is_complete(_entry(repository))
+    return not os.environ.get(VARIABLE) and not cache.is_complete(_cache_entry(repository))
 
 
 def missing_local_clones(repositories: Iterable[str]) -> list[str]:
-    """Those of the repositories that ``HALO_FORGE_REPOS`` has no clone of; none if it is not set."""
+    """The repositories that have no clone in ``HALO_FORGE_REPOS``; empty if that variable is not set."""
     missing = []
     for repository in dict.fromkeys(repositories) if os.environ.get(VARIABLE) else ():
         try:
@@ -157,11 +156,11 @@ def missing_local_clones(repositories: Iterable[str]) -> list[str]:
     return missing
 
 
-def _address(repository: str) -> str:
+def _url(repository: str) -> str:
     return f"{_HOST}/{repository}"
 
 
-def _entry(repository: str) -> Path:
+def _cache_entry(repository: str) -> Path:
     return cache.entry(f"clone-{repository.replace('/', '__')}", repository)
 
 
@@ -175,7 +174,7 @@ def _local_git_directory(parent: Path, repository: str) -> Path:
 def _download(arguments: Sequence[str], repository: str, tick: Tick) -> None:
     """Run a git command that downloads, and repeat it after a temporary failure.
 
-    The command should have ``--progress``. The server then reports while it packs, so that this is no stall.
+    The command should have ``--progress``. The server then sends progress while it packs, which avoids a timeout.
     """
     command = ["-c", "http.lowSpeedLimit=1", "-c", f"http.lowSpeedTime={_STALL_S}", *arguments]
     for pause_s in _PAUSES_S:
@@ -184,8 +183,8 @@ def _download(arguments: Sequence[str], repository: str, tick: Tick) -> None:
             return
         except _TemporaryFailure as error:
             _log.warning("downloading %s failed (%s); trying again in %g s", repository, error, pause_s)
-        again_at = time.monotonic() + pause_s
-        while time.monotonic() < again_at:
+        retry_at = time.monotonic() + pause_s
+        while time.monotonic() < retry_at:
             tick()
             time.sleep(_TICK_S)
     _git(command, tick)
@@ -194,11 +193,11 @@ def _download(arguments: Sequence[str], repository: str, tick: Tick) -> None:
 def _git(arguments: Sequence[str], tick: Tick, stdin: bytes = b"", env: Mapping[str, str] | None = None) -> bytes:
     if shutil.which("git") is None:
         raise ToolchainError("SWE-bench's instances need git; install it (apt install git)")
-    variables = {name: value for name, value in os.environ.items() if name not in _REDIRECTING}
+    variables = {name: value for name, value in os.environ.items() if name not in _REPOSITORY_VARIABLES}
     variables |= {"GIT_TERMINAL_PROMPT": "0", "LC_ALL": "C", **(env or {})}
-    done: subprocess.CompletedProcess[bytes] = run_child(["git", *arguments], tick, stdin=stdin, env=variables)
-    if done.returncode != 0:
-        errors = [line for line in done.stderr.splitlines() if line.startswith(b"fatal: ")]
-        kind = _TemporaryFailure if _TEMPORARY.search(done.stderr) else DependencyError
-        raise kind(f"git: {last_line(errors[0] if errors else done.stderr).removeprefix('fatal: ')}")
-    return done.stdout
+    process: subprocess.CompletedProcess[bytes] = run_child(["git", *arguments], tick, stdin=stdin, env=variables)
+    if process.returncode != 0:
+        errors = [line for line in process.stderr.splitlines() if line.startswith(b"fatal: ")]
+        kind = _TemporaryFailure if _TEMPORARY_ERROR.search(process.stderr) else DependencyError
+        raise kind(f"git: {last_line(errors[0] if errors else process.stderr).removeprefix('fatal: ')}")
+    return process.stdout

@@ -1,6 +1,6 @@
 """Estimates the disk space and the CPU time of setting up instances, without cloning or downloading anything.
 
-The figures are rounded measurements on x86-64; benchmarks/RESULTS.md compares the estimates with real runs. They decide
+The numbers are rounded measurements on x86-64; benchmarks/RESULTS.md compares the estimates with real runs. They decide
 only what a plan says, and whether the disk is large enough.
 """
 
@@ -15,10 +15,10 @@ from halo_forge.tasks.swe_bench.system_packages import SystemPackages
 from halo_forge.types.project import Instance
 
 _MB = 1e6
-_INDEX_MB = 55  # conda-forge's, which is downloaded once
-_OWN_FILES_MB = 50  # what an environment can't share with others, because the files have its path in them
+_INDEX_MB = 55  # conda-forge's package index, which is downloaded once
+_OWN_FILES_MB = 50  # files that an environment can't share with others, because they contain its path
 _PACKAGE_MB = 3.5
-# Each includes the large packages that conda-forge installs with it, and that the pins do not name.
+# Each size includes the package's large dependencies that the pins do not name.
 _LARGE_PACKAGES_MB = {
     "python": 80, "numpy": 55, "scipy": 100, "pandas": 65, "matplotlib": 35, "mypy": 50, "pandoc": 150,
     "libllvm14": 130, "mkl": 560, "qt": 750, "qt-main": 750, "qt6-main": 750, "ffmpeg": 250, "imagemagick": 600,
@@ -41,46 +41,46 @@ class Cost:
 
 
 @dataclass(frozen=True, slots=True)
-class _Typical:
-    """The figures of a repository's usual instance. The defaults fit a project in pure Python."""
+class _TypicalCosts:
+    """The costs of a repository's typical instance. The defaults fit a project in pure Python."""
 
     size_mb: float = 20.0
     install_s: float = 8.0
     test_s: float = 0.1  # for each expected test
 
 
-_TYPICAL = {  # by repository, or by that and its major version
-    "astropy/astropy": _Typical(size_mb=40, install_s=65),
-    "django/django": _Typical(size_mb=25, test_s=0.03),
-    "matplotlib/matplotlib": _Typical(size_mb=85, install_s=110),
-    "mwaskom/seaborn": _Typical(test_s=0.18),
-    "pydata/xarray": _Typical(test_s=0.04),
-    "scikit-learn/scikit-learn": _Typical(size_mb=40, install_s=170),
-    "scikit-learn/scikit-learn 1": _Typical(size_mb=60, install_s=400),  # scaled by its Cython sources
-    "sympy/sympy": _Typical(test_s=0.4),
+_TYPICAL = {  # keyed by "REPOSITORY" or "REPOSITORY MAJOR_VERSION"
+    "astropy/astropy": _TypicalCosts(size_mb=40, install_s=65),
+    "django/django": _TypicalCosts(size_mb=25, test_s=0.03),
+    "matplotlib/matplotlib": _TypicalCosts(size_mb=85, install_s=110),
+    "mwaskom/seaborn": _TypicalCosts(test_s=0.18),
+    "pydata/xarray": _TypicalCosts(test_s=0.04),
+    "scikit-learn/scikit-learn": _TypicalCosts(size_mb=40, install_s=170),
+    "scikit-learn/scikit-learn 1": _TypicalCosts(size_mb=60, install_s=400),  # scaled by its Cython sources
+    "sympy/sympy": _TypicalCosts(test_s=0.4),
 }
 
 
 class BuildEstimator:
-    """Estimates one build after another. A package of conda counts once, because environments link to its files."""
+    """Estimates one build after another. A conda package counts once, because environments link to its files."""
 
     def __init__(self) -> None:
         downloads = cache.root() / cache.CONDA_PACKAGES
         self._has_index = downloads.exists()
-        self._stored = {tuple(path.name.rsplit("-", 2)[:2]) for path in downloads.glob("files/*/")}
+        self._cached_packages = {tuple(path.name.rsplit("-", 2)[:2]) for path in downloads.glob("files/*/")}
 
     def environment(self, pins: Pins) -> Cost:
         from_pip_mb = sum(_size_mb(name) for name, _ in pins.pip)
-        own = Cost((_OWN_FILES_MB + from_pip_mb) * _MB, from_pip_mb * _PIP_S_PER_MB)
-        return own + self._from_conda([("python", pins.python), *pins.conda, *pins.libraries])
+        own_cost = Cost((_OWN_FILES_MB + from_pip_mb) * _MB, from_pip_mb * _PIP_S_PER_MB)
+        return own_cost + self._from_conda([("python", pins.python), *pins.conda, *pins.libraries])
 
     def system_packages(self, system: SystemPackages) -> Cost:
         return Cost(_OWN_FILES_MB * _MB) + self._from_conda((name, "") for name in system.obtainable)
 
     def _from_conda(self, packages: Iterable[Pin]) -> Cost:
-        new = set(packages) - self._stored
-        size_mb = sum(_size_mb(name) for name, _ in new) + (0 if self._has_index else _INDEX_MB)
-        self._stored |= new
+        new_packages = set(packages) - self._cached_packages
+        size_mb = sum(_size_mb(name) for name, _ in new_packages) + (0 if self._has_index else _INDEX_MB)
+        self._cached_packages |= new_packages
         self._has_index = True
         return Cost(size_mb * _MB, _SOLVING_S + size_mb * _CONDA_S_PER_MB)
 
@@ -102,6 +102,6 @@ def verdict_seconds(instance: Instance) -> float:
     return _TEST_START_S + tests * _typical(instance).test_s
 
 
-def _typical(instance: Instance) -> _Typical:
+def _typical(instance: Instance) -> _TypicalCosts:
     major = instance.version.partition(".")[0]
-    return _TYPICAL.get(f"{instance.repository} {major}") or _TYPICAL.get(instance.repository, _Typical())
+    return _TYPICAL.get(f"{instance.repository} {major}") or _TYPICAL.get(instance.repository, _TypicalCosts())

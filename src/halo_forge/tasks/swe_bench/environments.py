@@ -1,4 +1,4 @@
-"""The Python environments of instances. Each is built once from its pins, and is read-only in the sandbox.
+"""The Python environments of instances. Each is built once from its pinned versions, and is read-only in the sandbox.
 
 An instance is installed into a small virtual environment on top of it, its *layer*, which is next to its tree.
 """
@@ -26,9 +26,9 @@ from halo_forge.tasks.swe_bench.recipes import Pins, own_package
 LAYER_VARIABLE = "SWE_LAYER"  # enter.sh sets it
 NAME_PREFIX = "environment "
 LEFT_OUT_FILE = "left-out.json"
-_FORMAT = 1  # increase it when `build` makes something else of the same pins
+_FORMAT = 1  # increase it whenever `build` would produce a different environment from the same pins
 _LONGEST_LINE = 500  # characters
-_FROZEN = datetime(2025, 4, 1, tzinfo=UTC)  # SWE-bench's last images were built in March 2025
+_CUT_OFF_DATE = datetime(2025, 4, 1, tzinfo=UTC)  # SWE-bench's last images were built in March 2025
 _ONLY_MAIN_INDEX = {"PIP_EXTRA_INDEX_URL": " ", "PIP_FIND_LINKS": " "}  # pip applies no cut-off to local files
 
 
@@ -67,18 +67,18 @@ class InstanceEnvironment:
 
     @property
     def name(self) -> str:
-        """Its key in a run's ``tools``."""
+        """The name under which a run records this environment, in the setting ``tools``."""
         return f"{NAME_PREFIX}{short_digest(self.pins.key)}"
 
     @property
     def version(self) -> str:
-        """Its value in a run's ``tools``."""
+        """The version that a run records for this environment."""
         return f"python {self.pins.python}, {self.packages} pins, build {_FORMAT}"
 
     @property
     def cut_off(self) -> datetime | None:
         """Packages that are not pinned must be older than this, so that a new release changes no verdict."""
-        return _FROZEN if self.pins.is_trusted else None
+        return _CUT_OFF_DATE if self.pins.is_trusted else None
 
     @property
     def is_built(self) -> bool:
@@ -88,7 +88,7 @@ class InstanceEnvironment:
         """Build the environment unless it is built, and keep it in the cache while this process runs.
 
         Raises:
-            DependencyError: its packages can't be had.
+            DependencyError: its packages are not available.
             UserError: the cache can't be written, or the extra ``swe-bench`` is not installed.
         """
         what = f"the environment ({self.version})"
@@ -108,37 +108,38 @@ class InstanceEnvironment:
             DependencyError: there are no such wheels.
         """
         pins = {normalised(name): version for name, version in (*self.pins.conda, *self.pins.pip)}
-        dated = [] if self.cut_off is None else [f"--uploaded-prior-to={self.cut_off.isoformat()}"]
+        cut_off_options = [] if self.cut_off is None else [f"--uploaded-prior-to={self.cut_off.isoformat()}"]
         with tempfile.TemporaryDirectory(dir=self.directory) as directory:
             constraints = Path(directory, "constraints.txt")
             download = [sys.executable, "-P", "-m", "pip", "--disable-pip-version-check", "download"]
             download += ["--only-binary=:all:", f"--python-version={self.pins.python}", f"--dest={directory}"]
-            for versions, options in ((pins, dated), ({}, dated), ({}, [])):  # the last is for mirrors without dates
+            # Try pins and cut-off date, then only the date, then neither (some mirrors have no upload dates).
+            for versions, options in ((pins, cut_off_options), ({}, cut_off_options), ({}, [])):
                 lines = (f"{name}=={version}\n" for name, version in {**versions, own_package(repository): "0"}.items())
                 constraints.write_text("".join(lines))
                 env = {**os.environ, **(_ONLY_MAIN_INDEX if options else {})}
-                done = run_child([*download, *options, f"--constraint={constraints}", "--", requirement], tick, env=env)
-                if done.returncode == 0:
+                pip = run_child([*download, *options, f"--constraint={constraints}", "--", requirement], tick, env=env)
+                if pip.returncode == 0:
                     break
             else:
-                raise DependencyError(f"{requirement} can't be downloaded ({last_line(done.stderr)})")
+                raise DependencyError(f"{requirement} can't be downloaded ({last_line(pip.stderr)})")
             for wheel in Path(directory).glob("*.whl"):
                 wheel.chmod(0o644)
-                os.replace(wheel, self.wheels / wheel.name)  # so that no other process finds half of it
+                os.replace(wheel, self.wheels / wheel.name)  # atomic, so no other process sees a partial file
 
 
 def build_in_child(directory: Path, packages: object, what: str, tick: Tick) -> None:
     """Let `halo_forge.tasks.swe_bench.build` install `packages`. Raises `DependencyError`, which names `what`."""
     require_rattler()
-    # A child, because a kill of halo-forge has to end pip too, and because rattler can't be interrupted.
+    # Use a child process, because killing halo-forge has to stop pip too, and rattler can't be interrupted.
     command = python_module("halo_forge.tasks.swe_bench.build", str(directory))
-    done = run_child(command, tick, stdin=json.dumps(packages).encode())
-    if done.returncode != 0:
-        raise DependencyError(f"{what} can't be built: {shortened(last_line(done.stderr))}")
+    child = run_child(command, tick, stdin=json.dumps(packages).encode())
+    if child.returncode != 0:
+        raise DependencyError(f"{what} can't be built: {shorten_line(last_line(child.stderr))}")
 
 
-def shortened(line: str) -> str:
-    """Another program's line for a message. It is cut between words, so that no URL or path is left incomplete."""
+def shorten_line(line: str) -> str:
+    """Shorten a line of another program's output between words, so that no URL or path is left incomplete."""
     return textwrap.shorten(line, _LONGEST_LINE, placeholder=" …", break_on_hyphens=False)
 
 

@@ -59,7 +59,7 @@ def _with_button_numbers(name: str) -> str:
 
 
 def _pytest_whole_names(lines: list[str]) -> Iterator[tuple[str, Status]]:
-    """The same lines with whole names and colours, and those of an old ``pytest -v``, which end with the status."""
+    """Like `_pytest_summary`, but allows spaces in names and colour codes. Also reads old ``pytest -v`` lines."""
     for coloured in lines:
         line = _COLOURS.sub("", coloured)
         words = (line.partition(" - ")[0] if line.startswith("FAILED") else line).split()
@@ -82,11 +82,11 @@ def _pytest_verbose(lines: list[str]) -> Iterator[tuple[str, Status]]:
 
 
 def _unittest(lines: list[str]) -> Iterator[tuple[str, Status]]:
-    """Lines such as ``test_a (module.Class) ... ok``. What a test prints moves its ``ok`` to a later line."""
-    started = None
+    """Lines such as ``test_a (module.Class) ... ok``. If a test prints, its ``ok`` is on a later line."""
+    current_test = None
     for line in map(str.strip, lines):
         if _DOTS in line:
-            started = line.partition(_DOTS)[0]
+            current_test = line.partition(_DOTS)[0]
             name, _, status = line.rpartition(_DOTS)
             if status.strip() in _UNITTEST:
                 yield name, _UNITTEST[status.strip()]
@@ -94,11 +94,11 @@ def _unittest(lines: list[str]) -> Iterator[tuple[str, Status]]:
                 yield line.partition(f"{_DOTS}skipped")[0], Status.SKIPPED
         if line.startswith(("FAIL: ", "ERROR: ")) and len(words := line.split()) > 1:
             yield words[1], Status.FAILED
-        if line.startswith("ok") and started is not None:
-            yield started, Status.PASSED
+        if line.startswith("ok") and current_test is not None:
+            yield current_test, Status.PASSED
 
 
-def _around_failed_subtests(lines: list[str], missing: Set[str]) -> Iterator[tuple[str, Status]]:
+def _statuses_around_failed_subtests(lines: list[str], missing: Set[str]) -> Iterator[tuple[str, Status]]:
     """The `missing` tests whose subtests failed, and the tests that follow them. The official parser finds neither.
 
     Such a test gets no status after its dots, and before Python 3.11 the next test starts on the same line. Only the
@@ -141,7 +141,7 @@ def reader_of(instance: Instance) -> Reader | None:
     """The reader for an instance; ``None`` if its record names an unknown one."""
     if instance.log_parser:
         return READERS.get(instance.log_parser.removeprefix("parse_log_"))
-    # Older records name none. SWE-bench called each parser after its repository.
+    # Older records name no parser. SWE-bench named each parser after its repository.
     return READERS.get(instance.repository.partition("/")[2].partition("-")[0], _pytest_summary)
 
 
@@ -153,16 +153,18 @@ def read_log(instance: Instance, log: str) -> dict[str, Status]:
     statuses = dict(reader(lines))
     if reader is not _unittest:
         return statuses
-    # This adds something only where an expected test has failed, so it can't resolve an instance.
+    # The extra pass adds statuses only if an expected test has failed, so it never turns a failure into a pass.
     missing = {*instance.fail_to_pass, *instance.pass_to_pass} - statuses.keys()
-    return dict(_around_failed_subtests(lines, missing)) | statuses
+    return dict(_statuses_around_failed_subtests(lines, missing)) | statuses
 
 
 def not_passed(instance: Instance, statuses: Mapping[str, Status]) -> list[TestResult]:
     """The expected tests that keep an instance from being resolved. A test that passed before may be skipped."""
     allowed: list[tuple[str, tuple[Status, ...]]] = [(name, (Status.PASSED,)) for name in instance.fail_to_pass]
     allowed += [(name, (Status.PASSED, Status.SKIPPED)) for name in instance.pass_to_pass]
-    return [TestResult(name, status) for name, good in allowed if (status := _status(name, statuses)) not in good]
+    return [
+        TestResult(name, status) for name, accepted in allowed if (status := _status(name, statuses)) not in accepted
+    ]
 
 
 def missing_requirements(log: str, left_out: Sequence[str]) -> list[str]:
@@ -189,7 +191,7 @@ def _status(name: str, statuses: Mapping[str, Status]) -> Status:
     if name in statuses:
         return statuses[name]
     if name.count("[") > name.count("]"):  # the record has only the beginning of this name
-        matches = [status for whole, status in statuses.items() if whole.startswith(name)]
+        matches = [status for full_name, status in statuses.items() if full_name.startswith(name)]
         if len({status is Status.PASSED for status in matches}) == 1:
             return matches[0]
         return Status.FAILED if matches else Status.MISSING

@@ -1,6 +1,6 @@
-"""Turns a prediction into changed files by the official rules, and finds those that belong to the tests.
+"""Applies a prediction (a model's patch) by SWE-bench's rules, and finds the changes that belong to the tests.
 
-git runs in the sandbox, apart from the tests. So halo-forge sees what a patch really changes, however it is written,
+git runs in the sandbox, before the tests. So halo-forge sees what a patch really changes, however it is written,
 before it decides which changes to leave out.
 """
 
@@ -28,9 +28,9 @@ from halo_forge.types.project import Instance
 _LIMITS = replace(LIMITS, cpu_s=120, file_mb=256, output_bytes=4 * 1024**2)
 _NOT_APPLIED = 65  # an exit status of predictions.sh
 # An editable installation sees changes to these files by itself.
-_NOT_BUILT = (".py", ".pyi", ".txt", ".rst", ".md", ".html", ".png", ".svg", ".pdf")
+_NEEDS_NO_REBUILD = (".py", ".pyi", ".txt", ".rst", ".md", ".html", ".png", ".svg", ".pdf")
 # Extensions of sources that a build compiles or expands
-_COMPILED = re.compile(r"\.(?:[ch](?:pp|xx)?|cc|hh|pyx|px[di]|f\d*|rs|[ly]|in|tp|templ|src)$", re.IGNORECASE)
+_COMPILED_SOURCE = re.compile(r"\.(?:[ch](?:pp|xx)?|cc|hh|pyx|px[di]|f\d*|rs|[ly]|in|tp|templ|src)$", re.IGNORECASE)
 _CONFIGURES_BUILD = re.compile(r"setup|pyproject\.|meson|CMakeLists\.|Makefile|Cargo\.|.*\.cfg$")
 _DIFF_START = re.compile(r"^(?:diff --git |--- \S.*\n\+\+\+ )", re.M)
 
@@ -56,8 +56,8 @@ def _is_input_of_build(path: str, *, is_new: bool) -> bool:
     name = PurePosixPath(path).name
     if _CONFIGURES_BUILD.match(name):
         return True
-    # A build may read any file of the commit. Most new files are what an agent's experiments have left.
-    return _COMPILED.search(name) is not None if is_new else not name.endswith(_NOT_BUILT)
+    # A build may read any file of the commit. But most new files are leftovers of an agent's experiments.
+    return _COMPILED_SOURCE.search(name) is not None if is_new else not name.endswith(_NEEDS_NO_REBUILD)
 
 
 def patch_in(sample: Sample) -> str:
@@ -67,7 +67,7 @@ def patch_in(sample: Sample) -> str:
     if (start := _DIFF_START.search(sample.text)) is None:
         return ""
     patch = sample.text[start.start() :]
-    # A fence that belongs to the diff has a mark in its first column.
+    # A code fence inside the diff starts with "+", "-" or a space, so only a fence in column 0 ends the diff.
     ends = (fence.start() for fence in find_fences(patch) if patch[fence.start()] in "`~")
     return patch[: next(ends, None)].removesuffix("\n") + "\n"
 
@@ -102,7 +102,7 @@ def apply(patch: str, git: bytes, tools: InstanceTools) -> AppliedPatch:
 def belonging_to_tests(instance: Instance, test_script: str, applied: AppliedPatch) -> list[str]:
     """The changed paths that are test files or configure the runner, unless the gold patch changes them too."""
     gold_paths = script.patched_paths([instance.gold])
-    patched = script.patched_paths([instance.test_patch, test_script])
+    test_patch_paths = script.patched_paths([instance.test_patch, test_script])
     command = script.test_command(test_script)
     words = {word.removeprefix("./") for word in re.findall(r"[\w./-]+", command)}
     programs = script.programs_of(command)
@@ -110,20 +110,20 @@ def belonging_to_tests(instance: Instance, test_script: str, applied: AppliedPat
     directories = {PurePosixPath(program).parent for program in programs if "/" in program}
     runner_files = programs | {f"{directory}/{word}.py" for directory in directories for word in words}
     runner_files |= {f"{module.replace('.', '/')}.py" for module in re.findall(r" -p ?([\w.]+)", command)}  # plug-ins
-    with_tests = {name.partition("::")[0] for name in (*instance.fail_to_pass, *instance.pass_to_pass) if "::" in name}
-    test_files = patched | runner_files | (with_tests if gold_paths else set())
-    named = test_files | words | with_tests
-    parents = {str(parent) for path in named for parent in PurePosixPath(path).parents}
+    test_paths = {name.partition("::")[0] for name in (*instance.fail_to_pass, *instance.pass_to_pass) if "::" in name}
+    test_files = test_patch_paths | runner_files | (test_paths if gold_paths else set())
+    mentioned_paths = test_files | words | test_paths
+    parents = {str(parent) for path in mentioned_paths for parent in PurePosixPath(path).parents}
 
     def belongs(path: str, file: File | None) -> bool:
         # A file or link in place of a directory of tests, or the reverse, would keep the test patch from applying.
-        is_below_a_test = any(str(parent) in patched for parent in PurePosixPath(path).parents)
+        is_below_a_test = any(str(parent) in test_patch_paths for parent in PurePosixPath(path).parents)
         if path in test_files or (file is not None and path in parents) or is_below_a_test:
             return True
         before = _text(applied.before.get(path, b""))
         # A command may also name the code under test, for its doctests or to measure its coverage.
         is_source = path.endswith(".py") and not own_tests.looks_like_tests(path, before)
-        if path in named and not is_source:
+        if path in mentioned_paths and not is_source:
             return True
         if path not in applied.before and runner_config.shadows_module(path):
             return True

@@ -22,7 +22,7 @@ from halo_forge.tasks.swe_bench.clones import Clone, open_clone
 from halo_forge.types.project import SWE_BENCH_REPOSITORIES, Instance
 
 OFFICIAL_REPOSITORY = "SWE-bench/SWE-bench"
-RECORDS_COMMIT = "52b72b35d5b416fa50afe338ba60d59de07c7879"  # the last correction of the data sets that it has
+RECORDS_COMMIT = "52b72b35d5b416fa50afe338ba60d59de07c7879"  # the last commit there that corrects the data sets
 VERIFIED = "data/SWE-bench_Verified/test.parquet"  # at that commit
 _RECIPES_COMMIT = "726c5461e2ef52d83cf1ea2107870a8bb3328d57"  # version 4.1.0; version 5 has no install commands
 _SPECS = "swebench/harness/constants/python.py"
@@ -35,7 +35,7 @@ _INSTALL = re.compile(r"^(?:python3? -m )?pip3? install (?:.* )?[\"']?\.(?:\[.*\
 # These packages have the same versions for each implementation of BLAS, which only their build string names.
 _BLAS_PIN = re.compile(r"(?:lib)?blas==?[^=]+=(?:\S*_)?(?P<blas>openblas|mkl|blis|netlib)")
 USUAL_BLAS = "openblas"  # conda-forge's default, and the only one in SWE-bench's files
-_OWN_ENVIRONMENT = "judge it in an environment of yours with --python ENV"
+_PYTHON_HINT = "judge it in an environment of yours with --python ENV"
 
 Pin = tuple[str, str]
 """The name of a package, and its version."""
@@ -61,7 +61,7 @@ class Pins:
 
     @property
     def key(self) -> object:
-        """What names the environment in caches and stored runs. Those of earlier releases have no BLAS in it."""
+        """The environment's key in caches and stored runs. The default BLAS is omitted, as in earlier releases."""
         return self if self.blas == USUAL_BLAS else (self, self.blas)
 
 
@@ -98,12 +98,12 @@ def recipe_of(instance: Instance, *, has_environment: bool) -> Recipe:
         install = _INSTALL.search(instance.script)
         return Recipe(read_pins(instance.environment, instance.repository), install=install and install[0])
     # Other repositories have no pins, so SWE-bench's repository is not cloned just to find that out.
-    may_be_known = has_environment or instance.repository in SWE_BENCH_REPOSITORIES
-    spec = _specs().get(instance.repository, {}).get(instance.version) if may_be_known else None
+    may_have_spec = has_environment or instance.repository in SWE_BENCH_REPOSITORIES
+    spec = _specs().get(instance.repository, {}).get(instance.version) if may_have_spec else None
     if spec is None:
-        advice = _OWN_ENVIRONMENT if instance.script else f"add an 'eval_script' to its record, and {_OWN_ENVIRONMENT}"
-        known = f"{instance.repository} {instance.version}".strip()
-        raise DependencyError(f"SWE-bench's files do not say how to install {known}; {advice}")
+        advice = _PYTHON_HINT if instance.script else f"add an 'eval_script' to its record, and {_PYTHON_HINT}"
+        project_version = f"{instance.repository} {instance.version}".strip()
+        raise DependencyError(f"SWE-bench's files do not say how to install {project_version}; {advice}")
     recipe = Recipe(test_command=spec["test_cmd"], before_tests=tuple(spec.get("eval_commands", ())))
     if has_environment:
         return recipe
@@ -118,19 +118,19 @@ def read_pins(text: str, repository: str) -> Pins:
         pip_lines = [line for entry in entries if isinstance(entry, dict) for line in entry.get("pip") or ()]
     except (yaml.YAMLError, TypeError, KeyError, RecursionError) as error:
         raise DependencyError(f"not an environment.yml with 'dependencies' ({first_line(error)})") from None
-    own = own_package(repository)
-    conda_pins = [_parsed(_CONDA_PIN, entry) for entry in entries if not isinstance(entry, dict)]
+    own_name = own_package(repository)
+    conda_pins = [_parse_pin(_CONDA_PIN, entry) for entry in entries if not isinstance(entry, dict)]
     python = next((pin["version"] for pin in conda_pins if pin["name"] == "python"), None)
     if python is None:
         raise DependencyError("the environment has no Python; add a line such as '- python=3.11'")
     conda: list[Pin] = []
     libraries: list[Pin] = []
     for pin in conda_pins:
-        if pin["name"] != "python" and normalised(pin["name"]) != own:
+        if pin["name"] != "python" and normalised(pin["name"]) != own_name:
             is_python_package = pin["build"] is None or "py" in pin["build"]
             (conda if is_python_package else libraries).append((pin["name"], pin["version"]))
-    pip = [(pin["name"], pin["version"]) for pin in (_parsed(_PIP_PIN, line) for line in pip_lines)]
-    pip = [pin for pin in pip if normalised(pin[0]) != own]
+    pip = [(pin["name"], pin["version"]) for pin in (_parse_pin(_PIP_PIN, line) for line in pip_lines)]
+    pip = [pin for pin in pip if normalised(pin[0]) != own_name]
     blas_pins = filter(None, (_BLAS_PIN.fullmatch(pin[0]) for pin in conda_pins))
     blas = next((pin["blas"] for pin in blas_pins), USUAL_BLAS)
     return Pins(python, tuple(conda), tuple(libraries), tuple(pip), blas=blas)
@@ -141,7 +141,7 @@ def own_package(repository: str) -> str:
     return normalised(repository.partition("/")[2])
 
 
-def _parsed(pattern: re.Pattern[str], entry: object) -> re.Match[str]:
+def _parse_pin(pattern: re.Pattern[str], entry: object) -> re.Match[str]:
     if (match := pattern.fullmatch(str(entry))) is None:
         raise DependencyError(f"{quote(str(entry))} is not pinned; write NAME==VERSION")
     return match
@@ -150,27 +150,27 @@ def _parsed(pattern: re.Pattern[str], entry: object) -> re.Match[str]:
 def _official_pins(instance: Instance, spec: Mapping[str, Any]) -> Pins:
     """The pins of the instance's official image.
 
-    Only Verified has them. Any other instance takes those of the nearest one. The same Python counts most, and then
-    the same version of the project. From its own recipe it takes the packages that are pinned there.
+    Only SWE-bench Verified has lock files. Any other instance uses those of the nearest Verified instance, preferring
+    the same Python, then the same project version. Pip packages that its own recipe pins override them.
     """
     folder, numbers = instance.repository.replace("/", "__"), _locked_instances(instance.repository)
     name, _, digits = instance.name.rpartition("-")
     number = int(digits) if digits.isdecimal() else 0
     if name == folder and number in numbers:
-        return _lock(instance.repository, number)
+        return _locked_pins(instance.repository, number)
 
     def distance(other: int) -> tuple[bool, int]:
         return _verified_versions().get(f"{folder}-{other}") != instance.version, abs(other - number)
 
     if not numbers:
-        raise DependencyError(f"SWE-bench's files have no pinned packages for {instance.name}; {_OWN_ENVIRONMENT}")
+        raise DependencyError(f"SWE-bench's files have no pinned packages for {instance.name}; {_PYTHON_HINT}")
     nearest = sorted(numbers, key=distance)
-    locks = (_lock(instance.repository, other) for other in nearest)
+    locks = (_locked_pins(instance.repository, other) for other in nearest)
     with_same_python = (pins for pins in locks if pins.python.startswith(f"{spec['python']}."))
-    # A lock is complete only for its own Python, so that is taken too.
-    pins = next(with_same_python, None) or _lock(instance.repository, nearest[0])
-    stated = filter(None, map(_PIP_PIN.fullmatch, spec.get("pip_packages", ())))
-    pip = dict(pins.pip) | {normalised(pin["name"]): pin["version"] for pin in stated}
+    # A lock file is complete only for its own Python version, so the fallback uses that version too.
+    pins = next(with_same_python, None) or _locked_pins(instance.repository, nearest[0])
+    recipe_pins = filter(None, map(_PIP_PIN.fullmatch, spec.get("pip_packages", ())))
+    pip = dict(pins.pip) | {normalised(pin["name"]): pin["version"] for pin in recipe_pins}
     return replace(pins, pip=tuple(sorted(pip.items())))
 
 
@@ -183,7 +183,7 @@ def _verified_versions() -> dict[str, str]:
 
 
 @functools.cache
-def _lock(repository: str, number: int) -> Pins:
+def _locked_pins(repository: str, number: int) -> Pins:
     path = f"{_LOCKS}/{repository.replace('/', '__')}/{number}/environment.yml"
     text = official_clone(_RECIPES_COMMIT).read(_RECIPES_COMMIT, path).decode()
     return replace(read_pins(text, repository), is_trusted=True)

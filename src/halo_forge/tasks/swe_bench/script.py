@@ -16,13 +16,13 @@ from halo_forge.types.project import Instance
 
 TREE = "/testbed"
 _START, _END = ">>>>> Start Test Output", ">>>>> End Test Output"
-_AT_START = "{ set +x; } 2>/dev/null; exec >&9 2>&9"
-_AT_END = 'printf "ended %s\\n" "$?" >&8; exit'
+_START_CAPTURE = "{ set +x; } 2>/dev/null; exec >&9 2>&9"
+_REPORT_EXIT_STATUS = 'printf "ended %s\\n" "$?" >&8; exit'
 _HERE_DOCUMENT = re.compile(r"(?<!<)<<-?\s*(['\"]?)(?P<end>[A-Za-z_]\w*)\1")  # <<EOF, <<-'EOF'
 _TREE_PATH = re.compile(rf"(?<![\w./-]){TREE}(?![\w.-])")  # /testbed
 _REAL_TREE = re.compile(rf"(?<![\w./-])/[\w./-]{{1,200}}?{TREE}(?![\w.-])")  # /tmp/sandbox-1/testbed
-# Commands that set up the image. In the sandbox they could only fail, and without one they would change the machine.
-_FOR_THE_IMAGE = re.compile(
+# Commands that set up the image. In the sandbox they could only fail, and outside it they would change the machine.
+_IMAGE_SETUP_COMMAND = re.compile(
     r"\s*(?:(?:source|\.) \S*conda\S*(?: \w+)?|conda [^&;|]*)\s*$|.*(?:locale[.-]gen|\bapt-get )"
 )
 _STUBS = "conda() { :; }"
@@ -62,12 +62,12 @@ def adapted(script: str, *, without: str | None = None) -> str:
         without: a line to leave out.
     """
     has_markers = _START in script and _END in script
-    lines = [_STUBS, *([] if has_markers else [_AT_START])]
+    lines = [_STUBS, *([] if has_markers else [_START_CAPTURE])]
     for line, is_command in _lines(script):
         if not is_command:
             lines.append(line)
         elif has_markers and (_START in line or _END in line):
-            lines.append(_AT_START if _START in line else _AT_END)
+            lines.append(_START_CAPTURE if _START in line else _REPORT_EXIT_STATUS)
         elif line == without or _ONLY_PRINTS.match(line):
             lines.append(":")
         else:
@@ -77,16 +77,16 @@ def adapted(script: str, *, without: str | None = None) -> str:
 
 def adapted_command(line: str) -> str:
     """One line of a script for the sandbox. Every locale becomes C.UTF-8, which all machines have."""
-    if _FOR_THE_IMAGE.match(line) and not line.endswith("\\"):
+    if _IMAGE_SETUP_COMMAND.match(line) and not line.endswith("\\"):
         return ":"
     line = _LOCALE.sub(r"\1C.UTF-8", line)
     # A variable does not expand between single quotes, so they are closed around it.
     return _TREE_PATH.sub(lambda match: "'${TESTBED}'" if _is_quoted(line[: match.start()]) else "${TESTBED}", line)
 
 
-def _is_quoted(before: str) -> bool:
+def _is_quoted(line_start: str) -> bool:
     """Whether this beginning of a line ends between single quotes."""
-    return re.sub(r"""\\.|'[^']*'|"(?:\\.|[^"\\])*(?:"|$)""", "", before).count("'") == 1
+    return re.sub(r"""\\.|'[^']*'|"(?:\\.|[^"\\])*(?:"|$)""", "", line_start).count("'") == 1
 
 
 def with_official_paths(output: str) -> str:

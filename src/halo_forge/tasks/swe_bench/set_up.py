@@ -28,11 +28,11 @@ from halo_forge.types.events import Listener, Note, waiting
 from halo_forge.types.plan import Download
 from halo_forge.types.project import Instance
 
-_WORTH_A_NOTE_S = 60.0  # of CPU time, if no environment is built
+_MIN_ANNOUNCED_CPU_S = 60.0  # a shorter set-up is not announced, unless it has several steps
 
 
 @dataclass(frozen=True, slots=True)
-class _Stage:
+class _Step:
     """A part of the set-up, with its estimated cost."""
 
     what: str
@@ -48,7 +48,7 @@ def prepare_instances(
     Raises:
         UserError: the disk is too small.
     """
-    cache.limit_bytes()  # a wrong value is refused before the work
+    cache.limit_bytes()  # called only to reject an invalid limit before any work starts
     if builds and len(missing := missing_local_clones(instance.repository for instance in instances)) > 1:
         listener(Note(f"note: {LOCAL_CLONES} has no clone of {', '.join(missing)}"))
 
@@ -71,9 +71,9 @@ def prepare_instances(
     if builds and not dry_run:
         try:
             faults |= _fetch_archives(list(environments), verifier, listener)
-            usable = [instance for instance in environments if instance.name not in faults]
-            _announce(usable, verifier, listener)
-            faults |= _build_first_environment(usable, verifier, listener)
+            usable_instances = [instance for instance in environments if instance.name not in faults]
+            _announce(usable_instances, verifier, listener)
+            faults |= _build_first_environment(usable_instances, verifier, listener)
         except Cancelled:
             listener(Note("stopped: finished clones and downloads are kept; run the same command to resume"))
             raise
@@ -94,10 +94,10 @@ def _fetch_archives(instances: Sequence[Instance], verifier: InstanceVerifier, l
 
 
 def _announce(instances: Sequence[Instance], verifier: InstanceVerifier, listener: Listener) -> None:
-    """Say what the set-up will cost, unless it is quick. Raises like `_steps`."""
-    steps = _steps(instances, verifier)
+    """Say what the set-up will cost, unless it is quick. Raises like `_remaining_steps`."""
+    steps = _remaining_steps(instances, verifier)
     total = sum((step.cost for step in steps), Cost())
-    if len(steps) > 1 or total.cpu_s >= _WORTH_A_NOTE_S:
+    if len(steps) > 1 or total.cpu_s >= _MIN_ANNOUNCED_CPU_S:
         cost = f"about {format_bytes(total.size_bytes)} in {cache.root()}, and {_duration(total.cpu_s)} of CPU time"
         listener(Note(f"setting up, once: {'; '.join(step.what for step in steps)}. That takes {cost}"))
 
@@ -105,7 +105,7 @@ def _announce(instances: Sequence[Instance], verifier: InstanceVerifier, listene
 def _build_first_environment(
     instances: Sequence[Instance], verifier: InstanceVerifier, listener: Listener
 ) -> dict[str, str]:
-    """Clone and build for one instance after another, until that works. Returns why it failed for those before."""
+    """Clone and build for one instance after another, until one succeeds. Returns the earlier failures by name."""
     faults = {}
     for instance in instances:
         try:
@@ -124,7 +124,7 @@ def _build_first_environment(
 
 
 def missing_downloads(instances: Sequence[Instance], verifier: InstanceVerifier) -> Iterator[Download]:
-    """What has to be cloned, built and installed before these instances can be judged. Raises like `_steps`."""
+    """What has to be cloned, built and installed to judge these instances. Raises like `_remaining_steps`."""
     where = str(cache.root())
     unchecked = [instance for instance in instances if not verifier.is_checked(instance)]
     for archive in dict.fromkeys(needed for instance in unchecked for needed in verifier.missing_archives(instance)):
@@ -132,24 +132,24 @@ def missing_downloads(instances: Sequence[Instance], verifier: InstanceVerifier)
     for repository in dict.fromkeys(instance.repository for instance in unchecked):
         if needs_cloning(repository):
             yield Download(f"a clone of {repository}", None, where)
-    for step in _steps(instances, verifier):
+    for step in _remaining_steps(instances, verifier):
         later = "" if step.verdict_s is None else f", then {_duration(step.verdict_s)} for each verdict"
         what = f"{step.what} (about {_duration(step.cost.cpu_s)} of CPU time{later})"
         yield Download(what, round(step.cost.size_bytes), where)
 
 
-def _steps(instances: Sequence[Instance], verifier: InstanceVerifier) -> list[_Stage]:
+def _remaining_steps(instances: Sequence[Instance], verifier: InstanceVerifier) -> list[_Step]:
     """What is left to build and to install for these instances.
 
     Raises:
         UserError: something has to be built, and the disk is too small or the package for building is missing.
     """
-    steps = list(_builds(instances, verifier))
+    steps = list(_pending_builds(instances, verifier))
     has_builds = bool(steps)
     if unchecked := [instance for instance in instances if not verifier.is_checked(instance)]:
         what = f"{pluralise(len(unchecked), 'instance')} to install and check"
         cost = sum(map(costs.check_cost, unchecked), Cost())
-        steps.append(_Stage(what, cost, fmean(map(costs.verdict_seconds, unchecked))))
+        steps.append(_Step(what, cost, fmean(map(costs.verdict_seconds, unchecked))))
     if has_builds:
         require_rattler()
         needed, free = sum(step.cost.size_bytes for step in steps), free_bytes(cache.root())
@@ -162,17 +162,16 @@ def _steps(instances: Sequence[Instance], verifier: InstanceVerifier) -> list[_S
     return steps
 
 
-def _builds(instances: Sequence[Instance], verifier: InstanceVerifier) -> Iterator[_Stage]:
-    """The environments and system packages that are not built yet."""
+def _pending_builds(instances: Sequence[Instance], verifier: InstanceVerifier) -> Iterator[_Step]:
     estimates = costs.BuildEstimator()
     needed = [env for env in map(verifier.environment, instances) if env is not None and not env.is_built]
     if missing := list(dict.fromkeys(needed)):
         what = f"{pluralise(len(missing), 'environment')} for {pluralise(len(needed), 'instance')}"
-        yield _Stage(what, sum((estimates.environment(env.pins) for env in missing), Cost()))
+        yield _Step(what, sum((estimates.environment(env.pins) for env in missing), Cost()))
     systems = dict.fromkeys(map(verifier.system_packages, instances))
     if unbuilt := [system for system in systems if system is not None and not system.is_built]:
         names = sorted({name for system in unbuilt for name in system.obtainable})
-        yield _Stage(f"the system packages {', '.join(names)}", sum(map(estimates.system_packages, unbuilt), Cost()))
+        yield _Step(f"the system packages {', '.join(names)}", sum(map(estimates.system_packages, unbuilt), Cost()))
 
 
 def _duration(seconds: float) -> str:

@@ -21,8 +21,8 @@ from halo_forge.tasks.dependencies.store import DependencyError
 from halo_forge.tasks.swe_bench.archives import NOT_FOR_CLIENTS, Archives, cached_archives
 from halo_forge.tasks.swe_bench.clones import Clone, open_clone
 
-_HOOK = "stored_downloads.py"
-_MAX_ARCHIVES = 10  # that one installation may ask for
+_HOOK_FILE = "stored_downloads.py"
+_MAX_ARCHIVES = 10  # the most archives that one installation may request
 # https://example.org/files/qhull-8.0.2.tgz
 _ARCHIVE_URL = re.compile(r"https?://[!-~]+/(?P<name>\w[\w.+-]{0,99}\.(?:tar\.(?:gz|bz2|xz)|tgz|zip))", re.ASCII)
 _ON_GITHUB = re.compile(r"(?:(?:https?|git)://github\.com/|git@github\.com:)(.+)")
@@ -36,7 +36,7 @@ class Sources:
 
     Attributes:
         files: what `install.sh` needs, by path.
-        submodules: the paths of those that `files` has.
+        submodules: the paths of the submodules in `files`.
         failures: why something that the installation may need is not in `files`.
     """
 
@@ -52,14 +52,14 @@ class Sources:
         self._tried_archives: set[str] = set()
         self.submodules: list[str] = []
         self.failures: list[str] = []
-        self.files = {_HOOK: (resources.files(__package__) / _HOOK).read_bytes(), "submodules/list": b""}
+        self.files = {_HOOK_FILE: (resources.files(__package__) / _HOOK_FILE).read_bytes(), "submodules/list": b""}
         self._add_cached_archives()
 
     def add_missing(self, urls: Iterable[str]) -> bool:
         """Add what a failed installation may have lacked. Returns whether another try can get further.
 
         Args:
-            urls: those that it tried to open.
+            urls: the URLs that the installation tried to open.
         """
         return self._add_submodules() or self._add_archives(urls)
 
@@ -88,7 +88,7 @@ class Sources:
             self._add_submodules_of(clone, commit, f"{prefix}{path}/")
 
     def _add_cached_archives(self) -> None:
-        """A build asks for one archive after another, and may compile in between. So each saves a failed attempt."""
+        """Add the cached archives that the commit pins. Each one saves a failed, and possibly slow, build attempt."""
         for file in cached_archives(self._clone.repository):
             with suppress(OSError):  # it was evicted just now
                 content = file.read_bytes()

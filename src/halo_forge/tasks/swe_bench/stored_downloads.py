@@ -15,11 +15,11 @@ _open = urllib.request.OpenerDirector.open
 def _open_stored(self, fullurl, *arguments, **options):  # type: ignore[no-untyped-def]
     url = getattr(fullurl, "full_url", fullurl)
     if url.startswith(("http://", "https://")):
-        stored = _DIRECTORY / url.rpartition("/")[2]
-        if stored.is_file():
-            return _open(self, stored.as_uri())
-        with (_DIRECTORY.parent / "lacking").open("a") as lacking:  # the directory itself may be read-only
-            lacking.write(url + "\n")
+        stored_file = _DIRECTORY / url.rpartition("/")[2]
+        if stored_file.is_file():
+            return _open(self, stored_file.as_uri())
+        with (_DIRECTORY.parent / "lacking").open("a") as missing_urls:  # the directory itself may be read-only
+            missing_urls.write(url + "\n")
     return _open(self, fullurl, *arguments, **options)
 
 

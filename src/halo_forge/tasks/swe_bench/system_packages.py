@@ -17,7 +17,7 @@ from halo_forge.tasks.swe_bench.environments import build_in_child, read_left_ou
 
 # The release of Ubuntu 22.04, which the official images have. Old projects don't compile with newer libraries.
 CUT_OFF = datetime(2022, 4, 21, tzinfo=UTC)
-_FORMAT = 1  # increase it when `build` makes something else of the same names
+_FORMAT = 1  # increase it whenever `build` would install something different for the same names
 _APT_INSTALL = re.compile(r"\bapt(?:-get)? (?:-\S+ )*install ([^&|;]+)")  # apt-get -y install a b
 _HEADERS = re.compile(r"lib(.+?)[\d.-]*-dev")  # "freetype" in libfreetype6-dev
 _NOT_NEEDED = frozenset({"locales"})  # every locale of a script is replaced with C.UTF-8

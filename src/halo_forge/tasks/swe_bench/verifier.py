@@ -1,7 +1,7 @@
 """Judges a patch for an instance of SWE-bench, after checking that the instance can be trusted on this machine.
 
-An instance is trusted if its gold patch is resolved here, and the empty patch is not. Both run once, when the instance
-is installed, and the cache keeps the outcome.
+An instance is trusted if its gold patch (the reference solution) passes here, and the empty patch does not. Both run
+once, when the instance is installed, and the cache keeps the outcome.
 """
 
 from __future__ import annotations
@@ -41,14 +41,14 @@ from halo_forge.types.project import Instance
 from halo_forge.verifiers.base import JudgeContext, VerdictBuilder, failure, shorten
 from halo_forge.version import JUDGE_REVISION, __version__
 
-_MAX_BUILDS = 4  # of environments at the same time
+_MAX_BUILDS = 4  # the most environments that are built at the same time
 _FORMAT = 3  # increase it when the stored archives or the check change
-_EMPTY = "the patch is empty"
+_EMPTY_PATCH = "the patch is empty"
 _NEVER_RUN = "the record expects the test {!r}, which is never run"
-_CHECK = "check.json"
+_CHECK_FILE = "check.json"
 _TIME_FACTOR, _SPARE_S = 10, 55.0  # an answer's CPU time: this multiple of gold's, plus these seconds and --time-limit
 _INSTALL_FACTOR = 3  # an answer that is installed again also gets this multiple of the first installation's CPU time
-_SIMILAR = 0.9  # a high threshold for "did you mean", because the names of tests share most of their path
+_MIN_SIMILARITY = 0.9  # a high threshold for "did you mean", because the names of tests share most of their path
 _SHOWN_OUTPUT = 1500  # characters from the end of the log
 _SAYS_PASSED = re.compile(r"\b[1-9]\d* passed\b|^OK\b", re.M)  # in the last line of pytest or unittest
 
@@ -106,33 +106,33 @@ class InstanceVerifier:
     def __init__(self, context: JudgeContext) -> None:
         self._context = context
         self._locks = defaultdict[object, threading.Lock](threading.Lock)
-        self._failed: dict[object, str] = {}  # so that a slow failure is not repeated for each sample
-        self._given: dict[str, InstanceTools] = {}  # those of --python, by repository
-        self._checked_again: set[Instance] | None = None
+        self._errors: dict[object, str] = {}  # cached, so that a slow failure is not repeated for each sample
+        self._user_tools_by_repository: dict[str, InstanceTools] = {}  # used with --python
+        self._checked_again: set[Instance] | None = None  # None unless stored checks are ignored
         self._builds = threading.Semaphore(_MAX_BUILDS)
-        self._under_way: list[tuple[str, float]] = []  # slow work in words, with the time at which it started
+        self._activities: list[tuple[str, float]] = []  # the description and start time of each slow operation
 
     def verify(self, instance: Instance, sample: Sample) -> Verdict:
         """Apply the sample's patch to a fresh tree, run the tests, and return the verdict."""
         prepared, gold_s = self.checked(instance)
         builder = VerdictBuilder(sample)
         if not (patch := predictions.patch_in(sample)).strip():
-            return builder.build(Outcome.NO_CODE, compiled=False, detail=_EMPTY, errors=_EMPTY)
-        usual = self._context.limits
-        cpu_s = min(checkout.OFFICIAL_TIMEOUT_S, round(_TIME_FACTOR * gold_s) + _SPARE_S) + usual.cpu_s
+            return builder.build(Outcome.NO_CODE, compiled=False, detail=_EMPTY_PATCH, errors=_EMPTY_PATCH)
+        run_limits = self._context.limits
+        cpu_s = min(checkout.OFFICIAL_TIMEOUT_S, round(_TIME_FACTOR * gold_s) + _SPARE_S) + run_limits.cpu_s
         try:
             applied = predictions.apply(patch, prepared.git(), prepared.tools)
-            ignored = predictions.belonging_to_tests(instance, prepared.script, applied)
-            applied = applied.without(ignored)
+            ignored_paths = predictions.belonging_to_tests(instance, prepared.script, applied)
+            applied = applied.without(ignored_paths)
             if prepared.reinstalls(applied):
                 cpu_s += round(_INSTALL_FACTOR * _read_check(prepared.directory).get("install_s", 0))
-            run = _test(prepared, applied, checkout.with_cpu(cpu_s, usual.memory_mb))
+            run = _test(prepared, applied, checkout.with_cpu(cpu_s, run_limits.memory_mb))
         except BadEdit as error:
             return builder.build(Outcome.BAD_EDIT, compiled=False, detail=str(error), errors=str(error))
         verdict = _verdict(instance, run, builder)
-        if not ignored:
+        if not ignored_paths:
             return verdict
-        note = shorten(f"changes to the tests and their configuration were left out: {', '.join(ignored)}")
+        note = shorten(f"changes to the tests and their configuration were left out: {', '.join(ignored_paths)}")
         return replace(verdict, detail=f"{verdict.detail}\n{note}".strip())
 
     def tick(self) -> None:
@@ -141,8 +141,8 @@ class InstanceVerifier:
             raise Cancelled("stopped")
 
     def activities(self) -> list[str]:
-        """The slow work that is under way, each with a clock: a build prints nothing for minutes."""
-        return [with_clock(what, time.monotonic() - started) for what, started in self._under_way.copy()]
+        """The running slow operations, each with its elapsed time, because a build prints nothing for minutes."""
+        return [with_clock(what, time.monotonic() - started) for what, started in self._activities.copy()]
 
     def recipe(self, instance: Instance) -> Recipe:
         """How an instance is installed and tested.
@@ -168,10 +168,10 @@ class InstanceVerifier:
         """The clone of an instance's repository, with its commit.
 
         Raises:
-            DependencyError: one of the two can't be had.
+            DependencyError: the repository or the commit is not available.
         """
         cloning = self._doing(f"cloning {instance.repository}") if needs_cloning(instance.repository) else nullcontext()
-        with self._once(instance.repository), cloning:
+        with self._locked_with_cached_error(instance.repository), cloning:
             clone = open_clone(instance.repository, self.tick)
         clone.require(instance.commit)
         return clone
@@ -188,13 +188,13 @@ class InstanceVerifier:
         """Get the `missing_archives`. That needs neither a clone nor an environment, so it can come first.
 
         Raises:
-            DependencyError: some can't be had. It names all of them.
+            DependencyError: some archives are not available. The message names all of them.
         """
         archives = Archives(instance.repository, self.tick, not self._context.serves_clients, is_public=True)
         failures = []
         for archive in self.missing_archives(instance):
             try:
-                with self._once(archive), self._doing(f"downloading {archive.name}"):
+                with self._locked_with_cached_error(archive), self._doing(f"downloading {archive.name}"):
                     if archive in self.missing_archives(instance):  # unless another thread was first
                         archives.fetch(archive.urls, partial(self._expects, instance, archive))
             except DependencyError as error:
@@ -206,12 +206,12 @@ class InstanceVerifier:
     def _expects(self, instance: Instance, archive: KnownArchive, sha256: str) -> bool:
         if sha256 == archive.sha256:
             return True
-        # A fork may pin other bytes. That is not worth a clone, because a site's error page is far more likely.
+        # A fork may pin another hash. Check that only in an existing clone: the download is more likely an error page.
         return not needs_cloning(instance.repository) and is_pinned(self.clone(instance), instance.commit, sha256)
 
     def build(self, environment: InstanceEnvironment | SystemPackages, instance: Instance) -> None:
         """Build a part of the environment that `instance` needs, unless it is built or has failed before."""
-        with self._once(environment), ExitStack() as building:
+        with self._locked_with_cached_error(environment), ExitStack() as building:
             if not environment.is_built:
                 building.enter_context(self._builds)
                 building.enter_context(self._doing(f"building the environment of {instance.name}"))
@@ -245,12 +245,12 @@ class InstanceVerifier:
             JudgeError: it can't be installed, its gold patch fails, or the empty patch passes.
         """
         try:
-            with self._once(instance):
-                prepared, again = self._prepared(instance), self._checked_again
-                fresh = again is not None and instance not in again
+            with self._locked_with_cached_error(instance):
+                prepared, rechecked = self._prepared(instance), self._checked_again
+                fresh = rechecked is not None and instance not in rechecked
                 cache.ensure(prepared.directory, partial(self._install_and_check, prepared), self.tick, fresh=fresh)
-                if again is not None:
-                    again.add(instance)
+                if rechecked is not None:
+                    rechecked.add(instance)
         except UserError as error:
             raise JudgeError(str(error)) from error
         check = _read_check(prepared.directory)
@@ -259,30 +259,30 @@ class InstanceVerifier:
         return prepared, check["cpu_s"]
 
     @contextmanager
-    def _once(self, key: object) -> Iterator[None]:
+    def _locked_with_cached_error(self, key: object) -> Iterator[None]:
         """Let one thread at a time work on `key`, and repeat its first `DependencyError` for all later ones."""
         with self._locks[key]:
-            if key in self._failed:
-                raise DependencyError(self._failed[key])
+            if key in self._errors:
+                raise DependencyError(self._errors[key])
             try:
                 yield
             except DependencyError as error:
-                self._failed[key] = str(error)
+                self._errors[key] = str(error)
                 raise
 
     @contextmanager
     def _doing(self, activity: str) -> Iterator[None]:
         entry = (activity, time.monotonic())
-        self._under_way.append(entry)
+        self._activities.append(entry)
         try:
             yield
         finally:
-            self._under_way.remove(entry)
+            self._activities.remove(entry)
 
     def _prepared(self, instance: Instance) -> Prepared:
         environment = self.environment(instance)
         if environment is None:
-            tools = self._given_tools(instance)
+            tools = self._user_tools(instance)
         else:
             if not self.is_checked(instance):
                 self.fetch_archives(instance)
@@ -293,7 +293,7 @@ class InstanceVerifier:
         return Prepared(instance, self.recipe(instance), tools, self._directory(instance))
 
     def _directory(self, instance: Instance) -> Path:
-        """The instance's entry in the cache. Its environment has to be built, because the key has what it lacks."""
+        """The instance's entry in the cache. Build the environment first: the key includes its missing packages."""
         recipe = self.recipe(instance)
         packages: object
         if recipe.pins is None:
@@ -308,13 +308,13 @@ class InstanceVerifier:
         machine = (*judge, self._context.sandbox.tier, self._context.limits.memory_mb, packages)
         return cache.entry("instance", (content, machine))
 
-    def _given_tools(self, instance: Instance) -> InstanceTools:
+    def _user_tools(self, instance: Instance) -> InstanceTools:
         clone = self.clone(instance)
         with self._locks[instance.repository]:
-            if instance.repository not in self._given:
+            if instance.repository not in self._user_tools_by_repository:
                 tools = InstanceTools.from_user_python(self._context, clone, instance.commit)
-                self._given[instance.repository] = tools
-        return self._given[instance.repository]
+                self._user_tools_by_repository[instance.repository] = tools
+        return self._user_tools_by_repository[instance.repository]
 
     def _install_and_check(self, prepared: Prepared, directory: Path) -> None:
         instance = prepared.instance
@@ -328,7 +328,7 @@ class InstanceVerifier:
                 fault += f"\nall packages that could not be installed: {', '.join(left_out)}"
             for archive in directory.glob("*.tar*"):
                 archive.unlink()
-        (directory / _CHECK).write_text(json.dumps({"fault": fault, "cpu_s": cpu_s, "install_s": install_s}))
+        (directory / _CHECK_FILE).write_text(json.dumps({"fault": fault, "cpu_s": cpu_s, "install_s": install_s}))
 
     def _check(self, prepared: Prepared) -> tuple[str | None, float]:
         """Why an instance can't be trusted, if so, and the CPU time of its tests."""
@@ -342,23 +342,23 @@ class InstanceVerifier:
             except BadEdit as error:
                 return f"the gold patch fails here: {error}", 0.0
             if not verdict.passed:
-                return f"the gold patch fails here: {_why_gold_fails(prepared, gold, verdict)}\n{verdict.detail}", 0.0
+                return (f"the gold patch fails here: {_why_gold_fails(prepared, gold, verdict)}\n{verdict.detail}", 0.0)
             if gold.bytecode:
                 test_files = script.patched_paths([instance.test_patch, prepared.script])
                 checkout.store_bytecode(gold.bytecode, {*applied.changes, *test_files}, prepared.directory)
-            gold_s = _seconds(gold.execution)
+            gold_s = _effective_cpu_s(gold.execution)
             limits = replace(limits, cpu_s=min(limits.cpu_s, _TIME_FACTOR * gold_s + _SPARE_S))  # the bug may be a loop
-        empty = _test(prepared, AppliedPatch({}, {}), limits)
-        if _verdict(instance, empty, builder).passed:
+        empty_run = _test(prepared, AppliedPatch({}, {}), limits)
+        if _verdict(instance, empty_run, builder).passed:
             return "the empty patch passes here, so the tests do not show whether the issue is fixed", 0.0
-        broken = [test for test in empty.failed if test.name not in instance.fail_to_pass]
-        if gold_s is None and (broken or not empty.statuses):
+        broken = [test for test in empty_run.failed if test.name not in instance.fail_to_pass]
+        if gold_s is None and (broken or not empty_run.statuses):
             why = f"{quote(broken[0].name)}: {broken[0].status}" if broken else messages.NO_TEST_REPORTED
             fault = f"the record has no gold patch, and its tests do not work here without one ({why})"
-            return "; ".join([fault, *_missing_requirements(prepared, empty)]), 0.0
-        if gold_s is None and (unknown := _unknown_test(instance, empty)) is not None:
-            return _never_run(prepared, empty, unknown), 0.0
-        return None, _seconds(empty.execution) if gold_s is None else gold_s
+            return "; ".join([fault, *_missing_requirements(prepared, empty_run)]), 0.0
+        if gold_s is None and (unknown := _unknown_test(instance, empty_run)) is not None:
+            return _why_not_run(prepared, empty_run, unknown), 0.0
+        return None, _effective_cpu_s(empty_run.execution) if gold_s is None else gold_s
 
     def _test_gold(self, prepared: Prepared, applied: AppliedPatch, limits: ResourceLimits) -> tuple[_Run, Verdict]:
         """Run the tests with the gold patch. If it adds a dependency, download that and run them again."""
@@ -371,7 +371,7 @@ class InstanceVerifier:
 
 
 def _read_check(directory: Path) -> JSONObject:
-    check: JSONObject = json.loads((directory / _CHECK).read_bytes())
+    check: JSONObject = json.loads((directory / _CHECK_FILE).read_bytes())
     return check
 
 
@@ -381,20 +381,20 @@ def _misspelt_test(instance: Instance, run: _Run) -> str | None:
     if missing is None:
         return None
     candidates = (name for name in _unexpected_tests(instance, run) if not missing.startswith(f"{name}::"))
-    similar = closest(missing, candidates, _SIMILAR)
+    similar = closest(missing, candidates, _MIN_SIMILARITY)
     return None if similar is None else f"{_NEVER_RUN.format(missing)}; did you mean {similar!r}?"
 
 
-def _unknown_test(instance: Instance, empty: _Run) -> str | None:
+def _unknown_test(instance: Instance, run: _Run) -> str | None:
     """The fault of a record that expects a test which does not exist, going by the run without a patch.
 
     A test is missing there too if its file imports what only the fix defines. That shows as a failure under another
     name, which is not like the test's.
     """
-    if (misspelt := _misspelt_test(instance, empty)) is not None:
-        return misspelt
-    missing = _first_missing(empty)
-    if missing is None or any(empty.statuses[name] is Status.FAILED for name in _unexpected_tests(instance, empty)):
+    if (misspelling := _misspelt_test(instance, run)) is not None:
+        return misspelling
+    missing = _first_missing(run)
+    if missing is None or any(run.statuses[name] is Status.FAILED for name in _unexpected_tests(instance, run)):
         return None
     return f"{_NEVER_RUN.format(missing)}; correct its name"
 
@@ -429,8 +429,8 @@ def _test(prepared: Prepared, applied: AppliedPatch, limits: ResourceLimits, *, 
     return _Run(execution, limits, log, statuses, failed, status, bytecode if keeps_bytecode else b"")
 
 
-def _seconds(execution: Execution) -> float:
-    """The CPU time of a run, or more if its tests mostly wait: the limit on elapsed time follows from this too."""
+def _effective_cpu_s(execution: Execution) -> float:
+    """The CPU time of a run, or more if its tests mostly wait, because the wall-time limit is derived from it."""
     return max(execution.cpu_s, (execution.wall_s - execution.kept_waiting_s) / _TIME_FACTOR)
 
 
@@ -438,8 +438,8 @@ def _verdict(instance: Instance, run: _Run, builder: VerdictBuilder) -> Verdict:
     total, execution = len(instance.fail_to_pass) + len(instance.pass_to_pass), run.execution
     build = partial(builder.build, compiled=True, cpu_s=execution.cpu_s, total=total)
     output = (run.log.strip() or execution.stderr.decode(errors="replace").strip())[-_SHOWN_OUTPUT:]
-    if execution.killed_by is not None and (ended := failure(execution, run.limits)) is not None:
-        return build(ended[0], detail=f"the tests {ended[1]}\n{output}", errors=f"the tests {ended[1]}", passed=0)
+    if execution.killed_by is not None and (limit := failure(execution, run.limits)) is not None:
+        return build(limit[0], detail=f"the tests {limit[1]}\n{output}", errors=f"the tests {limit[1]}", passed=0)
     if all(test.status is Status.MISSING for test in run.failed) and len(run.failed) == total:
         detail = f"{messages.NO_TEST_REPORTED}\n{output}"
         if messages.says_not_compiled(output):
@@ -449,7 +449,7 @@ def _verdict(instance: Instance, run: _Run, builder: VerdictBuilder) -> Verdict:
         detail = f"{messages.failure_details(run.failed, total)}\n\n{output}"
         errors = messages.failed_tests(run.failed, total, builder.answer)
         return build(Outcome.WRONG_ANSWER, detail=detail, errors=errors, passed=total - len(run.failed))
-    # As in the official grader: a log without any failure does not describe a test command that failed.
+    # As in the official grader: do not trust a log without failures if the test command itself failed.
     if run.status is None or (run.status != 0 and Status.FAILED not in run.statuses.values()):
         how = "did not end" if run.status is None else f"ended with exit status {run.status}"
         detail = f"the test command {how}, although its output reports no failure"
@@ -470,11 +470,11 @@ def _why_gold_fails(prepared: Prepared, run: _Run, verdict: Verdict) -> str:
     if missing and test_files and test_files.isdisjoint(script.patched_paths([prepared.script])):
         return f"{failed}; the eval_script has to apply the test patch itself"
     if missing == run.failed:
-        return _never_run(prepared, run, _misspelt_test(prepared.instance, run) or _NEVER_RUN.format(missing[0].name))
+        return _why_not_run(prepared, run, _misspelt_test(prepared.instance, run) or _NEVER_RUN.format(missing[0].name))
     return "; ".join([failed, *_missing_requirements(prepared, run)])
 
 
-def _never_run(prepared: Prepared, run: _Run, record_fault: str) -> str:
+def _why_not_run(prepared: Prepared, run: _Run, record_fault: str) -> str:
     """Why an expected test did not run. The record is blamed only if nothing was lacking here."""
     missing = _missing_requirements(prepared, run)
     return "; ".join([f"the test {_first_missing(run)!r} did not run", *missing]) if missing else record_fault

@@ -25,11 +25,11 @@ from halo_forge.training.forgeable import without_forgeable
 from halo_forge.types import Problem, TestStyle
 from halo_forge.types.events import Listener, Note
 
-_FORGEABLE = "of a problem whose pass can be forged"
+_FORGEABLE_REASON = "of a problem whose pass can be forged"
 
 
 def export_data(spec: ExportSpec, listener: Listener, cancel: threading.Event) -> DataExport:
-    """Write the file of `spec`. It appears complete, or not at all.
+    """Write the file of `spec`. The write is atomic.
 
     Raises:
         UserError: a mistake in the spec or its files.
@@ -66,7 +66,7 @@ def _rows_of_results(
     for source in sources:
         _guard_test_problems(source.problem_set, source.path, spec, listener)
     problems = list({problem.hash: problem for source in sources for problem in source.problem_set.problems}.values())
-    allowed = {problem.hash for problem in _without_forgeable(problems, spec, listener)}
+    allowed_hashes = {problem.hash for problem in _without_forgeable(problems, spec, listener)}
     if untested := sum(problem.test_style is TestStyle.COMPILE for problem in problems):
         listener(
             Note(f"warning: {untested} of {len(problems)} problems have no tests, so any answer that compiles passes")
@@ -84,8 +84,8 @@ def _rows_of_results(
         has_passed_later = any(later.passed for source in sources for later in source.result.later_tries.values())
         has_context = index.has_context or has_passed_later
         for problem in problems:
-            if problem.hash not in allowed:
-                dropped[_FORGEABLE] += index.count(problem)
+            if problem.hash not in allowed_hashes:
+                dropped[_FORGEABLE_REASON] += index.count(problem)
                 continue
             answers = index.select(problem, spec.format, spec.per_problem, dropped)
             if spec.format == "sft":
@@ -103,15 +103,15 @@ def _rows_of_a_set(spec: ExportSpec, dropped: Counter[str], listener: Listener) 
     _guard_test_problems(problem_set, None, spec, listener)
     # The rewards refuse every problem that is marked `in_process`, not only those of a repository.
     problems = [problem for problem in problem_set.problems if spec.allow_in_process or not problem.in_process]
-    if refused := len(problem_set.problems) - len(problems):
-        dropped["its tests run in the answer's process (--allow-in-process)"] = refused
+    if refused_count := len(problem_set.problems) - len(problems):
+        dropped["its tests run in the answer's process (--allow-in-process)"] = refused_count
     for problem in _without_forgeable(problems, spec, listener):
         try:
             truth = ground_truth_of(problem, problem_set.limits)
         except NotExpressible as why:
             dropped[str(why)] += 1
             continue
-        yield rows.grpo(problem, truth) if spec.format == "grpo" else rows.verl(problem, truth, problem_set.name)
+        yield (rows.grpo(problem, truth) if spec.format == "grpo" else rows.verl(problem, truth, problem_set.name))
 
 
 def _without_forgeable(problems: Sequence[Problem], spec: ExportSpec, listener: Listener) -> Sequence[Problem]:
@@ -121,7 +121,7 @@ def _without_forgeable(problems: Sequence[Problem], spec: ExportSpec, listener: 
 
 
 def _guard_test_problems(problem_set: ProblemSet, result: Path | None, spec: ExportSpec, listener: Listener) -> None:
-    """Refuse problems that exist to test models, or warn of them if the user allowed them."""
+    """Reject benchmark and held-out problems, or only warn about them with ``--allow-test-problems``."""
     count = count_test_problems(problem_set, result)
     if not count:
         return

@@ -1,6 +1,6 @@
 """Implements ``models export``: writes a GGUF file and a Modelfile, and checks that the file behaves like the model.
 
-The output folder has a record of what the file was made from, so the same command resumes at the check.
+The output folder records the inputs of the file, so repeating the command skips the conversion and resumes the check.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ from halo_forge.types import JSONObject
 from halo_forge.types.events import Listener, Note, waiting
 
 DEFAULT_QUANTIZATION = "Q4_K_M"
-_START_OVER = "choose another --output, or keep it aside with --fresh"
+_START_OVER_HINT = "choose another --output, or keep it aside with --fresh"
 _RECORD, _MODELFILE, _CHECK = "export.json", "Modelfile", "check"
 
 
@@ -98,15 +98,15 @@ def export_model(
     name = safe_name(source.name, quantization) if spec.gguf is None else safe_name(Path(spec.gguf).stem)
     folder = Path("models", name) if spec.output is None else Path(spec.output)
     gguf = folder / f"{name}.gguf" if spec.gguf is None else Path(spec.gguf)
-    converts = spec.gguf is None and (spec.fresh or not gguf.exists())
-    if converts and needs_quantizer(quantization, imatrix):
+    needs_conversion = spec.gguf is None and (spec.fresh or not gguf.exists())
+    if needs_conversion and needs_quantizer(quantization, imatrix):
         tools.check_type(quantization)
     with waiting(listener, f"reading {source.name}"):
         weights = resolve(source.path or hub.fetch(str(source.hub_id)), hub.fetch)
         model = _read_tokenizer(weights, SamplingSettings() if check is None else check.settings.sampling_settings())
         identity = _identity(spec, weights, quantization)
-    _claim(folder, identity, [weights.base, *weights.adapters, spec.gguf, spec.imatrix], fresh=spec.fresh)
-    if converts:
+    _claim_folder(folder, identity, [weights.base, *weights.adapters, spec.gguf, spec.imatrix], fresh=spec.fresh)
+    if needs_conversion:
         write_gguf(weights, gguf, quantization, imatrix, tools, lambda stage: listener(Note(stage)))
     with waiting(listener, "comparing the chat template and the end tokens"):
         comparison = compare_prompts(gguf, model)
@@ -116,8 +116,8 @@ def export_model(
     decision = None
     if check is not None:
         listener(Note("the prompts are the same; the check starts"))
-        own = {"output": folder / _CHECK, "model_name": (source.name, name)}
-        settings = DecideSettings(**check.settings.given() | own)
+        check_settings = {"output": folder / _CHECK, "model_name": (source.name, name)}
+        settings = DecideSettings(**check.settings.given() | check_settings)
         decision = decide([spec.model, gguf], check.prompts, settings, listener, cancel)
     return ModelExport(name, gguf, comparison, folder / _MODELFILE, decision)
 
@@ -149,7 +149,7 @@ def _read_tokenizer(weights: Checkpoint, sampling: SamplingSettings) -> PromptTo
 
 
 def _identity(spec: ModelExportSpec, weights: Checkpoint, quantization: str) -> JSONObject:
-    """What determines the folder's GGUF file."""
+    """The inputs that determine the GGUF file. They are stored to recognise the same export later."""
     model = {"model_sha256": weights.sha256(), "config_sha256": weights.config_sha256()}
     if spec.gguf is not None:
         return model | {"gguf_sha256": sha256_of(Path(spec.gguf))}
@@ -157,8 +157,8 @@ def _identity(spec: ModelExportSpec, weights: Checkpoint, quantization: str) -> 
     return model | {"quantization": quantization, **imatrix}
 
 
-def _claim(folder: Path, identity: JSONObject, inputs: list[str | Path | None], *, fresh: bool) -> None:
-    """Lock the folder for this export. It has to be new, empty, or that of the same export."""
+def _claim_folder(folder: Path, identity: JSONObject, inputs: list[str | Path | None], *, fresh: bool) -> None:
+    """Lock the folder for this export. It has to be new, empty, or belong to the same export."""
     check_writable(folder, f"--output {folder}")
     record = folder / _RECORD
     if not record.exists() and folder.exists() and set(os.listdir(folder)) - {"run.lock"}:
@@ -172,26 +172,26 @@ def _claim(folder: Path, identity: JSONObject, inputs: list[str | Path | None], 
             done_marker.lock_directory(folder)
     if not record.exists():
         write_file(record, encode_document(identity))
-    elif changed := differences(_read_record(record), identity):
-        raise StoreError(f"{folder} holds another export ({summarized(changed)}); {_START_OVER}")
+    elif changes := differences(_read_record(record), identity):
+        raise StoreError(f"{folder} holds another export ({summarized(changes)}); {_START_OVER_HINT}")
 
 
 def _read_record(record: Path) -> JSONObject:
     try:
         return dict(json.loads(record.read_bytes()))
     except (OSError, ValueError, TypeError):
-        raise StoreError(f"{record} is damaged; {_START_OVER}") from None
+        raise StoreError(f"{record} is damaged; {_START_OVER_HINT}") from None
 
 
 def _write_modelfile(
-    path: Path, gguf: Path, model: PromptTokenizer, comparison: PromptComparison, listener: Listener
+    path: Path, gguf: Path, tokenizer: PromptTokenizer, comparison: PromptComparison, listener: Listener
 ) -> None:
-    template = go_template(model, comparison.added_text)
+    template = go_template(tokenizer, comparison.added_text)
     if template is None:
         what = "the chat template cannot be written as a Go template, so the Modelfile has no TEMPLATE"
         listener(Note(f"warning: {what}; Ollama may prompt the model differently unless you add one"))
     content = modelfile(
-        os.path.join(".", os.path.relpath(gguf.resolve(), path.parent.resolve())), model, template
+        os.path.join(".", os.path.relpath(gguf.resolve(), path.parent.resolve())), tokenizer, template
     ).encode()
     if not path.exists():
         write_file(path, content)

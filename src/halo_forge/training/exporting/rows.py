@@ -47,14 +47,14 @@ def sft(answers: Sequence[SelectedSample], *, has_context: bool, has_tools: bool
         for number, (prompt, completion, tools) in enumerate(_conversations(answer)):
             columns: JSONObject = {"messages": [*prompt, *completion]}
             if has_context:
-                # A failed try, or an agent program's example, must not be learned. Other trainers read `weight`; TRL
-                # reads the two further columns.
+                # Failed tries and an agent program's few-shot examples must stay out of the loss. TRL takes that from
+                # the columns `prompt` and `completion`, and other trainers from `weight`.
                 context = [message | {"weight": 0} if message["role"] == "assistant" else message for message in prompt]
                 columns = {"messages": [*context, *completion], "prompt": prompt, "completion": completion}
             if has_tools:
                 columns["tools"] = tools
             row = _row(columns, answer)
-            yield replace(row, kinds=()) if number else row  # an episode counts once
+            yield replace(row, kinds=()) if number else row  # count only an episode's first row
 
 
 def _conversations(answer: SelectedSample) -> Iterator[tuple[list[JSONObject], list[JSONObject], list[JSONObject]]]:
@@ -78,7 +78,6 @@ def pairs(answers: Sequence[SelectedSample], dropped: Counter[str]) -> Iterator[
 
 
 def kto(answers: Sequence[SelectedSample]) -> Iterator[Row]:
-    """Each answer with its verdict as the label."""
     for answer in answers:
         yield _row({"prompt": _prompt(answer), "completion": _completion(answer), "label": answer.passed}, answer)
 

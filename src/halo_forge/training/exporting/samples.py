@@ -37,9 +37,9 @@ CREATE TABLE samples (problem TEXT, result INTEGER, sample TEXT, try INTEGER, ra
 CREATE INDEX in_order ON samples (problem, try, rank);
 CREATE INDEX by_sample ON samples (problem, result, sample, try);
 """
-_COUNT = "SELECT count(*) FROM samples WHERE problem = ?"
-_IN_ORDER = "SELECT result, sample, try, data FROM samples WHERE problem = ? ORDER BY try, rank"
-_EARLIER = "SELECT data FROM samples WHERE problem = ? AND result = ? AND sample = ? AND try < ? ORDER BY try"
+_COUNT_SQL = "SELECT count(*) FROM samples WHERE problem = ?"
+_SAMPLES_SQL = "SELECT result, sample, try, data FROM samples WHERE problem = ? ORDER BY try, rank"
+_EARLIER_TRIES_SQL = "SELECT data FROM samples WHERE problem = ? AND result = ? AND sample = ? AND try < ? ORDER BY try"
 _DIGEST_BYTES = 16
 
 
@@ -62,7 +62,7 @@ class SampleIndex:
     """The samples of some results, on disk and sorted by problem.
 
     Attributes:
-        without_finish_reason: the number of such samples, as in a file that was only scored.
+        without_finish_reason: the number of samples with an unknown finish reason, such as imported ones.
         has_tools: whether an episode among them has tool calls.
         has_context: whether an accepted episode among them has replies that are not to be learned.
         without_requests: the number of accepted episodes of agent programs that an earlier version stored.
@@ -125,7 +125,7 @@ class SampleIndex:
             data = pickle.dumps(candidate)
             yield hashes[sample.problem_id], number, str(sample.index), attempt, rank, data
 
-        # The samples belong to this result only if they add up to its counts.
+        # Compare with the result's counts (`n` judged, `c` passed), to detect a replaced file of samples.
         counts = result.problems or {}
         for name in hashes:
             passed = counts[name].c
@@ -135,26 +135,26 @@ class SampleIndex:
 
     def count(self, problem: Problem) -> int:
         """The number of a problem's samples, later tries included."""
-        (count,) = self._database.execute(_COUNT, [problem.hash]).fetchone()
+        (count,) = self._database.execute(_COUNT_SQL, [problem.hash]).fetchone()
         return int(count)
 
-    def select(self, problem: Problem, form: str, cap: int, dropped: Counter[str]) -> list[SelectedSample]:
-        """At most `cap` accepted answers to a problem, and as many failed ones if the format `form` has them.
+    def select(self, problem: Problem, export_format: str, cap: int, dropped: Counter[str]) -> list[SelectedSample]:
+        """At most `cap` accepted answers to a problem, and as many failed ones if `export_format` uses them.
 
-        First tries have priority. Each other sample is counted in `dropped`.
+        First tries have priority. Every sample that is not selected is counted in `dropped`.
         """
         duplicates = DuplicateFilter(cap)
         kept = []
-        for result, index, attempt, data in self._database.execute(_IN_ORDER, [problem.hash]):
+        for result, index, attempt, data in self._database.execute(_SAMPLES_SQL, [problem.hash]):
             candidate: TrainingCandidate = pickle.loads(data)
             sample = candidate.sample
             passed = candidate.verdict.passed
-            reason = _unusable(candidate, attempt, form)
+            reason = _why_unusable(candidate, attempt, export_format)
             if reason is None:
-                as_prompted = problem.in_try(self._history(problem, result, index, attempt, sample))
-                reason = duplicates.drops(problem.id, _digest(as_prompted, sample), group=passed)
+                prompted_problem = problem.in_try(self._history(problem, result, index, attempt, sample))
+                reason = duplicates.drops(problem.id, _program_digest(prompted_problem, sample), group=passed)
             if reason is None:
-                kept.append(SelectedSample(as_prompted, sample, passed, self._prompting[result]))
+                kept.append(SelectedSample(prompted_problem, sample, passed, self._prompting[result]))
             else:
                 dropped[str(reason)] += 1
         return kept
@@ -163,7 +163,7 @@ class SampleIndex:
         """The tries before `last`, each with the feedback that it got. That feedback is stored with the next try."""
         if attempt == 1:
             return ()
-        rows = self._database.execute(_EARLIER, [problem.hash, result, index, attempt])
+        rows = self._database.execute(_EARLIER_TRIES_SQL, [problem.hash, result, index, attempt])
         earlier: list[Sample] = [pickle.loads(data).sample for (data,) in rows]
         pairs = zip(earlier, [*earlier[1:], last], strict=True)
         return tuple(Turn(before.text, after.feedback or "", before.finish_reason) for before, after in pairs)
@@ -177,16 +177,16 @@ def _has_context(episode: Episode) -> bool:
     return False
 
 
-def _unusable(candidate: TrainingCandidate, attempt: int, form: str) -> str | None:
-    """Why a format cannot use a sample, whatever the other samples are; ``None`` if it can."""
+def _why_unusable(candidate: TrainingCandidate, attempt: int, export_format: str) -> str | None:
+    """Why a format cannot use a sample, regardless of the other samples; ``None`` if it can."""
     sample = candidate.sample
     verdict = candidate.verdict
     if verdict.score is None:
         return Dropped.NOT_JUDGED
-    if form == "sft" and not verdict.passed:
+    if export_format == "sft" and not verdict.passed:
         return "failed"
     if sample.episode is not None:
-        if form != "sft":  # DPO and KTO would put the output of its commands into the loss
+        if export_format != "sft":  # DPO and KTO would put the output of its commands into the loss
             return "an episode, which only the format sft takes"
         is_whole = sample.episode.ending is Ending.FINISHED and episode_conversations(sample.episode)
         return None if is_whole else Dropped.CUT_OFF
@@ -194,13 +194,13 @@ def _unusable(candidate: TrainingCandidate, attempt: int, form: str) -> str | No
         return "a patch without the conversation that led to it"
     if sample.finish_reason not in (FinishReason.STOP, FinishReason.UNKNOWN):
         return Dropped.CUT_OFF
-    if form == "pairs" and attempt > 1:
+    if export_format == "pairs" and attempt > 1:
         return "a later try, whose prompt no other answer has"
     answer = split_thinking(sample)[1]
     return None if answer.strip() else "empty"
 
 
-def _digest(problem: Problem, sample: Sample) -> bytes:
+def _program_digest(problem: Problem, sample: Sample) -> bytes:
     """Identifies a sample's program. Two episodes are the same if they end with the same patch."""
     program = sample.text if sample.form is SampleForm.PATCH else normalised_program(problem, sample)
     return hashlib.sha256(repr(program).encode()).digest()[:_DIGEST_BYTES]

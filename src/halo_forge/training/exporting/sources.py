@@ -1,7 +1,7 @@
 """Loads the results that ``data export`` reads, finds their problem sets, and recognises benchmarks' test problems.
 
-The problems that a run stores beside its result are shortened, so the set itself is loaded. Its hashes prove that it is
-the set that the result was measured on.
+A run stores only shortened problems beside its result, so the original problem set is loaded. The problems' hashes
+confirm that the result was measured on that set.
 """
 
 from __future__ import annotations
@@ -35,8 +35,8 @@ from halo_forge.types.events import Listener, Note
 
 _ADVICE = "give the --prompts that it was measured on"
 _MAX_SEARCHED_ENTRIES = 50_000
-_TEST_SPLIT = re.compile(r".*-test")  # of a data set of the hub, such as apps:test
-_BENCHMARK_ID = re.compile(r"(HumanEval|Mbpp|BigCodeBench)[/_]\d+.*", re.IGNORECASE)  # also in a local copy
+_TEST_SPLIT = re.compile(r".*-test")  # the test split of a Hugging Face data set, such as apps:test
+_BENCHMARK_ID = re.compile(r"(HumanEval|Mbpp|BigCodeBench)[/_]\d+.*", re.IGNORECASE)  # matches local copies too
 
 
 @dataclass(frozen=True, slots=True)
@@ -90,37 +90,37 @@ def _problems_of(result: Result, ids: list[str], spec: ExportSpec) -> ProblemSet
     """The set of ``--prompts``, or else the first set of the result's name that has the result's problems."""
     name = str(result.setting("problems", "name"))
     failure: UserError | None = None
-    for typed in _candidates(result, name) if spec.prompts is None else [str(spec.prompts)]:
+    for prompts in _candidate_sets(result, name) if spec.prompts is None else [str(spec.prompts)]:
         try:
-            problem_set = _load_matching(result, typed, ids)
+            problem_set = _load_matching(result, prompts, ids)
         except UserError as error:
             failure = failure or error
         else:
-            refuse_input(Path(spec.output), typed)
+            refuse_input(Path(spec.output), prompts)
             refuse_gaps(problem_set.problems, "data export")
             return problem_set
     raise failure or UserError(f"{quote_path(result.path)} does not say where its problems ({name}) are; {_ADVICE}")
 
 
-def _load_matching(result: Result, typed: str, ids: list[str]) -> ProblemSet:
+def _load_matching(result: Result, prompts: str, ids: list[str]) -> ProblemSet:
     path = quote_path(result.path)
     try:
-        problem_set = load_problems(typed, only=ids)
+        problem_set = load_problems(prompts, only=ids)
     except ProblemFileError as error:
         raise ProblemFileError(f"the problems of {path}: {error}") from error
     counts = result.problems or {}
     for problem in problem_set.problems:
         if problem.id not in counts or counts[problem.id].hash != problem.hash:
-            raise UserError(f"{path} and {typed} have different problems under the id {quote(problem.id)}; {_ADVICE}")
+            raise UserError(f"{path} and {prompts} have different problems under the id {quote(problem.id)}; {_ADVICE}")
     return problem_set
 
 
-def _candidates(result: Result, name: str) -> Iterator[str]:
+def _candidate_sets(result: Result, name: str) -> Iterator[str]:
     """What ``--prompts`` may have been for a set of this name. A result stores no path, because people publish it."""
-    if (sized := re.fullmatch(rf"({composed.NAME}|{long_context.NAME})-(\d+)", name)) is not None:
-        yield f"{sized[1]}:{sized[2]}"
+    if (match := re.fullmatch(rf"({composed.NAME}|{long_context.NAME})-(\d+)", name)) is not None:
+        yield f"{match[1]}:{match[2]}"
     known = (*DATA_SETS, *BENCHMARKS, polyglot.NAME, *swe_bench.SETS, *names())
-    yield from (typed for typed in known if _name_of_known_set(typed) == name)
+    yield from (prompts for prompts in known if _name_of_known_set(prompts) == name)
     folder = Path(result.path).absolute().parent
     for top in dict.fromkeys([Path.cwd(), folder, folder.parent]):
         for path in _entries_below(top):
@@ -129,7 +129,7 @@ def _candidates(result: Result, name: str) -> Iterator[str]:
 
 
 def _entries_below(top: Path) -> Iterator[Path]:
-    """The files and folders below `top`, nearest first, without hidden ones. In a large tree, only the first ones."""
+    """The files and folders below `top`, nearest first, without hidden ones. Stops early in a large tree."""
     folders = deque([top])
     remaining = _MAX_SEARCHED_ENTRIES
     while folders and remaining > 0:
@@ -140,8 +140,8 @@ def _entries_below(top: Path) -> Iterator[Path]:
             folders.extend(path for path in entries if os.path.isdir(path))
 
 
-def _name_of_known_set(typed: str) -> str:
-    return safe_name(typed.replace("+", "-plus"))
+def _name_of_known_set(prompts: str) -> str:
+    return safe_name(prompts.replace("+", "-plus"))
 
 
 def count_test_problems(problem_set: ProblemSet, result: Path | None) -> int:

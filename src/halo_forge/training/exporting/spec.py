@@ -39,7 +39,7 @@ class ExportSettings(Settings, frozen=True):
 
     @property
     def is_of_a_set(self) -> bool:
-        """Whether the format has a row for each problem of a set, and not rows of samples."""
+        """Whether the format has a row for each problem of a set, rather than rows of samples."""
         return self.format in ("grpo", "verl")
 
     @model_validator(mode="after")
@@ -48,8 +48,8 @@ class ExportSettings(Settings, frozen=True):
             raise UserError(f"--output {self.output}: give a file with the extension {JSONL} or {PARQUET}")
         exported = "a problem set" if self.is_of_a_set else "results"
         inapplicable = _ONLY_FOR_RESULTS if self.is_of_a_set else _ONLY_FOR_SETS
-        if refused := self.given().keys() & inapplicable:
-            option = option_of(min(refused))
+        if conflicting_options := self.given().keys() & inapplicable:
+            option = option_of(min(conflicting_options))
             raise UserError(f"--format {self.format} exports {exported}, so {option} does not apply; leave it out")
         return self
 
@@ -75,7 +75,7 @@ class DataExport:
     Attributes:
         path: the file; ``None`` if no row was left, so that nothing was written.
         rows, problems: the number of rows, and of the problems that they are from.
-        kept: the number of samples in the rows, by kind; for a problem set, of problems.
+        kept: the number of exported samples by kind; for a problem set, the number of exported problems.
         dropped: the number of all other samples or problems, by reason.
     """
 
@@ -100,8 +100,8 @@ class ModelExportSpec(Settings, frozen=True):
 
     @model_validator(mode="after")
     def _converts_or_checks(self) -> Self:
-        refused = self.given().keys() & {"quantization", "imatrix", "llama_cpp"}
-        if self.gguf is not None and refused:
-            option = option_of(min(refused))
+        conflicting_options = self.given().keys() & {"quantization", "imatrix", "llama_cpp"}
+        if self.gguf is not None and conflicting_options:
+            option = option_of(min(conflicting_options))
             raise UserError(f"--gguf names a file that exists, so {option} does not apply; leave one out")
         return self

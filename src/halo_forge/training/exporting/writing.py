@@ -20,37 +20,36 @@ from halo_forge.types import JSONObject
 from halo_forge.types.events import Listener, Note
 
 _ROW_GROUP_BYTES = 4 * 1024 * 1024
-# Earlier versions refuse Arrow's type for JSON. From JSONL, they give every message all keys, which breaks templates.
-_NEEDS_NEW_DATASETS = "note: messages have more than a role and a text, so load the file with datasets 4.7 or newer"
+# Older `datasets` versions reject Arrow's JSON type. With JSONL they give every message all keys, breaking templates.
+_DATASETS_VERSION_NOTE = "note: messages have more than a role and a text, so load the file with datasets 4.7 or newer"
 _PLAIN_MESSAGE = {"role", "content"}
 _Shape = tuple[str, frozenset[str]]  # a column that holds lists, and the keys of one of their items
 
 
 def check_output(output: Path, *, overwrite: bool, inputs: Iterable[str | Path | None]) -> None:
     """Raise `UserError` if the file cannot be written, or would replace something that the user may need."""
-    typed = f"--output {quote_path(str(output))}"
+    option_text = f"--output {quote_path(str(output))}"
     RunFiles.of(output)  # refuses the names of a run's own files
-    check_writable(output.parent, typed)
+    check_writable(output.parent, option_text)
     for name in inputs:
         if name is not None:
             refuse_input(output, name)
     if output.exists() and not output.is_file():
-        raise UserError(f"{typed} is not a regular file; choose another --output")
+        raise UserError(f"{option_text} is not a regular file; choose another --output")
     if output.exists() and not overwrite:
-        raise UserError(f"{typed} exists; choose another --output, or add --overwrite")
+        raise UserError(f"{option_text} exists; choose another --output, or add --overwrite")
     if output.name.endswith(PARQUET) and not_installed(["pyarrow"]):
-        raise UserError(f"{typed} needs pyarrow; run: {pip_install('halo-forge[parquet]')}")
+        raise UserError(f"{option_text} needs pyarrow; run: {pip_install('halo-forge[parquet]')}")
 
 
-def refuse_input(output: Path, read: str | Path) -> None:
-    """Raise `UserError` if `output` is the file `read`."""
-    if os.path.realpath(output) == os.path.realpath(read):
+def refuse_input(output: Path, input_path: str | Path) -> None:
+    if os.path.realpath(output) == os.path.realpath(input_path):
         raise UserError(f"--output {quote_path(str(output))} is a file that the export reads; choose another --output")
 
 
 @contextmanager
 def staging_folder(output: Path) -> Iterator[Path]:
-    """A temporary folder beside `output`. The system's own may be too small, or in memory."""
+    """A temporary folder beside `output`. The system's temp directory may be too small, or in memory."""
     with files.store_errors(output):
         output.parent.mkdir(parents=True, exist_ok=True)
         folder = tempfile.TemporaryDirectory(prefix=".export-", dir=output.parent)
@@ -59,29 +58,29 @@ def staging_folder(output: Path) -> Iterator[Path]:
 
 
 def write_rows(lines: Iterable[bytes], folder: Path, output: Path, listener: Listener) -> int:
-    """Write lines of JSON to `output` by way of `folder`, and return their number. Without any, nothing is written.
+    """Write lines of JSON to `output` via the staging `folder`, and return their number. No lines means no file.
 
     The first row with each kind of message is moved to the top. The library `datasets` infers the types of a JSONL file
     from its first 10 MB, and fails on a key such as ``tool_calls`` that appears only later.
     """
-    staged, count = folder / "rows.jsonl", 0
-    seen: set[_Shape] = set()
+    jsonl_path, count = folder / "rows.jsonl", 0
+    seen_shapes: set[_Shape] = set()
     with files.store_errors(output):
-        with staged.open("wb") as top, tempfile.TemporaryFile(dir=folder) as rest:
+        with jsonl_path.open("wb") as top, tempfile.TemporaryFile(dir=folder) as rest:
             for line in lines:
                 shapes = _shapes(json.loads(line))
-                (rest if shapes <= seen else top).write(line)
-                seen |= shapes
+                (rest if shapes <= seen_shapes else top).write(line)
+                seen_shapes |= shapes
                 count += 1
             rest.seek(0)
             shutil.copyfileobj(rest, top)
         if count:
-            irregular = {column for column, keys in seen if keys != _PLAIN_MESSAGE}
-            finished = _as_parquet(staged, irregular) if output.name.endswith(PARQUET) else staged
-            files.sync(finished)
-            finished.replace(output)
-            if irregular:
-                listener(Note(_NEEDS_NEW_DATASETS))
+            irregular_columns = {column for column, keys in seen_shapes if keys != _PLAIN_MESSAGE}
+            finished_file = _as_parquet(jsonl_path, irregular_columns) if output.name.endswith(PARQUET) else jsonl_path
+            files.sync(finished_file)
+            finished_file.replace(output)
+            if irregular_columns:
+                listener(Note(_DATASETS_VERSION_NOTE))
     return count
 
 
@@ -89,8 +88,8 @@ def _shapes(row: JSONObject) -> set[_Shape]:
     return {(column, frozenset(item)) for column, value in row.items() if isinstance(value, list) for item in value}
 
 
-def _as_parquet(staged: Path, irregular: set[str]) -> Path:
-    """Convert the rows. Lists of plain messages become lists of structs, and `irregular` columns lists of JSON.
+def _as_parquet(jsonl_path: Path, as_json: set[str]) -> Path:
+    """Convert the rows. Lists of plain messages become lists of structs, and `as_json` columns lists of JSON.
 
     A struct would give each message the keys of all others, filled with null, and a chat template that finds the key
     ``tool_calls`` takes the message for a call.
@@ -98,9 +97,9 @@ def _as_parquet(staged: Path, irregular: set[str]) -> Path:
     import pyarrow
     from pyarrow import parquet
 
-    target, writer = staged.with_suffix(PARQUET), None
-    for rows in _row_groups(staged):
-        table = pyarrow.table({name: _column([row[name] for row in rows], name in irregular) for name in rows[0]})
+    target, writer = jsonl_path.with_suffix(PARQUET), None
+    for rows in _row_groups(jsonl_path):
+        table = pyarrow.table({name: _column([row[name] for row in rows], name in as_json) for name in rows[0]})
         writer = writer or parquet.ParquetWriter(target, table.schema)
         writer.write_table(table)
     assert writer is not None
@@ -117,7 +116,7 @@ def _column(values: list[Any], as_json: bool) -> Any:
     return pyarrow.array(texts, pyarrow.list_(pyarrow.string())).cast(pyarrow.list_(pyarrow.json_()))
 
 
-def _row_groups(staged: Path) -> Iterator[list[JSONObject]]:
-    with staged.open("rb") as file:
+def _row_groups(jsonl_path: Path) -> Iterator[list[JSONObject]]:
+    with jsonl_path.open("rb") as file:
         while lines := file.readlines(_ROW_GROUP_BYTES):
             yield list(map(json.loads, lines))

@@ -1,7 +1,7 @@
-"""What RAFT needs for ``--agent``: its default, its checks, and an engine that can parse the student's tool calls.
+"""Supports ``--agent`` in RAFT: decides its default, checks the engines, and lets the trained model call tools.
 
-The engines for directories of weights have no tool calls. So llama.cpp runs a student that calls tools, from a GGUF
-file that is written for each phase.
+The engines that load Hugging Face checkpoints cannot parse tool calls. So if the student (the model being trained)
+calls tools, it is converted to a GGUF file for each phase, and llama.cpp runs it.
 """
 
 from __future__ import annotations
@@ -30,47 +30,49 @@ from halo_forge.training.spec import RaftSettings
 from halo_forge.training.split import Split
 
 _Spec = TypeVar("_Spec", bound=RaftSettings)
-_WEIGHTS = "f16"
-_OR_TEXT = "add --agent-format text"
+_GGUF_FILE_TYPE = "f16"
+_TEXT_FORMAT_HINT = "add --agent-format text"
 
 
-def with_default_agent(spec: _Spec, parts: Split, paths: RunPaths) -> _Spec:
-    """`spec` with ``--agent`` if its problems need an agent, as in a single run. A run without one resumes as it is."""
-    if spec.agent is not None or not any(problem.needs_agent for problem in (*parts.train, *parts.dev, *parts.test)):
+def with_default_agent(spec: _Spec, split: Split, paths: RunPaths) -> _Spec:
+    """Turn on ``--agent`` if the problems need an agent, unless a stored run without an agent is being resumed."""
+    if spec.agent is not None or not any(problem.needs_agent for problem in (*split.train, *split.dev, *split.test)):
         return spec
     return spec if not spec.fresh and paths.has_run_without_agent() else spec.as_agent()
 
 
 def solver_of(plan: Plan) -> Solver:
-    """The solver of the student's phases. Raises `UserError` if the agent's settings cannot be used."""
+    """The solver that samples the student. Raises `UserError` if the agent's settings cannot be used."""
     spec = RunSpec(**plan.settings.given(), model=plan.model, prompts=plan.prompts)
     return choose_solver(spec, lambda event: None)  # each phase shows the solver's notes
 
 
 def student_sampling(plan: Plan) -> SamplingSettings:
-    """The settings with which the student's engine is opened."""
     return solver_of(plan).sampling(plan.settings.sampling_settings())
 
 
 def check_engines(plan: Plan) -> None:
-    """Raise `UserError` if the agent calls tools, and the student's engine or the teacher's does not suit that."""
+    """Raise `UserError` if the agent calls tools, and the student's engine or the teacher's does not support that."""
     if not student_sampling(plan).offers_tools:
         return
     settings, teacher = plan.settings, plan.teacher
     if settings.engine not in (AUTO, *GGUF_ENGINES):
         why = "llama.cpp runs a model that calls tools"
-        raise UserError(f"--engine {settings.engine}: {why}; leave it out, or {_OR_TEXT}")
+        raise UserError(f"--engine {settings.engine}: {why}; leave it out, or {_TEXT_FORMAT_HINT}")
     if LlamaOptions.parse(settings.engine_option).chat_template is not None:
         advice = "save it as chat_template.jinja in the model's directory"
         raise UserError(f"--engine-option chat_template: the model is trained with its own template; {advice}")
+    # `EXTRAS` is keyed by the engines that load Hugging Face checkpoints.
     if teacher is not None and (engine := find_model(teacher.model, teacher.settings.engine).engine) in EXTRAS:
-        raise ModelError(f"--teacher: engine {engine} has no tool calls; give a GGUF file or a server, or {_OR_TEXT}")
+        raise ModelError(
+            f"--teacher: engine {engine} has no tool calls; give a GGUF file or a server, or {_TEXT_FORMAT_HINT}"
+        )
 
 
 def check_tool_calling(base: Path, tokenizer: PromptTokenizer) -> None:
     """Raise `ModelError` if the model cannot be sampled or trained with tool calls."""
     if not shows_tools(tokenizer, [BASH.as_dict()], [{"role": "user", "content": "?"}]):
-        raise ModelError(f"the model's chat template ignores tools; {_OR_TEXT}")
+        raise ModelError(f"the model's chat template ignores tools; {_TEXT_FORMAT_HINT}")
     from halo_forge.models.gguf_export.tokenizer import NeedsConverter
     from halo_forge.models.gguf_export.write import check_supported
     from halo_forge.models.transformers.load import read_config
@@ -79,17 +81,17 @@ def check_tool_calling(base: Path, tokenizer: PromptTokenizer) -> None:
         check_supported(base, read_config(resolve(base, fetch)))
     except NeedsConverter as error:
         what = f"llama.cpp runs a model that calls tools, and {base} cannot be written as GGUF here"
-        raise ModelError(f"{what}: {error.reason}; {_OR_TEXT}") from None
+        raise ModelError(f"{what}: {error.reason}; {_TEXT_FORMAT_HINT}") from None
 
 
 @contextlib.contextmanager
 def as_gguf(source: ModelSource, folder: Path, model: Path) -> Iterator[Path]:
-    """The directory `model` as a GGUF file in `folder`, which is removed afterwards. `source` is the base model."""
+    """Convert the checkpoint `model` to a GGUF file in the temporary `folder`. `source` is the base model."""
     from halo_forge.models.gguf_export.write import export_gguf
 
     file = folder / f"{short_name(model)}.gguf"
     try:
-        export_gguf(model, file, _WEIGHTS, gguf_file(source))
+        export_gguf(model, file, _GGUF_FILE_TYPE, gguf_file(source))
         yield file
     finally:
         shutil.rmtree(folder, ignore_errors=True)

@@ -39,10 +39,10 @@ from halo_forge.training.raft.agent import (
     student_sampling,
     with_default_agent,
 )
-from halo_forge.training.raft.leaks import refuse_shown_answers
+from halo_forge.training.raft.leaks import reject_leaked_answers
 from halo_forge.training.raft.loop import Cycles, run
 from halo_forge.training.raft.page import files_of_run, write_raft_page
-from halo_forge.training.raft.preview import check_student, checked_preview, preview, training_notes
+from halo_forge.training.raft.preview import check_student, dry_run_preview, preview, training_notes
 from halo_forge.training.result import TrainingResult
 from halo_forge.training.select import SelectionRules
 from halo_forge.training.spec import FullSpec, RaftSpec
@@ -56,7 +56,7 @@ from halo_forge.version import PROMPT_REVISION
 TRAINING_SETS = {"demo": "demo-train"}
 """Maps each set that is only for testing to the set that is trained on instead."""
 
-_DEMO_MAX_TOKENS = 1024  # some of its references are longer than the usual limit
+_DEMO_MAX_TOKENS = 1024  # some reference solutions of the set "demo" exceed the default limit
 _RAFT_OUTPUT = "models/raft"
 
 
@@ -84,9 +84,10 @@ def execute(spec: RaftSpec | FullSpec, listener: Listener, cancel: threading.Eve
         Cancelled: `cancel` was set. Finished work is kept.
     """
     problems = _checked_problems(spec, listener, cancel, dry_run=False)
-    source = fetched(find_model(str(spec.model)), listener, cancel)  # first, because it may get another name
+    # Download first: the output path depends on the resolved name.
+    source = fetched(find_model(str(spec.model)), listener, cancel)
     paths = RunPaths(_output(spec, source.name))
-    page = checked_page(None if spec.html is None else str(spec.html), files_of_run(paths))
+    report_path = checked_page(None if spec.html is None else str(spec.html), files_of_run(paths))
     spec = _with_defaults(spec, problems.parts, paths, listener)
     base = trainable(source, listener, cancel)
     plan = _plan(spec, base, problems)
@@ -96,17 +97,17 @@ def execute(spec: RaftSpec | FullSpec, listener: Listener, cancel: threading.Eve
 
     summary = _run_cycles(spec, plan, source, exporter, paths, problems.parts, listener, cancel)
 
-    chosen = paths.cycle(summary["chosen_cycle"])
+    chosen_cycle = paths.cycle(summary["chosen_cycle"])
     if exporter is not None:
-        exporter.export(chosen, listener)
-    if page is not None:
-        write_raft_page(page, summary, paths.summary)
-        listener(Note(f"report   {page}"))
+        exporter.export(chosen_cycle, listener)
+    if report_path is not None:
+        write_raft_page(report_path, summary, paths.summary)
+        listener(Note(f"report   {report_path}"))
     records = partial(raft_records, read_run(summary), summary=paths.summary)
     track(spec.track, RunFiles.of(paths.summary), records, listener, cancel)
-    tests = [str(path) for path in (paths.baseline, paths.final) if path.exists()]
-    results = load_results(tests).results if tests else []
-    return TrainingResult(chosen.final_model, paths.summary, summary, *results)
+    test_files = [str(path) for path in (paths.baseline, paths.final) if path.exists()]
+    results = load_results(test_files).results if test_files else []
+    return TrainingResult(chosen_cycle.final_model, paths.summary, summary, *results)
 
 
 def dry_run(spec: RaftSpec | FullSpec, listener: Listener, cancel: threading.Event) -> DryRun:
@@ -117,7 +118,7 @@ def dry_run(spec: RaftSpec | FullSpec, listener: Listener, cancel: threading.Eve
     checked_page(None if spec.html is None else str(spec.html), files_of_run(paths))
     spec = _with_defaults(spec, problems.parts, paths, listener)
     plan, keep = _plan(spec, Path(), problems), KeepMerged(spec.keep_merged)
-    return checked_preview(
+    return dry_run_preview(
         plan, source, paths, problems.parts, keep, Exporter.of(spec, source, cancel), fresh=spec.fresh
     )
 
@@ -125,11 +126,11 @@ def dry_run(spec: RaftSpec | FullSpec, listener: Listener, cancel: threading.Eve
 def _checked_problems(
     spec: RaftSpec | FullSpec, listener: Listener, cancel: threading.Event, *, dry_run: bool
 ) -> _Problems:
-    """The run's problems, after checking their judges, the packages for training, and the teacher's options."""
+    """The run's problems, after checking their judges, the training packages, and the teacher's options."""
     problems = _choose_problems(spec, listener)
-    only_checks = dry_run or bool(missing_packages())  # a set-up may take minutes, and would then be in vain
-    for problem_set in problems.sets:  # a stored run with a wrong judging setting could not be resumed
-        with open_judging(problem_set, spec, listener, cancel, dry_run=only_checks):
+    check_only = dry_run or bool(missing_packages())  # skip the slow set-up if training can't run anyway
+    for problem_set in problems.sets:  # check now: a stored run's judging settings can't be corrected later
+        with open_judging(problem_set, spec, listener, cancel, dry_run=check_only):
             pass
     check_installed()
     if (teacher := spec.chosen_teacher()) is not None:
@@ -141,7 +142,7 @@ def _with_defaults(spec: RaftSpec | FullSpec, parts: Split, paths: RunPaths, lis
     """Fill in the agent, the token limit and the prompt revision, unless the user or a stored run has chosen them."""
     spec = with_default_agent(spec, parts, paths)
     if spec.is_agent:
-        refuse_shown_answers(parts)
+        reject_leaked_answers(parts)
     elif str(spec.prompts) == "demo" and "max_tokens" not in spec.model_fields_set:
         keeps_stored_limit = not spec.fresh and paths.has_run_with_other_limit(_DEMO_MAX_TOKENS)
         if not keeps_stored_limit:
@@ -177,7 +178,7 @@ def _run_cycles(
     measuring = partial(measure_training, enabled=spec.hardware_metrics)
     trainer = Trainer(plan.processes, cancel, progress, measuring, tokenizer, gguf_file(source))
     notes = _preflight(spec, plan, trainer, exporter, paths, parts, listener)
-    resumed = paths.claim(plan, fresh=spec.fresh)
+    resume_count = paths.claim(plan, fresh=spec.fresh)
     remove_killed_trials(paths.root)
     counts = f"{len(plan.train)} problems to train on, {len(plan.dev)} to choose the cycle, {len(plan.test)} to test"
     listener(Note(counts))
@@ -193,7 +194,7 @@ def _run_cycles(
         plan, paths, runner, {problem.id: problem for problem in parts.train}, tokenizer, KeepMerged(spec.keep_merged)
     )
     try:
-        return run(cycles, resumed)
+        return run(cycles, resume_count)
     except PhaseFailed as failed:
         raise PhaseFailed(f"{failed}; run the same command to resume") from failed
     finally:
@@ -209,7 +210,7 @@ def _preflight(
     parts: Split,
     listener: Listener,
 ) -> tuple[str, ...]:
-    """Check everything that could fail after the sampling. Returns the notes for the plan."""
+    """Check now whatever could otherwise fail only after the sampling. Returns the notes for the plan."""
     disk = disk_needs(plan, paths, KeepMerged(spec.keep_merged), fresh=spec.fresh)
     has_trained = not spec.fresh and paths.cycle(1).figures.exists()
     with waiting(listener, "checking the model"):
@@ -228,8 +229,8 @@ def _preflight(
 
 def _choose_problems(spec: RaftSpec | FullSpec, listener: Listener) -> _Problems:
     """Load the problems, and split them into those to train on, to choose the cycle, and to test."""
-    train_prompts = _train_prompts(spec)
-    chosen = load_problems(
+    train_prompts = _separate_training_set(spec)
+    main_set = load_problems(
         str(spec.prompts),
         spec.limit,
         since=spec.since,
@@ -238,13 +239,13 @@ def _choose_problems(spec: RaftSpec | FullSpec, listener: Listener) -> _Problems
         only=read_ids(spec.only),
     )
     if isinstance(spec, RaftSpec):
-        problems = _Problems((chosen,), split(chosen.problems, spec.seed, dev=spec.dev_share, test=0.0))
+        problems = _Problems((main_set,), split(main_set.problems, spec.seed, dev=spec.dev_share, test=0.0))
     elif train_prompts is None:
-        problems = _Problems((chosen,), split(chosen.problems, spec.seed, dev=spec.dev_share, test=spec.test_share))
+        problems = _Problems((main_set,), split(main_set.problems, spec.seed, dev=spec.dev_share, test=spec.test_share))
     else:
-        trained_on = load_problems(train_prompts, only=read_ids(spec.train_only, "--train-only"))
-        parts = split(trained_on.problems, spec.seed, dev=spec.dev_share, test=0.0)
-        problems = _Problems((chosen, trained_on), replace(parts, test=chosen.problems), train_prompts)
+        training_set = load_problems(train_prompts, only=read_ids(spec.train_only, "--train-only"))
+        parts = split(training_set.problems, spec.seed, dev=spec.dev_share, test=0.0)
+        problems = _Problems((main_set, training_set), replace(parts, test=main_set.problems), train_prompts)
     parts = problems.parts
     refuse_gaps((*parts.train, *parts.dev, *parts.test), "training")
     refuse_overlap((*parts.train, *parts.dev), parts.test, is_one_set=train_prompts is None)
@@ -258,8 +259,7 @@ def _choose_problems(spec: RaftSpec | FullSpec, listener: Listener) -> _Problems
     return replace(problems, parts=replace(parts, train=train))
 
 
-def _train_prompts(spec: RaftSpec | FullSpec) -> str | None:
-    """The separate set to train on, if there is one."""
+def _separate_training_set(spec: RaftSpec | FullSpec) -> str | None:
     if isinstance(spec, RaftSpec):
         _refuse_test_set("--prompts", str(spec.prompts))
         return None

@@ -15,38 +15,38 @@ from halo_forge.types import Problem
 from halo_forge.types.project import Project
 
 
-def refuse_shown_answers(parts: Split) -> None:
+def reject_leaked_answers(split: Split) -> None:
     """Raise `ProblemFileError` if the workspace of a training problem shows the answer to a dev or test problem."""
-    train = [problem for problem in parts.train if problem.is_tree]
+    train = [problem for problem in split.train if problem.is_tree]
     for held_out, advice in (
-        (parts.test, "train on another repository (--train-prompts), or on older commits"),
-        (parts.dev, "give --dev-share 0"),
+        (split.test, "train on another repository (--train-prompts), or on older commits"),
+        (split.dev, "give --dev-share 0"),
     ):
-        with_trees = [problem for problem in held_out if problem.is_tree]
-        for trained, tested in product(train, with_trees):
-            if _shows_answer(trained, tested):
+        tree_problems = [problem for problem in held_out if problem.is_tree]
+        for seen, unseen in product(train, tree_problems):
+            if _shows_answer(seen, unseen):
                 raise ProblemFileError(
-                    f"the workspace of {quote(trained.id)} to train on can show the answer to {quote(tested.id)}, "
+                    f"the workspace of {quote(seen.id)} to train on can show the answer to {quote(unseen.id)}, "
                     f"which is held out; {advice}"
                 )
 
 
-def _shows_answer(trained: Problem, tested: Problem) -> bool:
-    repository = trained.metadata.get("repository")
-    if repository is not None and repository == tested.metadata.get("repository"):
-        if not (is_commit(trained) and is_commit(tested)):
+def _shows_answer(train: Problem, test: Problem) -> bool:
+    repository = train.metadata.get("repository")
+    if repository is not None and repository == test.metadata.get("repository"):
+        if not (is_commit(train) and is_commit(test)):
             return True  # nothing says which tree is older
-        return int(trained.metadata["commit_order"]) > int(tested.metadata["commit_order"])
-    workspace, project = trained.project, tested.project
+        return int(train.metadata["commit_order"]) > int(test.metadata["commit_order"])
+    workspace, project = train.project, test.project
     if workspace is None or project is None:
         return False
-    if tested.blank is not None:  # the answer is one function, which was masked in its file
+    if test.blank is not None:  # the answer is one function, which was masked in its file
         (path,) = project.editable
-        return tested.blank.original.rstrip() in (_shown_text(trained, workspace, path) or "").replace("\r\n", "\n")
+        return test.blank.original.rstrip() in (_shown_text(train, workspace, path) or "").replace("\r\n", "\n")
     changes = {path: text for path, text in project.reference.items() if text != project.text(path)}
-    return bool(changes) and all(_shown_text(trained, workspace, path) == text for path, text in changes.items())
+    return bool(changes) and all(_shown_text(train, workspace, path) == text for path, text in changes.items())
 
 
 def _shown_text(problem: Problem, project: Project, path: str) -> str | None:
-    """A file as an agent finds it. The workspace of a repository's function has all source files."""
+    """A file's text in the agent's workspace, if it is there. A masked-function problem shows all source files."""
     return project.text(path) if problem.blank is not None or project.is_visible(path) else None

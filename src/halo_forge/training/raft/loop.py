@@ -1,6 +1,7 @@
 """Runs RAFT from end to end: baseline, cycles, choice of a cycle, sham, final test and summary.
 
-Each part is done once. Parts that are complete on disk are reused, so that a killed run resumes where it stopped.
+The sham is a control model that is trained on randomly chosen samples. Parts that are complete on disk are reused, so
+that a killed run resumes where it stopped.
 
 The test problems are sampled before and after training, and once more for the sham. They influence no decision. The
 cycle is chosen with the dev problems; without dev problems it is the last one.
@@ -86,7 +87,7 @@ class Cycles:
             self._sample(number)
         self.runner.progress.phase(f"cycle {number} of {self.plan.cycles}: training")
         if not cycle_paths.selection.exists():
-            self._keep(cycle_paths, self._select(number, self.plan.rules))
+            self._write_selection(cycle_paths, self._select(number, self.plan.rules))
         if not json.loads(cycle_paths.selection.read_bytes())["kept"]:
             raise TrainingError(why_nothing_was_kept(self.plan, partial(self._select, number)))
         self._train(cycle_paths, number, self.trained_from(number), self.plan.training)
@@ -95,7 +96,7 @@ class Cycles:
         def program(candidate: TrainingCandidate) -> str | None:
             return normalised_program(self._problem(candidate), candidate.sample)
 
-        return select(self.candidates(number), program, rules, self._unfit())
+        return select(self.candidates(number), program, rules, self._unfit_check())
 
     def keep_merged(self, needed: Collection[int], up_to: int) -> None:
         """With ``--keep-merged chosen``, delete the merged weights of the cycles 1 to `up_to`, unless `needed`."""
@@ -109,13 +110,12 @@ class Cycles:
         self.runner.sample(model, plan.trained_on, ids, plan.drawn, plan.seed_of(number), output, allow_unjudged=True)
 
     def ask_teacher(self, teacher: Teacher) -> None:
-        """Have the teacher write the samples of the first cycle."""
-        first = self.paths.cycle(1)
-        if done_marker.is_complete(first.root):
+        first_cycle = self.paths.cycle(1)
+        if done_marker.is_complete(first_cycle.root):
             return
-        first.root.mkdir(parents=True, exist_ok=True)
+        first_cycle.root.mkdir(parents=True, exist_ok=True)
         self.runner.progress.phase(f"cycle 1 of {self.plan.cycles}: drawing samples from the teacher")
-        self.runner.sample_teacher(teacher, self.load_tokenizer().style, self.paths.ids("train"), first.samples)
+        self.runner.sample_teacher(teacher, self.load_tokenizer().style, self.paths.ids("train"), first_cycle.samples)
 
     def run_sham(self, chosen: int) -> None:
         """Train the sham model: like cycle `chosen`, but on random samples of cycle 1, whatever their verdicts.
@@ -131,7 +131,9 @@ class Cycles:
         record = json.loads(self.paths.cycle(chosen).record.read_bytes())
         if not cycle_paths.selection.exists():
             count = record["selection"]["kept"]
-            self._keep(cycle_paths, select_randomly(self.candidates(1), count, self.plan.rules.seed, self._unfit()))
+            self._write_selection(
+                cycle_paths, select_randomly(self.candidates(1), count, self.plan.rules.seed, self._unfit_check())
+            )
         settings = record["settings"]["training"]
         settings["micro_batch"] = self.plan.training.micro_batch
         self._train(cycle_paths, 0, self.plan.base, TrainSettings.from_json(settings))
@@ -141,14 +143,13 @@ class Cycles:
         return self.plan.base if number == 1 else self.paths.cycle(number - 1).final_model
 
     def trained_from(self, number: int) -> Path:
-        """The model from which a cycle's training starts."""
         return self.parent(number) if self.plan.go_on else self.plan.base
 
     def candidates(self, number: int) -> list[TrainingCandidate]:
         """The samples that cycle `number` may keep: those of all cycles up to this one."""
-        trained = self.trained_from(number)
+        start_model = self.trained_from(number)
         cycles = range(1, number + 1)
-        of_base = {cycle: self.parent(cycle) == trained and not self._is_from_teacher(cycle) for cycle in cycles}
+        of_base = {cycle: self.parent(cycle) == start_model and not self._is_from_teacher(cycle) for cycle in cycles}
         return [
             TrainingCandidate(judged.sample, judged.verdict, cycle, of_base[cycle], history)
             for cycle in cycles
@@ -170,16 +171,16 @@ class Cycles:
             convert = from_teacher if self._is_from_teacher(candidate.cycle) else to_example
             return Encoded([convert(tokenizer, self._problem(candidate), sample, candidate.cycle)])
         encoded = encode_episode(tokenizer, sample.episode, f"problem '{sample.problem_id}'")
-        origin = partial(replace, problem_id=sample.problem_id, cycle=candidate.cycle, index=sample.index)
-        return Encoded([origin(example) for example in encoded.examples], encoded.remarks)
+        with_origin = partial(replace, problem_id=sample.problem_id, cycle=candidate.cycle, index=sample.index)
+        return Encoded([with_origin(example) for example in encoded.examples], encoded.remarks)
 
-    def _unfit(self) -> Unfit:
+    def _unfit_check(self) -> Unfit:
         """A function that says why the student can't learn a sample, or returns ``None`` if it can."""
         context = cache(partial(context_length, self.plan.base))
 
         def reason(candidate: TrainingCandidate) -> Dropped | None:
             if candidate.sample.episode is None and not self._is_from_teacher(candidate.cycle):
-                return None  # the student has written these very tokens
+                return None  # the student generated these tokens itself, so they fit
             try:
                 encoded = self._encode(candidate)
             except (Unlearnable, TemplateRefused):
@@ -190,7 +191,7 @@ class Cycles:
 
         return reason
 
-    def _keep(self, cycle_paths: CyclePaths, selection: TrainingSelection) -> None:
+    def _write_selection(self, cycle_paths: CyclePaths, selection: TrainingSelection) -> None:
         encoded = Encoded()
         for candidate in selection.kept:
             encoded.add(self._encode(candidate))
@@ -212,22 +213,22 @@ class Cycles:
     def _train(self, cycle_paths: CyclePaths, number: int, base: Path, settings: TrainSettings) -> None:
         self.runner.progress.kept(json.loads(cycle_paths.selection.read_bytes()))
         started = time.time()
-        self.runner.trainer.train(base, cycle_paths, settings, after=self.parent(number) if number else None)
-        drawn = sampling_figures(cycle_paths.samples) if cycle_paths.samples.exists() else None
-        trained = measured_training(cycle_paths.energy)
-        parts = [trained] if drawn is None else [drawn["hardware"], trained]
+        self.runner.trainer.train(base, cycle_paths, settings, previous_model=self.parent(number) if number else None)
+        sampling_stats = sampling_figures(cycle_paths.samples) if cycle_paths.samples.exists() else None
+        training_hardware = measured_training(cycle_paths.energy)
+        hardware = [training_hardware] if sampling_stats is None else [sampling_stats["hardware"], training_hardware]
         record: JSONObject = {
             "cycle": number,
             "parent": str(base),
             "seed": self.plan.seed_of(number),
             "settings": {"training": settings.as_json(), "rules": asdict(self.plan.rules)},
             "halo_forge": __version__,
-            "drawn": drawn,
+            "drawn": sampling_stats,
             "selection": json.loads(cycle_paths.selection.read_bytes()),
             "training": training_figures(read_figures(cycle_paths.figures)),
             "training_wall_s": time.time() - started,
-            "training_hardware": trained,
-            "energy_wh": energy_wh(*parts),
+            "training_hardware": training_hardware,
+            "energy_wh": energy_wh(*hardware),
         }
         files.atomic_write(cycle_paths.record, [encode_document(record)])
         done_marker.mark_complete(
@@ -236,8 +237,8 @@ class Cycles:
         )
 
 
-def run(cycles: Cycles, resumed: int) -> JSONObject:
-    """Run the unfinished phases, then write and return the summary. The run was started `resumed` times before.
+def run(cycles: Cycles, resume_count: int) -> JSONObject:
+    """Run the unfinished phases, then write and return the summary. The run was started `resume_count` times before.
 
     Raises:
         PhaseFailed: sampling failed and has reported why.
@@ -251,27 +252,27 @@ def run(cycles: Cycles, resumed: int) -> JSONObject:
         cycles.ask_teacher(plan.teacher)
     if plan.test:
         progress.phase("baseline: the test problems")
-        _test(cycles, plan.base, "test", paths.baseline)
+        _evaluate(cycles, plan.base, "test", paths.baseline)
     if plan.teacher is not None and cycles.runner.calls_tools:
         cycles.ask_teacher(plan.teacher)
     for number in range(1, plan.cycles + 1):
         cycles.run(number)
         if plan.dev:
             progress.phase(f"cycle {number} of {plan.cycles}: the dev problems")
-            _test(cycles, paths.cycle(number).final_model, "dev", paths.cycle(number).dev)
-        cycles.keep_merged({choose(cycles, number), number}, number)  # the newest one writes the next samples
+            _evaluate(cycles, paths.cycle(number).final_model, "dev", paths.cycle(number).dev)
+        cycles.keep_merged({choose(cycles, number), number}, number)  # the next cycle samples the newest
     chosen = choose(cycles)
     cycles.keep_merged({chosen}, plan.cycles)
     if plan.test:
         progress.phase(f"final: the test problems, with the model of cycle {chosen}")
-        _test(cycles, paths.cycle(chosen).final_model, "test", paths.final)
+        _evaluate(cycles, paths.cycle(chosen).final_model, "test", paths.final)
         if plan.control is not None:
             cycles.run_sham(chosen)
             progress.phase("sham: the test problems")
-            _test(cycles, paths.sham.final_model, "test", paths.sham_result)
+            _evaluate(cycles, paths.sham.final_model, "test", paths.sham_result)
             if cycles.merged is KeepMerged.CHOSEN:
                 drop_merged_weights(paths.sham)
-    run_summary = without_home(summary(plan, paths, chosen, resumed))
+    run_summary = without_home(summary(plan, paths, chosen, resume_count))
     files.atomic_write(paths.summary, [encode_document(run_summary)])
     return run_summary
 
@@ -290,7 +291,7 @@ def choose(cycles: Cycles, up_to: int | None = None) -> int:
     return max(range(1, last + 1), key=rank)
 
 
-def _test(cycles: Cycles, model: Path, part: str, output: Path) -> None:
+def _evaluate(cycles: Cycles, model: Path, part: str, output: Path) -> None:
     plan = cycles.plan
     prompts = plan.prompts if part == "test" else plan.trained_on
     cycles.runner.sample(

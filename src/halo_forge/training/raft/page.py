@@ -29,8 +29,8 @@ def write_raft_page(page: Path, summary: JSONObject, file: Path) -> None:
 
     try:
         content = raft_to_html(read_run(summary))
-    except (KeyError, TypeError, ValueError, AttributeError, IndexError) as fault:
-        what = f"it has no {fault}" if isinstance(fault, KeyError) else str(fault)
+    except (KeyError, TypeError, ValueError, AttributeError, IndexError) as error:
+        what = f"it has no {error}" if isinstance(error, KeyError) else str(error)
         raise ResultFileError(
             f"{quote_path(str(file))}: a damaged summary of RAFT ({what}); run the command of its run again"
         ) from None

@@ -38,7 +38,7 @@ from halo_forge.training.trial import check_enough_steps, disk_needs
 from halo_forge.types import Problem
 from halo_forge.types.plan import Download, DryRun, EnginePlan, Precision, RunPlan
 
-_UNOPENED = EnginePlan("auto")
+_UNKNOWN_ENGINE = EnginePlan("auto")
 
 
 def preview(
@@ -46,11 +46,11 @@ def preview(
     paths: RunPaths,
     parts: Split,
     *,
-    student: EnginePlan = _UNOPENED,
-    teacher: EnginePlan = _UNOPENED,
+    student: EnginePlan = _UNKNOWN_ENGINE,
+    teacher: EnginePlan = _UNKNOWN_ENGINE,
     fresh: bool = False,
 ) -> DryRun:
-    """The plan of all phases that sample. With `fresh`, their stored samples do not count."""
+    """The plan of all sampling phases. With `fresh`, samples that are already stored are ignored."""
     agent = solver_of(plan).agent
 
     def phase(title: str, output: Path, problems: Sequence[Problem], engine: EnginePlan, /, **settings: Any) -> RunPlan:
@@ -61,20 +61,20 @@ def preview(
 
     def phases() -> Iterator[RunPlan]:
         shared = plan.settings.given()
-        drawn = shared | {"samples": plan.drawn.samples}
-        tested = shared | {"samples": plan.tested.samples}
-        yield phase("baseline", paths.baseline, parts.test, student, **tested)
+        train_settings = shared | {"samples": plan.drawn.samples}
+        test_settings = shared | {"samples": plan.tested.samples}
+        yield phase("baseline", paths.baseline, parts.test, student, **test_settings)
         for number in range(1, plan.cycles + 1):
             cycle = paths.cycle(number)
             if number == 1 and plan.teacher is not None:
-                taught = plan.teacher.settings.given() | {"samples": plan.drawn.samples}
-                yield phase("cycle 1: the teacher's samples", cycle.samples, parts.train, teacher, **taught)
+                teacher_settings = plan.teacher.settings.given() | {"samples": plan.drawn.samples}
+                yield phase("cycle 1: the teacher's samples", cycle.samples, parts.train, teacher, **teacher_settings)
             else:
-                yield phase(f"cycle {number}: samples", cycle.samples, parts.train, student, **drawn)
-            yield phase(f"cycle {number}: dev", cycle.dev, parts.dev, student, **tested | {"tries": None})
-        yield phase("final", paths.final, parts.test, student, **tested)
+                yield phase(f"cycle {number}: samples", cycle.samples, parts.train, student, **train_settings)
+            yield phase(f"cycle {number}: dev", cycle.dev, parts.dev, student, **test_settings | {"tries": None})
+        yield phase("final", paths.final, parts.test, student, **test_settings)
         if plan.control is not None:
-            yield phase("sham", paths.sham_result, parts.test, student, **tested)
+            yield phase("sham", paths.sham_result, parts.test, student, **test_settings)
 
     return DryRun(tuple(run for run in phases() if run.problems), _precision(plan))
 
@@ -88,10 +88,10 @@ def _precision(plan: Plan) -> tuple[Precision, ...]:
     return (Precision(plan.prompts, problems, half_width(problems), smallest_difference(concepts, samples)),)
 
 
-def _opened(
+def _plan_engine(
     source: ModelSource, settings: RunSettings, problems: Sequence[Problem]
 ) -> tuple[EnginePlan, list[Download]]:
-    """The engine for `source`, opened without its weights if that is possible, and what has to be downloaded."""
+    """The engine's plan for `source`, found without loading weights if possible, and the downloads it needs."""
     if (download := missing_download(source)) is not None:
         return EnginePlan(source.engine), [download]
     if source.engine not in ENGINES:
@@ -111,10 +111,10 @@ def _opened(
         return engine_plan(engine), []
 
 
-def _student(
+def _plan_student(
     source: ModelSource, plan: Plan, problems: Sequence[Problem]
 ) -> tuple[Path | None, EnginePlan, list[Download]]:
-    """The directory of the weights (``None`` until they are downloaded or unpacked), and what `_opened` returns."""
+    """The directory of the weights (``None`` until downloaded or unpacked), and what `_plan_engine` returns."""
     settings = plan.settings
     refuse_untrainable(source)
     check_engines(plan)
@@ -128,10 +128,10 @@ def _student(
     if sampling.offers_tools:  # the file for llama.cpp is not written yet
         check_tool_calling(base, load_tokenizer(base, sampling))
         return base, EnginePlan(settings.engine), []
-    return base, *_opened(find_model(str(base), settings.engine), settings, problems)
+    return base, *_plan_engine(find_model(str(base), settings.engine), settings, problems)
 
 
-def checked_preview(
+def dry_run_preview(
     plan: Plan,
     source: ModelSource,
     paths: RunPaths,
@@ -143,18 +143,18 @@ def checked_preview(
 ) -> DryRun:
     """The `preview` with engines and downloads, after the checks that need no loaded model.
 
-    `plan.base` is not used, because the weights may not be there yet.
+    `plan.base` is not used, because the weights may not be downloaded yet.
     """
     problems = (*parts.train, *parts.dev, *parts.test)
-    base, student, downloads = _student(source, plan, problems)
-    teacher = _UNOPENED
+    base, student, downloads = _plan_student(source, plan, problems)
+    teacher = _UNKNOWN_ENGINE
     if plan.teacher is not None and (fresh or not is_complete(paths.cycle(1).root)):
         settings = plan.teacher.settings
         try:
-            teacher, more = _opened(find_model(plan.teacher.model, settings.engine), settings, parts.train)
+            teacher, missing = _plan_engine(find_model(plan.teacher.model, settings.engine), settings, parts.train)
         except ModelError as error:
             raise ModelError(f"--teacher: {error}") from None
-        downloads += more
+        downloads += missing
     check_writable(paths.root, str(paths.root))
     check_enough_steps(plan)
     notes: tuple[str, ...] = (f"memory and disk space are not known until {source.name} is here as safetensors",)
@@ -175,7 +175,7 @@ def checked_preview(
 def check_student(plan: Plan, parts: Split) -> None:
     """Raise `ModelError` if no engine can sample the model that is trained. No weights are loaded."""
     if not student_sampling(plan).offers_tools:
-        _opened(find_model(str(plan.base), plan.settings.engine), plan.settings, parts.train)
+        _plan_engine(find_model(str(plan.base), plan.settings.engine), plan.settings, parts.train)
 
 
 def training_notes(plan: Plan, parts: Split, disk: DiskNeeds) -> tuple[str, ...]:

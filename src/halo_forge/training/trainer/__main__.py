@@ -33,8 +33,7 @@ with gc_paused():
 
 
 def main(path: str) -> int:
-    """Run the job. Returns the exit status."""
-    report_progress = _open_messages()
+    report_progress = _open_message_channel()
     warnings.simplefilter("ignore")
     transformers.logging.set_verbosity_error()
     datasets.disable_progress_bars()
@@ -61,7 +60,7 @@ def _train(job: Job, report_progress: ReportProgress) -> None:
     trainer = LoraTrainer(job, report_progress)
     try:
         trainer.train()
-        if not _is_first():
+        if not _is_rank_zero():
             return
         check_losses(trainer.steps, trainer.pass_steps)  # before merging, which takes a while
     except Diverged as error:
@@ -75,19 +74,19 @@ def _train(job: Job, report_progress: ReportProgress) -> None:
     job.write_figures(figures)
 
 
-def _is_first() -> bool:
-    """Whether this is the first of several processes. Only that one reports steps and saves."""
+def _is_rank_zero() -> bool:
+    """Whether this is the main process, the only one that reports steps and saves."""
     return int(os.environ.get("RANK", "0")) == 0
 
 
-def _open_messages() -> ReportProgress:
+def _open_message_channel() -> ReportProgress:
     """The function that sends messages to the parent process. Redirects the libraries' output to standard error."""
     out = os.fdopen(os.dup(1), "w")
     os.dup2(2, 1)
 
     def report_progress(**message: object) -> None:
         has_failed = "failed" in message or "out_of_memory" in message
-        if _is_first() or has_failed:  # the launcher kills the others when one process fails
+        if _is_rank_zero() or has_failed:  # the launcher kills all ranks when one fails
             print(json.dumps(message), file=out, flush=True)
 
     return report_progress

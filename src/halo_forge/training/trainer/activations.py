@@ -1,6 +1,6 @@
-"""Decides whether a training has to compute its activations again (gradient checkpointing), which costs time.
+"""Decides whether a training needs gradient checkpointing, which saves memory but costs time.
 
-The activations of a few tokens are measured and scaled up. That holds for every architecture, which no formula does.
+The activations of a few tokens are measured and scaled up. Unlike a formula, that works for every architecture.
 """
 
 from __future__ import annotations
@@ -13,38 +13,40 @@ import torch
 from halo_forge.training.resources import OPTIMISER_COPIES, loss_bytes
 
 _MEASURED_TOKENS = 64  # linear attention works on chunks of this length
-_SHARE = 0.5  # of the free memory; the rest is for the backward pass, and for fragmentation
+_USABLE_MEMORY_SHARE = 0.5  # the rest of the free memory is for the backward pass, and for fragmentation
 
 
 def needs_checkpointing(model: Any, sequences: int, length: int, free_bytes: int) -> bool:
-    """Whether a forward pass of so many sequences of this length would keep too much for its backward pass."""
+    """Whether the activations of a batch of this shape would not fit into memory without checkpointing."""
     if not model.supports_gradient_checkpointing:
         return False
     config = model.config.get_text_config()
     needed = OPTIMISER_COPIES * sum(weights.nbytes for weights in model.parameters() if weights.requires_grad)
     needed += loss_bytes(sequences * length, config.vocab_size)
-    if config._attn_implementation == "eager":  # it keeps a float32 weight for each pair of tokens, twice
+    if config._attn_implementation == "eager":  # it saves two float32 attention matrices per head
         needed += 8 * sequences * config.num_hidden_layers * config.num_attention_heads * length**2
     # PEFT adds an adapter to a copy of the experts. If those copies do not fit, even the measurement would not.
-    copies = sum(one.get_param().nbytes for one in model.modules() if isinstance(one, peft.tuners.lora.ParamWrapper))
-    if needed + copies > _SHARE * free_bytes:
+    copies = sum(
+        layer.get_param().nbytes for layer in model.modules() if isinstance(layer, peft.tuners.lora.ParamWrapper)
+    )
+    if needed + copies > _USABLE_MEMORY_SHARE * free_bytes:
         return True
     tokens = min(length, _MEASURED_TOKENS)
-    per_token = max(0, _kept_bytes(model, tokens) - copies) / tokens
-    return bool(needed + copies + sequences * length * per_token > _SHARE * free_bytes)
+    per_token = max(0, _saved_tensor_bytes(model, tokens) - copies) / tokens
+    return bool(needed + copies + sequences * length * per_token > _USABLE_MEMORY_SHARE * free_bytes)
 
 
-def _kept_bytes(model: Any, tokens: int) -> int:
+def _saved_tensor_bytes(model: Any, tokens: int) -> int:
     """The size of the tensors, besides the weights, that a forward pass keeps for the backward pass."""
-    weights = {one.untyped_storage().data_ptr() for one in model.parameters()}
-    kept: dict[int, int] = {}
+    weight_pointers = {parameter.untyped_storage().data_ptr() for parameter in model.parameters()}
+    saved_sizes: dict[int, int] = {}
 
     def count(tensor: Any) -> Any:
         storage = tensor.untyped_storage()
-        if storage.data_ptr() not in weights:
-            kept[storage.data_ptr()] = storage.nbytes()
+        if storage.data_ptr() not in weight_pointers:
+            saved_sizes[storage.data_ptr()] = storage.nbytes()
         return tensor.detach()  # the tensor itself would form a reference cycle with its graph
 
     with torch.autograd.graph.saved_tensors_hooks(count, lambda tensor: tensor):
         model(input_ids=torch.arange(tokens, device=model.device)[None], use_cache=False)
-    return sum(kept.values())
+    return sum(saved_sizes.values())

@@ -23,20 +23,19 @@ _LAYER_INPUTS, _LAYER_ERROR = 8, 1e-3  # random inputs for a layer, and the rela
 
 
 def checked_examples(examples: Sequence[Example]) -> list[Example]:
-    """The starts of a few examples with different prompts."""
     by_prompt = {example.prompt: example for example in examples if example.prompt}
     return [Example(prompt, by_prompt[prompt].answer[:_POSITIONS]) for prompt in sorted(by_prompt)[:_EXAMPLES]]
 
 
 def weight_change_norms(model: Any) -> tuple[float, float]:
     """Norm of the adapter's changes, absolute and relative to the norm of the weights that they change."""
-    added = original = 0.0
+    delta_squared = weight_squared = 0.0
     for module in model.modules():
         if isinstance(module, peft.tuners.lora.LoraLayer) and "default" in module.lora_A:
             is_parameter = isinstance(module, peft.tuners.lora.ParamWrapper)
-            added += _squared_norm(module.get_delta_weight("default"))
-            original += _squared_norm(module.get_param() if is_parameter else module.get_base_layer().weight)
-    return math.sqrt(added), math.sqrt(added / original) if original else 0.0
+            delta_squared += _squared_norm(module.get_delta_weight("default"))
+            weight_squared += _squared_norm(module.get_param() if is_parameter else module.get_base_layer().weight)
+    return math.sqrt(delta_squared), math.sqrt(delta_squared / weight_squared) if weight_squared else 0.0
 
 
 def _squared_norm(tensor: Any) -> float:
@@ -44,7 +43,7 @@ def _squared_norm(tensor: Any) -> float:
 
 
 def same_output(layer: Any) -> AbstractContextManager[None]:
-    """Check that a layer computes the same after the block, which merges its adapter, as before it."""
+    """A context manager for merging a layer's adapter. It checks that merging does not change the layer's output."""
     if isinstance(layer, peft.tuners.lora.ParamWrapper):
         return _same_parameter(layer)
     return _same_linear_output(layer) if isinstance(layer, peft.tuners.lora.Linear) else nullcontext()
@@ -79,8 +78,8 @@ def _check_equal(merged: Any, adapted: Any) -> None:
 @torch.inference_mode()
 def log_probs(model: Any, examples: Sequence[Example]) -> list[Any]:
     """For each example, the log-probabilities at its last positions: shape (positions, vocabulary)."""
-    plain = model.get_base_model() if isinstance(model, peft.PeftModel) else model
-    can_skip_prompt = "logits_to_keep" in inspect.signature(plain.forward).parameters
+    base_model = model.get_base_model() if isinstance(model, peft.PeftModel) else model
+    can_skip_prompt = "logits_to_keep" in inspect.signature(base_model.forward).parameters
     arguments = {"logits_to_keep": _POSITIONS} if can_skip_prompt else {}
     per_example = []
     for example in examples:
@@ -95,13 +94,13 @@ def kl_to_base(model: Any, examples: Sequence[Example], trained: Sequence[Any]) 
     with model.disable_adapter():
         base = log_probs(model, examples)
     total = 0.0
-    for example, ours, theirs in zip(examples, trained, base, strict=True):
-        total += float((ours.exp() * (ours - theirs))[-len(example.answer) :].sum())
+    for example, trained_logp, base_logp in zip(examples, trained, base, strict=True):
+        total += float((trained_logp.exp() * (trained_logp - base_logp))[-len(example.answer) :].sum())
     return total / max(1, sum(len(example.answer) for example in examples))
 
 
 def agreement(first: Sequence[Any], second: Sequence[Any]) -> tuple[int, float]:
-    """Of two models' `log_probs`: for how many examples all greedy tokens are equal, and the largest difference."""
+    """Compare two models' `log_probs`: the number of examples with equal top tokens, and the largest difference."""
     pairs = list(zip(first, second, strict=True))
-    same = sum(torch.equal(ours.argmax(-1), theirs.argmax(-1)) for ours, theirs in pairs)
-    return same, max((float((ours - theirs).abs().max()) for ours, theirs in pairs), default=0.0)
+    same_count = sum(torch.equal(ours.argmax(-1), theirs.argmax(-1)) for ours, theirs in pairs)
+    return same_count, max((float((ours - theirs).abs().max()) for ours, theirs in pairs), default=0.0)

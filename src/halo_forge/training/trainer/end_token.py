@@ -1,8 +1,8 @@
 """Makes sure that a model is trained to end its answers with a token that it can learn.
 
 A base model has never seen its chat template's end-of-turn token. That token's row in the output layer is nearly equal
-to those of all other unused tokens, and LoRA does not change this layer. So the model could only learn to write any one
-of them, and would rarely stop. It learns another of its end tokens instead, usually the one that ends a document.
+to those of all other unused tokens, and LoRA does not change this layer. So the model could not tell that token from
+the unused ones, and would rarely stop. It is trained on another of its end tokens instead, usually end-of-document.
 
 Only labels are replaced. In the earlier turns of a conversation, the model still reads the template's token.
 """
@@ -16,7 +16,7 @@ from halo_forge.errors import TrainingError
 from halo_forge.models.prompt_style import MAX_UNTRAINED_DISTANCE
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 
-_INSEPARABLE_WITHIN = 0.02  # as `MAX_UNTRAINED_DISTANCE`, but certain enough to refuse a training
+_INSEPARABLE_WITHIN = 0.02  # a relative distance like `MAX_UNTRAINED_DISTANCE`, but small enough to refuse training
 
 
 def end_replacements(
@@ -31,18 +31,18 @@ def end_replacements(
         TrainingError: the model has no end token that it can learn.
     """
     rows = model.get_output_embeddings().weight.detach()
-    ends = {token for token in tokenizer.eos_token_ids if token < len(rows)}
-    others = rows[sorted(token for token in set(special) - ends if token < len(rows))].float()
+    end_tokens = {token for token in tokenizer.eos_token_ids if token < len(rows)}
+    other_special_rows = rows[sorted(token for token in set(special) - end_tokens if token < len(rows))].float()
 
-    def has_twin(token: int, within: float) -> bool:
+    def has_twin(token: int, max_distance: float) -> bool:
         row = rows[token].float()
-        return bool(((others - row).norm(dim=1) <= within * row.norm()).any())
+        return bool(((other_special_rows - row).norm(dim=1) <= max_distance * row.norm()).any())
 
-    untrained = {token for token in ends if has_twin(token, MAX_UNTRAINED_DISTANCE)}
-    needed = sorted(untrained.intersection(learned))
-    if known := ends - untrained:
-        return dict.fromkeys(needed, min(known))
-    for token in needed:
+    untrained = {token for token in end_tokens if has_twin(token, MAX_UNTRAINED_DISTANCE)}
+    to_replace = sorted(untrained.intersection(learned))
+    if trained_tokens := end_tokens - untrained:
+        return dict.fromkeys(to_replace, min(trained_tokens))
+    for token in to_replace:
         if has_twin(token, _INSEPARABLE_WITHIN):
             raise TrainingError(
                 f"the model's end token {tokenizer.token_text(token)} is untrained: it has the same weights as unused "

@@ -1,7 +1,7 @@
 """Chooses the layers that get a LoRA adapter, by what each layer does. It knows no architecture by name.
 
-PEFT's own ``all-linear`` takes the routers and experts of some mixtures and not those of others, gives adapters to
-vision layers that never see an input, and is refused for Mamba.
+PEFT's own ``all-linear`` is not used: it includes the routers and experts of only some MoE models, gives adapters to
+vision layers that never see an input, and is rejected for Mamba.
 """
 
 from __future__ import annotations
@@ -22,9 +22,9 @@ from halo_forge.training.enums import Layers
 from halo_forge.training.job import TrainSettings
 
 _VISION = "vision"
-_MIXES_TOKENS = re.compile("Attention|Mixer|Mamba|DeltaNet|ShortConv")  # in the name of a layer's class
+_ATTENTION_CLASS = re.compile("Attention|Mixer|Mamba|DeltaNet|ShortConv")  # in the name of a layer's class
 _ROUTER_NAMES = {"gate", "router", "shared_expert_gate"}
-_ACTIVE_EXPERTS = ("num_experts_per_tok", "top_k_experts")  # keys of a configuration
+_ACTIVE_EXPERTS_KEYS = ("num_experts_per_tok", "top_k_experts")
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,37 +60,37 @@ def with_new_adapter(base: Any, settings: TrainSettings) -> AdaptedModel:
         TrainingError: the model has none of these layers.
     """
     targets = list(_targets(base))
-    present = [kind for kind in Layers if any(target.kind is kind for target in targets)]
-    chosen = [target for target in targets if target.kind in settings.layers]
-    if not chosen:
+    available = [kind for kind in Layers if any(target.kind is kind for target in targets)]
+    selected = [target for target in targets if target.kind in settings.layers]
+    if not selected:
         raise TrainingError(
-            f"--layers {','.join(settings.layers)}: the model has no such layers; give some of {', '.join(present)}"
+            f"--layers {','.join(settings.layers)}: the model has no such layers; give some of {', '.join(available)}"
         )
-    modules = [target.name for target in chosen if not target.is_parameter]
-    # A token passes several experts, which together get the rank of one dense layer.
-    expert_rank = max(1, settings.rank // _active_experts(base.config.get_text_config()))
-    experts = {_pattern(target.name) for target in chosen if target.kind is Layers.EXPERTS}
+    modules = [target.name for target in selected if not target.is_parameter]
+    # Each token is routed to several experts, so divide the rank among them.
+    expert_rank = max(1, settings.rank // _experts_per_token(base.config.get_text_config()))
+    expert_patterns = {_regex_for_all_layers(target.name) for target in selected if target.kind is Layers.EXPERTS}
     lora = peft.LoraConfig(
         r=settings.rank,
         lora_alpha=settings.alpha,
         lora_dropout=0.0,
         target_modules=modules,
-        target_parameters=[target.name for target in chosen if target.is_parameter] or None,
-        rank_pattern=dict.fromkeys(experts, expert_rank),
-        alpha_pattern=dict.fromkeys(experts, expert_rank * settings.alpha / settings.rank),
+        target_parameters=[target.name for target in selected if target.is_parameter] or None,
+        rank_pattern=dict.fromkeys(expert_patterns, expert_rank),
+        alpha_pattern=dict.fromkeys(expert_patterns, expert_rank * settings.alpha / settings.rank),
         bias="none",
         task_type="CAUSAL_LM",
     )
     model = peft.get_peft_model(base, lora)
-    if Layers.EXPERTS in present:
+    if Layers.EXPERTS in available:
         # PEFT has shortened the names. When it loads the adapter, it would take "up_proj" to mean the experts too.
         model.peft_config["default"].target_modules = set(modules)
 
-    counts = Counter(target.kind for target in chosen)
-    frozen = [kind.value for kind in present if kind not in counts]
+    counts = Counter(target.kind for target in selected)
+    frozen = [kind.value for kind in available if kind not in counts]
     if takes_images(base.config):
         frozen.append(_VISION)
-    return AdaptedModel(model, {kind.value: counts[kind] for kind in present if kind in counts}, frozen)
+    return AdaptedModel(model, {kind.value: counts[kind] for kind in available if kind in counts}, frozen)
 
 
 def _targets(model: Any) -> Iterator[_Target]:
@@ -124,15 +124,13 @@ def _kind_of_linear(name: str, parent: Any) -> Layers:
         return Layers.EXPERTS
     if path & _ROUTER_NAMES:
         return Layers.ROUTERS
-    return Layers.ATTENTION if _MIXES_TOKENS.search(type(parent).__name__) else Layers.MLP
+    return Layers.ATTENTION if _ATTENTION_CLASS.search(type(parent).__name__) else Layers.MLP
 
 
-def _active_experts(config: Any) -> int:
-    """The number of routed experts that one token passes."""
-    counts = (getattr(config, key, None) for key in _ACTIVE_EXPERTS)
+def _experts_per_token(config: Any) -> int:
+    counts = (getattr(config, key, None) for key in _ACTIVE_EXPERTS_KEYS)
     return next((count for count in counts if isinstance(count, int) and count > 0), 1)
 
 
-def _pattern(name: str) -> str:
-    """The regular expression for this name in every layer."""
+def _regex_for_all_layers(name: str) -> str:
     return re.sub(r"\d+", r"\\d+", re.escape(name))

@@ -64,9 +64,9 @@ from halo_forge.training.trainer.activations import needs_checkpointing
 from halo_forge.training.trainer.end_token import end_replacements
 from halo_forge.training.trainer.layers import with_new_adapter
 
-_TRIAL_RATE = 1e-2  # so that a single step moves the weights enough to show a wrong merge
+_TRIAL_LEARNING_RATE = 1e-2  # so that a single step moves the weights enough to show a wrong merge
 _MERGING_MEMORY = 1.25  # memory needed for merging, as a multiple of the weights
-_SEEDS = 2**32  # number of seeds that numpy accepts
+_SEED_LIMIT = 2**32  # number of seeds that numpy accepts
 
 ReportProgress = Callable[..., None]
 """Sends a message, given as keyword arguments, to the parent process."""
@@ -94,20 +94,20 @@ class LoraTrainer:
             raise TrainingError(f"--train-gpus {job.processes}: torch finds {gpus}; give fewer, or leave it out")
         if self.device == "cuda":
             torch.cuda.set_device(int(os.environ.get("LOCAL_RANK", "0")))  # each process has its own GPU
-        self.settings = replace(job.settings, seed=job.settings.seed % _SEEDS)
+        self.settings = replace(job.settings, seed=job.settings.seed % _SEED_LIMIT)
         transformers.set_seed(self.settings.seed)
         base = load(self.weights, self.device, "bfloat16" if self._in_bf16() else "float32")
-        self._prompts = PromptTokenizer(self.tokenizer, read_eos_ids(self.weights), SamplingSettings(), str(job.base))
-        self._ends = self._end_replacements(base)
+        self._encoder = PromptTokenizer(self.tokenizer, read_eos_ids(self.weights), SamplingSettings(), str(job.base))
+        self._end_map = self._end_replacements(base)
         adapted = with_new_adapter(base, self.settings)
         self.model, self._layers, self._frozen = adapted.model, adapted.layers, adapted.frozen
         if job.trial and adapted.note is not None:
             report_progress(note=adapted.note)
         self.model.peft_config["default"].base_model_name_or_path = os.path.abspath(job.base)
         self._checkpoints = Checkpoints(job)
-        self._resumed = self._fitting_checkpoint()
+        self._resumed = self._compatible_checkpoint()
         self._uses_checkpointing: bool | None = None
-        if int(os.environ.get("RANK", "0")) == 0:  # a stale one would look complete while TRL overwrites it
+        if int(os.environ.get("RANK", "0")) == 0:  # a stale checkpoint would look complete while TRL overwrites it
             self._checkpoints.remove_all_but(self._resumed)
         self.steps: list[TrainingStep] = [] if self._resumed is None else list(self._resumed.steps)
         self.pass_steps = self.settings.pass_steps(len(self.examples))
@@ -115,16 +115,16 @@ class LoraTrainer:
         self._callback = _StepCallback(self.steps, report_step, self._checkpoints, self._resumed)
 
     def _end_replacements(self, base: Any) -> dict[int, int]:
-        learned = {label for example in self.examples for label in example.labels}
+        label_ids = {label for example in self.examples for label in example.labels}
         special = getattr(self.tokenizer, "added_tokens_decoder", None)  # Mistral's own tokenizer has none
-        ends = end_replacements(base, self._prompts, special if isinstance(special, dict) else (), learned)
+        ends = end_replacements(base, self._encoder, special if isinstance(special, dict) else (), label_ids)
         if self.job.trial:
-            for untrained, known in (map(self._prompts.token_text, pair) for pair in ends.items()):
+            for untrained, known in (map(self._encoder.token_text, pair) for pair in ends.items()):
                 why = f"the model's {untrained} is untrained, and an adapter cannot learn it"
                 self._report_progress(note=f"note: {why}; it learns to end its answers with {known}")
         return ends
 
-    def _fitting_checkpoint(self) -> Checkpoint | None:
+    def _compatible_checkpoint(self) -> Checkpoint | None:
         """The latest checkpoint, unless an earlier release wrote it with adapters on other layers."""
         latest = self._checkpoints.latest()
         if latest is None:
@@ -133,7 +133,7 @@ class LoraTrainer:
         return latest if adapters.adapter_shapes(latest.directory) == shapes else None
 
     def train(self) -> None:
-        """Run the training steps that no checkpoint has."""
+        """Run the remaining training steps, resuming from a checkpoint if there is one."""
         settings = self.settings
         steps = 1 if self.job.trial else settings.planned_steps(len(self.examples), self.job.processes)
         if not self.job.trial and (note := settings.length_note(len(self.examples))) is not None:
@@ -141,11 +141,11 @@ class LoraTrainer:
         resumed = None if self._resumed is None else str(self._resumed.directory)
         if resumed is not None:
             self._report_progress(note=f"resuming from the checkpoint of step {len(self.steps)} of {steps}")
-        if len(self.steps) == steps:  # the library would make one step more
+        if len(self.steps) == steps:  # already finished; TRL would run one more step
             peft.set_peft_model_state_dict(self.model, peft.load_peft_weights(resumed, device=self.device))
             return
         rows = [
-            {"input_ids": example.input_ids, "labels": [self._ends.get(label, label) for label in example.labels]}
+            {"input_ids": example.input_ids, "labels": [self._end_map.get(label, label) for label in example.labels]}
             for example in self.examples
         ]
         per_process = self.job.settings_of_one_process
@@ -193,7 +193,7 @@ class LoraTrainer:
     def learning_rate(self) -> float:
         """The peak learning rate."""
         if self.job.trial:
-            return _TRIAL_RATE
+            return _TRIAL_LEARNING_RATE
         if self.settings.learning_rate is not None:
             return self.settings.learning_rate
         return default_learning_rate(self.config.get_text_config().hidden_size)
@@ -205,44 +205,46 @@ class LoraTrainer:
         if self.settings.bf16 is not None:
             return self.settings.bf16
         if self.device == "cpu":
-            capabilities = getattr(torch.cpu, "get_capabilities", None)  # older versions of torch do not tell
+            capabilities = getattr(torch.cpu, "get_capabilities", None)  # missing in older versions of torch
             return capabilities is not None and bool(capabilities().get("avx512_bf16", False))
         return bool(torch.cuda.is_bf16_supported(including_emulation=False))
 
     def compare_and_save(self) -> TrainFigures:
-        """Save the adapter and the merged weights, and return the figures of the training.
+        """Save the adapter and the merged weights, and return the metrics of the training.
 
-        For the figures, the trained model is compared with the base model and with the merged weights.
+        For the metrics, the trained model is compared with the base model and with the merged weights.
         """
         self._report_progress(stage="comparing with the base")
         self.model.save_pretrained(self.job.place / ADAPTER)
         self.tokenizer.save_pretrained(self.job.place / ADAPTER)
-        model = self._reloaded()
-        checked = checks.checked_examples(self.examples)
-        moved, relative = checks.weight_change_norms(model)
-        trained = checks.log_probs(model, checked)
-        kl = checks.kl_to_base(model, checked, trained)
+        model = self._reload_model()
+        examples = checks.checked_examples(self.examples)
+        weight_change, relative_change = checks.weight_change_norms(model)
+        log_probs = checks.log_probs(model, examples)
+        kl = checks.kl_to_base(model, examples, log_probs)
 
         self._report_progress(stage="merging")
-        dtype, stored = model.dtype, stored_dtype(self.config)
+        dtype, save_dtype = model.dtype, stored_dtype(self.config)
         merged = adapters.merged(model, checks.same_output)
-        same, gap = checks.agreement(trained, checks.log_probs(merged, checked))
-        rounding = gap
-        if dtype != stored:  # only the weights are rounded: most CPUs are very slow at computing in 16 bits
-            _, rounding = checks.agreement(trained, checks.log_probs(cast(cast(merged, stored), dtype), checked))
-        save_model(cast(merged, stored), self.weights, self.job.place / FINAL_MODEL, self._prompts.eos_token_ids)
+        same, gap = checks.agreement(log_probs, checks.log_probs(merged, examples))
+        rounding_gap = gap
+        if dtype != save_dtype:  # only the weights are rounded: most CPUs are very slow at computing in 16 bits
+            _, rounding_gap = checks.agreement(
+                log_probs, checks.log_probs(cast(cast(merged, save_dtype), dtype), examples)
+            )
+        save_model(cast(merged, save_dtype), self.weights, self.job.place / FINAL_MODEL, self._encoder.eos_token_ids)
         return TrainFigures(
             examples=len(self.examples),
             steps=tuple(self.steps),
             pass_steps=self.pass_steps,
             sum_lr=sum(step.learning_rate for step in self.steps),
-            weight_change=moved,
-            relative_change=relative,
+            weight_change=weight_change,
+            relative_change=relative_change,
             kl_to_base=kl,
             same_greedy=same,
-            prompts_checked=len(checked),
+            prompts_checked=len(examples),
             logit_gap=gap if dtype == torch.float32 else None,
-            rounding_gap=rounding,
+            rounding_gap=rounding_gap,
             tokens=self._callback.tokens,
             seconds=self._callback.seconds,
             device=self.device,
@@ -255,23 +257,23 @@ class LoraTrainer:
             },
             layers=self._layers,
             frozen=self._frozen,
-            end_token=next(map(self._prompts.token_text, self._ends.values()), None),
+            end_token=next(map(self._encoder.token_text, self._end_map.values()), None),
             checkpointing=self._uses_checkpointing,
         )
 
-    def _reloaded(self) -> Any:
+    def _reload_model(self) -> Any:
         """Base and adapter, reloaded as others will load them: in float32 if that fits, or else as they are stored."""
         size = _MERGING_MEMORY * torch.float32.itemsize * sum(weights.numel() for weights in self.model.parameters())
         del self.model
         gc.collect()  # the trainer's reference cycles keep the model and the optimiser state alive
         if self.device != "cpu":
             torch.cuda.empty_cache()
-        free = self._free_memory()
-        stored = stored_dtype_name(self.config)
-        if size > free and stored == "float32":  # only the machine's own memory may have room for that
-            base = load(self.weights, "cpu", stored)
+        free_bytes = self._free_memory()
+        save_dtype = stored_dtype_name(self.config)
+        if size > free_bytes and save_dtype == "float32":  # too large for the device, so try main memory
+            base = load(self.weights, "cpu", save_dtype)
         else:
-            base = load(self.weights, self.device, "float32" if size <= free else stored)
+            base = load(self.weights, self.device, "float32" if size <= free_bytes else save_dtype)
         return adapters.with_adapter(base, self.job.place / ADAPTER)
 
     def load_saved(self) -> None:
@@ -281,7 +283,7 @@ class LoraTrainer:
 
 
 def _balancing_option(*, routers_learn: bool) -> dict[str, float]:
-    """TRL adds a loss that spreads the tokens evenly over the experts. With frozen routers, it would only distort."""
+    """Turn off TRL's MoE load-balancing loss if the routers are frozen, where it would only distort training."""
     name = "router_aux_loss_coef"
     is_known = any(field.name == name for field in fields(trl.SFTConfig))
     return {name: 0.0} if is_known and not routers_learn else {}
@@ -293,7 +295,7 @@ def _checkpointing_option() -> str:
     return "activation_checkpointing" if "activation_checkpointing" in names else "gradient_checkpointing"
 
 
-class _ByLength:
+class _LengthSampler:
     """A sampler that batches examples of similar length, in an order that depends only on the seed and the epoch.
 
     The library's own sampler draws from torch's global generator, so a resumed epoch would get another order. Some
@@ -316,17 +318,23 @@ class _ByLength:
 
 
 class _SFTTrainer(trl.SFTTrainer):  # type: ignore[misc]  # trl has no types here
-    """SFTTrainer with `_ByLength`, and a warm-up that starts above 0, where the library's starts at 0."""
+    """SFTTrainer with `_LengthSampler`, and a warm-up that starts above 0, where the library's starts at 0."""
 
-    def _get_train_sampler(self, _dataset: Any = None) -> _ByLength:
+    def _get_train_sampler(self, _dataset: Any = None) -> _LengthSampler:
         lengths = [len(ids) for ids in self.train_dataset["input_ids"]]
-        return _ByLength(lengths, self.args.train_batch_size * self.args.gradient_accumulation_steps, self.args.seed)
+        return _LengthSampler(
+            lengths, self.args.train_batch_size * self.args.gradient_accumulation_steps, self.args.seed
+        )
 
     def create_scheduler(self, num_training_steps: int, optimizer: Any = None) -> Any:
-        warm = int(self.args.warmup_steps * num_training_steps)
+        warmup = int(self.args.warmup_steps * num_training_steps)
 
         def share(step: int) -> float:
-            return (step + 1) / (warm + 1) if step < warm else (num_training_steps - step) / (num_training_steps - warm)
+            return (
+                (step + 1) / (warmup + 1)
+                if step < warmup
+                else (num_training_steps - step) / (num_training_steps - warmup)
+            )
 
         self.lr_scheduler = torch.optim.lr_scheduler.LambdaLR(self.optimizer if optimizer is None else optimizer, share)
         return self.lr_scheduler
@@ -370,8 +378,8 @@ class _StepCallback(transformers.TrainerCallback):  # type: ignore[misc]  # tran
         loss, norm, rate = (float(logs[name]) for name in ("loss", "grad_norm", "learning_rate"))
         step = TrainingStep(int(state.global_step), loss, norm, rate, entropy, accuracy)
         self._steps.append(step)
-        counted = logs.get("num_tokens")  # since this process started
-        self.tokens = None if counted is None or self._earlier_tokens is None else self._earlier_tokens + int(counted)
+        tokens = logs.get("num_tokens")  # since this process started
+        self.tokens = None if tokens is None or self._earlier_tokens is None else self._earlier_tokens + int(tokens)
         self.seconds = time.monotonic() - self._started
         self._report_progress(step=[step.number, state.max_steps, step.loss, step.grad_norm, step.learning_rate])
         check_step([one.grad_norm for one in self._steps], step.loss)

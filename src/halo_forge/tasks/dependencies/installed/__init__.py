@@ -1,8 +1,8 @@
 """Uses the packages that a user has installed for a repository, such as ``node_modules`` or Go's module cache.
 
-Tasks that were made from commits need them. Nothing is downloaded, and nothing of the repository is run. Each package
-manager has a module that knows where the packages are, which of them are copies of the project (these have the
-solution, so they are hidden), and which functions of ``link.sh`` make them usable in the sandbox.
+Tasks that were made from commits need these packages. Nothing is downloaded, and no repository code is run. Each
+package manager's module knows where the packages are, which of them are copies of the project (these contain the
+solution, so they are hidden), and which functions of ``link.sh`` make the packages usable in the sandbox.
 
 Limits: a copy of the project under another name, or bundled into another package, is not found.
 """

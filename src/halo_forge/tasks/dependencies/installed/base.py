@@ -1,4 +1,4 @@
-"""`Ecosystem`, which the module of each package manager (`node`, `go`, `cargo`, …) fills in, and their helpers."""
+"""Defines `Ecosystem`, which each package manager's module (`node`, `go`, `cargo`, …) creates, and shared helpers."""
 
 from __future__ import annotations
 
@@ -12,8 +12,8 @@ from pathlib import Path
 
 from halo_forge.types.project import Tree
 
-_SYSTEM = Path("/usr")  # is mounted in every sandbox
-_FOREIGN = frozenset({"vendor", "node_modules", "testdata", "fixtures", "__fixtures__"})
+_SYSTEM = Path("/usr")  # already mounted in every sandbox
+_SKIPPED = frozenset({"vendor", "node_modules", "testdata", "fixtures", "__fixtures__"})  # third-party directories
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,19 +33,19 @@ class Packages:
     path: Sequence[str] = ()
 
     def with_programs(self, *names: str) -> Packages:
-        """These packages with those of the programs `names` that the user has installed outside /usr."""
-        shown, path = list(self.read_only), list(self.path)
+        """Return a copy that also mounts the programs `names` and adds them to PATH, if they are outside /usr."""
+        mounted, path = list(self.read_only), list(self.path)
         for program in filter(None, map(shutil.which, names)):
             link = Path(os.path.realpath(os.path.dirname(program)), os.path.basename(program))
-            real = Path(os.path.realpath(link))
-            if real.is_relative_to(_SYSTEM) or (directory := _installation_directory(real)) is None:
+            real_path = Path(os.path.realpath(link))
+            if real_path.is_relative_to(_SYSTEM) or (directory := _installation_directory(real_path)) is None:
                 continue
-            shown.append(directory)
+            mounted.append(directory)
             if not link.is_relative_to(_SYSTEM):
                 if not link.is_relative_to(directory):
-                    shown.append(link)
+                    mounted.append(link)
                 path.append(str(link.parent))
-        return replace(self, read_only=shown, path=path)
+        return replace(self, read_only=mounted, path=path)
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,9 +63,9 @@ class Ecosystem:
     Attributes:
         manifest: the name of the file that declares a package.
         own_names: the names of the packages that a tree declares.
-        locate: the directories with the installed packages, given the repository and its newest tree.
-        packages: given the repository, those directories, and the names of the project's own packages.
-        prebuild: how to compile the dependencies of a tree, but nothing of the tree itself.
+        locate: returns the directories with the installed packages, given the repository and its newest tree.
+        packages: builds `Packages` from the repository, the directories from `locate`, and the names from `own_names`.
+        prebuild: returns the step that compiles a tree's dependencies, but not the tree's own code.
     """
 
     manifest: str
@@ -75,27 +75,27 @@ class Ecosystem:
     prebuild: Callable[[Tree], Prebuild] = lambda tree: Prebuild()
 
 
-def declared_names(tree: Tree, manifest: str, name_in: Callable[[bytes], str]) -> list[str]:
-    """The names in a tree's manifests, apart from those of examples. `name_in` may fail on a file without one."""
+def declared_names(tree: Tree, manifest: str, parse_name: Callable[[bytes], str]) -> list[str]:
+    """The package names in a tree's manifests, except in examples. `parse_name` may raise if there is no name."""
     names = set()
     for path in named(tree, manifest):
         if "examples" in path.split("/"):  # an example is often named after the dependency that it shows
             continue
         with suppress(ValueError, LookupError, TypeError, SyntaxError):
-            names.add(str(name_in(tree.files[path])))
+            names.add(str(parse_name(tree.files[path])))
     return sorted(names)
 
 
 def named(tree: Tree, *names: str) -> list[str]:
     """The paths of the files that have one of these names, apart from tests' data and vendored packages."""
-    return [path for path in tree.files if path.rpartition("/")[2] in names and _FOREIGN.isdisjoint(path.split("/"))]
+    return [path for path in tree.files if path.rpartition("/")[2] in names and _SKIPPED.isdisjoint(path.split("/"))]
 
 
-def texts(tree: Tree, paths: Iterable[str]) -> dict[str, str]:
+def read_texts(tree: Tree, paths: Iterable[str]) -> dict[str, str]:
     return {path: tree.files[path].decode(errors="replace") for path in paths}
 
 
-def matching(directories: Iterable[Path], patterns: Sequence[str]) -> list[Path]:
+def glob_in(directories: Iterable[Path], patterns: Sequence[str]) -> list[Path]:
     """The paths below these directories that fit one of the glob patterns."""
     return [path for directory in directories for pattern in patterns for path in directory.glob(pattern)]
 
@@ -105,16 +105,16 @@ def version_numbers(version: str) -> list[int]:
     return list(map(int, re.findall(r"\d+", re.split(r"[^\d.]", version)[0])))
 
 
-def prefixes(tool: str) -> list[Path]:
+def tool_prefixes(tool: str) -> list[Path]:
     """The directory in which a tool is installed, such as ``/opt/node``; empty if it is not on PATH."""
     program = shutil.which(tool)
     return [] if program is None else [Path(os.path.realpath(program)).parents[1]]
 
 
 def _installation_directory(program: Path) -> Path | None:
-    """The directory that a program needs; ``None`` if that would show the user's other files too."""
+    """The directory to mount for a program; ``None`` if mounting it would also expose the user's other files."""
     packages = [parent for parent in program.parents if parent.parent.name == "node_modules"]
     prefix = program.parents[1] if program.parent.name == "bin" else program.parent
     directory = packages[-1] if packages else prefix
-    shared = (Path.home() / ".local/share").resolve()
-    return None if shared.is_relative_to(directory) else directory
+    user_data = (Path.home() / ".local/share").resolve()
+    return None if user_data.is_relative_to(directory) else directory

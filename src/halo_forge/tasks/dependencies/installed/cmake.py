@@ -1,6 +1,6 @@
 """The `Ecosystem` for CMake: mounts the sources that FetchContent has downloaded into the user's build directory.
 
-Other libraries are found where the system has them.
+Any other library has to be installed on the system.
 """
 
 from __future__ import annotations
@@ -12,18 +12,18 @@ from collections.abc import Sequence, Set
 from contextlib import suppress
 from pathlib import Path
 
-from halo_forge.tasks.dependencies.installed.base import Ecosystem, Packages, matching
+from halo_forge.tasks.dependencies.installed.base import Ecosystem, Packages, glob_in
 from halo_forge.types.project import Tree
 
-_PROJECT = re.compile(rb"^\s*project\s*\(\s*\"?(?:lib)?([\w-]{3,})", re.I | re.M)  # "foo" in project(libfoo ...)
+_PROJECT_NAME = re.compile(rb"^\s*project\s*\(\s*\"?(?:lib)?([\w-]{3,})", re.I | re.M)  # "foo" in project(libfoo ...)
 _HEADER = re.compile(r"(?:^|/)include/([^/]+)|(?:^|/)([^/]+\.h(?:pp)?)$")  # "foo" in include/foo/a.h, or "foo.hpp"
 _CACHE_ENTRY = re.compile(r"^([\w.-]+):(\w+)=(.*)$", re.M)  # NAME:TYPE=value
-_INCLUDES = (Path("/usr/include"), Path("/usr/local/include"))
+_SYSTEM_INCLUDE_DIRECTORIES = (Path("/usr/include"), Path("/usr/local/include"))
 
 
 def configured_build(repository: Path) -> tuple[Path, dict[str, str]] | None:
     """The build directory in a repository that CMake configured last, with the values of its cache."""
-    caches = matching([repository], [f"{'*/' * levels}CMakeCache.txt" for levels in range(4)])
+    caches = glob_in([repository], [f"{'*/' * levels}CMakeCache.txt" for levels in range(4)])
     for cache in sorted(filter(Path.is_file, caches), key=lambda file: file.stat().st_mtime, reverse=True):
         with suppress(OSError, KeyError):
             values = {name: value for name, _, value in _CACHE_ENTRY.findall(cache.read_text(errors="replace"))}
@@ -34,7 +34,7 @@ def configured_build(repository: Path) -> tuple[Path, dict[str, str]] | None:
 
 def _own_names(tree: Tree) -> list[str]:
     """The names under which the project's headers may be installed."""
-    project = _PROJECT.search(tree.files.get("CMakeLists.txt", b""))
+    project = _PROJECT_NAME.search(tree.files.get("CMakeLists.txt", b""))
     headers = {match[1] or match[2] for match in map(_HEADER.search, tree.files) if match is not None}
     return sorted(name for name in headers if project is not None and project[1].decode().lower() in name.lower())
 
@@ -51,12 +51,12 @@ def _packages(repository: Path, directories: Sequence[Path], own_names: Set[str]
     settings = ['set(FETCHCONTENT_FULLY_DISCONNECTED ON CACHE BOOL "")']
     # Without this, CMake 4 refuses an old commit, and any dependency that names a version below 3.5.
     settings.append('set(CMAKE_POLICY_VERSION_MINIMUM 3.5 CACHE STRING "")')
-    for source in sorted(matching(directories, ["*-src"])):
+    for source in sorted(glob_in(directories, ["*-src"])):
         name = source.name.removesuffix("-src").upper()
         settings.append(f'set(FETCHCONTENT_SOURCE_DIR_{name} [[{source}]] CACHE PATH "")')
-    copies = [directory / name for directory in _INCLUDES for name in own_names if ".." not in name]
-    # The addresses from which the sources came may have a password.
-    credentials = matching(directories, ["*-src/.git", "*-subbuild", "*-tmp"])
+    copies = [directory / name for directory in _SYSTEM_INCLUDE_DIRECTORIES for name in own_names if ".." not in name]
+    # These directories record the download URLs, which may contain a password.
+    credentials = glob_in(directories, ["*-src/.git", "*-subbuild", "*-tmp"])
     linking = shlex.join(["link_cmake", *settings])
     return Packages(directories, [*copies, *credentials], [linking]).with_programs("cmake", "ninja")
 

@@ -15,9 +15,9 @@ from halo_forge.tasks.dependencies.installed.base import (
     Packages,
     Prebuild,
     declared_names,
-    matching,
+    glob_in,
     named,
-    texts,
+    read_texts,
 )
 from halo_forge.types.project import Tree
 
@@ -34,35 +34,35 @@ def _own_names(tree: Tree) -> list[str]:
 
 def _locate_go(repository: Path, tree: Tree) -> Iterator[Path]:
     with suppress(OSError, subprocess.SubprocessError):
-        # Outside the repository, whose go.mod could make go download another toolchain.
-        done = subprocess.run(["go", "env", "GOMODCACHE"], cwd="/", capture_output=True, timeout=_TIMEOUT_S, check=True)
-        if cache := os.fsdecode(done.stdout).strip():
+        # Run go outside the repository, whose go.mod could make go download another toolchain.
+        run = subprocess.run(["go", "env", "GOMODCACHE"], cwd="/", capture_output=True, timeout=_TIMEOUT_S, check=True)
+        if cache := os.fsdecode(run.stdout).strip():
             yield Path(os.path.realpath(cache))
 
 
 def _go_packages(repository: Path, directories: Sequence[Path], own_names: Set[str]) -> Packages:
-    patterns = ["cache/vcs"]  # clones, with their history and perhaps a password in their address
+    patterns = ["cache/vcs"]  # hide clones: they have the full history, and their URLs may contain a password
     copies = []
     for name in own_names:
         module = re.sub(r"[/.]v\d+$", "", name)  # without a major version such as /v2
         if not re.fullmatch(r"\w[\w.~/-]*", module) or ".." in module:
             continue
-        stored = re.sub("[A-Z]", lambda capital: f"!{capital[0].lower()}", module)  # the cache writes A as !a
+        escaped_module = re.sub("[A-Z]", lambda capital: f"!{capital[0].lower()}", module)  # the cache writes A as !a
         for major in ("", "/v[0-9]*", ".v[0-9]*"):
-            # The go.mod files beside the archives stay, because a dependency may require a version of the project.
-            patterns += [f"{stored}{major}@*", f"cache/download/{stored}{major}/@v/*.zip"]
+            # The go.mod files beside the archives stay visible: a dependency may require a version of the project.
+            patterns += [f"{escaped_module}{major}@*", f"cache/download/{escaped_module}{major}/@v/*.zip"]
         copies.append(Path("/usr/share/gocode/src", module))
     linking = shlex.join(["link_go", *map(str, directories)])
-    return Packages(directories, [*copies, *matching(directories, patterns)], [linking])
+    return Packages(directories, [*copies, *glob_in(directories, patterns)], [linking])
 
 
 def _prebuild_go(tree: Tree) -> Prebuild:
-    own = tuple(f"{name}/" for name in _own_names(tree))
+    own_prefixes = tuple(f"{name}/" for name in _own_names(tree))
     sources = (content for path, content in tree.files.items() if path.endswith(".go"))
     imports = b"\n".join(statement for content in sources for statement in _GO_IMPORTS.findall(content))
-    imported = {name.decode() for name in _GO_PACKAGE.findall(imports)} - {"C"}
-    foreign = sorted(name for name in imported if not f"{name}/".startswith(own))
-    return Prebuild(shlex.join(["prebuild_go", *foreign]), texts(tree, named(tree, *_GO_MANIFESTS)))
+    imported_packages = {name.decode() for name in _GO_PACKAGE.findall(imports)} - {"C"}  # "C" is cgo, not a package
+    external_packages = sorted(name for name in imported_packages if not f"{name}/".startswith(own_prefixes))
+    return Prebuild(shlex.join(["prebuild_go", *external_packages]), read_texts(tree, named(tree, *_GO_MANIFESTS)))
 
 
 ECOSYSTEM = Ecosystem("go.mod", _own_names, _locate_go, _go_packages, _prebuild_go)

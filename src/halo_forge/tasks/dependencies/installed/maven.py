@@ -15,8 +15,8 @@ from halo_forge.tasks.dependencies.installed.base import (
     Ecosystem,
     Packages,
     declared_names,
-    matching,
-    prefixes,
+    glob_in,
+    tool_prefixes,
     version_numbers,
 )
 from halo_forge.types.project import Tree
@@ -37,7 +37,7 @@ def _coordinates(pom: bytes) -> str:
 
 
 def _settings_files() -> list[Path]:
-    return [Path.home() / ".m2/settings.xml", *(prefix / "conf/settings.xml" for prefix in prefixes("mvn"))]
+    return [Path.home() / ".m2/settings.xml", *(prefix / "conf/settings.xml" for prefix in tool_prefixes("mvn"))]
 
 
 def _settings() -> Iterator[ElementTree.Element]:
@@ -47,38 +47,38 @@ def _settings() -> Iterator[ElementTree.Element]:
 
 
 def _locate(repository: Path, tree: Tree) -> list[Path]:
-    chosen = filter(None, (settings.findtext("{*}localRepository") for settings in _settings()))
-    directory = next(chosen, "${user.home}/.m2/repository").strip().replace("${user.home}", str(Path.home()))
+    configured_paths = filter(None, (settings.findtext("{*}localRepository") for settings in _settings()))
+    directory = next(configured_paths, "${user.home}/.m2/repository").strip().replace("${user.home}", str(Path.home()))
     return [Path(os.path.realpath(directory))]
 
 
 def _packages(repository: Path, directories: Sequence[Path], own_names: Set[str]) -> Packages:
     configuration = [_DEBIAN_CONFIG] if _DEBIAN_CONFIG.is_dir() else []
-    credentials = [*_settings_files(), *matching(configuration, ["settings*"])]  # they may have passwords
-    copies = [jar for name in own_names for jar in _copies(name, directories)]
+    credentials = [*_settings_files(), *glob_in(configuration, ["settings*"])]  # they may have passwords
+    copies = [jar for name in own_names for jar in _project_jars(name, directories)]
     linking = shlex.join(["link_maven", _offline_settings(directories)])
     return Packages([*directories, *configuration], [*copies, *credentials], [linking]).with_programs("mvn")
 
 
-def _copies(name: str, repositories: Sequence[Path]) -> Iterator[Path]:
-    """The jars of a project from its own version on. Maven's plug-ins may need an older one, which lacks the change."""
+def _project_jars(name: str, repositories: Sequence[Path]) -> Iterator[Path]:
+    """The project's jars of its current or a later version. Older ones lack the change, and plug-ins may need them."""
     if (match := _COORDINATES.fullmatch(name)) is not None:
         group, artifact, version = match.groups()
-        for jar in matching(repositories, [f"{group.replace('.', '/')}/{artifact}/*/*.?ar"]):
+        for jar in glob_in(repositories, [f"{group.replace('.', '/')}/{artifact}/*/*.?ar"]):
             if version_numbers(jar.parent.name) >= version_numbers(version):
                 yield jar
 
 
 def _offline_settings(repositories: Sequence[Path]) -> str:
-    """Settings with the names of the user's mirrors, by which Maven finds the lists of versions that it has cached."""
+    """An offline settings.xml. It keeps the user's mirror ids, which Maven needs to find its cached version lists."""
     mirrors = (
         f"<mirror><id>{escape(mirror.findtext('{*}id', ''))}</id><url>https://mirror.invalid</url>"
         f"<mirrorOf>{escape(mirror.findtext('{*}mirrorOf', ''))}</mirrorOf></mirror>"
         for settings in _settings()
         for mirror in settings.iterfind("{*}mirrors/{*}mirror")
     )
-    local = "".join(f"<localRepository>{escape(str(directory))}</localRepository>" for directory in repositories)
-    return f"<settings>{local}<offline>true</offline><mirrors>{''.join(mirrors)}</mirrors></settings>"
+    local_xml = "".join(f"<localRepository>{escape(str(directory))}</localRepository>" for directory in repositories)
+    return f"<settings>{local_xml}<offline>true</offline><mirrors>{''.join(mirrors)}</mirrors></settings>"
 
 
 ECOSYSTEM = Ecosystem("pom.xml", _own_names, _locate, _packages)

@@ -8,12 +8,19 @@ import shlex
 from collections.abc import Iterator, Sequence, Set
 from pathlib import Path
 
-from halo_forge.tasks.dependencies.installed.base import Ecosystem, Packages, declared_names, matching, named, prefixes
+from halo_forge.tasks.dependencies.installed.base import (
+    Ecosystem,
+    Packages,
+    declared_names,
+    glob_in,
+    named,
+    tool_prefixes,
+)
 from halo_forge.types.project import Tree
 
 _NODE_CACHES = (".cache", ".vite*", ".tmp")
-# As in a script of package.json, the programs of a package and of the workspace above it are found by their names.
-_PROGRAMS = [f"{'../' * levels}node_modules/.bin" for levels in range(5)]
+# Added to PATH, so that commands find the programs of a package and of its workspace, as npm scripts do.
+_BIN_PATH = [f"{'../' * levels}node_modules/.bin" for levels in range(5)]
 
 
 def _own_names(tree: Tree) -> list[str]:
@@ -28,36 +35,38 @@ def _locate_node(repository: Path, tree: Tree) -> Iterator[Path]:
 
 
 def _node_packages(repository: Path, directories: Sequence[Path], own_names: Set[str]) -> Packages:
-    real = [Path(os.path.realpath(directory)) for directory in directories]
+    resolved = [Path(os.path.realpath(directory)) for directory in directories]
     targets = [f"./{directory.relative_to(repository)}" for directory in directories]
-    linking = [shlex.join(["link_node_modules", str(one), target]) for one, target in zip(real, targets, strict=True)]
-    global_directories = [Path("/usr/share/nodejs"), *(prefix / "lib/node_modules" for prefix in prefixes("node"))]
-    packages = (package for directory in real for package in _below_node_modules(directory))
-    copies = [package for package in packages if _node_name(package) in own_names]
+    linking = [
+        shlex.join(["link_node_modules", str(source), target]) for source, target in zip(resolved, targets, strict=True)
+    ]
+    global_directories = [Path("/usr/share/nodejs"), *(prefix / "lib/node_modules" for prefix in tool_prefixes("node"))]
+    packages = (package for directory in resolved for package in _installed_packages(directory))
+    copies = [package for package in packages if _package_name(package) in own_names]
     copies += [directory / name for directory in global_directories for name in own_names if name and ".." not in name]
-    credentials = [prefix / "etc/npmrc" for prefix in prefixes("node")]
-    secret = [*copies, *matching(real, _NODE_CACHES), *credentials]
-    return Packages(real, secret, [*linking, "link_package_managers"], _PROGRAMS).with_programs("pnpm", "yarn")
+    credentials = [prefix / "etc/npmrc" for prefix in tool_prefixes("node")]
+    to_hide = [*copies, *glob_in(resolved, _NODE_CACHES), *credentials]
+    return Packages(resolved, to_hide, [*linking, "link_package_managers"], _BIN_PATH).with_programs("pnpm", "yarn")
 
 
-def _below_node_modules(directory: Path) -> Iterator[Path]:
-    """The packages that are no links, at any depth and in pnpm's store."""
+def _installed_packages(directory: Path) -> Iterator[Path]:
+    """The package directories in a ``node_modules``, at any depth and in pnpm's store. Symlinks are skipped."""
     for entry in directory.glob("*"):
         if entry.is_symlink() or not entry.is_dir():
             continue
         if entry.name.startswith("@") and directory.name == "node_modules":
-            yield from _below_node_modules(entry)
+            yield from _installed_packages(entry)
         elif entry.name in (".pnpm", ".store"):
-            for inner in matching([entry], ["*/node_modules"]):
-                yield from _below_node_modules(inner)
-            yield from matching([entry], ["*/package"])  # yarn's layout
+            for inner in glob_in([entry], ["*/node_modules"]):
+                yield from _installed_packages(inner)
+            yield from glob_in([entry], ["*/package"])  # yarn's layout
         else:
             yield entry
-            yield from _below_node_modules(entry / "node_modules")
+            yield from _installed_packages(entry / "node_modules")
 
 
-def _node_name(package: Path) -> str:
-    """The name that a package declares. Its directory may have an alias."""
+def _package_name(package: Path) -> str:
+    """The name that a package declares. Its directory name may be an alias."""
     try:
         return str(json.loads((package / "package.json").read_bytes())["name"])
     except (OSError, ValueError, LookupError, TypeError):

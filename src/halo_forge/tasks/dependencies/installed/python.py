@@ -14,7 +14,7 @@ from contextlib import suppress
 from pathlib import Path
 from urllib.parse import unquote, urlsplit
 
-from halo_forge.tasks.dependencies.installed.base import matching
+from halo_forge.tasks.dependencies.installed.base import glob_in
 from halo_forge.types.project import Tree
 
 _NAME = re.compile(rb"""(?:^|[\s(])name\s*=\s*["']?([\w.-]+)""")  # name = "foo" in any of these files
@@ -26,12 +26,12 @@ def installed_files(directories: Iterable[str], repository: Path, tree: Tree, *,
     """The import hooks of the project's editable installation and, if `compiled`, its compiled modules."""
     matches = (_NAME.search(tree.files.get(path, b"")) for path in _MANIFESTS)
     names = {normalised(match[1].decode()) for match in matches if match}
-    for metadata in matching(map(Path, directories), ["*.dist-info", "*.egg-info"]):
-        source, is_editable = _source(metadata)
-        is_own = source == repository or normalised(metadata.name.partition("-")[0]) in names
-        if not is_own:
+    for metadata in glob_in(map(Path, directories), ["*.dist-info", "*.egg-info"]):
+        source, is_editable = _install_source(metadata)
+        belongs_to_project = source == repository or normalised(metadata.name.partition("-")[0]) in names
+        if not belongs_to_project:
             continue
-        for path in _recorded(metadata):
+        for path in _recorded_files(metadata):
             is_hook = is_editable and "/" not in path and path.endswith((".pth", ".py"))
             if is_hook or (compiled and ".so" in Path(path).suffixes):
                 yield metadata.parent / path
@@ -39,7 +39,7 @@ def installed_files(directories: Iterable[str], repository: Path, tree: Tree, *,
 
 def mapped_directories(directories: Iterable[str]) -> Iterator[Path]:
     """The directories from which setuptools' hooks for editable installations import packages."""
-    for hook in matching(map(Path, directories), ["__editable__*finder.py"]):
+    for hook in glob_in(map(Path, directories), ["__editable__*finder.py"]):
         with suppress(OSError):
             for line in _MAPPING_LINE.findall(hook.read_text(errors="replace")):
                 yield from (Path(path).parent for path in re.findall(r"'\w+': '([^']+)'", line))
@@ -50,7 +50,7 @@ def normalised(name: str) -> str:
     return re.sub(r"[-_.]+", "-", name).lower()
 
 
-def _source(metadata: Path) -> tuple[Path | None, bool]:
+def _install_source(metadata: Path) -> tuple[Path | None, bool]:
     """The directory from which a package was installed, and whether it is editable."""
     with suppress(OSError, ValueError, LookupError, TypeError, AttributeError):
         origin = json.loads((metadata / "direct_url.json").read_bytes())
@@ -58,7 +58,7 @@ def _source(metadata: Path) -> tuple[Path | None, bool]:
     return None, False
 
 
-def _recorded(metadata: Path) -> list[str]:
+def _recorded_files(metadata: Path) -> list[str]:
     """The files of a package, relative to the directory in which it is installed."""
     with suppress(OSError):  # after setup.py install
         return [f"{metadata.name}/{line}" for line in (metadata / "installed-files.txt").read_text().splitlines()]

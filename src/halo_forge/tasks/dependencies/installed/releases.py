@@ -16,43 +16,42 @@ from halo_forge.tasks.dependencies.installed.base import named, version_numbers
 from halo_forge.types.project import Project, Tree
 
 _MANIFESTS = ("package.json", "Cargo.toml")
-_SHORTEST_LINE = 24  # bytes without white space; a shorter one may occur by chance
+_SHORTEST_LINE = 24  # in bytes, without white space; a shorter line may occur by chance
 
 
 def without_older_releases(hidden: Iterable[Path], project: Project) -> list[Path]:
-    """The paths, without the npm packages and crates that have a lower version than the project and lack its change."""
-    return [path for path in hidden if not _is_older(_unpacked(path), project)]
+    """Remove from `hidden` the npm packages and crates that are older than the project and lack the commit's change."""
+    return [path for path in hidden if not _is_older(_unpacked_path(path), project)]
 
 
-def _unpacked(path: Path) -> Path:
-    """For a ``.crate`` archive, the directory into which cargo unpacks it. Any other path stays."""
+def _unpacked_path(path: Path) -> Path:
+    """For a ``.crate`` archive, the directory into which cargo unpacks it. Other paths are unchanged."""
     return path.parents[2] / "src" / path.parent.name / path.stem if path.suffix == ".crate" else path
 
 
 def _is_older(copy: Path, project: Project) -> bool:
     for manifest in _MANIFESTS:
         with suppress(OSError, ValueError, LookupError, TypeError):
-            name, version = _release(manifest, (copy / manifest).read_bytes())
+            name, version = _name_and_version(manifest, (copy / manifest).read_bytes())
             numbers = version_numbers(version)
-            is_lower = bool(numbers) and numbers < min(_versions(project.tree, manifest, name))
-            # An old major version may get a fix too.
-            return is_lower and not _has_any(copy, _added_lines(project))
+            is_lower = bool(numbers) and numbers < min(_declared_versions(project.tree, manifest, name))
+            # The fix may have been backported to an older version, so check the content too.
+            return is_lower and not _contains_any_line(copy, _added_lines(project))
     return False
 
 
-def _release(manifest: str, content: bytes) -> tuple[str, str]:
+def _name_and_version(manifest: str, content: bytes) -> tuple[str, str]:
     table = json.loads(content) if manifest.endswith(".json") else tomllib.loads(content.decode())["package"]
     return str(table["name"]), str(table["version"])
 
 
-def _versions(tree: Tree, manifest: str, name: str) -> Iterator[list[int]]:
-    """The versions that a tree gives a package."""
+def _declared_versions(tree: Tree, manifest: str, name: str) -> Iterator[list[int]]:
     for path in named(tree, manifest):
         with suppress(ValueError, LookupError, TypeError):
-            own, version = _release(manifest, tree.files[path])
-            if own == name and "workspace" in version:  # a crate with `version.workspace = true`
+            declared_name, version = _name_and_version(manifest, tree.files[path])
+            if declared_name == name and "workspace" in version:  # a crate with `version.workspace = true`
                 version = tomllib.loads(tree.files[manifest].decode())["workspace"]["package"]["version"]
-            if own == name:
+            if declared_name == name:
                 yield version_numbers(version)
 
 
@@ -60,12 +59,12 @@ def _added_lines(project: Project) -> set[bytes]:
     """The distinctive lines that the commit adds, without white space."""
     lines = set()
     for path, text in project.reference.items():
-        before = without_spaces(project.tree.files.get(path, b""))
-        after = map(without_spaces, text.encode(errors="replace").splitlines())
-        lines |= {line for line in after if len(line) >= _SHORTEST_LINE and line not in before}
+        old_content = without_spaces(project.tree.files.get(path, b""))
+        new_lines = map(without_spaces, text.encode(errors="replace").splitlines())
+        lines |= {line for line in new_lines if len(line) >= _SHORTEST_LINE and line not in old_content}
     return lines
 
 
-def _has_any(directory: Path, lines: set[bytes]) -> bool:
+def _contains_any_line(directory: Path, lines: set[bytes]) -> bool:
     contents = (without_spaces(file.read_bytes()) for file in directory.rglob("*") if file.is_file())
     return bool(lines) and any(line in content for content in contents for line in lines)
