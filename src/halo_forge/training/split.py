@@ -147,10 +147,10 @@ def refuse_trained_on(base: Path, plan: Plan) -> None:
     for directory in list(base.resolve().parents)[:_MAX_PARENT_LEVELS]:
         trained_ids = _training_ids(directory / PLAN)
         for prompts, held_out in ((plan.prompts, plan.test), (plan.trained_on, plan.dev)):
-            leaked = sorted(trained_ids.get(prompts, frozenset()).intersection(held_out))
-            if leaked:
+            seen = sorted(trained_ids.get(prompts, frozenset()).intersection(held_out))
+            if seen:
                 raise ProblemFileError(
-                    f"{base} was trained on {len(leaked)} of the problems that would test it, such as {quote(leaked[0])} "
+                    f"{base} was trained on {len(seen)} of the problems that would test it, such as {quote(seen[0])} "
                     f"({directory / PLAN}); give the --seed and the shares of that run, or other --prompts"
                 )
 
