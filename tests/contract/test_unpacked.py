@@ -22,7 +22,7 @@ import torch
 import transformers
 
 from halo_forge.models import dequantize as module
-from halo_forge.models.dequantize import dequantized
+from halo_forge.models.dequantize import dequantize_gguf
 from halo_forge.models.gguf_export.write import export_gguf
 from support.packable import random_model
 from support.small_gguf import WORDS
@@ -54,7 +54,7 @@ def test_the_directory_says_what_a_trainer_needs(model_directory: Path) -> None:
 
 def test_it_is_made_once(model_path: Path, model_directory: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(module, "_unpack", lambda gguf, work: pytest.fail("made again"))
-    assert dequantized(model_path) == model_directory
+    assert dequantize_gguf(model_path) == model_directory
 
 
 def test_another_process_was_quicker(model_path: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -65,10 +65,10 @@ def test_another_process_was_quicker(model_path: Path, tmp_path: Path, monkeypat
         began.append(work)
         (work / "whose").write_text("the first" if len(began) == 1 else "the quicker")
         if len(began) == 1:
-            dequantized(model_path)
+            dequantize_gguf(model_path)
 
     monkeypatch.setattr(module, "_unpack", meanwhile)
-    place = dequantized(model_path)
+    place = dequantize_gguf(model_path)
     assert (place / "whose").read_text() == "the quicker"
     assert list(place.parent.iterdir()) == [place]
 
@@ -89,7 +89,7 @@ def test_it_undoes_packing(kind: str, small_directory: Path, tmp_path: Path, mon
     before = short_model(kind, small_directory, tmp_path, **{"head_dim": 128} if kind == "qwen3" else {})
     export_gguf(tmp_path, tmp_path / "model.gguf", "f32")
     (tmp_path / "tokenizer_config.json").write_text('{"eos_token": "<repo_name>"}')
-    place = dequantized(tmp_path / "model.gguf")
+    place = dequantize_gguf(tmp_path / "model.gguf")
     after = transformers.AutoModelForCausalLM.from_pretrained(place)
     numbers = after.state_dict()
     assert before.state_dict().keys() == numbers.keys()
@@ -128,7 +128,7 @@ def test_what_transformers_does_not_know(
 def refused(file: Path, why: str) -> None:
     """One line, and nothing is kept."""
     with pytest.raises(ModelError, match=why) as caught:
-        dequantized(file)
+        dequantize_gguf(file)
     assert "\n" not in str(caught.value)
     assert list((Path(os.environ["XDG_CACHE_HOME"]) / "halo-forge" / "unpacked").iterdir()) == []
 
@@ -137,10 +137,10 @@ def test_no_room(model_path: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPat
     (tmp_path / "halo-forge").write_text("a file in the way")
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
     with pytest.raises(ModelError, match="XDG_CACHE_HOME"):
-        dequantized(model_path)
+        dequantize_gguf(model_path)
 
 
 def test_a_missing_package(model_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(sys.modules, "transformers", None)
     with pytest.raises(ModelError, match=r"needs transformers; run: .* install 'halo-forge\[train\]'"):
-        dequantized(model_path)
+        dequantize_gguf(model_path)

@@ -121,9 +121,9 @@ def model_directory(model_path: Path) -> Path:
     """The same weights, unpacked to float32, as a directory of transformers (540 MB, made in half a minute)."""
     for package in ("torch", "transformers", "peft", "gguf"):
         pytest.importorskip(package, reason=f"engine transformers is not installed ({package})")
-    from halo_forge.models.dequantize import dequantized
+    from halo_forge.models.dequantize import dequantize_gguf
 
-    return dequantized(model_path)
+    return dequantize_gguf(model_path)
 
 
 @pytest.fixture(scope="session")

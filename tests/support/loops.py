@@ -16,7 +16,7 @@ from halo_forge.models.messages import Prompt, Reply, Request, ToolCall
 from halo_forge.models.remote.address import parse_address
 from halo_forge.models.remote.engine import OpenAIEngine
 from halo_forge.models.remote.http import RetryPolicy
-from halo_forge.solvers.agent.config import AgentConfig, own_config
+from halo_forge.solvers.agent.config import AgentConfig, default_agent_config
 from halo_forge.solvers.agent.loop import Agent
 from halo_forge.solvers.base import AgentSettings
 from halo_forge.solvers.episodes.parallel import ParallelEpisodes
@@ -26,8 +26,8 @@ from halo_forge.types.episode import AgentFormat
 from support.asking import HASTY
 
 TASK = Problem("task", "Do it.", Language.PYTHON)
-TOOLS = own_config(AgentFormat.TOOLS)
-TEXT = own_config(AgentFormat.TEXT)
+TOOLS = default_agent_config(AgentFormat.TOOLS)
+TEXT = default_agent_config(AgentFormat.TEXT)
 
 
 @dataclass

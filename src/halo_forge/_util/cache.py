@@ -166,7 +166,7 @@ def lock_directory(directory: Path, *, exclusive: bool = False) -> int | None:
 
 
 @contextmanager
-def exclusively(
+def exclusive_file_lock(
     path: Path, on_wait: Callable[[], None], on_error: Callable[[Path, OSError], Exception]
 ) -> Iterator[None]:
     """Hold an exclusive lock on the file `path`, which is created if needed.

@@ -22,7 +22,7 @@ from typing import Any, Protocol
 from pydantic_core import from_json
 
 from halo_forge._util import spreadsheets, tables
-from halo_forge._util.json_errors import json_fault, trailing_comma
+from halo_forge._util.json_errors import describe_json_error, trailing_comma
 from halo_forge._util.records import Item as Item
 from halo_forge._util.records import Record as Record  # re-exported, because every reader needs these too
 from halo_forge._util.records import Source as Source
@@ -151,7 +151,7 @@ def as_record(item: Item, source: Source) -> Record:
     if isinstance(item, Record):
         return item
     if isinstance(item.data, dict):
-        return Record(item.number, item.data, item.unit, item.non_finite_numbers)
+        return Record(item.number, item.data, item.unit, item.odd_numbers)
     if isinstance(item.data, list) and item.unit == "line":
         raise source.bad(_UNEXPECTED_LIST_MESSAGE, item)
     advice = "write one object a line" if item.unit == "line" else "make it one"
@@ -160,7 +160,7 @@ def as_record(item: Item, source: Source) -> Record:
 
 def reject_nan(item: Item, source: Source) -> None:
     """Check that the item has no NaN or Infinity."""
-    if item.non_finite_numbers:
+    if item.odd_numbers:
         raise source.bad(_BAD_NUMBER_MESSAGE, item if item.unit == "line" else None)  # in a list, it may be any item
 
 
@@ -195,7 +195,7 @@ def read_items(
         value, non_finite = _parse_json(
             blank_lines + first_line_bytes.decode() + read_text(stream, source), source, None
         )
-        yield Record(1, value, non_finite_numbers=non_finite)
+        yield Record(1, value, odd_numbers=non_finite)
         return
     if not _OBJECT_START.match(first_line_bytes):
         head += itertools.islice(lines, spreadsheets.MAX_TITLE_ROWS)
@@ -206,7 +206,7 @@ def read_items(
         if not _IGNORED_LINE.match(raw) and (skip is None or raw is first_line_bytes or not skip(raw)):
             value, non_finite = _parse_json(_decode(raw, source, number), source, number)
             item_type = Record if isinstance(value, dict) else Item
-            yield item_type(number, value, non_finite_numbers=non_finite, size=len(raw))
+            yield item_type(number, value, odd_numbers=non_finite, size=len(raw))
 
 
 _IGNORED_LINE = re.compile(rb"\s*(?:\Z|#|//|```)")  # a blank line, a comment, or a Markdown code fence
@@ -298,7 +298,7 @@ def _parse_json(text: str, source: Source, number: int | None) -> tuple[Any, boo
     try:
         return json.loads(text, parse_constant=constant), bool(non_finite)
     except json.JSONDecodeError as error:
-        reason = f"not JSON: {json_fault(error, with_line=number is None)}"
+        reason = f"not JSON: {describe_json_error(error, with_line=number is None)}"
         if trailing_comma(error) is not None:
             message = f"{reason}; remove it"
         elif number is None and text.lstrip().startswith("["):

@@ -18,7 +18,7 @@ _log = logging.getLogger(__name__)
 _LEFTOVER_GLOB = "*.*.incomplete"  # older clients use no random part, and resume their files
 
 
-def mention_leftovers(repository: str, kind: str = "model") -> None:
+def warn_about_partial_downloads(repository: str, kind: str = "model") -> None:
     """Warn once if a repository's folder has partial files. `kind` is ``model`` or ``dataset``."""
     from huggingface_hub.constants import HF_HUB_CACHE
 

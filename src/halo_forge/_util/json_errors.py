@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 
 
-def json_fault(error: Exception, *, with_line: bool = True) -> str:
+def describe_json_error(error: Exception, *, with_line: bool = True) -> str:
     """What is wrong with a JSON text and where, such as ``a trailing comma at line 3, column 9``."""
     if not isinstance(error, json.JSONDecodeError):
         return str(error)

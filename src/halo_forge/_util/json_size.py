@@ -25,7 +25,7 @@ def count_values(text: bytes, limit: int) -> int:
     return count
 
 
-def is_deeper(value: object, limit: int) -> bool:
+def exceeds_depth(value: object, limit: int) -> bool:
     """Whether a JSON value has more than `limit` levels of arrays and objects."""
     level = [value] if isinstance(value, dict | list) else []
     for _ in range(limit):

@@ -15,7 +15,7 @@ _NAMED_LIKE_A_SECRET = re.compile(r"KEY|SECRET|TOKEN|PASS|CREDENTIAL", re.IGNORE
 _MIN_LENGTH, _MIN_LENGTH_IF_SECRET_NAME = 8, 4
 
 
-def secrets_among(variables: Mapping[str, str], public_files: Iterable[bytes]) -> dict[str, str]:
+def find_secrets(variables: Mapping[str, str], public_files: Iterable[bytes]) -> dict[str, str]:
     """The variables whose values may be secret: they are not very short, and appear in no public file."""
     files = list(public_files)
 

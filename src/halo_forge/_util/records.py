@@ -19,7 +19,7 @@ class Item:
     Attributes:
         number: the line number, or the position in the list if the file is one JSON list; from 1.
         unit: what `number` counts: ``line``, ``item`` or ``row``.
-        non_finite_numbers: whether the line, or the whole list, has a NaN or Infinity. Python's json module writes
+        odd_numbers: whether the line, or the whole list, has a NaN or Infinity. Python's json module writes
             them, but JSON does not allow them.
         is_text: whether all values are text, as in a CSV file, even those that stand for numbers.
         has_decimal_commas: whether the row is from a CSV file whose numbers may be written like ``2,5`` for 2.5.
@@ -30,7 +30,7 @@ class Item:
     number: int
     data: Any
     unit: str = "line"
-    non_finite_numbers: bool = False
+    odd_numbers: bool = False
     is_text: bool = False
     has_decimal_commas: bool = False
     columns: Sequence[str] = ()

@@ -210,12 +210,12 @@ class _Parent(ParentConnection):
         try:
             value = getattr(target, method)(*arguments)
         except BaseException as raised:  # the caller is waiting, so always reply
-            error = sendable(raised)
+            error = to_picklable_error(raised)
         if number is not None:
             self.send((number, value, error))
 
 
-def sendable(error: BaseException) -> HaloForgeError:
+def to_picklable_error(error: BaseException) -> HaloForgeError:
     """Convert an exception to a class of `halo_forge.errors`, because other classes may not survive pickling."""
     if not isinstance(error, HaloForgeError):
         return JudgeError(f"{type(error).__name__}: {first_line(error)}")
@@ -237,7 +237,7 @@ def _serve(descriptor: int, factory: str) -> None:
                 if order_key is not None:
                     last_calls[order_key] = call_future
     except Exception as error:
-        parent.send((_FACTORY_CALL, None, sendable(error)))
+        parent.send((_FACTORY_CALL, None, to_picklable_error(error)))
     os._exit(0)  # without waiting for calls that are under way
 
 

@@ -22,7 +22,7 @@ def without_spaces(text: AnyStr) -> AnyStr:
     return text[:0].join(text.split())
 
 
-def natural_order(name: str) -> list[str | tuple[int, str]]:
+def natural_sort_key(name: str) -> list[str | tuple[int, str]]:
     """A sort key that puts ``500 tokens`` before ``1000 tokens``."""
     parts = re.split("([0-9]+)", name)  # numbers are at the odd positions
     # A number is compared by its length and its digits, because `int` refuses very long ones.

@@ -11,7 +11,7 @@ from halo_forge.cli.terminal import err, note, out, print_document, program
 from halo_forge.comparison import Comparison, Leaderboard
 from halo_forge.errors import quote_path
 from halo_forge.report import comparison_formats, comparison_terminal, leaderboard_formats, leaderboard_terminal
-from halo_forge.report.caveat_text import named_lines
+from halo_forge.report.caveat_text import named_caveat_lines
 from halo_forge.report.comparison_terminal import gate_texts
 from halo_forge.report.samples_terminal import ProblemView, overview_parts
 from halo_forge.report.terminal import render
@@ -96,7 +96,7 @@ def print_comparison(comparison: Comparison | Leaderboard, output_format: str) -
         for outcome in gate_texts(comparison):
             err().print(outcome, soft_wrap=True)
         revisions = [(name, caveat) for name, caveat in comparison.named_caveats if caveat.kind == OTHER_REVISION]
-        for warning in named_lines(revisions):
+        for warning in named_caveat_lines(revisions):
             err().print(warning, soft_wrap=True)
     if output_format == "csv" and isinstance(comparison, Leaderboard):  # CSV has no place for remarks
         for line in comparison.remarks:

@@ -14,7 +14,7 @@ from itertools import combinations
 from statistics import fmean
 from typing import TypeVar
 
-from halo_forge._util.text import natural_order
+from halo_forge._util.text import natural_sort_key
 from halo_forge.comparison.checks import common_problems, remarks
 from halo_forge.comparison.gate import Candidate, Gate, GateOutcome, Rule
 from halo_forge.comparison.power import differing, fewest_differing, power
@@ -356,7 +356,7 @@ def _categories(results: Sequence[Result], ids: Sequence[str], k: int) -> tuple[
     if len(members) < 2:
         return ()
     categories = []
-    for category in sorted(members, key=natural_order):
+    for category in sorted(members, key=natural_sort_key):
         member_ids = members[category]
         scores = {r.name: mean_pass_at_k(_counts(r, member_ids), k, r.groups_of(member_ids)) for r in with_counts}
         categories.append(Category(category, len(member_ids), scores))

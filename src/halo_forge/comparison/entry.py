@@ -16,7 +16,7 @@ from halo_forge.comparison.grid import as_grid
 from halo_forge.comparison.types import Comparison
 from halo_forge.errors import ResultFileError, UserError, closest, quote, quote_path
 from halo_forge.metrics import Metric
-from halo_forge.results.find import ResultSource, with_names
+from halo_forge.results.find import ResultSource, with_unique_names
 from halo_forge.results.schema import Result
 from halo_forge.results.tries import AfterTries
 
@@ -68,7 +68,7 @@ def tabulate(
 
     A single result is allowed. `ks` defaults to every k for which all results have pass@k.
     """
-    results = with_names(results)
+    results = with_unique_names(results)
     if (cells := as_grid(results)) is None:
         return side_by_side(results, baseline=baseline, ks=ks, metrics=metrics, force=force, rule=rule, tries=tries)
     if isinstance(baseline, Result):
@@ -164,7 +164,7 @@ def side_by_side(
     """Compare loaded results that are all on the same benchmark."""
     if not results:
         raise ResultFileError("no result to show; name a result file, or a folder of them")
-    results = with_names(results)
+    results = with_unique_names(results)
     if tries != 1:
         results = _after_tries(results, tries, ks, metrics)
     ks = _common_ks(results) if ks is None else ks

@@ -12,11 +12,11 @@ from halo_forge.errors import ResultFileError, quote_path
 from halo_forge.results.find import (
     LoadedResults,
     ResultSource,
-    is_pattern,
+    is_shell_pattern,
     is_unordered,
     load_results,
-    results_below,
-    with_names,
+    results_in_subfolders,
+    with_unique_names,
 )
 from halo_forge.results.schema import Result
 from halo_forge.results.stages import in_training_order, stage_numbers
@@ -35,14 +35,14 @@ def gather(sources: Sequence[ResultSource], *, is_gate: bool = False) -> LoadedR
     results, notes = load_results(sources)
     if not results:
         raise ResultFileError("no result to compare; name two result files or more, or a folder of them")
-    subfolder_files = results_below(results)
+    subfolder_files = results_in_subfolders(results)
     if len(results) == 1:
         results = _with_comparable(results[0], subfolder_files, notes)
     else:
-        added = _other_stages(results, subfolder_files) if is_pattern(sources) and not is_gate else {}
+        added = _other_stages(results, subfolder_files) if is_shell_pattern(sources) and not is_gate else {}
         if added:
             notes.append(f"other stages of the same training, from the folders below: {_show_files([*added])}")
-            results = with_names([*results, *added.values()])
+            results = with_unique_names([*results, *added.values()])
         if left_out := [file for file in subfolder_files if file not in added]:
             advice = "to compare them too, name them or their folder"
             notes.append(f"left out, in the folders below: {_show_files(left_out)}; {advice}")
@@ -72,7 +72,7 @@ def _with_comparable(single_result: Result, subfolder_files: Sequence[str], note
     )
     if others:
         notes.append(f"left out, because they are not comparable with {path}: {others}")
-    return with_names([single_result, *added.values()])
+    return with_unique_names([single_result, *added.values()])
 
 
 def _comparable_with(result: Result, files: Sequence[str]) -> dict[str, Result]:

@@ -47,7 +47,7 @@ def with_model_sampling(source: ModelSource, settings: SamplingSettings, chosen:
     return replace(settings, **model_values, from_model=names)
 
 
-def described(settings: SamplingSettings) -> str:
+def describe_sampling(settings: SamplingSettings) -> str:
     """A line for the user that says which sampling settings come from the model, or are left to the server."""
     if settings.left_to_server is not None:
         return f"sampling: the server applies its own {', '.join(settings.left_to_server)}, and does not show them"

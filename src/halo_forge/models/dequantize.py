@@ -42,7 +42,7 @@ _END_TOKEN_TEXTS = frozenset(
 )  # llama.cpp also stops at these tokens, even if the file does not declare them as end tokens
 
 
-def dequantized(gguf: Path) -> Path:
+def dequantize_gguf(gguf: Path) -> Path:
     """The directory in the user's cache with a GGUF file's model in float32. It is created if necessary."""
     read_header(gguf)  # rejects other files before anything is loaded
     require_training_packages(_PACKAGES, f"{gguf} has to be unpacked, which needs")

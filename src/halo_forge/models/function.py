@@ -15,7 +15,7 @@ from halo_forge.version import __version__
 ModelFunction = Callable[[list[dict[str, str]]], str]
 """Takes the messages of a chat, each with ``role`` and ``content``, and returns the answer."""
 
-SETTINGS_OF_FUNCTION = ("temperature", "top_p", "max_tokens", "seed")  # recorded as null in the result
+FUNCTION_OWNED_SETTINGS = ("temperature", "top_p", "max_tokens", "seed")  # recorded as null in the result
 
 
 class FunctionEngine:

@@ -101,13 +101,13 @@ def unused_gpu_warning(sampler: Engine | Sampler, is_usable: Callable[[], bool])
     if is_usable():
         return _warning(gpu, subject, "to use it, leave --engine out")
     if sampler.info.engine not in GGUF_ENGINES:
-        return torch_on_cpu(subject)
+        return torch_on_cpu_warning(subject)
     platform = "CUDA" if gpu.vendor is Vendor.NVIDIA else "ROCm"
     advice = f"put the llama-server of a {platform} or Vulkan build of llama.cpp on the PATH ({MANUAL})"
     return _warning(gpu, subject, f"to use it, {advice}")
 
 
-def torch_on_cpu(subject: str) -> str | None:
+def torch_on_cpu_warning(subject: str) -> str | None:
     """The warning for something that runs on the CPU because torch finds no GPU; ``None`` if the machine has none."""
     if (gpu := machine_gpu()) is None:
         return None

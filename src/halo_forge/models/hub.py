@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from halo_forge._util.hub_errors import hub_errors
-from halo_forge._util.hub_leftovers import mention_leftovers
+from halo_forge._util.hub_leftovers import warn_about_partial_downloads
 from halo_forge.errors import Cancelled, ModelError
 from halo_forge.models.hub_gguf import Files, HubGGUF, choices, models_among, size_of
 
@@ -63,7 +63,7 @@ class GGUFDownload(NamedTuple):
         """Download the parts that are not cached, and return the first. `progress` gets the bytes so far."""
         from huggingface_hub import hf_hub_download
 
-        mention_leftovers(self.repository)
+        warn_about_partial_downloads(self.repository)
         paths, earlier_bytes = [], 0
         with _translate_errors(self.repository):
             for part, size in self.parts.items():
@@ -170,7 +170,7 @@ def fetch(hub_id: str) -> Path:
     from huggingface_hub import snapshot_download
 
     reject_gguf_only_repo(hub_id)
-    mention_leftovers(hub_id)
+    warn_about_partial_downloads(hub_id)
     with _translate_errors(hub_id):
         path = Path(snapshot_download(hub_id, **_DEFAULT_PATTERNS))
         if not any(path.glob("*.safetensors")):

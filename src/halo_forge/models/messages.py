@@ -162,6 +162,8 @@ class Prompt:
         """The `program_end`, if it applies. A completion ends at its stop sequences instead."""
         return self.program_end if style is PromptStyle.CHAT else None
 
+    ending = program_end_for  # the released name
+
     def shared_start(self, text: str | None = None) -> str:
         """The prefix of `text` (by default the completion prompt) that comes before `own_part`; it may be empty."""
         return (self.text if text is None else text).rpartition(self.own_part)[0] if self.own_part else ""

@@ -245,7 +245,7 @@ class PromptTokenizer:
         """
         if self.style is not PromptStyle.CHAT:
             return ""
-        return thinking.opened_by(self._decode_ids(prompt[-_MAX_TAG_TOKENS:]))
+        return thinking.trailing_start_mark(self._decode_ids(prompt[-_MAX_TAG_TOKENS:]))
 
     @cached_property
     def thinking_marks(self) -> thinking.Marks | None:
@@ -257,7 +257,7 @@ class PromptTokenizer:
             return None
         question, arguments = [{"role": "user", "content": "?"}], self.settings.template_arguments
         prompt = self._render_with(question, arguments, "a question")
-        if opening_tag := thinking.opened_by(prompt):
+        if opening_tag := thinking.trailing_start_mark(prompt):
             return thinking.marks_of(opening_tag)
         template = str(getattr(self._tokenizer, "chat_template", ""))
         marks = next((marks for marks in thinking.MARKS if marks.end in template), None)
@@ -279,7 +279,7 @@ class PromptTokenizer:
             return []
         text = self.whole_text(prompt, answer)
         marks = thinking.marks_of(text)
-        if marks is None or not thinking.is_thinking_still(text):
+        if marks is None or not thinking.has_unfinished_thinking(text):
             return []
         tag_length = 0 if self.think_prefix(prompt) else len(self._encode_marks(marks.start))
         return self._encode_marks(marks.closing) if len(answer) >= budget + tag_length else []

@@ -218,7 +218,7 @@ def find_model(model: str, engine: str = AUTO) -> ModelSource:
     return replace(source, engine=engine, otherwise=None, why="")
 
 
-def with_file(source: ModelSource, path: Path) -> ModelSource:
+def with_gguf_file(source: ModelSource, path: Path) -> ModelSource:
     """`source` with its downloaded GGUF file. The file's size may change the engine, unless the user chose that."""
     source = replace(source, path=path)
     return _choose_gguf_engine(source) if source.why and source.engine == "llamacpp" else source

@@ -19,7 +19,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from halo_forge._util.json_errors import json_fault
+from halo_forge._util.json_errors import describe_json_error
 from halo_forge.answers.extract.early_stop import ProgramEnd
 from halo_forge.errors import EngineError, ModelError
 from halo_forge.models.base import GenerationRequest, ModelInfo, SamplingSettings, sample_form, sample_seed
@@ -105,7 +105,7 @@ def _parse_line(path: Path, number: int, raw: bytes) -> dict[str, Any]:
         line = json.loads(raw)
     except ValueError as error:
         raise ModelError(
-            f"{path}:{number}: {json_fault(error, with_line=False)}; write one JSON object a line"
+            f"{path}:{number}: {describe_json_error(error, with_line=False)}; write one JSON object a line"
         ) from error
     if not isinstance(line, dict):
         raise ModelError(f'{path}:{number}: not an object; write {{"problem_id": …, "text": …}}')

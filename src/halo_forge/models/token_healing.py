@@ -45,7 +45,7 @@ def heal_prompt(prompt: Prompt, *, joins: bool) -> Prompt:
     return replace(prompt, text=text, completion_stop=stops, ends_before_code=False)
 
 
-def held_back(prompt: Prompt, sent: Prompt) -> str:
+def removed_whitespace(prompt: Prompt, sent: Prompt) -> str:
     """The white space at the end of `prompt` that the `heal_prompt` prompt `sent` lacks."""
     return prompt.text[len(sent.text) :]
 
@@ -54,7 +54,7 @@ def restore_reply(reply: Reply, prompt: Prompt, sent: Prompt) -> Reply:
     """Turn the reply to the `heal_prompt` prompt `sent` into a continuation of the original `prompt`."""
     if sent is prompt:
         return reply
-    whitespace = held_back(prompt, sent)
+    whitespace = removed_whitespace(prompt, sent)
     while not reply.text.startswith(whitespace):  # the model may have written only a part of it
         whitespace = whitespace[:-1]
     text = reply.text.removeprefix(whitespace)

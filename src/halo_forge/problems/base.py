@@ -142,7 +142,7 @@ class Format:
             `required` keys.
         to_problem: converts a record to a problem, or raises the source's error.
         remarks: maps a key to a note that is shown if any record has a value for it, such as that it is unused.
-        non_finite_numbers: accept NaN and Infinity, because the tools that write this format leave them in their JSON.
+        odd_numbers: accept NaN and Infinity, because the tools that write this format leave them in their JSON.
         limits: see `ProblemSet`.
         tests: the optional keys that decide how an answer is tested.
         other_names: names that other tools use for some of the keys, to suggest the right key.
@@ -157,7 +157,7 @@ class Format:
     recognises: Callable[[JSONObject], bool]
     to_problem: Callable[[Record, Source], Problem]
     remarks: Mapping[str, str] = field(default_factory=dict)
-    non_finite_numbers: bool = False
+    odd_numbers: bool = False
     limits: Limits = field(default_factory=Limits)
     tests: frozenset[str] = frozenset()
     other_names: Mapping[str, str] = field(default_factory=dict)
@@ -219,7 +219,7 @@ class _SetBuilder:
 
     def add(self, position: int, record: Record, form: Format, *, spills: bool) -> Problem:
         """Add the problem of a record, and return it. If `spills` is true, its tests are kept on disk."""
-        if not form.non_finite_numbers:
+        if not form.odd_numbers:
             reject_nan(record, self._source)
         problem = read_problem(record, form, self._source)
         if problem.id in self.places and form.repeats_ids:

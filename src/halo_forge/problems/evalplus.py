@@ -103,7 +103,7 @@ FORMAT = Format(
     frozenset({"base_input", "entry_point"}).issubset,
     to_problem,
     REMARKS,
-    non_finite_numbers=True,
+    odd_numbers=True,
 )
 # One reference solution takes 20 s, and it runs with each answer. The memory is EvalPlus's own limit.
 MBPP_FORMAT = replace(

@@ -36,12 +36,12 @@ def prefix_as_prompt(data: JSONObject) -> dict[str, str]:
     return {"prefix": "prompt"} if has_both else {}
 
 
-def shown_prompt(problem: Problem) -> str:
+def prompt_for_display(problem: Problem) -> str:
     """The prompt as reports show it. A fill-in-the-middle prompt is followed by `GAP` and the suffix."""
     return problem.prompt if problem.suffix is None else GAP.join((problem.prompt, problem.suffix))
 
 
-def refuse_gaps(problems: Iterable[Problem], what: str) -> None:
+def reject_infilling_problems(problems: Iterable[Problem], what: str) -> None:
     """Raise `UserError` if any problem is fill-in-the-middle. `what` names the feature that does not support it."""
     if (first := next((problem for problem in problems if problem.suffix is not None), None)) is not None:
         raise UserError(f"{what} is not for fill-in-the-middle, and problem {quote(first.id)} has a suffix")

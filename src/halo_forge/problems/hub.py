@@ -21,7 +21,7 @@ from pathlib import Path
 from halo_forge._util.cache import cached_directory, free_bytes
 from halo_forge._util.files import Record, Source, open_file, read_records, stem
 from halo_forge._util.hub_errors import hub_errors
-from halo_forge._util.hub_leftovers import mention_leftovers
+from halo_forge._util.hub_leftovers import warn_about_partial_downloads
 from halo_forge.errors import ProblemFileError, UserError, quote
 from halo_forge.problems.base import Format
 from halo_forge.problems.hub_layout import Layout
@@ -107,7 +107,7 @@ class HubSet:
         """
         from huggingface_hub import HfApi, constants
 
-        mention_leftovers(self.repository, "dataset")
+        warn_about_partial_downloads(self.repository, "dataset")
         info = HfApi().dataset_info(self.repository, revision=self.revision, timeout=_TIMEOUT_S, files_metadata=True)
         sizes = {file.rfilename: file.size or 0 for file in info.siblings or ()}
         missing = [file for file in files if self._cached_path(file) is None]

@@ -42,7 +42,7 @@ from halo_forge.problems.fields import (
     defines_check,
     whole_number,
 )
-from halo_forge.problems.gaps import prefix_as_prompt, shown_prompt, with_suffix
+from halo_forge.problems.gaps import prefix_as_prompt, prompt_for_display, with_suffix
 from halo_forge.problems.ids import positional_id
 from halo_forge.problems.projects.commits import CommitRecord, with_commit
 from halo_forge.problems.projects.keys import ProjectRecord, load_tree, read_project
@@ -380,7 +380,7 @@ def to_stored(problem: Problem) -> JSONObject:
     work = stored_work(problem)
     fields: JSONObject = {
         "id": problem.id,
-        "prompt": truncate(shown_prompt(problem), _MAX_TEXT_CHARS),
+        "prompt": truncate(prompt_for_display(problem), _MAX_TEXT_CHARS),
         "language": problem.language.value,
         "category": problem.category,
         "difficulty": problem.difficulty,

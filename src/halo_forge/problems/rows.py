@@ -64,7 +64,7 @@ def _data_set_format(shape: Shape) -> Format:
         shape.fits,
         partial(convert.to_problem, shape=shape),
         shape.remarks,
-        non_finite_numbers=True,
+        odd_numbers=True,
         read_keys=read_keys,
         without_tests=lambda record: None if convert.tests_of(record.data, shape) else convert.id_of(record, shape),
         repeats_ids=True,

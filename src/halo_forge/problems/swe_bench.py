@@ -125,5 +125,5 @@ FORMAT = Format(
     frozenset(InstanceRecord.model_fields) | _IGNORED,
     lambda row: "instance_id" in row and not row.keys().isdisjoint({"base_commit", "FAIL_TO_PASS"}),
     to_problem,
-    non_finite_numbers=True,
+    odd_numbers=True,
 )

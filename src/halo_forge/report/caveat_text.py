@@ -89,7 +89,7 @@ def lines_of(caveats: Iterable[Caveat]) -> list[CaveatLine]:
     return [*sorted(lines, key=lambda line: line.severity), *_combined_note(listed)]
 
 
-def named_lines(caveats: Iterable[tuple[str, Caveat]]) -> list[CaveatLine]:
+def named_caveat_lines(caveats: Iterable[tuple[str, Caveat]]) -> list[CaveatLine]:
     """The lines for the caveats of several results, each of which comes with its result's name."""
     listed = list(caveats)
     lines = [
@@ -102,7 +102,7 @@ def named_lines(caveats: Iterable[tuple[str, Caveat]]) -> list[CaveatLine]:
 
 def compared_lines(compared: Comparison | Leaderboard, *, has_endings: bool = False) -> list[CaveatLine]:
     """The caveat lines of compared results. With `has_endings`, omit those that the table of episode endings shows."""
-    return named_lines(
+    return named_caveat_lines(
         (name, caveat) for name, caveat in compared.named_caveats if not (has_endings and ending_of(caveat))
     )
 

@@ -20,7 +20,18 @@ from halo_forge.report.plan_text import brief_lines
 from halo_forge.report.samples_terminal import playing_lines
 from halo_forge.report.terminal import OUTCOME_STYLES
 from halo_forge.results.schema import Result
-from halo_forge.types.events import Counted, Done, Event, Finished, Note, Phase, Planned, Progress, Waiting, with_clock
+from halo_forge.types.events import (
+    Counted,
+    Done,
+    Event,
+    Finished,
+    Note,
+    Phase,
+    Planned,
+    Progress,
+    Waiting,
+    with_elapsed_time,
+)
 
 _LINE_EVERY_S = 10.0
 _CLOCK_TICK_S = 1.0
@@ -144,7 +155,7 @@ class Display:
 
     def _render_wait(self, event: Waiting) -> RenderableType:
         if event.total_bytes is None:
-            return Text(with_clock(event.title, time.monotonic() - self._waiting_since))
+            return Text(with_elapsed_time(event.title, time.monotonic() - self._waiting_since))
         if self._download_bar is None:
             title = bars.TextColumn("{task.description}", markup=False)
             columns = (title, bars.BarColumn(_BAR_WIDTH), bars.DownloadColumn(), bars.TransferSpeedColumn())
@@ -224,7 +235,7 @@ def _pace(progress: Progress) -> list[str]:
     rate, remaining = progress.tokens_per_second, progress.seconds_left
     parts = [] if rate is None else [f"{rate:.0f} tokens/s"]
     if progress.outage_s is not None:
-        parts.append(with_clock("waiting for the server", progress.outage_s))
+        parts.append(with_elapsed_time("waiting for the server", progress.outage_s))
     if progress.steps:
         parts.append(pluralise(progress.steps, "step"))
     if remaining is not None:

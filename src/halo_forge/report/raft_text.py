@@ -13,7 +13,7 @@ from rich.console import Console, ConsoleOptions, RenderableType
 from rich.text import Text
 
 from halo_forge.errors import pluralise
-from halo_forge.report.caveat_text import CaveatLine, Severity, named_lines
+from halo_forge.report.caveat_text import CaveatLine, Severity, named_caveat_lines
 from halo_forge.report.comparison_terminal import fitted_tables
 from halo_forge.report.comparison_text import UNKNOWN, Cell, Table, energy_cell, rate_cell
 from halo_forge.report.numbers import (
@@ -131,7 +131,7 @@ def warning_lines(run: RaftRun) -> Iterator[CaveatLine]:
             for caveat in () if metrics is None else metrics.caveats:
                 if all(caveat.kind != other.kind for _, other in test_caveats):
                     cycle_caveats[caveat.kind] = name, caveat
-    yield from named_lines([*test_caveats, *cycle_caveats.values()])
+    yield from named_caveat_lines([*test_caveats, *cycle_caveats.values()])
     for pair, why in run.apart.items():
         yield CaveatLine(
             Severity.FAULT,

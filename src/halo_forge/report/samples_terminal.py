@@ -128,7 +128,7 @@ class ProblemView:
         if sample.feedback is not None:
             yield from self._section("feedback", self._shortened(sample.feedback))
         if sample.episode is not None:
-            yield from self._steps(sample.episode.for_readers().steps, sample.episode.format, "no output is stored")
+            yield from self._steps(sample.episode.for_display().steps, sample.episode.format, "no output is stored")
             if warnings := episode_warnings(sample.episode):
                 yield from self._section("warnings", "\n".join(warnings))
             if sample.episode.last_words is not None:

@@ -169,10 +169,10 @@ def _tries_without_verdict(run: _JudgedRun) -> Iterator[Caveat]:
     counts = [(one.n, one.c + sum(later.c for later in one.tries.values())) for one in (result.problems or {}).values()]
     if (worst_rate := mean_pass_at_k(counts, 1).value) is not None:
         estimate_note += f" (it is {worst_rate:.1%} if they all fail)"
-    if missing := result.all_missing - result.missing:
+    if missing := result.total_missing - result.missing:
         what = f"NOT COMPLETE: {pluralise(missing, 'later try is', 'later tries are')} missing; {estimate_note}"
         yield Caveat("incomplete_later", what, "run the same command again", samples=missing)
-    if unscored := result.all_unscored - result.unscored:
+    if unscored := result.total_unscored - result.unscored:
         what = f"{pluralise(unscored, 'later try', 'later tries')} could not be judged; {estimate_note}"
         advice = "their lines in the folder of tries say why"
         yield _on_samples("not_judged_later", run.symptoms.not_judged, what, advice)

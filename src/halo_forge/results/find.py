@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from halo_forge._util.files import Source, open_file, read_text, stem
-from halo_forge._util.text import natural_order
+from halo_forge._util.text import natural_sort_key
 from halo_forge.errors import ResultFileError, quote_path
 from halo_forge.results import swe_bench
 from halo_forge.results.raft_run import is_summary
@@ -84,10 +84,10 @@ def load_results(sources: Sequence[ResultSource], *, unfinished: bool = False) -
         # so invert the outcome of `--require`.
         if [result.setting("looks", "role") for result in loaded.results[first_new:]] == ["candidate", "baseline"]:
             loaded.results[first_new:] = reversed(loaded.results[first_new:])
-    return LoadedResults(with_names(swe_bench.narrow_reports(loaded.results, loaded.notes)), loaded.notes)
+    return LoadedResults(with_unique_names(swe_bench.narrow_reports(loaded.results, loaded.notes)), loaded.notes)
 
 
-def is_pattern(sources: Sequence[ResultSource]) -> bool:
+def is_shell_pattern(sources: Sequence[ResultSource]) -> bool:
     """Whether a shell has expanded a pattern such as ``*.json``. Nobody would name a ``.run.json`` file by hand."""
     return any(not isinstance(source, Result) and os.fspath(source).endswith(_RUN_JSON) for source in sources)
 
@@ -95,7 +95,7 @@ def is_pattern(sources: Sequence[ResultSource]) -> bool:
 def is_unordered(sources: Sequence[ResultSource]) -> bool:
     """Whether the results come in the order of their files' names, and not in one that the user chose."""
     is_one_folder = len(sources) == 1 and not isinstance(sources[0], Result) and os.path.isdir(sources[0])
-    return is_one_folder or is_pattern(sources)
+    return is_one_folder or is_shell_pattern(sources)
 
 
 def _unfinished_run(path: str) -> RunFiles | None:
@@ -169,7 +169,7 @@ def _results_in_folder(path: str, notes: list[str], unfinished: bool) -> list[st
         if without_result:
             advice = f"the run of {stem(without_result[0])} is not finished: run its command again"
         raise ResultFileError(f"{quote_path(path)}: there is no result in this folder; {advice}")
-    return sorted(results, key=natural_order)
+    return sorted(results, key=natural_sort_key)
 
 
 def _files_under(folder: Path, depth: int) -> Iterator[Path]:
@@ -203,7 +203,7 @@ def _is_output_of_run(path: Path) -> bool:
     return os.path.exists(str(path).removesuffix(".json") + _RUN_JSON)
 
 
-def results_below(results: Sequence[Result]) -> list[str]:
+def results_in_subfolders(results: Sequence[Result]) -> list[str]:
     """Other result files, in the folders below those of `results`. A shell pattern such as ``*.json`` misses them.
 
     The user did not ask for this search, and the folder may be a home directory. So it reads only the start of each
@@ -217,7 +217,7 @@ def results_below(results: Sequence[Result]) -> list[str]:
         for file in entries
         if (file.suffix == ".json" or _is_output_of_run(file)) and _starts_like_result(file)
     }
-    return sorted((file for real, file in by_real_path.items() if real not in loaded_paths), key=natural_order)
+    return sorted((file for real, file in by_real_path.items() if real not in loaded_paths), key=natural_sort_key)
 
 
 def _entries_below(top: Path) -> Iterator[Path]:
@@ -234,7 +234,7 @@ def _entries_below(top: Path) -> Iterator[Path]:
                         yield Path(entry.path)
 
 
-def with_names(results: Sequence[Result]) -> list[Result]:
+def with_unique_names(results: Sequence[Result]) -> list[Result]:
     """Name the results after their models if these differ, otherwise after their files, otherwise after their paths."""
     results = _with_paths(results)
     paths = _without_common_folder([os.path.splitext(result.path)[0] for result in results])

@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from pydantic import ValidationError
 
 from halo_forge._util.files import ByteStream, Record, Source, read_records, stem
-from halo_forge._util.json_errors import json_fault, trailing_comma
+from halo_forge._util.json_errors import describe_json_error, trailing_comma
 from halo_forge.errors import json_type, quote
 from halo_forge.problems.fields import error_message
 from halo_forge.results.schema import ProblemCount, Result, TokenCount
@@ -50,7 +50,7 @@ def parse_object(text: str, source: Source) -> JSONObject:
         advice = "name a result file of halo-forge, or a NAME_results.jsonl"
         if isinstance(error, json.JSONDecodeError) and trailing_comma(error) is not None:
             advice = "remove it"
-        raise source.bad(f"not JSON ({json_fault(error)}); {advice}") from None
+        raise source.bad(f"not JSON ({describe_json_error(error)}); {advice}") from None
     if not isinstance(data, dict):
         raise source.bad(f"{json_type(data)}, where a result (a JSON object) is needed; name a result file")
     return data

@@ -524,14 +524,18 @@ class Result(_ResultModel):
         return self.agent.continuable == at_limit.episodes and not self.setting(PROMPT_NAMES_STEP_LIMIT)
 
     @property
-    def all_missing(self) -> int:
+    def total_missing(self) -> int:
         """The number of missing samples, summed over the first and all later tries."""
         return self.missing + sum(later.missing for later in self.later_tries.values())
 
+    all_missing = total_missing  # the released name
+
     @property
-    def all_unscored(self) -> int:
+    def total_unscored(self) -> int:
         """The number of samples that could not be judged, summed over the first and all later tries."""
         return self.unscored + sum(later.unscored for later in self.later_tries.values())
+
+    all_unscored = total_unscored  # the released name
 
     @property
     def energy_wh(self) -> float | None:

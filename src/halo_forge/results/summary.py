@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 
-from halo_forge._util.text import natural_order
+from halo_forge._util.text import natural_sort_key
 from halo_forge.metrics import Metric, mean_pass_at_k, mean_rate
 from halo_forge.problems.base import ProblemSet
 from halo_forge.results.after_code import AfterCodeTally, could_stop_after_code
@@ -351,7 +351,7 @@ def _by_category(scored: Sequence[tuple[ProblemFacts, _Tally]]) -> dict[str, Cat
             passed=sum(tally.first_passed for tally in tallies),
             solved=sum(tally.passed > 0 for tally in tallies),
         )
-        for name, tallies in sorted(groups.items(), key=lambda group: natural_order(group[0]))
+        for name, tallies in sorted(groups.items(), key=lambda group: natural_sort_key(group[0]))
     }
 
 

@@ -40,17 +40,17 @@ def _opens_thinking(prompt: Text | None) -> bool:
     if prompt is None or len(prompt) == 0:
         return False
     if isinstance(prompt, str):
-        return bool(thinking.opened_by(prompt)) or _has_prefilled_thinking(prompt)
+        return bool(thinking.trailing_start_mark(prompt)) or _has_prefilled_thinking(prompt)
     last_message = prompt[-1]  # an assistant message here is a prefill, which the model continues
     if not (isinstance(last_message, Mapping) and last_message.get("role") == "assistant"):
         return False
-    return _opens_thinking(text_of(last_message)) or thinking.is_thinking_still(text_of(last_message))
+    return _opens_thinking(text_of(last_message)) or thinking.has_unfinished_thinking(text_of(last_message))
 
 
 def _has_prefilled_thinking(prompt: str) -> bool:
     """Whether the assistant's last turn in a rendered prompt starts with thinking that has not ended."""
     turns = _ASSISTANT_HEADER.split(prompt)
-    return len(turns) > 1 and thinking.is_thinking_still(turns[-1])
+    return len(turns) > 1 and thinking.has_unfinished_thinking(turns[-1])
 
 
 def _has_unparsed_thinking(message: Mapping[str, Any]) -> bool:
@@ -60,6 +60,6 @@ def _has_unparsed_thinking(message: Mapping[str, Any]) -> bool:
 
 def _with_opening_tag(text: str) -> str:
     """The text with an opening thinking tag prepended if it needs one. Its closing tag decides which tag that is."""
-    if thinking.thinks(text) or any(marks.end in text for marks in thinking.WITHOUT_TOKENS):
+    if thinking.thinks(text) or any(marks.end in text for marks in thinking.STRIPPED_MARKS):
         return text
     return next((marks for marks in thinking.MARKS if marks.end in text), thinking.THINK).start + text

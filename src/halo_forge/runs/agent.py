@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from halo_forge.errors import UserError
 from halo_forge.runs.spec import RunSpec
-from halo_forge.solvers.agent.config import DEFAULT_MAX_STEPS, AgentConfig, own_config
+from halo_forge.solvers.agent.config import DEFAULT_MAX_STEPS, AgentConfig, default_agent_config
 from halo_forge.solvers.agent.solver import AgentSolver
 from halo_forge.solvers.base import AgentSettings, Solver
 from halo_forge.types.episode import AgentFormat
@@ -48,7 +48,7 @@ def agent_solver(spec: RunSpec, listener: Listener) -> AgentSolver | None:
 def _config(spec: RunSpec) -> AgentConfig:
     chosen_format = None if spec.agent_format is None else AgentFormat(spec.agent_format)
     if spec.agent_config is None:
-        return own_config(chosen_format or (AgentFormat.TEXT if callable(spec.model) else AgentFormat.TOOLS))
+        return default_agent_config(chosen_format or (AgentFormat.TEXT if callable(spec.model) else AgentFormat.TOOLS))
     from halo_forge.solvers.agent.mini import read_config
 
     config = read_config(str(spec.agent_config))
@@ -61,8 +61,8 @@ def _config(spec: RunSpec) -> AgentConfig:
 
 def _agent_settings(spec: RunSpec, config: AgentConfig) -> AgentSettings:
     max_steps = config.max_steps if spec.max_steps is None else spec.max_steps
-    names_limit = config.names_limit(max_steps, spec.sampling_settings().system_prompt)
-    settings = AgentSettings(config.format, max_steps, config.name, names_limit=names_limit)
+    mentions_step_limit = config.mentions_step_limit(max_steps, spec.sampling_settings().system_prompt)
+    settings = AgentSettings(config.format, max_steps, config.name, mentions_step_limit=mentions_step_limit)
     if config.max_cost is not None and spec.prices is not None:
         settings = replace(settings, max_cost=config.max_cost, prices=spec.prices)
     if settings.max_steps is None and settings.max_cost is None:

@@ -17,7 +17,7 @@ from multiprocessing.connection import Connection
 from pkgutil import resolve_name
 from typing import Any, NamedTuple
 
-from halo_forge._util.remote import ParentConnection, sendable, start_connected
+from halo_forge._util.remote import ParentConnection, start_connected, to_picklable_error
 from halo_forge.errors import Cancelled, HaloForgeError, RunKilled, UserError, require_linux
 from halo_forge.models.function import ModelFunction
 from halo_forge.results.schema import Result
@@ -174,7 +174,7 @@ def _serve(descriptor: int, task: str) -> None:
     try:
         caller.send((call(argument, caller.send, caller.cancel), None))
     except HaloForgeError as error:
-        caller.send((None, Cancelled("stopped") if caller.cancel.is_set() else sendable(error)))
+        caller.send((None, Cancelled("stopped") if caller.cancel.is_set() else to_picklable_error(error)))
 
 
 if __name__ == "__main__":

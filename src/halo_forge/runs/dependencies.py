@@ -30,7 +30,7 @@ def _with_known_fault(problem: Problem) -> Problem:
     return problem if fault is None else replace(problem, fault=fault)
 
 
-def with_faults(problems: ProblemSet, faults: Mapping[str, str]) -> ProblemSet:
+def mark_unjudgeable(problems: ProblemSet, faults: Mapping[str, str]) -> ProblemSet:
     """Mark problems as unjudgeable (`faults` maps ids to reasons). Raises `DependencyError` if none is left."""
     if not faults:
         return problems

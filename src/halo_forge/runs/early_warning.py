@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 from halo_forge.models.base import SamplingSettings
 from halo_forge.types import FinishReason, Sample
 from halo_forge.types.events import Listener, Note
-from halo_forge.types.thinking import advised_budget, is_thinking_still
+from halo_forge.types.thinking import advised_budget, has_unfinished_thinking
 
 _MIN_CUT_SAMPLES = 4  # warn only after this many samples were truncated while thinking
 _MIN_CUT_SHARE = 0.25  # and only if they are at least this fraction of the samples so far
@@ -34,5 +34,5 @@ def warn_on_truncated_thinking(
 
 
 def _is_truncated_while_thinking(sample: Sample) -> bool:
-    only_thought = is_thinking_still(sample.text) or bool(sample.reasoning and not sample.text.strip())
+    only_thought = has_unfinished_thinking(sample.text) or bool(sample.reasoning and not sample.text.strip())
     return only_thought and sample.finish_reason is FinishReason.LENGTH

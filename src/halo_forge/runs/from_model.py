@@ -32,8 +32,8 @@ from halo_forge.models.base import (
     outage_s,
     runs_on_this_cpu,
 )
-from halo_forge.models.defaults import described, with_model_sampling
-from halo_forge.models.function import SETTINGS_OF_FUNCTION, FunctionEngine, ModelFunction
+from halo_forge.models.defaults import describe_sampling, with_model_sampling
+from halo_forge.models.function import FUNCTION_OWNED_SETTINGS, FunctionEngine, ModelFunction
 from halo_forge.models.preview import engine_plan, missing_download
 from halo_forge.models.prompt_style import prompt_choice
 from halo_forge.models.registry import (
@@ -55,7 +55,7 @@ from halo_forge.runs.earlier_versions import with_earlier_model_hash
 from halo_forge.runs.early_warning import warn_on_truncated_thinking
 from halo_forge.runs.episode_estimates import with_typical_usage
 from halo_forge.runs.episodes import open_workspaces, plan_episodes
-from halo_forge.runs.inputs import ChosenProblems, fetched, fitting_problems, load_few_shot
+from halo_forge.runs.inputs import ChosenProblems, download_model, fitting_problems, load_few_shot
 from halo_forge.runs.judging import Judging, RemainingWork
 from halo_forge.runs.outputs import result_file, to_human_eval
 from halo_forge.runs.pipeline import generate_missing, generate_requested, with_unjudgeable
@@ -317,7 +317,7 @@ class FromModel:
 
     def _open_function(self, function: ModelFunction) -> Engine:
         # A function does its own sampling, so only a setting that --greedy implies is known.
-        unknown_settings = tuple(name for name in SETTINGS_OF_FUNCTION if name not in self._spec.chosen_sampling())
+        unknown_settings = tuple(name for name in FUNCTION_OWNED_SETTINGS if name not in self._spec.chosen_sampling())
         self._sampling = replace(self._sampling, left_to_server=unknown_settings)
         return FunctionEngine(function, self._sampling, self._spec.model_name or "function")
 
@@ -325,10 +325,10 @@ class FromModel:
         spec, problems = self._spec, self._chosen.problems.problems
         if spec.model_name is not None:
             source = replace(source, name=spec.model_name)
-        source = fetched(source, self._listener, self._cancel)
+        source = download_model(source, self._listener, self._cancel)
         if spec.sampling == "model":
             self._sampling = with_model_sampling(source, self._sampling, spec.chosen_sampling())
-            self._listener(Note(described(self._sampling)))
+            self._listener(Note(describe_sampling(self._sampling)))
         prompt_bytes = longest_prompt(problems, self._sampling)
         answer_tokens = longest_answer(problems, self._sampling)
         # The prompt of a later try also contains all earlier answers and their feedback.
@@ -390,7 +390,7 @@ class FromModel:
 
     def _prompt_flags(self) -> JSONObject:
         agent = self._solver.agent
-        return {PROMPT_NAMES_STEP_LIMIT: True} if agent is not None and agent.names_limit else {}
+        return {PROMPT_NAMES_STEP_LIMIT: True} if agent is not None and agent.mentions_step_limit else {}
 
     def _sampling_identity(self) -> JSONObject:
         agent = self._solver.agent

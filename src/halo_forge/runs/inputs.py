@@ -18,9 +18,9 @@ from halo_forge.models.base import Engine, FewShot, Sampler, capabilities
 from halo_forge.models.built_in import MODELS, BuiltInModel, cached, fetch
 from halo_forge.models.hub_gguf import HubGGUF
 from halo_forge.models.messages import Message, Prompt, Request
-from halo_forge.models.registry import ModelSource, with_file
+from halo_forge.models.registry import ModelSource, with_gguf_file
 from halo_forge.problems import ProblemSet, load_problems
-from halo_forge.problems.gaps import refuse_gaps
+from halo_forge.problems.gaps import reject_infilling_problems
 from halo_forge.problems.registry import load_rows
 from halo_forge.problems.selection import Selection
 from halo_forge.runs.dependencies import mark_unavailable
@@ -73,7 +73,7 @@ def choose_problems(spec: RunSpec) -> ChosenProblems:
             settings["shuffle"] = spec.shuffle
         chosen = ChosenProblems(problems.shard(*shard), shard, {"shard": settings})
     if spec.harness is not None:
-        refuse_gaps(chosen.problems.problems, "--protocol")
+        reject_infilling_problems(chosen.problems.problems, "--protocol")
         spec.harness.check(chosen.problems.problems)
     return chosen
 
@@ -152,10 +152,10 @@ def _hub_file(model: HubGGUF, listener: Listener, cancel: threading.Event) -> Pa
         return download.fetch(report, cancel)
 
 
-def fetched(source: ModelSource, listener: Listener, cancel: threading.Event) -> ModelSource:
+def download_model(source: ModelSource, listener: Listener, cancel: threading.Event) -> ModelSource:
     """Download the GGUF file if needed, and return `source` with its path. A built-in model may use a fallback."""
     if source.hub_gguf is not None and source.path is None:
-        return with_file(source, _hub_file(source.hub_gguf, listener, cancel))
+        return with_gguf_file(source, _hub_file(source.hub_gguf, listener, cancel))
     model = source.built_in
     if model is None:
         return source
@@ -179,7 +179,7 @@ def load_few_shot(spec: RunSpec, problems: ProblemSet, listener: Listener) -> Fe
         return None
     file, count = str(spec.few_shot), spec.n_few_shot
     examples = load_problems(file)
-    refuse_gaps(examples.problems, "--few-shot")
+    reject_infilling_problems(examples.problems, "--few-shot")
     for line in examples.notes:
         listener(Note(f"note: --few-shot {file}: {line}"))
     pool = tuple(problem for problem in examples.problems if problem.solution is not None)
@@ -212,11 +212,11 @@ def refuse_untrainable(source: ModelSource) -> None:
 
 def trainable(source: ModelSource, listener: Listener, cancel: threading.Event) -> Path:
     """The directory of a model's weights, fetched or unpacked if needed."""
-    from halo_forge.models.dequantize import dequantized
+    from halo_forge.models.dequantize import dequantize_gguf
 
     refuse_untrainable(source)
     if source.hub_id is not None:
         return hub.fetch(source.hub_id)
-    path = fetched(source, listener, cancel).path
+    path = download_model(source, listener, cancel).path
     assert path is not None
-    return path if path.is_dir() else dequantized(path)
+    return path if path.is_dir() else dequantize_gguf(path)

@@ -18,7 +18,7 @@ from halo_forge.problems.base import ProblemSet
 from halo_forge.results.hardware.sampler import find_devices, measure
 from halo_forge.results.hardware.session import Session, decode_session, encode_session
 from halo_forge.runs.counts import Counts, reporting
-from halo_forge.runs.dependencies import dependency_versions, mark_unavailable, with_faults
+from halo_forge.runs.dependencies import dependency_versions, mark_unavailable, mark_unjudgeable
 from halo_forge.runs.identity import with_tiers
 from halo_forge.runs.pipeline import Pipeline
 from halo_forge.runs.spec import JudgingSettings
@@ -167,7 +167,7 @@ def open_judging(
         builds_locally = settings.cluster is None
         to_set_up = [problem for problem in problems.problems if answered is None or problem.id in answered]
         set_up = opened.tasks.set_up(to_set_up, listener, builds=builds_locally, dry_run=dry_run)
-        problems = with_faults(problems, set_up.faults)
+        problems = mark_unjudgeable(problems, set_up.faults)
         versions = {**tools, **set_up.versions}
         judging = Judging(
             problems, verifier, context, sandbox, versions, workers, opened.tasks, config, workers, protocol=protocol

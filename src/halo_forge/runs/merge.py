@@ -22,12 +22,12 @@ from halo_forge.results.summary import summarize
 from halo_forge.results.tries import tries_of
 from halo_forge.runs.identity import DEVICES, distinct, load_time, run_differences, tiers_of, with_tiers
 from halo_forge.runs.judging import adapt_to_verifier, read_hardware_sessions
-from halo_forge.runs.outputs import checked_page, reject_overwriting_inputs, result_file, safe_name
+from halo_forge.runs.outputs import reject_overwriting_inputs, result_file, safe_name, validate_report_path
 from halo_forge.runs.pipeline import with_unjudgeable
 from halo_forge.runs.publish import deliver, write_page
 from halo_forge.runs.tries import add_tries
 from halo_forge.store import RunFiles, RunStore, Scope
-from halo_forge.store.identity import EARLIER_TIMES, differences, different_run, read_identity, summarized
+from halo_forge.store.identity import EARLIER_TIMES, differences, different_run, join_differences, read_identity
 from halo_forge.store.lines import decode_line, read_lines, read_samples_file
 from halo_forge.types import JSONObject
 from halo_forge.types.events import Listener, Note
@@ -72,8 +72,10 @@ class _ShardResult:
         for nth, later in result.later_tries.items():
             if later.samples and not files.of_try(result.feedback, nth).samples.exists():
                 raise ResultFileError(f"{path} lacks its later tries in {files.tries.name}; copy all files of the run")
-        if result.all_missing:
-            raise ResultFileError(f"{path} is not complete: {result.all_missing} samples are missing; {_RESUME_ADVICE}")
+        if result.total_missing:
+            raise ResultFileError(
+                f"{path} is not complete: {result.total_missing} samples are missing; {_RESUME_ADVICE}"
+            )
         ids = tuple(decode_line(line)["id"] for line in read_lines(files.problems))
         return cls(result, path, files, identity, ids, number, count)
 
@@ -117,7 +119,7 @@ def merge(
     stored = read_identity(files)
     if stored is not None and (changes := run_differences(stored, identity)):
         raise different_run(files, changes)
-    page = checked_page(html, files.all(), merged.stem)
+    page = validate_report_path(html, files.all(), merged.stem)
     cost = shards[0].result.cost
     prices = None if cost is None else cost.prices
     with RunStore.open(merged, identity, fresh=True) as store:  # an earlier merge may hold outdated verdicts
@@ -200,7 +202,7 @@ def _merged_identity(shards: Sequence[_ShardResult], problems: ProblemSet) -> JS
         changes = differences(_summary_settings(first), _summary_settings(shard))
         changes += run_differences(merged, shard.identity)
         if changes:
-            raise ResultFileError(f"{shard.path} does not belong to {first.path}: {summarized(changes)}")
+            raise ResultFileError(f"{shard.path} does not belong to {first.path}: {join_differences(changes)}")
         merged = {**merged, "sandbox": with_tiers(merged["sandbox"], tiers_of(shard.identity["sandbox"]))}
         merged = {**merged, "tools": {**merged["tools"], **shard.identity["tools"]}}
     described = {"name": merged["problems"]["name"]}

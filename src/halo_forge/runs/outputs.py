@@ -37,7 +37,7 @@ class Outputs:
         samples = result if spec.samples_file is None else Path(spec.samples_file)
         sample_results = sample_results_file(samples, result) if spec.results_jsonl else None
         html = None if spec.html is None else str(spec.html)
-        return cls(sample_results, checked_page(html, [samples, *RunFiles.of(result).all()], result.stem))
+        return cls(sample_results, validate_report_path(html, [samples, *RunFiles.of(result).all()], result.stem))
 
 
 def safe_name(*parts: str) -> str:
@@ -46,7 +46,7 @@ def safe_name(*parts: str) -> str:
     return kept.strip("-.") or "run"
 
 
-def checked_page(html: str | None, taken: Iterable[Path], name: str = "report") -> Path | None:
+def validate_report_path(html: str | None, taken: Iterable[Path], name: str = "report") -> Path | None:
     """The path for the HTML report, checked before the work starts; ``None`` if no report was requested.
 
     Args:
@@ -79,7 +79,7 @@ def _is_missing_or_html(file: Path) -> bool:
     return not start or start.startswith((b"<!doctype html", b"<html"))
 
 
-def checked_folder(figures: str | None) -> Path | None:
+def validate_figures_folder(figures: str | None) -> Path | None:
     """The folder for figures, checked before the work starts; ``None`` if none were requested."""
     if figures is None:
         return None

@@ -85,7 +85,7 @@ def deliver(
         listener(Note(f"note: the stored verdicts come from {describe_judges(result)}; for new ones, {again}"))
     if failure is not None:
         listener(Note(f"generating stopped early: {failure}; {advice}"))
-    if result.all_unscored:
+    if result.total_unscored:
         stored = read_tries(store.files, result.feedback, result.max_tries, store.read_judged())
         verdicts = (judged.verdict for _, judged in stored)
         errors = (verdict.detail for verdict in verdicts if verdict.outcome is Outcome.JUDGE_ERROR)
@@ -95,7 +95,7 @@ def deliver(
         if others := sum(count for _, count in reasons[_MAX_REASONS:]):
             listener(Note(f"not judged, {others}: other reasons, which are in {store.files.samples}"))
         remedy = f"fix the cause, or ask halo-forge doctor; {advice}"
-        listener(Note(f"{pluralise(result.all_unscored, 'sample')} could not be judged; {remedy}"))
+        listener(Note(f"{pluralise(result.total_unscored, 'sample')} could not be judged; {remedy}"))
     return result
 
 
@@ -122,7 +122,7 @@ def publish(
     if outputs.sample_results is not None:
         atomic_write(outputs.sample_results, (json.dumps(line).encode() + b"\n" for line in lines))
         listener(Note(f"results of each sample: {outputs.sample_results}"))
-    if trackers and (result.all_missing or result.all_unscored):
+    if trackers and (result.total_missing or result.total_unscored):
         listener(Note(f"not logged to {', '.join(trackers)}: the result is not complete"))
     elif trackers:
         from halo_forge.report.tracking.record import record_of

@@ -28,9 +28,9 @@ from halo_forge.store.identity import (
     EARLIER_TIMES,
     differences,
     different_run,
+    join_differences,
     read_identity,
     resumed_identity,
-    summarized,
 )
 from halo_forge.store.lines import encode_document
 from halo_forge.store.resume import OnVerdict
@@ -188,7 +188,7 @@ class _Resumption:
         changes += _problem_changes("tests", hashes["hashes"], requested["problems"]["hashes"])
         if not changes or self.rejudges:
             return bool(changes)
-        what = f"the run of {files.run} was judged with other settings ({summarized(changes)})"
+        what = f"the run of {files.run} was judged with other settings ({join_differences(changes)})"
         if "samples_file" in requested:
             raise StoreError(f"{what}; judge all its samples again with --fresh, which keeps the old verdicts")
         raise JudgedDifferently(

@@ -25,7 +25,7 @@ class AgentSettings:
         prompts: identifies the prompts and the rules of the loop: ``halo-forge 1``, or the hash of a configuration or
             of a program's file.
         max_cost: the cost in US dollars, computed from `prices`, at which an episode ends.
-        names_limit: whether the prompts tell the model `max_steps`.
+        mentions_step_limit: whether the prompts tell the model `max_steps`.
         program, program_version: the name and version of the external agent program, if one is used.
     """
 
@@ -34,14 +34,14 @@ class AgentSettings:
     prompts: str
     max_cost: float | None = None
     prices: Prices | None = None
-    names_limit: bool = False
+    mentions_step_limit: bool = False
     program: str | None = None
     program_version: str | None = None
 
     def identity(self) -> JSONObject:
         """The settings as a run stores them."""
         identity_fields = asdict(self)
-        del identity_fields["names_limit"]  # follows from the other settings
+        del identity_fields["mentions_step_limit"]  # follows from the other settings
         if self.program is None:
             del identity_fields["program"], identity_fields["program_version"]
         if self.prices is not None and self.prices.cache_write is None:

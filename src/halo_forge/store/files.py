@@ -85,6 +85,8 @@ class RunFiles:
             if os.path.lexists(path) and not path.is_file():
                 raise StoreError(f"{path} is not a regular file; choose another --output")
 
+    refuse_other_kinds = require_regular_files  # the released name
+
 
 @contextmanager
 def store_errors(path: Path) -> Iterator[None]:

@@ -67,12 +67,12 @@ def require_equal(files: RunFiles, stored: JSONObject, requested: JSONObject) ->
 def different_run(files: RunFiles, changes: list[str]) -> StoreError:
     """The error that lists how the run on disk differs from the requested one."""
     return StoreError(
-        f"{files.run} belongs to a run with other settings ({summarized(changes)}); "
+        f"{files.run} belongs to a run with other settings ({join_differences(changes)}); "
         "start over with --fresh, which keeps a backup of the stored run, or choose another --output"
     )
 
 
-def summarized(changes: list[str]) -> str:
+def join_differences(changes: list[str]) -> str:
     """Differences joined for a message. Only the first ones are shown if there are many."""
     shown = changes[:_MAX_DIFFERENCES_SHOWN]
     if len(changes) > len(shown):

@@ -183,13 +183,13 @@ class _Encoder:
         rendered = self._render([*before, message], is_answered=True)
         if rendered.startswith(prompt):
             return rendered.removeprefix(prompt)
-        tag = thinking.opened_by(prompt)
+        tag = thinking.trailing_start_mark(prompt)
         head = prompt.removesuffix(tag)
         return _continue_thinking(tag, rendered.removeprefix(head)) if rendered.startswith(head) else None
 
     def _without_template(self, prompt: str, message: JSONObject) -> str:
         """Format a message without tool calls by hand, for a template that would drop a part of it."""
-        tag, marks = thinking.opened_by(prompt), self._tokenizer.thinking_marks
+        tag, marks = thinking.trailing_start_mark(prompt), self._tokenizer.thinking_marks
         if marks is not None and THOUGHT in message:
             return with_thinking(marks, tag, message[THOUGHT], message["content"])
         return _continue_thinking(tag, message["content"])

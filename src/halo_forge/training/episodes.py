@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from halo_forge.models.messages import Message
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
-from halo_forge.models.wire.chat import thinking_in
+from halo_forge.models.wire.chat import thinking_in_echo
 from halo_forge.solvers.conversation import conversation, message_without_echo, tools_of
 from halo_forge.solvers.stored_requests import SentRequest, is_reply_of, rebuilt_requests, reply_of
 from halo_forge.training.conversations import THOUGHT, Conversation, Encoded, Remark, encode_conversation
@@ -70,7 +70,7 @@ def _conversation_of(chain: list[tuple[Step, SentRequest]], name: str) -> Conver
     last, sent = chain[-1]
     thoughts = {len(request.messages): step.reasoning or "" for step, request in chain}
     messages = enumerate((*sent.messages, reply_of(last)))
-    converted = [_for_template(message, thoughts.get(i, thinking_in(message.echo))) for i, message in messages]
+    converted = [_for_template(message, thoughts.get(i, thinking_in_echo(message.echo))) for i, message in messages]
     return Conversation(converted, [tool.as_dict() for tool in sent.tools], list(thoughts), name)
 
 

@@ -14,12 +14,12 @@ from collections.abc import Iterable
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 
-from halo_forge.answers.extract.completions import as_written, trim_completion
+from halo_forge.answers.extract.completions import reclassify_completion, trim_completion
 from halo_forge.models.base import SamplingSettings, gc_paused
 from halo_forge.models.directories import resolve
 from halo_forge.models.hub import fetch
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
-from halo_forge.models.token_healing import held_back
+from halo_forge.models.token_healing import removed_whitespace
 from halo_forge.solvers.prompts import prompt_for
 from halo_forge.store import files
 from halo_forge.store.lines import decode_line, encode_line, read_lines
@@ -68,13 +68,18 @@ def to_example(tokenizer: PromptTokenizer, problem: Problem, sample: Sample, cyc
     prompt = prompt_for(problem, tokenizer.settings)
     ids, text = sample.token_ids, _judged_text(tokenizer, problem, sample)
     if not ids or ids[-1] not in tokenizer.eos_token_ids or text != sample.text:
-        ids = with_end(tokenizer, tokenizer.encode_continuation(held_back(prompt, tokenizer.sent(prompt)) + text))
+        ids = with_end(
+            tokenizer, tokenizer.encode_continuation(removed_whitespace(prompt, tokenizer.sent(prompt)) + text)
+        )
     return Example(tuple(tokenizer.encode(prompt)), ids, sample.problem_id, cycle, sample.index)
 
 
 def _judged_text(tokenizer: PromptTokenizer, problem: Problem, sample: Sample) -> str:
     """A sample's text without what a base model wrote after its function, which was not judged."""
-    if tokenizer.settings.uses_prompt_revision_1 or as_written(problem, sample).form is not SampleForm.COMPLETION:
+    if (
+        tokenizer.settings.uses_prompt_revision_1
+        or reclassify_completion(problem, sample).form is not SampleForm.COMPLETION
+    ):
         return sample.text
     return trim_completion(problem, sample.text)
 
@@ -86,7 +91,9 @@ def from_teacher(tokenizer: PromptTokenizer, problem: Problem, sample: Sample, c
     thought, text = split_thinking(replace(sample, text=_judged_text(tokenizer, problem, sample)))
     if (marks := tokenizer.thinking_marks) is not None:
         text = with_thinking(marks, tokenizer.think_prefix(prompt), thought, text)
-    answer = with_end(tokenizer, tokenizer.encode_continuation(held_back(request, tokenizer.sent(request)) + text))
+    answer = with_end(
+        tokenizer, tokenizer.encode_continuation(removed_whitespace(request, tokenizer.sent(request)) + text)
+    )
     return Example(tuple(prompt), answer, sample.problem_id, cycle, sample.index)
 
 

@@ -275,7 +275,7 @@ class PhaseRunner:
             result = execute_in_child(spec, self.listener, self.cancel)
         except RunKilled as killed:
             raise PhaseFailed(f"{output} is not complete: {killed}") from killed
-        if result.all_missing or (result.all_unscored and not allow_unjudged):
+        if result.total_missing or (result.total_unscored and not allow_unjudged):
             raise PhaseFailed(f"{output} is not complete")
 
     def _model_name(self, model: Path, stored_identity: JSONObject | None) -> str | None:

@@ -19,7 +19,7 @@ from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from halo_forge.answers.extract import extract_code, with_answer_language
-from halo_forge.answers.extract.completions import as_written, trim_completion
+from halo_forge.answers.extract.completions import reclassify_completion, trim_completion
 from halo_forge.errors import JudgeError
 from halo_forge.results.raft_run import Dropped
 from halo_forge.training.enums import Keep
@@ -69,7 +69,7 @@ def normalised_program(problem: Problem, sample: Sample) -> str | None:
         from halo_forge.tasks.registry import kind_of  # needs Linux, unlike reports of a run
 
         return kind_of(problem).normalised(problem, sample, lambda code: _normalised(code, problem.language))
-    sample = as_written(problem, sample)
+    sample = reclassify_completion(problem, sample)
     problem = with_answer_language(problem, sample)
     if sample.form is SampleForm.COMPLETION:
         code: str | None = problem.program_of(trim_completion(problem, sample.text))

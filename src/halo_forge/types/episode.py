@@ -235,7 +235,7 @@ class Episode:
         """Whether this is an agent program's episode from an earlier release, whose requests must be inferred."""
         return self.tools is not None and bool(self.steps) and not self.has_requests
 
-    def for_readers(self) -> Episode:
+    def for_display(self) -> Episode:
         """The episode for display. If it `lacks_requests`, `task` is moved into `Step.told` of the first main step."""
         if not self.lacks_requests:
             return self

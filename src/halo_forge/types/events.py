@@ -133,7 +133,7 @@ def waiting(listener: Listener, title: str, total_bytes: int | None = None) -> I
         listener(Done())
 
 
-def with_clock(activity: str, seconds: float) -> str:
+def with_elapsed_time(activity: str, seconds: float) -> str:
     """An activity with how long it has taken, such as ``installing shapes … 2:05``."""
     minutes, rest = divmod(int(seconds), 60)
     return f"{activity} … {minutes}:{rest:02}"

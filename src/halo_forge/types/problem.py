@@ -307,10 +307,10 @@ class Problem:
         if form is not SampleForm.COMPLETION:
             return text
         if self.suffix is not None and self.blank is not None:
-            return text.join(self.around_body())  # the whole file, of which the model saw a part
+            return text.join(self.split_around_body())  # the whole file, of which the model saw a part
         return self.prompt + text + (self.suffix or "")
 
-    def around_body(self) -> tuple[str, str]:
+    def split_around_body(self) -> tuple[str, str]:
         """The text of the edited file before and after the missing body of the function `blank`."""
         assert self.project is not None
         assert self.blank is not None
@@ -318,6 +318,8 @@ class Problem:
         index = next(index for index in range(self.blank.line, len(lines)) if lines[index].strip() == PLACEHOLDER)
         # The suffix starts with the body's last line break, so that an answer need not end with one.
         return "\n".join([*lines[:index], ""]), "\n".join(["", *lines[index + 1 :]])
+
+    around_body = split_around_body  # the released name
 
     def given_code(self, form: SampleForm) -> str | None:
         """The start of the program that the problem gives to an answer of this form; ``None`` if there is none."""

@@ -53,9 +53,9 @@ MARKS = (
 )
 # What is left of HARMONY and of Muse's marks if a text was decoded without special tokens. These are ordinary words, so
 # they count only at the very start of a text, and only if the next word follows without a space.
-WITHOUT_TOKENS = (Marks("analysis", "assistantfinal"), Marks("to=self", "assistant to=user"))
+STRIPPED_MARKS = (Marks("analysis", "assistantfinal"), Marks("to=self", "assistant to=user"))
 
-_MARKS_BY_START = {marks.start: marks for marks in (*MARKS, *WITHOUT_TOKENS)}
+_MARKS_BY_START = {marks.start: marks for marks in (*MARKS, *STRIPPED_MARKS)}
 # A start marker at the beginning of a text, possibly after the header of the assistant's turn.
 _THINKING_START = re.compile(
     r"\s*+(?:<\|start\|>|<\|begin\|>|<\|message_model\|>)?(?:assistant ?)?"
@@ -71,7 +71,7 @@ def is_mark(token: str) -> bool:
     return token in _TOKENS
 
 
-def opened_by(prompt: str) -> str:
+def trailing_start_mark(prompt: str) -> str:
     """If a rendered prompt ends with a marker that opens thinking, that marker with trailing whitespace; else ""."""
     stripped = prompt.rstrip()
     return next((prompt[len(stripped) - len(m.start) :] for m in MARKS if stripped.endswith(m.start)), "")
@@ -102,7 +102,7 @@ def thinks(text: str) -> bool:
     return marks_of(text) is not None
 
 
-def is_thinking_still(text: str) -> bool:
+def has_unfinished_thinking(text: str) -> bool:
     """Whether a text starts with thinking that has not ended."""
     return answer_start(text) is None
 

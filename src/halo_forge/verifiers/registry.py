@@ -17,7 +17,7 @@ from importlib.metadata import EntryPoint, entry_points
 
 from halo_forge import _compat
 from halo_forge.answers.extract import with_answer_language
-from halo_forge.answers.extract.completions import as_written
+from halo_forge.answers.extract.completions import reclassify_completion
 from halo_forge.errors import HaloForgeError, JudgeError, ToolchainError
 from halo_forge.store.lines import JudgedSample, Times, decode_judged, encode_judged
 from halo_forge.types import Language, Outcome, Problem, Sample, Verdict
@@ -61,7 +61,7 @@ class AutoVerifier:
         return versions
 
     def verify(self, problem: Problem, sample: Sample) -> Verdict:
-        sample = as_written(problem, sample)
+        sample = reclassify_completion(problem, sample)
         if (retargeted_problem := with_answer_language(problem, sample)) is not problem:
             self._prepare_for_answer(retargeted_problem.language)
             problem = retargeted_problem

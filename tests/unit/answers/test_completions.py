@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from halo_forge.answers.extract.completions import as_written, is_chat_answer, trim_completion
+from halo_forge.answers.extract.completions import is_chat_answer, reclassify_completion, trim_completion
 from halo_forge.types import Case, Language, Problem, Sample, SampleForm
 
 PYTHON = Problem(
@@ -112,4 +112,4 @@ def test_a_chat_answer_starts_with_prose_a_code_block_or_thinking(text: str, is_
 )
 def test_a_completion_that_starts_the_function_again_is_closed_and_judged_whole(text: str, whole: bool) -> None:
     sample = Sample("c", 0, text, SampleForm.COMPLETION)
-    assert as_written(CPP, sample) == (Sample("c", 0, f"{text}\n}}") if whole else sample)
+    assert reclassify_completion(CPP, sample) == (Sample("c", 0, f"{text}\n}}") if whole else sample)

@@ -15,7 +15,7 @@ from halo_forge.answers.extract import (
     program_digest,
     with_answer_language,
 )
-from halo_forge.answers.extract.completions import as_written, has_ended
+from halo_forge.answers.extract.completions import has_ended, reclassify_completion
 from halo_forge.answers.extract.infilling import with_gap_filled
 from halo_forge.types import CustomTest, FinishReason, Language, Outcome, Problem, Sample, SampleForm, Turn
 from halo_forge.types.project import Project, Tree
@@ -122,5 +122,5 @@ def test_a_completion_has_ended_if_something_follows_its_function() -> None:
 def test_only_a_completion_that_defines_its_function_again_is_a_whole_program(text: str, whole: str | None) -> None:
     problem = Problem("p", "// Counts.\n// g(1) is 1.\nlong f(int n) {\n", Language.CPP, tests="\n}\nint main() {}")
     completion = sample(text, SampleForm.COMPLETION)
-    assert as_written(problem, completion) == (completion if whole is None else sample(whole))
-    assert as_written(replace(problem, tests="int main() {}"), completion).text == text
+    assert reclassify_completion(problem, completion) == (completion if whole is None else sample(whole))
+    assert reclassify_completion(replace(problem, tests="int main() {}"), completion).text == text

@@ -15,7 +15,7 @@ import pytest
 from halo_forge.errors import Cancelled, ModelError
 from halo_forge.models.built_in import MODELS, BuiltInModel, cache_directory, cached, fetch
 from halo_forge.models.registry import find_model
-from halo_forge.runs.inputs import fetched
+from halo_forge.runs.inputs import download_model
 from halo_forge.types.events import Event
 from support.loopback_hub import REVISION, hub_with
 
@@ -77,9 +77,9 @@ def test_a_model_that_the_hub_lacks_has_a_fallback_with_a_name_of_its_own(monkey
     monkeypatch.setitem(MODELS, "tiny", replace(MODEL, file="third.gguf"))
     events: list[Event] = []
     with pytest.raises(ModelError, match=r"^first could not be fetched"):
-        fetched(find_model("first"), events.append, threading.Event())
+        download_model(find_model("first"), events.append, threading.Event())
     monkeypatch.setitem(MODELS, "tiny", MODEL)
-    source = fetched(find_model("first"), events.append, threading.Event())
+    source = download_model(find_model("first"), events.append, threading.Event())
     assert (source.name, source.path) == ("tiny", cached(MODEL))
     assert "using tiny" in str(events[-1])
     assert find_model("first").name == "tiny"

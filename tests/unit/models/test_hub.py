@@ -16,7 +16,7 @@ from halo_forge.models.base import SamplingSettings
 from halo_forge.models.hub import cached, fetch
 from halo_forge.models.preview import local_path, missing_download
 from halo_forge.models.registry import EngineRequest, check_request, find_model
-from halo_forge.runs.inputs import fetched
+from halo_forge.runs.inputs import download_model
 from halo_forge.types.events import ignore
 from support.loopback_hub import Trouble, hub_with
 
@@ -109,13 +109,13 @@ def test_the_parts_of_one_type_are_fetched_and_then_need_no_hub(
     download = missing_download(source)
     assert download is not None
     assert (download.size_bytes, trouble.sent) == (6800, [])
-    path = fetched(source, ignore, threading.Event()).path
+    path = download_model(source, ignore, threading.Event()).path
     assert trouble.sent == PARTS
     assert cached() == [("org/tiny:Q8_0", 6800, path)]
 
     monkeypatch.setattr("huggingface_hub.constants.HF_HUB_OFFLINE", True)
     assert missing_download(source) is None
-    assert fetched(source, ignore, threading.Event()).path == local_path(source) == path
+    assert download_model(source, ignore, threading.Event()).path == local_path(source) == path
     with pytest.raises(ModelError, match="not in the local cache and the hub cannot be reached"):
         missing_download(find_model("org/tiny:Q4_0", "llamacpp"))
 

@@ -10,7 +10,7 @@ import pytest
 
 from halo_forge.problems import ProblemSet
 from halo_forge.runs import dependencies
-from halo_forge.runs.dependencies import dependency_versions, mark_unavailable, with_faults
+from halo_forge.runs.dependencies import dependency_versions, mark_unavailable, mark_unjudgeable
 from halo_forge.runs.judging import adapt_to_verifier
 from halo_forge.tasks.dependencies import store
 from halo_forge.types import Case, Language, Problem
@@ -33,9 +33,9 @@ def test_a_problem_whose_package_is_missing_gets_a_fault_and_the_caveats_follow(
 
 
 def test_faults_must_leave_a_problem() -> None:
-    assert with_faults(BOTH, {}) is BOTH
-    assert with_faults(BOTH, {"b": "why"}) == replace(BOTH, problems=(A, replace(B, fault="why")))
-    assert refusal(with_faults, BOTH, {"a": "first", "b": "second"}, kind=store.DependencyError) == "first"
+    assert mark_unjudgeable(BOTH, {}) is BOTH
+    assert mark_unjudgeable(BOTH, {"b": "why"}) == replace(BOTH, problems=(A, replace(B, fault="why")))
+    assert refusal(mark_unjudgeable, BOTH, {"a": "first", "b": "second"}, kind=store.DependencyError) == "first"
 
 
 @pytest.mark.parametrize(

@@ -18,7 +18,7 @@ from halo_forge.models.built_in import MODELS, BuiltInModel
 from halo_forge.models.registry import ModelSource, find_model
 from halo_forge.problems import load_problems
 from halo_forge.runs import inputs
-from halo_forge.runs.inputs import choose_problems, fetched, id_file, load_few_shot, read_ids, trainable
+from halo_forge.runs.inputs import choose_problems, download_model, id_file, load_few_shot, read_ids, trainable
 from halo_forge.types.events import Done, Waiting
 from support.running import Events, problem, refusal, spec, write_lines, write_problems
 
@@ -101,20 +101,22 @@ def test_a_built_in_model_is_downloaded_with_progress_or_replaced_by_its_fallbac
     monkeypatch.setattr(inputs, "fetch", fetch)
     monkeypatch.setattr(inputs, "cached", lambda wanted: Path("cached") if wanted in in_cache else None)
     events = Events()
-    assert fetched(source, events, CANCEL) == replace(source, path=Path(model.file))
+    assert download_model(source, events, CANCEL) == replace(source, path=Path(model.file))
     title = f"fetching {model.name} ({round(model.size_bytes / 1e6)} MB)"
     assert events == [*(Waiting(title, done, model.size_bytes) for done in (0, 2, 4)), Done()]
 
     available = {fallback}
-    assert fetched(source, events, CANCEL) == ModelSource(fallback.name, "llamacpp", Path(fallback.file), fallback)
+    assert download_model(source, events, CANCEL) == ModelSource(
+        fallback.name, "llamacpp", Path(fallback.file), fallback
+    )
     assert events.notes == [
         f"note: {model.name} could not be fetched; using {fallback.name} instead, made from {fallback.repository}"
     ]
-    assert fetched(replace(source, name="mine"), events, CANCEL).name == "mine"
+    assert download_model(replace(source, name="mine"), events, CANCEL).name == "mine"
     available = set()
-    assert refusal(fetched, source, events, CANCEL, kind=ModelError) == f"no {model.name}"
+    assert refusal(download_model, source, events, CANCEL, kind=ModelError) == f"no {model.name}"
     in_cache.add(model)
-    assert fetched(source, events, CANCEL).path == Path("cached")
+    assert download_model(source, events, CANCEL).path == Path("cached")
 
 
 def test_a_gguf_file_of_the_hub_is_downloaded_once(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -125,9 +127,9 @@ def test_a_gguf_file_of_the_hub_is_downloaded_once(monkeypatch: pytest.MonkeyPat
     source, events = replace(find_model("org/model-GGUF:Q4_K_M"), why=""), Events()
     download = SimpleNamespace(cached=None, parts={"1": 2000, "2": 3000}, fetch=fetch)
     monkeypatch.setattr(hub, "find_gguf", lambda wanted: download if wanted == source.hub_gguf else None)
-    assert fetched(source, events, CANCEL) == replace(source, path=Path("new.gguf"))
+    assert download_model(source, events, CANCEL) == replace(source, path=Path("new.gguf"))
     download.cached = Path("old.gguf")
-    assert fetched(source, events, CANCEL).path == Path("old.gguf")
+    assert download_model(source, events, CANCEL).path == Path("old.gguf")
     assert events == [Waiting(f"fetching {source.hub_gguf} (5 kB)", 0, 5000), Done()]
 
 

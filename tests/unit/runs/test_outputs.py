@@ -10,11 +10,11 @@ import pytest
 from halo_forge.errors import StoreError
 from halo_forge.runs import outputs
 from halo_forge.runs.outputs import (
-    checked_folder,
-    checked_page,
     reject_overwriting_inputs,
     result_file,
     sample_results_file,
+    validate_figures_folder,
+    validate_report_path,
 )
 from halo_forge.types import Outcome, Verdict
 from support.running import refusal
@@ -59,8 +59,8 @@ def test_no_file_of_a_result_replaces_an_input() -> None:
 def test_a_page_replaces_only_a_page() -> None:
     for content in ("", " <!DOCTYPE HTML>", "<html>"):
         Path("x.html").write_text(content)
-        assert checked_page("x.html", []) == Path("x.html")
-    assert (checked_page(None, []), checked_page("new/", [])) == (None, Path("new/report.html"))
+        assert validate_report_path("x.html", []) == Path("x.html")
+    assert (validate_report_path(None, []), validate_report_path("new/", [])) == (None, Path("new/report.html"))
     Path("x/report.html").mkdir(parents=True)
     os.mkfifo("pipe")
     for typed, reason in {
@@ -69,19 +69,23 @@ def test_a_page_replaces_only_a_page() -> None:
         "p.jsonl": "the existing file is not an HTML page; name another one",
         "p.jsonl/x/y.html": f"{Path('p.jsonl').absolute()} is a file, not a folder; choose another place",
     }.items():
-        assert refusal(checked_page, typed, []) == f"--html {typed}: {reason}"
+        assert refusal(validate_report_path, typed, []) == f"--html {typed}: {reason}"
 
 
 def test_a_folder_has_to_be_writable(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("halo_forge.report.figures.check_installed", lambda: None)
-    assert (checked_folder(None), checked_folder("new"), checked_folder(".")) == (None, Path("new"), Path())
-    assert refusal(checked_folder, "p.jsonl").startswith("--figures p.jsonl: not a folder;")
+    assert (validate_figures_folder(None), validate_figures_folder("new"), validate_figures_folder(".")) == (
+        None,
+        Path("new"),
+        Path(),
+    )
+    assert refusal(validate_figures_folder, "p.jsonl").startswith("--figures p.jsonl: not a folder;")
     assert refusal(outputs.write_file, Path("p.jsonl/x"), b"", kind=StoreError).startswith("cannot write p.jsonl/x: ")
     outputs.write_file(Path("x/y/z"), b"text")
     assert Path("x/y/z").read_bytes() == b"text"
 
     monkeypatch.setattr(os, "access", lambda path, mode: mode != os.W_OK)  # root may write anywhere
-    assert refusal(checked_folder, "x") == "--figures x: x cannot be written to; choose another place"
+    assert refusal(validate_figures_folder, "x") == "--figures x: x cannot be written to; choose another place"
     assert refusal(sample_results_file, Path("s.jsonl"), Path("r.json")) == (
         "cannot write s_results.jsonl; make its folder writable, or leave out --results-jsonl"
     )

@@ -101,7 +101,7 @@ def test_a_later_try_resumes_after_a_failure_of_the_model() -> None:
 
     remaining[0] = 1
     result, events = run(model=model, samples=1, tries=2)
-    assert (result.all_missing, events.counts(2)) == (0, [(2, 1, 1), (2, 2, 2)])
+    assert (result.total_missing, events.counts(2)) == (0, [(2, 1, 1), (2, 2, 2)])
 
 
 def test_a_stop_in_a_later_try_keeps_the_first_and_the_model_is_loaded_again(monkeypatch: pytest.MonkeyPatch) -> None:

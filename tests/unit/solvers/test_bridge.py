@@ -21,7 +21,7 @@ from openai.types.responses import ResponseStreamEvent
 from halo_forge.models.messages import Message, Reply, Tool, ToolCall
 from halo_forge.models.wire.served import APIS, reading
 from halo_forge.models.wire.served.base import ContextFull, Incoming
-from halo_forge.models.wire.served.reading import Fault
+from halo_forge.models.wire.served.reading import RequestError
 from halo_forge.solvers.program import bridge, in_flight
 from halo_forge.solvers.program.bridge import Bridge, Response
 from halo_forge.solvers.program.in_flight import InFlight
@@ -50,7 +50,7 @@ class Served:
     ready: threading.Event = field(default_factory=threading.Event)
     port: int = 0
     token: str = ""
-    faults: list[Fault] = field(default_factory=list)
+    faults: list[RequestError] = field(default_factory=list)
 
     def answer(self, incoming: Incoming) -> Response:
         self.asked.append(incoming)
@@ -256,7 +256,7 @@ def test_the_number_of_open_requests_is_limited(served: Served) -> None:
             assert response.status == 200
 
 
-@pytest.mark.parametrize("outcome", [REPLY, Fault(400, "no")])
+@pytest.mark.parametrize("outcome", [REPLY, RequestError(400, "no")])
 def test_a_repeated_request_gets_the_outcome_of_the_one_that_was_given_up(served: Served, outcome: Response) -> None:
     served.outcome = outcome
     served.ready.clear()
@@ -270,7 +270,7 @@ def test_a_repeated_request_gets_the_outcome_of_the_one_that_was_given_up(served
 
 
 @pytest.mark.parametrize("outcome", [REPLY, ContextFull(900, 800)])
-def test_the_events_of_a_response_are_valid_for_a_strict_client(outcome: Reply | Fault) -> None:
+def test_the_events_of_a_response_are_valid_for_a_strict_client(outcome: Reply | RequestError) -> None:
     lines = APIS["/responses"]().last_events(outcome).decode().splitlines()
     events = [json.loads(line.removeprefix("data: ")) for line in lines if line.startswith("data: ")]
     for event in events:

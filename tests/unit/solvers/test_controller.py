@@ -10,7 +10,7 @@ import pytest
 from halo_forge.errors import JudgeError
 from halo_forge.models.messages import Message, Prompt, Reply, Tool, ToolCall
 from halo_forge.models.wire.served.base import ContextFull, Incoming
-from halo_forge.models.wire.served.reading import Fault
+from halo_forge.models.wire.served.reading import RequestError
 from halo_forge.solvers.conversation import conversation
 from halo_forge.solvers.program.controller import EpisodeController, EpisodeRules
 from halo_forge.solvers.program.definition import ProgramSettings
@@ -232,7 +232,7 @@ def test_a_command_whose_request_makes_the_server_fail_does_not_cost_the_verdict
     fails = replace(DONE, error="500")
     game = Game(LISTS, fails, DONE, fails, DONE)
     main = game.turn(START)
-    assert isinstance(game.controller.answer(Incoming(forged, TOOLS)), Fault)
+    assert isinstance(game.controller.answer(Incoming(forged, TOOLS)), RequestError)
     game.turn(main)
     assert game.controller.ending(EXITED) is Ending.FINISHED
 
@@ -261,7 +261,10 @@ def test_an_episode_stores_only_so_much(monkeypatch: pytest.MonkeyPatch) -> None
     game = Game(DONE)
     game.turn((Message("user", "long " * 1000),))
     refused = game.controller.answer(Incoming(START, TOOLS))
-    assert (isinstance(refused, Fault) and refused.status, game.controller.ending(EXITED)) == (413, Ending.FINISHED)
+    assert (isinstance(refused, RequestError) and refused.status, game.controller.ending(EXITED)) == (
+        413,
+        Ending.FINISHED,
+    )
 
 
 def test_arguments_that_could_not_be_stored_do_not_cost_the_verdict() -> None:

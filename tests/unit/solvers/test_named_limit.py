@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from halo_forge.solvers.agent.config import own_config
+from halo_forge.solvers.agent.config import default_agent_config
 from halo_forge.types.episode import AgentFormat
 
 
@@ -20,4 +20,4 @@ from halo_forge.types.episode import AgentFormat
     ],
 )
 def test_the_limit_is_found_as_a_variable_or_in_words(system_prompt: str | None, is_named: bool) -> None:
-    assert own_config(AgentFormat.TOOLS).names_limit(40, system_prompt) is is_named
+    assert default_agent_config(AgentFormat.TOOLS).mentions_step_limit(40, system_prompt) is is_named

@@ -10,7 +10,7 @@ from halo_forge.types.thinking import MARKS, Marks
 def test_the_closing_text_ends_the_thinking(marks: Marks) -> None:
     begun = f"{marks.start}\nHm."
     assert thinking.marks_of(begun) is marks
-    assert thinking.is_thinking_still(begun)
+    assert thinking.has_unfinished_thinking(begun)
     text = f"{begun}{marks.closing}42"
     assert text[thinking.answer_start(text) :].strip() == "42"
 
@@ -27,7 +27,7 @@ def test_the_closing_text_ends_the_thinking(marks: Marks) -> None:
     ],
 )
 def test_a_template_may_open_the_thinking(prompt: str, opened: str) -> None:
-    assert thinking.opened_by(prompt) == opened
+    assert thinking.trailing_start_mark(prompt) == opened
 
 
 @pytest.mark.parametrize("text", ["analysisWe need a loop", "analysis**Plan**", "analysis\nSo.assistantfinal1"])

@@ -29,7 +29,7 @@ from dataclasses import dataclass, replace
 
 from halo_forge.answers.extract.blocks import labels, parse_blocks, strip_blank_lines, unfenced_blocks, unwrap
 from halo_forge.answers.extract.choice import ExpectedProgram, Fit, choose, gives_input
-from halo_forge.answers.extract.completions import as_written, trim_completion
+from halo_forge.answers.extract.completions import reclassify_completion, trim_completion
 from halo_forge.answers.extract.infilling import with_gap_filled
 from halo_forge.answers.extract.turn import strip_reasoning as strip_reasoning
 from halo_forge.answers.extract.turn import without_special_tokens
@@ -137,7 +137,7 @@ def program_digest(problem: Problem, sample: Sample) -> str | None:
     if problem.is_tree:  # the edits of earlier tries count too
         answers = (problem.id, sample.form, *(turn.answer for turn in problem.history), sample.text, *left_out)
         return hashlib.sha256(ascii(answers).encode()).hexdigest()[:32]
-    sample = as_written(problem, sample)
+    sample = reclassify_completion(problem, sample)
     adapted_problem = with_answer_language(problem, sample)
     program = extract_program(adapted_problem, sample)
     if isinstance(program, Refusal):

@@ -153,7 +153,7 @@ def is_chat_answer(text: str) -> bool:
     return _SENTENCE.match(before) is not None and (after[:1].isalpha() or _FENCE in after)
 
 
-def as_written(problem: Problem, sample: Sample) -> Sample:
+def reclassify_completion(problem: Problem, sample: Sample) -> Sample:
     """Reclassify a completion as `SampleForm.SOLUTION` if its text is really a whole answer.
 
     human-eval's format has only the key ``completion``, so people store chat answers there. MultiPL-E's scripts

@@ -16,7 +16,7 @@ from halo_forge.types.languages import Language
 
 # Marks in plain words start thinking only at the start of a text, where `thinking.marks_of` finds them.
 _MARKS_BY_START = {marks.start.lower(): marks for marks in thinking.MARKS if not marks.start[0].isalpha()}
-_MARKS_BY_END = {marks.end.lower(): marks for marks in (*thinking.MARKS, *thinking.WITHOUT_TOKENS)}
+_MARKS_BY_END = {marks.end.lower(): marks for marks in (*thinking.MARKS, *thinking.STRIPPED_MARKS)}
 # The start of the answer in gpt-oss's format: <|channel|>final<|message|>, possibly with <|constrain|>json between
 _HARMONY_FINAL = r"<\|channel\|>final(?:[^<\n]{0,40}<\|constrain\|>)?[^<\n]{0,40}<\|message\|>"
 _CONTEXT_CHARS = 200  # characters that are looked at on each side of a mark

@@ -64,7 +64,7 @@ def _execute(spec: RunSpec, options: RunOptions | ScoreOptions) -> int:
 
 
 def _exit_status(result: Result) -> int:
-    return NOT_DONE if result.all_missing or result.all_unscored else 0
+    return NOT_DONE if result.total_missing or result.total_unscored else 0
 
 
 def _print_result(result: Result, *, as_json: bool, has_page: bool, has_own_ks: bool = False) -> None:

@@ -15,7 +15,7 @@ from halo_forge.errors import StoreError, UserError, quote_path
 from halo_forge.results.result_file import is_comparison
 from halo_forge.results.schema import Result
 from halo_forge.runs.fields import parse_ks, parse_metrics
-from halo_forge.runs.outputs import checked_folder, checked_page, file_or_in_folder, write_file
+from halo_forge.runs.outputs import file_or_in_folder, validate_figures_folder, validate_report_path, write_file
 from halo_forge.store.files import RunFiles
 
 
@@ -29,7 +29,7 @@ def compare_results(options: CompareOptions) -> int:
     output = None
     if options.output is not None and options.output != "-":
         output = _validate_output_path(file_or_in_folder(options.output, "comparison.json"), results)
-    page, folder = checked_page(options.html, files_of(results)), checked_folder(options.figures)
+    page, folder = validate_report_path(options.html, files_of(results)), validate_figures_folder(options.figures)
     if output is not None and page is not None and output.resolve() == page.resolve():
         raise UserError(f"--output and --html both name {quote_path(str(output))}; give them two files")
     comparison = tabulate(

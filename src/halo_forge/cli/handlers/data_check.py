@@ -16,7 +16,7 @@ from halo_forge.cli.commands.tools import CheckOptions
 from halo_forge.cli.terminal import err, note, out, stoppable
 from halo_forge.cli.typer_adapter import given_options
 from halo_forge.data.audit.problem import AuditFinding, ProblemAudit
-from halo_forge.data.audit.run import AuditFiles, audit_set, worth_keeping
+from halo_forge.data.audit.run import AuditFiles, audit_set, ids_worth_keeping
 from halo_forge.errors import Cancelled, UserError, pluralise, quote_path
 from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.report.activities import Activities, ActivityColumn, activity_lines
@@ -172,4 +172,4 @@ def _show_findings(audits: Sequence[ProblemAudit]) -> None:
         out().print()
         out().print(table)
     out().print()
-    out().print(f"{len(worth_keeping(audits))} of {pluralise(len(audits), 'problem')} worth keeping", style="bold")
+    out().print(f"{len(ids_worth_keeping(audits))} of {pluralise(len(audits), 'problem')} worth keeping", style="bold")

@@ -7,7 +7,7 @@ from collections import Counter
 
 from rich.table import Table
 
-from halo_forge._util.text import natural_order
+from halo_forge._util.text import natural_sort_key
 from halo_forge.cli.commands.tools import ShowOptions
 from halo_forge.cli.terminal import out
 from halo_forge.cli.typer_adapter import Options
@@ -15,7 +15,7 @@ from halo_forge.errors import UserError
 from halo_forge.problems import infilling, load_problems, problem_set_names, swe_bench
 from halo_forge.problems.benchmarks import BENCHMARKS, DATA_SETS
 from halo_forge.problems.exercism import polyglot
-from halo_forge.problems.gaps import shown_prompt
+from halo_forge.problems.gaps import prompt_for_display
 from halo_forge.report.terminal import plain_table
 
 _MAX_PROMPT_CHARS = 200
@@ -34,7 +34,7 @@ def list_sets(_: Options) -> None:
             name,
             str(len(problems.problems)),
             ", ".join(languages),
-            ", ".join(sorted(categories, key=natural_order)),
+            ", ".join(sorted(categories, key=natural_sort_key)),
             problems.source,
         )
     out().print(table)
@@ -95,7 +95,7 @@ def show_problem(problem_set: str, problem_id: str) -> None:
         raise UserError(f"{problem_set} has no problem '{problem_id}'; halo-forge data show {problem_set} lists them")
     console = out()
     console.print(f"{problem.id}  {problem.language.value}  {problem.category or ''}  {problem.difficulty or ''}")
-    sections = {"prompt": shown_prompt(problem), "tests": problem.tests, "reference solution": problem.solution}
+    sections = {"prompt": prompt_for_display(problem), "tests": problem.tests, "reference solution": problem.solution}
     for role, checker in (("checker", problem.checker), ("interactor", problem.interactor)):
         if checker is not None:
             sections[f"{role} ({checker.convention.value})"] = checker.files.get(checker.main)

@@ -18,7 +18,7 @@ from halo_forge.errors import Cancelled, JudgeError, ToolchainError, pluralise
 from halo_forge.problems import load_problems
 from halo_forge.report.activities import activity_lines
 from halo_forge.report.progress import Display
-from halo_forge.runs.dependencies import with_faults
+from halo_forge.runs.dependencies import mark_unjudgeable
 from halo_forge.runs.fields import Shard
 from halo_forge.runs.inputs import read_ids
 from halo_forge.runs.spec import JudgingSettings
@@ -52,7 +52,7 @@ def prepare_set(options: PrepareOptions) -> int:
             local_judge.tasks.ignore_stored_checks()
         tasks, workers = local_judge.tasks, settings.worker_count
         set_up = tasks.set_up(loaded_set.problems, Display(err()))
-        problems, to_check = with_faults(loaded_set, set_up.faults).problems, set(set_up.installed_by_check)
+        problems, to_check = mark_unjudgeable(loaded_set, set_up.faults).problems, set(set_up.installed_by_check)
         # SWE-bench instances are installed by checking them. Other problems list their dependencies.
         check_results = _check_instances([problem for problem in problems if problem.id in to_check], tasks, workers)
         others = [item for item in problems if item.id not in to_check and isinstance(tasks.of(item), NeedsSetUp)]

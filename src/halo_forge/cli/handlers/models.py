@@ -34,7 +34,7 @@ def list_models(_: Options) -> None:
 
 def pull(options: PullOptions) -> None:
     """Download a model, and print its path."""
-    from halo_forge.runs.inputs import fetched  # slow to import, and `list_models` does not need it
+    from halo_forge.runs.inputs import download_model  # slow to import, and `list_models` does not need it
 
     name = options.name
     source = find_model(name)
@@ -46,5 +46,5 @@ def pull(options: PullOptions) -> None:
     elif source.hub_gguf is None:
         raise UserError(f"'{name}' is here or at a server; only {', '.join(MODELS)} and hub ids are fetched")
     with stoppable() as cancel, Display(err()) as display:
-        path = fetched(source, display, cancel).path
+        path = download_model(source, display, cancel).path
     out().print(str(path), soft_wrap=True)

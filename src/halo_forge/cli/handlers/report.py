@@ -13,14 +13,14 @@ from halo_forge.cli.terminal import note, out
 from halo_forge.comparison import Comparison, Leaderboard, tabulate
 from halo_forge.errors import UserError, option_of, pluralise, quote_path
 from halo_forge.results import load_results
-from halo_forge.results.find import is_unordered, with_names
+from halo_forge.results.find import is_unordered, with_unique_names
 from halo_forge.results.inspecting import Overview, overview_of_unfinished
 from halo_forge.results.raft_run import is_summary
 from halo_forge.results.schema import Result
 from halo_forge.results.stages import in_training_order
 from halo_forge.results.unfinished import files_of_run, state_of
 from halo_forge.runs.fields import parse_ks
-from halo_forge.runs.outputs import check_writable, checked_folder, checked_page, safe_name, write_file
+from halo_forge.runs.outputs import check_writable, safe_name, validate_figures_folder, validate_report_path, write_file
 from halo_forge.store import RunFiles
 from halo_forge.store.lines import encode_document
 from halo_forge.training.plan import RunPaths
@@ -41,7 +41,7 @@ def report_results(options: ReportOptions) -> None:
     _check_options(options)
     output_format = _output_format(options)
     results, overview = _load_results(options.results, is_table=output_format is OutputFormat.TABLE)
-    page, folder = checked_page(options.html, files_of(results)), checked_folder(options.figures)
+    page, folder = validate_report_path(options.html, files_of(results)), validate_figures_folder(options.figures)
     ks = None if options.k is None else parse_ks(options.k)
 
     @cache  # computed lazily, because it raises an error for results that are not comparable
@@ -81,7 +81,7 @@ def _load_results(paths: Sequence[str], *, is_table: bool) -> tuple[list[Result]
     files = files_of_run(paths[0]) if is_table and len(paths) == 1 else None
     if files is not None and state_of(files) is not None:
         result, overview = overview_of_unfinished(files)
-        return with_names([result]), overview
+        return with_unique_names([result]), overview
     loaded = load_results(paths, unfinished=True)
     for line in loaded.notes:
         note(f"note: {line}")
@@ -181,7 +181,7 @@ def report_raft(summary_file: tuple[Path, JSONObject], html: str | None, refused
 
         out().print(raft_text.render(summary))
         return
-    page = checked_page(html, [file, *files_of_raft_run(RunPaths(file.parent))])
+    page = validate_report_path(html, [file, *files_of_raft_run(RunPaths(file.parent))])
     assert page is not None
     write_raft_page(page, summary, file)
     note(f"report   {page}")

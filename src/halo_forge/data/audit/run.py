@@ -99,11 +99,11 @@ def audit_set(
             # Keep the stored audits of problems outside the current selection, such as those beyond --limit.
             unselected = (audit for audit in stored_audits.values() if audit.id not in audits_by_id)
             disk.atomic_write(files.lines, map(_encode, (*audits, *unselected)))
-            disk.atomic_write(files.ids, (f"{name}\n".encode(errors="replace") for name in worth_keeping(audits)))
+            disk.atomic_write(files.ids, (f"{name}\n".encode(errors="replace") for name in ids_worth_keeping(audits)))
     return audits
 
 
-def worth_keeping(audits: Sequence[ProblemAudit]) -> list[str]:
+def ids_worth_keeping(audits: Sequence[ProblemAudit]) -> list[str]:
     """The ids of the problems without a finding."""
     return [audit.id for audit in audits if not audit.findings]
 

@@ -100,7 +100,7 @@ def read_modules(checkout: Checkout) -> dict[str, Module]:
             [Definition(**definition) for definition in outline["definitions"]],
             [Import(*parts) for parts in outline["imports"]],
         )
-        for outline in JobReport.of(execution).having("path")
+        for outline in JobReport.of(execution).lines_with("path")
     }
 
 

@@ -62,7 +62,7 @@ def survey(
     execution, text = _run_with_progress(checkout, command, on_progress)
 
     report = JobReport.of(execution, text)
-    finished = report.having("test")
+    finished = report.lines_with("test")
     total = report.value("collected")
     passed = [test for test in finished if test["failure"] is None]
     if not passed:
@@ -70,7 +70,7 @@ def survey(
     failed = {test["test"]: _error_line(test["failure"]) for test in finished if test["failure"] is not None}
 
     notes = [f"{len(passed)} of {pluralise(total, 'test')} passed in the sandbox; problems use only those"]
-    notes += _notes_on_failures(failed, report.having("uncollected"))
+    notes += _notes_on_failures(failed, report.lines_with("uncollected"))
     if len(finished) < total:
         stopped = failure(execution, limits)
         why = "exit status 0" if stopped is None else stopped[1].partition("\n")[0]
@@ -153,7 +153,7 @@ def _advice(checkout: Checkout) -> str:
 
 
 def _why_none_passes(report: JobReport, execution: Execution, advice: str) -> str:
-    if uncollected := report.having("uncollected"):
+    if uncollected := report.lines_with("uncollected"):
         file = quote_path(uncollected[0]["uncollected"])
         why = _error_line(uncollected[0]["detail"])
         return f"{file} can't be imported: {why}; {advice}"
@@ -162,7 +162,7 @@ def _why_none_passes(report: JobReport, execution: Execution, advice: str) -> st
         return f"pytest does not start: {why}; {advice}"
     if report.value("collected") == 0:
         return "pytest finds no tests; name the directory in which you run pytest"
-    first = next(iter(report.having("test")), {"test": "the first", "failure": "it ends pytest"})
+    first = next(iter(report.lines_with("test")), {"test": "the first", "failure": "it ends pytest"})
     why = _error_line(first["failure"])
     return f"no test passes in the sandbox, which has no network: {first['test']}: {why}"
 

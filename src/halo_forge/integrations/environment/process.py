@@ -12,12 +12,12 @@ from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from dataclasses import dataclass
 
-from halo_forge._util.remote import sendable
+from halo_forge._util.remote import to_picklable_error
 from halo_forge.errors import Cancelled, JudgeError, UserError
 from halo_forge.integrations.environment import EPISODE_OVER, Description
 from halo_forge.judge.hosts.capacity import episode_capacity
 from halo_forge.judge.hosts.host import Host
-from halo_forge.problems.gaps import refuse_gaps
+from halo_forge.problems.gaps import reject_infilling_problems
 from halo_forge.rewards.settings import check_forgeable
 from halo_forge.runs.agent import agent_solver
 from halo_forge.runs.episodes import open_workspaces
@@ -146,7 +146,7 @@ class Episodes:
         try:
             yield state
         except Exception as error:
-            state.failure = "the episode is closed" if isinstance(error, Cancelled) else str(sendable(error))
+            state.failure = "the episode is closed" if isinstance(error, Cancelled) else str(to_picklable_error(error))
             raise JudgeError(state.failure) from error
 
 
@@ -154,7 +154,7 @@ class Episodes:
 def open_episodes(spec: RunSpec, allow_in_process: bool) -> Iterator[Episodes]:
     """Open the problems, judge and workspaces of `spec`. Raises `UserError` if a run of it could not start."""
     problems = choose_problems(spec).problems
-    refuse_gaps(problems.problems, "an environment for agents")
+    reject_infilling_problems(problems.problems, "an environment for agents")
     for problem in problems.problems:
         check_forgeable(problem, allow_in_process=allow_in_process)
     solver = agent_solver(spec, ignore)  # ignore its notes on sampling and prices: the trainer does the sampling

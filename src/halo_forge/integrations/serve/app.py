@@ -26,7 +26,7 @@ from starlette.requests import ClientDisconnect, Request
 from starlette.responses import PlainTextResponse, Response
 from starlette.routing import Route
 
-from halo_forge._util.json_errors import json_fault
+from halo_forge._util.json_errors import describe_json_error
 from halo_forge._util.json_size import BYTES_PER_VALUE, count_values
 from halo_forge.errors import JudgeError, ToolchainError, UserError
 from halo_forge.integrations.serve import Refused, run_code
@@ -451,7 +451,7 @@ def _parse_json_object(text: str | bytes) -> JSONObject:
     try:
         value = json.loads(text)
     except (ValueError, RecursionError) as error:
-        raise UserError(f"this is no JSON: {json_fault(error)}") from None
+        raise UserError(f"this is no JSON: {describe_json_error(error)}") from None
     if not isinstance(value, dict):
         raise UserError("this is no JSON object")
     return value

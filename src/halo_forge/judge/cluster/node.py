@@ -15,7 +15,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from halo_forge._util.remote import sendable
+from halo_forge._util.remote import to_picklable_error
 from halo_forge.errors import HaloForgeError, ToolchainError
 from halo_forge.judge.cluster.dispatch import SampleToJudge
 from halo_forge.judge.hosts.capacity import EpisodeCapacity, episode_capacity
@@ -115,7 +115,7 @@ class NodeJudge:
         try:
             return getattr(self._host, method)(key, *arguments)
         except Exception as error:  # if Ray raised it, the caller would think that this process was lost
-            return sendable(error)
+            return to_picklable_error(error)
 
     def judge(self, answers: Sequence[SampleToJudge]) -> list[Verdict]:
         problems = [answer.problem(self._problems) for answer in answers]

@@ -325,7 +325,7 @@ class LlamaCppEngine:
         if tools:  # only the chat parser finds tool calls
             limit = {} if settings.think_budget is None else {"thinking_budget_tokens": settings.think_budget}
             return {**chat, **limit, "reasoning_format": "deepseek"}, ""
-        opening_tag = thinking.opened_by(text)
+        opening_tag = thinking.trailing_start_mark(text)
         if settings.think_budget is None:
             return {"prompt": text}, opening_tag
         if not self._build.is_pinned:  # the user's build takes a budget only in a chat, for tags that its parser knows
@@ -416,7 +416,7 @@ def _mark_tokens(model: RunningModel) -> dict[thinking.Marks, list[str]]:
 def _parser_sees_opening(model: RunningModel, arguments: JSONObject) -> bool:
     """Whether llama.cpp's parser of chat answers keeps the opening thinking tag when the chat template writes it."""
     messages = [{"role": "user", "content": "?"}]
-    if not thinking.opened_by(model.render(messages, arguments, "a question")):
+    if not thinking.trailing_start_mark(model.render(messages, arguments, "a question")):
         return True
     reply = model.post(
         "/v1/chat/completions", {"messages": messages, "chat_template_kwargs": arguments, "max_tokens": 1}

@@ -29,7 +29,7 @@ class EarlyStop:
         if model.kind is OLLAMA:  # it sends the thinking in a field of its own
             self._opens_thinking = False
         elif model.template is not None and (question := model.template.question(template_variables)) is not None:
-            self._opens_thinking = bool(thinking.opened_by(question))
+            self._opens_thinking = bool(thinking.trailing_start_mark(question))
         self._tokens_per_byte = 1 / 3  # a guess, until the server has counted the tokens of a prompt
 
     def ends_here(self, prompt: Prompt, pieces: list[str], has_reasoning: bool) -> bool:

@@ -396,7 +396,7 @@ def _choice_for_refusal(refused: Refused, prompt: Prompt) -> Choice | None:
 
 
 def _stopped_in_thinking(choice: Choice) -> bool:
-    return choice.finish is FinishReason.STOP and thinking.is_thinking_still(choice.text)
+    return choice.finish is FinishReason.STOP and thinking.has_unfinished_thinking(choice.text)
 
 
 def _before_stop(text: str, stops: tuple[str, ...]) -> str | None:

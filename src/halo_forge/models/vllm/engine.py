@@ -256,7 +256,7 @@ class _VllmRequestPool(RequestPool):
         ids, stopped = message["ids"], message["finish"] == "stop"
         tokenizer, stops = self._tokenizer, self._tokenizer.stops(request.prompt)
         has_eos = stopped and ids[-1] in tokenizer.eos_token_ids
-        if stopped and not has_eos and thinking.is_thinking_still(tokenizer.whole_text(prompt, ids)):
+        if stopped and not has_eos and thinking.has_unfinished_thinking(tokenizer.whole_text(prompt, ids)):
             self._submit(request, prompt, ())
             return None
         text = tokenizer.decode(prompt, ids[:-1] if has_eos else ids)

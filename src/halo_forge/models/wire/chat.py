@@ -41,7 +41,7 @@ def _with_chat_echo(message: Message) -> Message:
     return replace(message, echo=echo)
 
 
-def thinking_in(echo: JSONObject | None) -> str:
+def thinking_in_echo(echo: JSONObject | None) -> str:
     """The readable thinking in a `Message.echo` of any API."""
     echo = echo or {}
     if plain_text := next((echo[name] for name in _THINKING_TEXT_FIELDS if echo.get(name)), None):
@@ -67,7 +67,7 @@ def _is_signed(block: JSONObject) -> bool:
     return bool(block.get("signature")) or block.get("type") == "redacted_thinking"
 
 
-def without_text(echo: JSONObject) -> JSONObject:
+def echo_without_text(echo: JSONObject) -> JSONObject:
     """An echo without the fields that would be sent in place of its message's text."""
     return {name: value for name, value in echo.items() if name not in (BLOCKS_KEY, ITEMS_KEY, "content")}
 

@@ -72,7 +72,7 @@ def with_masked_function(problem: Problem, fields: MaskedFunctionRecord, tree: T
 
 def _as_fill_in_the_middle(problem: Problem, body: str, tokens: int) -> Problem:
     """The problem for a completion model, which gets about `tokens` tokens of the file around the `body`."""
-    before, after = problem.around_body()
+    before, after = problem.split_around_body()
     budget = tokens * _CHARACTERS_PER_TOKEN
     # Budget that the prefix does not need goes to the suffix, and vice versa. Only whole lines are kept.
     suffix_budget = max(int(budget * _SUFFIX_SHARE), budget - len(before))

@@ -16,7 +16,7 @@ from halo_forge.comparison import Leaderboard
 from halo_forge.comparison.types import Comparison, Direction, Pair, Row
 from halo_forge.errors import pluralise
 from halo_forge.report.agent_text import is_agent
-from halo_forge.report.caveat_text import CaveatLine, Severity, ending_of, named_lines
+from halo_forge.report.caveat_text import CaveatLine, Severity, ending_of, named_caveat_lines
 from halo_forge.report.chart_data import curves, outcome_bars, results_by_model
 from halo_forge.report.comparison_text import (
     DISTINGUISHABLE,
@@ -220,7 +220,9 @@ def _caveats(comparison: Comparison) -> Iterator[CaveatLine]:
         yield CaveatLine(Severity.FAULT, "FORCED: these results are not comparable.")
         yield from (CaveatLine(Severity.FAULT, reason) for reason in comparison.forced)
     caveats = caveats_besides_running(comparison, [row.result for row in comparison.rows])
-    yield from named_lines((name, caveat) for name, caveat in caveats if not ending_of(caveat))  # see `endings_section`
+    yield from named_caveat_lines(
+        (name, caveat) for name, caveat in caveats if not ending_of(caveat)
+    )  # see `endings_section`
     for result in (row.result for row in comparison.rows):
         if result.setting("sandbox", "tier") == "unsafe":
             yield no_sandbox_line(result.name)

@@ -108,7 +108,7 @@ def episode_fields(sample: Sample, outline: EpisodeOutline | None) -> JSONObject
     """A sample's whole episode as the page's script reads it."""
     if (episode := sample.episode) is None or outline is None:
         return None
-    episode, warnings = episode.for_readers(), episode_warnings(episode)
+    episode, warnings = episode.for_display(), episode_warnings(episode)
     return {
         **outline_fields(outline),
         **({} if episode.tools is None else {"hasProgram": True, "warnings": warnings}),

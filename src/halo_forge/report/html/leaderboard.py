@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from halo_forge.comparison import Leaderboard
-from halo_forge.report.caveat_text import CaveatLine, Severity, named_lines
+from halo_forge.report.caveat_text import CaveatLine, Severity, named_caveat_lines
 from halo_forge.report.chart_data import results_by_model
 from halo_forge.report.comparison_text import against_baseline
 from halo_forge.report.gate_text import gate_lines
@@ -85,7 +85,7 @@ def _results(board: Leaderboard) -> dict[str, Result]:
 
 def _caveats(board: Leaderboard) -> Iterator[CaveatLine]:
     yield from (CaveatLine(Severity.FAULT, f"FORCED, not comparable: {line}") for line in board.forced)
-    yield from named_lines(caveats_besides_running(board, list(_results(board).values())))
+    yield from named_caveat_lines(caveats_besides_running(board, list(_results(board).values())))
     for model in board.models:
         if any(result.setting("sandbox", "tier") == "unsafe" for result in board.results(model).values()):
             yield no_sandbox_line(model)

@@ -93,7 +93,7 @@ def _state(result: Result) -> Cell:
     if result.unfinished is not None:
         state, _, progress = str(result.unfinished).partition(", ")
         return Cell(state, progress, "leading")
-    if without_verdict := result.all_missing + result.all_unscored:
+    if without_verdict := result.total_missing + result.total_unscored:
         return Cell("not complete", f"{without_verdict:,} without a verdict", "worse")
     return Cell("finished")
 

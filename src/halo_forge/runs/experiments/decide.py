@@ -34,8 +34,8 @@ from halo_forge.runs.experiments.check import CheckRequest, check_in_child
 from halo_forge.runs.experiments.contenders import SampledModel, StoredResult
 from halo_forge.runs.experiments.decide_settings import DecideSettings
 from halo_forge.runs.fields import path_or_rows
-from halo_forge.runs.inputs import choose_problems, fetched, id_file
-from halo_forge.runs.outputs import checked_page, safe_name, write_file
+from halo_forge.runs.inputs import choose_problems, download_model, id_file
+from halo_forge.runs.outputs import safe_name, validate_report_path, write_file
 from halo_forge.runs.publish import write_comparison_page
 from halo_forge.runs.resume import stored_prompt_revision
 from halo_forge.runs.spec import DEFAULT_SAMPLES, RunSpec
@@ -175,7 +175,9 @@ def _prepare(
         return hashlib.sha256(f"{seed}\0{name}".encode("utf-8", "surrogatepass")).digest()
 
     ids = sorted((problem.id for problem in problems), key=shuffled_position)
-    page = checked_page(None if settings.html is None else str(settings.html), [folder / DECISION_FILE], folder.name)
+    page = validate_report_path(
+        None if settings.html is None else str(settings.html), [folder / DECISION_FILE], folder.name
+    )
     looks = plan_looks(len(ids), _max_samples(sides, settings, listener))
     _check_enough_problems(question, looks[-1], listener)
     return _Design(question, sides, ids, looks, folder, page)
@@ -213,7 +215,7 @@ def _model_names(
         if callable(entry.model):  # random suffix: an earlier call may have had another function
             return f"{getattr(entry.model, '__name__', 'function').strip('<>')}-{os.urandom(3).hex()}"
         source = find_model(str(entry.model), entry.engine)
-        return (source if dry_run else fetched(source, listener, cancel)).name
+        return (source if dry_run else download_model(source, listener, cancel)).name
 
     names = [name_of(entry) for entry in entries]  # always, because this also validates --model
     if names[0] == names[1] and _server_suffix(entries[0]) != _server_suffix(entries[1]):
@@ -308,9 +310,10 @@ def _check_complete(result: Result, look: Look) -> None:
     Missing samples would bias the decision, because the longest answers finish last.
     """
     expected = look.problems * look.samples
-    if result.all_missing or result.all_unscored > (1 - _MIN_JUDGED_SHARE) * expected:
+    if result.total_missing or result.total_unscored > (1 - _MIN_JUDGED_SHARE) * expected:
+        lacking = result.total_missing + result.total_unscored
         raise EngineError(
-            f"no decision: {result.all_missing + result.all_unscored} of {expected} samples of {result.name} have no "
+            f"no decision: {lacking} of {expected} samples of {result.name} have no "
             "verdict; run the same command to resume"
         )
 

@@ -27,7 +27,7 @@ from halo_forge.runs.experiments.check import CheckedRuns, CheckRequest, check_i
 from halo_forge.runs.experiments.suite_file import Suite, within
 from halo_forge.runs.fields import parse_metrics
 from halo_forge.runs.opening_notes import kept_revision_note
-from halo_forge.runs.outputs import checked_page, write_file
+from halo_forge.runs.outputs import validate_report_path, write_file
 from halo_forge.runs.precision import ALPHA
 from halo_forge.runs.publish import write_comparison_page
 from halo_forge.runs.resume import stored_prompt_revision
@@ -70,7 +70,7 @@ def run_suite(
         Cancelled: `cancel` was set. Finished work is kept.
     """
     specs = _with_common_prompts(suite.specs(fresh=fresh, rejudge=rejudge), listener)
-    page = checked_page(suite.shared.get("html"), (), suite.folder.name)
+    page = validate_report_path(suite.shared.get("html"), (), suite.folder.name)
     titles = {cell: " on ".join(cell) for cell in specs}
     checked = _check(suite, specs, listener, cancel, dry_run=False)
     if checked.plan.completion_tokens != 0:
@@ -128,7 +128,7 @@ def plan_suite(
     suite: Suite, listener: Listener, cancel: threading.Event, *, fresh: bool = False, rejudge: bool = False
 ) -> DryRun:
     """The dry run of `run_suite`. Raises `UserError` if a cell has a mistake."""
-    checked_page(suite.shared.get("html"), (), suite.folder.name)
+    validate_report_path(suite.shared.get("html"), (), suite.folder.name)
     return _check(suite, suite.specs(fresh=fresh, rejudge=rejudge), listener, cancel, dry_run=True).plan
 
 
@@ -158,9 +158,9 @@ def _run_cell(spec: RunSpec, listener: Listener, cancel: threading.Event) -> tup
         raise
     except HaloForgeError as error:
         return None, str(error)
-    if result.all_missing:
-        return None, f"{result.all_missing} samples are missing"
-    failure = f"{pluralise(result.all_unscored, 'sample')} could not be judged" if result.all_unscored else None
+    if result.total_missing:
+        return None, f"{result.total_missing} samples are missing"
+    failure = f"{pluralise(result.total_unscored, 'sample')} could not be judged" if result.total_unscored else None
     return (result if result.total else None), failure
 
 

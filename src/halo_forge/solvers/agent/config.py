@@ -1,4 +1,4 @@
-"""`AgentConfig` holds the prompts and rules of the agent loop. `own_config` returns halo-forge's default ones."""
+"""`AgentConfig` holds the prompts and rules of the agent loop. `default_agent_config` returns halo-forge's own."""
 
 from __future__ import annotations
 
@@ -125,7 +125,7 @@ class AgentConfig:
         except Exception as error:  # an expression in a template may raise anything
             raise UserError(f"a template of --agent-config fails: {first_line(error)}; correct it") from error
 
-    def names_limit(self, max_steps: int | None, system_prompt: str | None = None) -> bool:
+    def mentions_step_limit(self, max_steps: int | None, system_prompt: str | None = None) -> bool:
         """Whether a template, or the user's `system_prompt`, seems to tell the model its step limit."""
         system = self.system_template if system_prompt is None else system_prompt
         templates = (self.task_template, self.observation_template, self.format_error_template, self.timeout_template)
@@ -160,7 +160,7 @@ def template_variables(task: str, steps: int = 0, cost: float = 0.0, seconds: fl
     return {"task": task, "n_model_calls": steps, "model_cost": cost, "elapsed_seconds": int(seconds)}
 
 
-def own_config(form: AgentFormat) -> AgentConfig:
+def default_agent_config(form: AgentFormat) -> AgentConfig:
     """halo-forge's own prompts and rules."""
     system, task = _SYSTEM_PROMPT.format(how=_HOW[form]), "{{task}}"
     return AgentConfig(

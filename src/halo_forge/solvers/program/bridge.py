@@ -5,7 +5,7 @@ request's API; no path, header or setting is passed on. It uses the standard lib
 have to work without the optional dependencies of ``serve``.
 
 A slow model must not make a program time out. So a response that is not ready soon starts anyway, and sends keep-alive
-chunks. A program that still drops a request and repeats it gets the first reply. A `Fault` is an HTTP error.
+chunks. A program that still drops a request and repeats it gets the first reply. A `RequestError` is an HTTP error.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ from halo_forge.models.messages import Reply
 from halo_forge.models.wire.served import APIS
 from halo_forge.models.wire.served.base import MODEL, Incoming, ServedApi
 from halo_forge.models.wire.served.chat import ChatApi
-from halo_forge.models.wire.served.reading import Fault
+from halo_forge.models.wire.served.reading import RequestError
 from halo_forge.solvers.program.in_flight import Claim, InFlight
 from halo_forge.types import JSONObject
 
@@ -48,7 +48,7 @@ _MODEL_LIST = {"object": "list", "data": [{"id": MODEL, "object": "model", "crea
 _MAX_SIZE_LINE_BYTES = 64  # the line that states a chunk's size in chunked encoding
 _PARSING_LOCK = threading.Lock()  # parse one body at a time: its memory use is only known afterwards
 
-Response = Reply | Fault | None
+Response = Reply | RequestError | None
 """What a request gets. ``None`` means that the episode is over, and that the program is about to be stopped."""
 
 
@@ -75,7 +75,7 @@ class Bridge:
         listener: socket.socket,
         answer: Callable[[Incoming], Response],
         in_flight: InFlight,
-        on_fault: Callable[[Fault], None],
+        on_fault: Callable[[RequestError], None],
     ) -> None:
         self.in_flight = in_flight
         self.on_fault = on_fault
@@ -144,7 +144,7 @@ class Bridge:
                     other for other in self._requests if other.client is not None or not other.outcome.done()
                 ]
             if len(self._requests) >= MAX_OPEN_REQUESTS:
-                raise Fault(HTTPStatus.TOO_MANY_REQUESTS, f"{MAX_OPEN_REQUESTS} requests are open already")
+                raise RequestError(HTTPStatus.TOO_MANY_REQUESTS, f"{MAX_OPEN_REQUESTS} requests are open already")
             self._requests.append(request := _PendingRequest(digest, client))
         _start_thread(self._ask_model, request, incoming, claim)
         return request
@@ -152,7 +152,7 @@ class Bridge:
     def _ask_model(self, request: _PendingRequest, incoming: Incoming, claim: Claim) -> None:
         outcome = self._answer(incoming)
         claim.release()
-        if isinstance(outcome, Fault):
+        if isinstance(outcome, RequestError):
             self.on_fault(outcome)
         request.outcome.set_result(outcome)
 
@@ -189,9 +189,9 @@ class _Handler(LimitedHandler):
         try:
             self._check_token()
             if self._route != "/models":
-                raise Fault(HTTPStatus.NOT_FOUND, "there is no such path")
+                raise RequestError(HTTPStatus.NOT_FOUND, "there is no such path")
             self._send_json(HTTPStatus.OK, _MODEL_LIST)
-        except Fault as fault:
+        except RequestError as fault:
             self._send_json(fault.status, ChatApi().whole(fault))
 
     def do_POST(self) -> None:
@@ -200,12 +200,12 @@ class _Handler(LimitedHandler):
         try:
             self._check_token()
             if route not in APIS:
-                raise Fault(
+                raise RequestError(
                     HTTPStatus.NOT_FOUND, f"there is no such path; use {', '.join(f'/v1{path}' for path in APIS)}"
                 )
             if (submitted := self._take_request(api)) is not None:
                 self._respond(api, *submitted)
-        except Fault as fault:
+        except RequestError as fault:
             self._send_json(fault.status, api.whole(fault))
 
     def _take_request(self, api: ServedApi) -> tuple[_PendingRequest, bool] | None:
@@ -220,7 +220,7 @@ class _Handler(LimitedHandler):
                 return self._bridge.submit(body, incoming, self.connection, claim), incoming.is_streamed
         except BaseException as error:
             claim.release()
-            if isinstance(error, Fault):
+            if isinstance(error, RequestError):
                 self._bridge.on_fault(error)
             raise
         claim.release()
@@ -230,11 +230,11 @@ class _Handler(LimitedHandler):
     def _check_token(self) -> None:
         offered_keys = (self.headers.get("Authorization", "").rpartition(" ")[2], self.headers.get("x-api-key", ""))
         if not any(hmac.compare_digest(key.encode(), self._bridge.token.encode()) for key in offered_keys):
-            raise Fault(HTTPStatus.UNAUTHORIZED, "the API key is wrong; use the one in $OPENAI_API_KEY")
+            raise RequestError(HTTPStatus.UNAUTHORIZED, "the API key is wrong; use the one in $OPENAI_API_KEY")
 
     def _read_body(self, claim: Claim) -> bytes:
         if self.headers.get("Content-Encoding", "identity") != "identity":
-            raise Fault(HTTPStatus.UNSUPPORTED_MEDIA_TYPE, "a request must not be compressed")
+            raise RequestError(HTTPStatus.UNSUPPORTED_MEDIA_TYPE, "a request must not be compressed")
         if self.headers.get("Transfer-Encoding", "").lower() != "chunked":
             claim.grow_to(size := _stated_size(self.headers.get("Content-Length", ""), 10, MAX_BODY_BYTES))
             return self.rfile.read(size)
@@ -260,13 +260,13 @@ class _Handler(LimitedHandler):
         if outcome is None:
             self._bridge.closed.wait()  # don't answer: on an error, the program might undo its work
             return
-        if has_started and isinstance(outcome, Fault):
+        if has_started and isinstance(outcome, RequestError):
             # Status 200 was sent already. The request stays open, so that a retry gets the error's real status.
             if is_streamed:
                 self._send_chunk(api.last_events(outcome), is_last=True)
             return
         self._bridge.delivered(request, self.connection)
-        if isinstance(outcome, Fault):
+        if isinstance(outcome, RequestError):
             raise outcome
         if not has_started and not is_streamed:
             self._send_json(HTTPStatus.OK, api.whole(outcome))
@@ -302,9 +302,11 @@ def _stated_size(text: str, base: int, max_size: int) -> int:
     except ValueError:
         size = -1
     if size < 0:
-        raise Fault(HTTPStatus.LENGTH_REQUIRED, "the request does not state its length")
+        raise RequestError(HTTPStatus.LENGTH_REQUIRED, "the request does not state its length")
     if size > max_size:
-        raise Fault(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, f"a request may have {MAX_BODY_BYTES // 1024**2} MB at most")
+        raise RequestError(
+            HTTPStatus.REQUEST_ENTITY_TOO_LARGE, f"a request may have {MAX_BODY_BYTES // 1024**2} MB at most"
+        )
     return size
 
 

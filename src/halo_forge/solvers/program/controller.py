@@ -17,7 +17,7 @@ from halo_forge._util.clock import RunningClock
 from halo_forge.errors import Cancelled, JudgeError
 from halo_forge.models.messages import Message, Prompt, Reply, ToolCall
 from halo_forge.models.wire.served.base import ContextFull, Incoming
-from halo_forge.models.wire.served.reading import MAX_UNKNOWN, Fault, Unknown
+from halo_forge.models.wire.served.reading import MAX_UNKNOWN, RequestError, Unknown
 from halo_forge.solvers.episodes.recording import has_filled_context
 from halo_forge.solvers.program.bridge import CHARACTERS_PER_TOKEN, Response
 from halo_forge.solvers.program.definition import ProgramSettings
@@ -97,7 +97,7 @@ class EpisodeController:
             self.end(error)
             return None
 
-    def note_fault(self, fault: Fault) -> None:
+    def note_fault(self, fault: RequestError) -> None:
         """Remember that a request was refused. A full context is normal, and is not remembered."""
         with self._lock:
             if not isinstance(fault, ContextFull) and str(fault) not in self.faults and len(self.faults) < MAX_UNKNOWN:
@@ -145,7 +145,7 @@ class EpisodeController:
                 return None
             if self.transcript.stored_bytes > MAX_STORED_BYTES:
                 message = f"the requests of an episode may have {MAX_STORED_BYTES // 1024**2} MB of distinct messages"
-                return Fault(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, message)
+                return RequestError(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, message)
             unknown = (part for part in incoming.unknown if part.name not in self._rules.settings.ignore)
             self.unknown = list(dict.fromkeys([*self.unknown, *unknown]))[:MAX_UNKNOWN]
             turn = self.transcript.read(incoming)
@@ -166,7 +166,9 @@ class EpisodeController:
             started = time.monotonic()
             reply = self._reply(turn, number)
             if reply.error is not None:
-                return Fault(HTTPStatus.BAD_REQUEST, "the model's server fails on this request, and answers others")
+                return RequestError(
+                    HTTPStatus.BAD_REQUEST, "the model's server fails on this request, and answers others"
+                )
             with self._lock:
                 if self._outcome is not None:
                     return None
@@ -211,14 +213,16 @@ class EpisodeController:
             raise JudgeError(reply.error)
         return self._ask(prompt, number, turn.is_main)
 
-    def _handle_rejection(self, turn: ProgramTurn, incoming: Incoming, reply: Reply) -> Fault | None:
+    def _handle_rejection(self, turn: ProgramTurn, incoming: Incoming, reply: Reply) -> RequestError | None:
         if reply.refusal is None:
             self._is_context_full = True
             tokens = reply.prompt_tokens or incoming.size // CHARACTERS_PER_TOKEN
             context = self._rules.context or tokens - 1
             return ContextFull(max(tokens, context + 1), context)
         if not turn.is_main:
-            return Fault(HTTPStatus.BAD_REQUEST, "the model's server refuses this request")  # its text may quote a key
+            return RequestError(
+                HTTPStatus.BAD_REQUEST, "the model's server refuses this request"
+            )  # its text may quote a key
         self.refusal = reply.refusal
         self._outcome = Ending.REFUSED
         return None

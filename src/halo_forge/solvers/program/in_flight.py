@@ -1,7 +1,7 @@
 """Limits the memory that the open requests of agent programs take in halo-forge's own process, outside the sandbox.
 
 Each episode has `OWN_BYTES` reserved, so that no other episode can block its ordinary requests. What it needs beyond
-that, up to `EPISODE_BYTES`, comes out of `SHARED_BYTES`. A request that does not fit gets HTTP 429 (a `Fault`).
+that, up to `EPISODE_BYTES`, comes out of `SHARED_BYTES`. A request that does not fit gets HTTP 429 (a `RequestError`).
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ import threading
 from collections import Counter
 from http import HTTPStatus
 
-from halo_forge.models.wire.served.reading import Fault
+from halo_forge.models.wire.served.reading import RequestError
 
 _MB = 1024 * 1024
 OWN_BYTES, EPISODE_BYTES, SHARED_BYTES = 4 * _MB, 24 * _MB, 32 * _MB
@@ -24,7 +24,7 @@ class InFlight:
         self._by_episode = Counter[object]()
 
     def change(self, episode: object, amount: int) -> None:
-        """Reserve `amount` bytes for an episode; a negative amount releases bytes. Raises `Fault` if they don't fit."""
+        """Reserve `amount` bytes for an episode, or free them if negative. Raises `RequestError` at the limit."""
         with self._lock:
             old_bytes = self._by_episode[episode]
             new_bytes = old_bytes + amount
@@ -47,7 +47,7 @@ class Claim:
         self._size = 0
 
     def grow_to(self, size: int) -> None:
-        """Reserve `size` bytes in all. Raises `Fault` if they don't fit."""
+        """Reserve `size` bytes in all. Raises `RequestError` if they don't fit."""
         if size > self._size:
             self._in_flight.change(self._episode, size - self._size)
             self._size = size
@@ -57,6 +57,6 @@ class Claim:
         self._size = 0
 
 
-def _limit_error(whose: str, limit: int) -> Fault:
+def _limit_error(whose: str, limit: int) -> RequestError:
     message = f"the open requests of {whose} may have {limit // _MB} MB together; try again"
-    return Fault(HTTPStatus.TOO_MANY_REQUESTS, message)
+    return RequestError(HTTPStatus.TOO_MANY_REQUESTS, message)

@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
 from halo_forge.models.messages import Message, Tool
-from halo_forge.models.wire.chat import without_signed_thinking, without_text
+from halo_forge.models.wire.chat import echo_without_text, without_signed_thinking
 from halo_forge.solvers.stored_requests import message_fields
 from halo_forge.types.episode import Step
 
@@ -67,5 +67,5 @@ def _with_echo(message: Message, step: Step, *, has_same_prefix: bool) -> Messag
     if step.reasoning and message.echo is None and all(isinstance(value, str) for value in echo.values()):
         echo = {}  # the program has dropped the thinking, and the server does not need it
     if message.content.strip() != step.text.strip():
-        echo = without_text(echo)
+        echo = echo_without_text(echo)
     return replace(message, tool_calls=calls, echo=(echo if has_same_prefix else without_signed_thinking(echo)) or None)

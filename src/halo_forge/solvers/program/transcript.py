@@ -12,7 +12,7 @@ import re
 from collections.abc import Iterator
 from dataclasses import asdict, dataclass, replace
 
-from halo_forge._util.json_size import BYTES_PER_VALUE, count_values, is_deeper
+from halo_forge._util.json_size import BYTES_PER_VALUE, count_values, exceeds_depth
 from halo_forge.models.messages import Message, Reply, ToolCall, encodable
 from halo_forge.models.wire.served.base import Incoming
 from halo_forge.solvers.episodes.recording import plain_step, rejected_calls_of
@@ -246,6 +246,6 @@ class Transcript:
 
 
 def _tool_call_error(reply: Reply) -> str | None:
-    if any(is_deeper(dict(call.arguments), _MAX_ARGUMENT_DEPTH) for call in reply.tool_calls):
+    if any(exceeds_depth(dict(call.arguments), _MAX_ARGUMENT_DEPTH) for call in reply.tool_calls):
         return f"The arguments of a tool call are nested more than {_MAX_ARGUMENT_DEPTH} levels deep."
     return reply.broken_call

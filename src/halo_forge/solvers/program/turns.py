@@ -12,7 +12,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from halo_forge.models.messages import Message
-from halo_forge.models.wire.served.base import joined
+from halo_forge.models.wire.served.base import join_messages
 from halo_forge.solvers.conversation import NO_ANSWER
 
 _NO_TEXT, _NO_RESULT = "(no text)", "(no result)"
@@ -76,7 +76,7 @@ def _merge_user_messages_into_results(messages: Iterable[Message]) -> Iterator[M
             groups[-1].append(message)
         else:
             groups.append([message])
-    return map(joined, groups)
+    return map(join_messages, groups)
 
 
 def _alternating(messages: Iterable[Message]) -> Iterator[Message]:
@@ -89,4 +89,4 @@ def _alternating(messages: Iterable[Message]) -> Iterator[Message]:
         if role == "tool":
             yield from group
         else:  # only the last of several replies can have calls, because results follow them
-            yield replace(group[-1], content=joined(group).content)
+            yield replace(group[-1], content=join_messages(group).content)

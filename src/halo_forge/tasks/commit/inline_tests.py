@@ -31,7 +31,7 @@ def split(path: str, text: str) -> tuple[str, str]:
     return "".join([*source, text[position:]]), "".join(tests)
 
 
-def removed(path: str, text: str) -> str:
+def without_tests(path: str, text: str) -> str:
     return split(path, text)[0]
 
 
@@ -44,7 +44,7 @@ def with_reference_tests(project: Project, changed: Mapping[str, str]) -> dict[s
     for path in {*changed, *project.reference}:
         if path.endswith(".rs") and (original := project.text(path)) is not None:
             tests = split(path, project.reference.get(path, original))[1]
-            files[path] = f"{removed(path, changed.get(path, original))}\n{tests}\n"
+            files[path] = f"{without_tests(path, changed.get(path, original))}\n{tests}\n"
     return files
 
 

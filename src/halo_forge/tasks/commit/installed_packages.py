@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
 
-from halo_forge._util.masking import masked, secrets_among
+from halo_forge._util.masking import find_secrets, masked
 from halo_forge.errors import JudgeError, ToolchainError, quote
 from halo_forge.sandbox.base import WORKDIR, Command
 from halo_forge.tasks.dependencies import installed
@@ -102,7 +102,7 @@ class CommitEnvironments:
         env["PATH"] = ":".join([*first_in_path, env["PATH"]])
         linking = installed.linking_script(line for ecosystem in packages for line in ecosystem.linking)
         variables = _variable_values(commit)
-        secrets = secrets_among(variables, project.tree.files.values())
+        secrets = find_secrets(variables, project.tree.files.values())
         env |= {name: value for name, value in variables.items() if name not in secrets}
         visible, hidden = mounts
         return replace(environment, read_only=visible, hidden=hidden, env=env, linking=linking, secrets=secrets)

@@ -82,7 +82,7 @@ class CommitVerifier(ProjectVerifier):
         return super()._is_patch(sample) or sample.text.startswith("diff --git ")
 
     def _counted_text(self, path: str, text: str) -> str:
-        return inline_tests.removed(path, text)
+        return inline_tests.without_tests(path, text)
 
     def _tests_for_answers(self, project: Project, reference: TestRun) -> Sequence[TestResult]:
         return reference.tests  # all of them, because the commit's inline tests are copied into every answer

@@ -18,7 +18,7 @@ from dataclasses import asdict, dataclass, field
 from functools import cached_property
 from pathlib import Path
 
-from halo_forge._util.cache import cache_path, cached_directory, exclusively, part_directory, remove_directory
+from halo_forge._util.cache import cache_path, cached_directory, exclusive_file_lock, part_directory, remove_directory
 from halo_forge.errors import UserError, quote
 
 _CACHE_KIND = "dependencies"
@@ -88,7 +88,7 @@ class Dependency:
         if not fresh and (state := self.state()) is not None and state.version is not None:
             return state
         lock = cache_path(_LOCKS, self.key)  # several judges on one machine may get here at once
-        with exclusively(lock, on_wait, _unwritable_error):
+        with exclusive_file_lock(lock, on_wait, _unwritable_error):
             if fresh or self.installed_version() is None:
                 remove_directory(self.directory)
                 cached_directory(_CACHE_KIND, self.key, self._fill, _unwritable_error)

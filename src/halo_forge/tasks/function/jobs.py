@@ -136,9 +136,9 @@ class JobReport:
             raise JudgeError(f"the project could not be started in the sandbox: {why}")
         return cls([line for line in lines if isinstance(line, dict)])
 
-    def having(self, key: str) -> list[JSONObject]:
+    def lines_with(self, key: str) -> list[JSONObject]:
         return [line for line in self.lines if key in line]
 
     def value(self, key: str) -> Any:
         """The first value of this key; ``None`` if there is none."""
-        return next((line[key] for line in self.having(key)), None)
+        return next((line[key] for line in self.lines_with(key)), None)

@@ -24,7 +24,7 @@ from halo_forge.types import Execution, JSONObject, Outcome, Problem, Sample, Sa
 from halo_forge.types.project import MaskedFunction, Project
 from halo_forge.verifiers.base import JudgeContext, VerdictBuilder, failure, shorten
 from halo_forge.verifiers.python.interpreter import find_interpreter
-from halo_forge.verifiers.python.suites import MAY_NEED_ONE_PROCESS, NEEDS_ONE_PROCESS, shares_process
+from halo_forge.verifiers.python.suites import MAY_NEED_ONE_PROCESS, NEEDS_ONE_PROCESS, shared_state_reason
 from halo_forge.verifiers.safe_errors import safe_exception_text
 from halo_forge.verifiers.special_judge.interaction import interact
 
@@ -32,7 +32,7 @@ DEFAULT_CPU_S = 60.0
 _MAX_NAMED_TESTS = 10
 # The start of a SEARCH/REPLACE block, a diff, or a patch in Codex's format.
 _EDIT = re.compile(r"^(?:[ \t]*+(?:<{5,9}|-{5,9}) ?SEARCH|```(?:u?diff|patch)\b|@@ |\*{3} Begin Patch)", re.M)
-# Signs that tests share state with the answer, besides those that `shares_process` looks for.
+# Signs that tests share state with the answer, besides those that `shared_state_reason` looks for.
 _MORE_SHARED_STATE = re.compile(r"\b(?:freez\w+|time_machine|tmp_?path|tmpdir|tempfile)\b")
 
 
@@ -155,7 +155,7 @@ class FunctionTestRun:
 
     def failures(self) -> dict[str, JSONObject]:
         """The report line of each test that did not pass, by test name. The line is empty if the test was not run."""
-        lines = {str(line["test"]): line for line in self.tests_report.having("test")}
+        lines = {str(line["test"]): line for line in self.tests_report.lines_with("test")}
         expected = project_and_function(self.problem)[0].expected_tests
         reported = {test: lines.get(test, {}) for test in expected}
         return {test: line for test, line in reported.items() if line.get("failure", "") is not None}
@@ -168,7 +168,7 @@ class FunctionTestRun:
         if self.problem.in_process or self.tests_report.value("equals_everything"):
             return None
         source = str(self.tests_report.value("source"))
-        if reason := shares_process(source, self.code):
+        if reason := shared_state_reason(source, self.code):
             return reason
         if shared_state := _MORE_SHARED_STATE.search(source):
             return f"use {shared_state[0]}"
@@ -188,7 +188,7 @@ class FunctionTestRun:
         for run in (self.answer, self.tester):
             if run.killed_by is not None and (limit := failure(run, self.limits)):
                 return build(limit[0], detail=f"the tests {limit[1]}", errors=f"The tests {limit[1]}.", passed=0)
-        if self.tests_report.value("gone") or not self.tests_report.having("status"):
+        if self.tests_report.value("gone") or not self.tests_report.lines_with("status"):
             outcome, how = failure(self.answer, self.limits) or (Outcome.RUNTIME_ERROR, "exit status 0")
             errors = "The process ended before the tests did."
             what = self.tests_report.value("gone") or "ended its process"

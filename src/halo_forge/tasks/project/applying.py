@@ -19,7 +19,7 @@ from halo_forge.answers.extract import Refusal
 from halo_forge.errors import JudgeError, last_line, quote
 from halo_forge.sandbox.base import RESULT_PATH, Command
 from halo_forge.tasks.patches import GIT_LIMITS
-from halo_forge.tasks.project.command import encoded, tree_archive
+from halo_forge.tasks.project.command import encode_text, tree_archive
 from halo_forge.types import Execution, Outcome
 from halo_forge.types.project import NO_CHANGE, Project, Tree
 from halo_forge.verifiers.base import JudgeContext
@@ -55,7 +55,7 @@ class Patched:
 def files_of(project: Project, paths: Iterable[str]) -> Tree:
     """Some of a project's files, as they are before an answer changes them."""
     files = {
-        path: encoded(project.files[path]) if path in project.files else project.tree.files[path] for path in paths
+        path: encode_text(project.files[path]) if path in project.files else project.tree.files[path] for path in paths
     }
     return Tree(files, project.tree.executable.intersection(files))
 
@@ -90,7 +90,7 @@ def _run_git(context: JudgeContext, old_tree: Tree, patch: str, skipped: Iterabl
     command = Command(
         ("/bin/sh", "-c", shell_script(__package__, "applying.sh"), "patch", RESULT_PATH, *exclusions),
         GIT_LIMITS,
-        stdin=tree_archive(Tree({**files, "patch": encoded(patch)}, executable)),
+        stdin=tree_archive(Tree({**files, "patch": encode_text(patch)}, executable)),
         wants_result=True,
         env={"GIT_CONFIG_NOSYSTEM": "1"},
     )

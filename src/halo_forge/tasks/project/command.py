@@ -93,7 +93,7 @@ def project_command(project: Project, changed: Mapping[str, str], limits: Resour
 
 def archive(project: Project, changed: Mapping[str, str]) -> bytes:
     """The project with these files changed, as a tar file."""
-    texts = {path: encoded(text) for path, text in {**project.files, **changed}.items()}
+    texts = {path: encode_text(text) for path, text in {**project.files, **changed}.items()}
     parts = []
     for path, content in {**project.tree.files, **texts}.items():
         header = _header(path, len(content), path in project.tree.executable, path in texts)
@@ -112,7 +112,7 @@ def _header(path: str, size: int, is_executable: bool, is_changed: bool) -> byte
     return member.tobuf(encoding="utf-8")
 
 
-def encoded(text: str) -> bytes:
+def encode_text(text: str) -> bytes:
     """Encode a file's text. Bytes that were not valid UTF-8 in the project's file are restored unchanged."""
     try:
         return text.encode(errors="surrogateescape")

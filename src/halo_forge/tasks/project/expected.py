@@ -69,10 +69,10 @@ def with_current_names(names: Sequence[str], reported: Sequence[TestResult]) -> 
     unexpected_names = defaultdict[str, list[str]](list)
     for name, tests in reversed(index.exact.items()):
         if name not in expected_names and tests[0].status is Status.PASSED:
-            unexpected_names[undated(name)].append(name)
+            unexpected_names[without_dates(name)].append(name)
     expected = []
     for name in names:
-        if not (matches := index.matching(name)) and (candidates := unexpected_names.get(undated(name))):
+        if not (matches := index.matching(name)) and (candidates := unexpected_names.get(without_dates(name))):
             current = candidates.pop()
             expected.append(ExpectedTest(current, _count_not_skipped(index.exact[current]), is_exact=True))
         else:
@@ -80,7 +80,7 @@ def with_current_names(names: Sequence[str], reported: Sequence[TestResult]) -> 
     return expected
 
 
-def undated(name: str) -> str:
+def without_dates(name: str) -> str:
     """A test's name without its numbers, months and days of the week."""
     return _DATE_WORD.sub("0", _VARYING_NUMBER.sub("0", name[:_LONGEST_NAME]))
 

@@ -19,7 +19,7 @@ from halo_forge._util.cache import (
     cache_path,
     directory_bytes,
     evict,
-    exclusively,
+    exclusive_file_lock,
     free_bytes,
     lock_directory,
     part_directory,
@@ -65,7 +65,9 @@ def ensure(path: Path, fill: Callable[[Path], None], tick: Callable[[], None], *
     """
     if fresh or not is_complete(path):
         try:
-            with exclusively(cache_path("dependency-locks", path.name), tick, lambda _, error: unwritable(error)):
+            with exclusive_file_lock(
+                cache_path("dependency-locks", path.name), tick, lambda _, error: unwritable(error)
+            ):
                 if fresh or not is_complete(path):
                     _build(path, fill)
         except OSError as error:

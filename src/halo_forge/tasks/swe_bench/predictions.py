@@ -19,7 +19,7 @@ from halo_forge.errors import JudgeError, last_line
 from halo_forge.sandbox.workspace import File
 from halo_forge.tasks.patches import MAX_PATCH_BYTES, Changes
 from halo_forge.tasks.project import own_tests, runner_config
-from halo_forge.tasks.project.command import encoded
+from halo_forge.tasks.project.command import encode_text
 from halo_forge.tasks.swe_bench import script
 from halo_forge.tasks.swe_bench.checkout import ENTER, GIT, LIMITS, InstanceTools, read_archive
 from halo_forge.types import Sample, SampleForm
@@ -78,7 +78,7 @@ def apply(patch: str, git: bytes, tools: InstanceTools) -> AppliedPatch:
     Raises:
         BadEdit: it can't be applied.
     """
-    content = encoded(patch)
+    content = encode_text(patch)
     if len(content) > MAX_PATCH_BYTES:
         raise BadEdit(f"the patch has more than {MAX_PATCH_BYTES // 1024**2} MB")
     shell = shell_script(__package__, ENTER, "predictions.sh")

@@ -36,7 +36,7 @@ from halo_forge.tasks.swe_bench.recipes import Recipe, recipe_of
 from halo_forge.tasks.swe_bench.sources import is_pinned
 from halo_forge.tasks.swe_bench.system_packages import SystemPackages
 from halo_forge.types import Execution, JSONObject, Outcome, Sample, Verdict
-from halo_forge.types.events import with_clock
+from halo_forge.types.events import with_elapsed_time
 from halo_forge.types.project import Instance
 from halo_forge.verifiers.base import JudgeContext, VerdictBuilder, failure, shorten
 from halo_forge.version import JUDGE_REVISION, __version__
@@ -142,7 +142,7 @@ class InstanceVerifier:
 
     def activities(self) -> list[str]:
         """The running slow operations, each with its elapsed time, because a build prints nothing for minutes."""
-        return [with_clock(what, time.monotonic() - started) for what, started in self._activities.copy()]
+        return [with_elapsed_time(what, time.monotonic() - started) for what, started in self._activities.copy()]
 
     def recipe(self, instance: Instance) -> Recipe:
         """How an instance is installed and tested.

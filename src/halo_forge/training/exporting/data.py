@@ -12,7 +12,7 @@ from pathlib import Path
 
 from halo_forge.errors import Cancelled, UserError, pluralise, quote_path
 from halo_forge.problems import ProblemSet, load_problems
-from halo_forge.problems.gaps import refuse_gaps
+from halo_forge.problems.gaps import reject_infilling_problems
 from halo_forge.problems.ground_truth import NotExpressible, ground_truth_of
 from halo_forge.runs.inputs import read_ids
 from halo_forge.training.exporting import rows
@@ -99,7 +99,7 @@ def _rows_of_results(
 def _rows_of_a_set(spec: ExportSpec, dropped: Counter[str], listener: Listener) -> Iterator[Row]:
     name, only = str(spec.sources[0]), read_ids(spec.only)
     problem_set = load_problems(name, spec.limit, since=spec.since, until=spec.until, shuffle=spec.shuffle, only=only)
-    refuse_gaps(problem_set.problems, "data export")
+    reject_infilling_problems(problem_set.problems, "data export")
     _guard_test_problems(problem_set, None, spec, listener)
     # The rewards refuse every problem that is marked `in_process`, not only those of a repository.
     problems = [problem for problem in problem_set.problems if spec.allow_in_process or not problem.in_process]

@@ -34,7 +34,7 @@ from halo_forge.runs.inputs import choose_problems
 from halo_forge.runs.outputs import check_writable, safe_name, write_file
 from halo_forge.runs.spec import RunSpec
 from halo_forge.store.files import store_errors
-from halo_forge.store.identity import differences, summarized
+from halo_forge.store.identity import differences, join_differences
 from halo_forge.store.lines import encode_document
 from halo_forge.training import done_marker
 from halo_forge.training.exporting.spec import ModelExportSpec
@@ -173,7 +173,7 @@ def _claim_folder(folder: Path, identity: JSONObject, inputs: list[str | Path | 
     if not record.exists():
         write_file(record, encode_document(identity))
     elif changes := differences(_read_record(record), identity):
-        raise StoreError(f"{folder} holds another export ({summarized(changes)}); {_START_OVER_HINT}")
+        raise StoreError(f"{folder} holds another export ({join_differences(changes)}); {_START_OVER_HINT}")
 
 
 def _read_record(record: Path) -> JSONObject:

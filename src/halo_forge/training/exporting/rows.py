@@ -12,7 +12,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from halo_forge.answers.code_blocks import code_block
-from halo_forge.answers.extract.completions import as_written, trim_completion
+from halo_forge.answers.extract.completions import reclassify_completion, trim_completion
 from halo_forge.models.base import SamplingSettings
 from halo_forge.solvers.prompts import chat_messages
 from halo_forge.training.episodes import episode_conversations
@@ -102,7 +102,7 @@ def _prompt(answer: SelectedSample) -> list[JSONObject]:
 def _completion(answer: SelectedSample) -> list[JSONObject]:
     """The model's messages. A program without prose gets a code block, as a chat model would write it."""
     problem = answer.problem
-    sample = as_written(problem, answer.sample)
+    sample = reclassify_completion(problem, answer.sample)
     thought, text = split_thinking(sample)
     if sample.form is SampleForm.COMPLETION:
         text = code_block(problem.program_of(trim_completion(problem, text)), problem.language.value)

@@ -20,7 +20,7 @@ from halo_forge.errors import ProblemFileError, ResultFileError, UserError, quot
 from halo_forge.problems import ProblemSet, composed, humaneval, load_problems, long_context, swe_bench
 from halo_forge.problems.benchmarks import BENCHMARKS, DATA_SETS
 from halo_forge.problems.exercism import polyglot
-from halo_forge.problems.gaps import refuse_gaps
+from halo_forge.problems.gaps import reject_infilling_problems
 from halo_forge.problems.registry import names, set_name
 from halo_forge.results import load_results
 from halo_forge.results.schema import Result
@@ -97,7 +97,7 @@ def _problems_of(result: Result, ids: list[str], spec: ExportSpec) -> ProblemSet
             failure = failure or error
         else:
             refuse_input(Path(spec.output), prompts)
-            refuse_gaps(problem_set.problems, "data export")
+            reject_infilling_problems(problem_set.problems, "data export")
             return problem_set
     raise failure or UserError(f"{quote_path(result.path)} does not say where its problems ({name}) are; {_ADVICE}")
 

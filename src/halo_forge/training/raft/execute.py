@@ -14,15 +14,15 @@ from halo_forge.errors import PhaseFailed, UserError, pluralise
 from halo_forge.models.registry import ModelSource, find_model
 from halo_forge.problems import ProblemSet, load_problems
 from halo_forge.problems.base import problems_hash
-from halo_forge.problems.gaps import refuse_gaps
+from halo_forge.problems.gaps import reject_infilling_problems
 from halo_forge.report.raft_text import FEW_TEST_PROBLEMS
 from halo_forge.report.tracking.record import raft_records
 from halo_forge.results import load_results
 from halo_forge.results.raft_run import read_run
-from halo_forge.runs.inputs import fetched, read_ids, trainable
+from halo_forge.runs.inputs import download_model, read_ids, trainable
 from halo_forge.runs.judging import open_judging
 from halo_forge.runs.opening_notes import kept_revision_note
-from halo_forge.runs.outputs import checked_page, safe_name
+from halo_forge.runs.outputs import safe_name, validate_report_path
 from halo_forge.runs.publish import track
 from halo_forge.store import RunFiles
 from halo_forge.training.enums import Control, Keep, KeepMerged
@@ -85,9 +85,9 @@ def execute(spec: RaftSpec | FullSpec, listener: Listener, cancel: threading.Eve
     """
     problems = _checked_problems(spec, listener, cancel, dry_run=False)
     # Download first: the output path depends on the resolved name.
-    source = fetched(find_model(str(spec.model)), listener, cancel)
+    source = download_model(find_model(str(spec.model)), listener, cancel)
     paths = RunPaths(_output(spec, source.name))
-    report_path = checked_page(None if spec.html is None else str(spec.html), files_of_run(paths))
+    report_path = validate_report_path(None if spec.html is None else str(spec.html), files_of_run(paths))
     spec = _with_defaults(spec, problems.parts, paths, listener)
     base = trainable(source, listener, cancel)
     plan = _plan(spec, base, problems)
@@ -115,7 +115,7 @@ def dry_run(spec: RaftSpec | FullSpec, listener: Listener, cancel: threading.Eve
     problems = _checked_problems(spec, listener, cancel, dry_run=True)
     source = find_model(str(spec.model))
     paths = RunPaths(_output(spec, source.name))
-    checked_page(None if spec.html is None else str(spec.html), files_of_run(paths))
+    validate_report_path(None if spec.html is None else str(spec.html), files_of_run(paths))
     spec = _with_defaults(spec, problems.parts, paths, listener)
     plan, keep = _plan(spec, Path(), problems), KeepMerged(spec.keep_merged)
     return dry_run_preview(
@@ -247,7 +247,7 @@ def _choose_problems(spec: RaftSpec | FullSpec, listener: Listener) -> _Problems
         parts = split(training_set.problems, spec.seed, dev=spec.dev_share, test=0.0)
         problems = _Problems((main_set, training_set), replace(parts, test=main_set.problems), train_prompts)
     parts = problems.parts
-    refuse_gaps((*parts.train, *parts.dev, *parts.test), "training")
+    reject_infilling_problems((*parts.train, *parts.dev, *parts.test), "training")
     refuse_overlap((*parts.train, *parts.dev), parts.test, is_one_set=train_prompts is None)
     refuse_overlap(parts.train, parts.dev, is_one_set=True)
     if isinstance(spec, FullSpec) and len(parts.test) < FEW_TEST_PROBLEMS:

@@ -29,7 +29,7 @@ from halo_forge.errors import TrainingError
 from halo_forge.judge.hosts import capacity
 from halo_forge.models.base import SamplingSettings
 from halo_forge.models.directories import resolve
-from halo_forge.models.gpu_advice import torch_on_cpu
+from halo_forge.models.gpu_advice import torch_on_cpu_warning
 from halo_forge.models.hub import fetch
 from halo_forge.models.prompt_tokenizer import PromptTokenizer
 from halo_forge.models.transformers import adapters
@@ -88,7 +88,7 @@ class LoraTrainer:
                 f"an answer has {longest} tokens with its prompt, and the model was made for {context}; leave it out"
             )
         self.device = choose_device()
-        if self.device == "cpu" and (warning := torch_on_cpu("training")) is not None:
+        if self.device == "cpu" and (warning := torch_on_cpu_warning("training")) is not None:
             report_progress(note=f"WARNING: {warning}")
         if job.processes > max(1, gpus := torch.cuda.device_count()):
             raise TrainingError(f"--train-gpus {job.processes}: torch finds {gpus}; give fewer, or leave it out")

@@ -68,7 +68,7 @@ def _looks_like_test(test: ast.FunctionDef) -> bool:
     return bool(test.decorator_list) or not test.args.args
 
 
-def shares_process(tests: str, code: str) -> str | None:
+def shared_state_reason(tests: str, code: str) -> str | None:
     """How the tests seem to change or observe the solution's process, such as "use patch"; ``None`` if they do not."""
     # Most tests that seed a random generator use it only for their own inputs.
     return next((f"use {name}" for name in _shared_state_uses(tests) if name != "seed" or "random" in code), None)

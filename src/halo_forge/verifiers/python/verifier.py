@@ -46,7 +46,7 @@ from halo_forge.verifiers.python.suites import (
     NEEDS_ONE_PROCESS,
     compile_suite,
     framework_of,
-    shares_process,
+    shared_state_reason,
     skip_asserts,
     suite_fields,
 )
@@ -141,7 +141,7 @@ class PythonVerifier:
         if problem.in_process or verdict.outcome not in MAY_NEED_ONE_PROCESS:
             return verdict
         # "missed" names something that the tests did which may not work across processes.
-        reason = shares_process(str(problem.tests), code) or report.get("missed")
+        reason = shared_state_reason(str(problem.tests), code) or report.get("missed")
         if reason and self._passes_in_process(problem, form, code, builder):
             raise JudgeError(
                 f'{NEEDS_ONE_PROCESS}, which {reason}; to judge it there, set "in_process": true '

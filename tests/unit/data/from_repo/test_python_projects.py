@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from halo_forge._util.masking import masked, secrets_among
+from halo_forge._util.masking import find_secrets, masked
 from halo_forge.data.from_repo import environments
 from halo_forge.data.from_repo.commits.missing_requirements import MissingPackages
 from halo_forge.data.from_repo.commits.python_runner import python_runner
@@ -97,7 +97,7 @@ def test_halo_forges_own_environment_and_a_tracked_one_are_never_taken(
 
 def test_only_values_that_may_be_secret_are_masked() -> None:
     variables = {"MODE": "test", "SETTINGS": "shop.settings", "API_KEY": "a&b7", "URL": 'db://me:"pw"@host'}
-    secrets = secrets_among(variables, [b'default("shop.settings")'])
+    secrets = find_secrets(variables, [b'default("shop.settings")'])
     shown = b'test shop.settings a&b7 a&amp;b7 db://me:\\"pw\\"@host'
     assert masked(shown, secrets) == b"test shop.settings ${API_KEY} ${API_KEY} ${URL}"
 

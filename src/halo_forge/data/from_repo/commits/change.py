@@ -11,7 +11,7 @@ from pathlib import PurePosixPath
 from halo_forge.problems.projects.commits import differing
 from halo_forge.tasks.commit import inline_tests
 from halo_forge.tasks.project import own_tests
-from halo_forge.tasks.project.command import encoded
+from halo_forge.tasks.project.command import encode_text
 from halo_forge.types.languages import NAMES, Language
 from halo_forge.types.project import Roles, Tree, comes_with_tests, is_test_file
 from halo_forge.verifiers.joining import braces
@@ -126,7 +126,7 @@ class Change:
         files = dict(self.tested.files)
         for edit in self.tests:
             if is_source(edit.path, self.roles) and edit.path in files:
-                source = inline_tests.removed(edit.path, text_of(self.before, edit.path))
+                source = inline_tests.without_tests(edit.path, text_of(self.before, edit.path))
                 files[edit.path] = f"{source.rstrip()}{edit.after}\n".encode(errors="surrogateescape")
         return replace(self, tested=Tree(files, self.tested.executable))
 
@@ -159,7 +159,7 @@ def text_of(tree: Tree, path: str) -> str:
 
 def with_texts(tree: Tree, texts: Mapping[str, str], deleted: Collection[str]) -> Tree:
     """The tree after writing `texts`, which are keyed by path, and removing the files `deleted`."""
-    files = {**tree.files, **{path: encoded(text) for path, text in texts.items()}}
+    files = {**tree.files, **{path: encode_text(text) for path, text in texts.items()}}
     return Tree({path: content for path, content in files.items() if path not in deleted}, tree.executable)
 
 

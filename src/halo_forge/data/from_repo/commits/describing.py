@@ -15,7 +15,7 @@ from halo_forge.errors import Cancelled, ModelError, quote
 from halo_forge.models.base import Engine, SamplingSettings
 from halo_forge.models.messages import Message, Prompt, Reply, Request, encodable
 from halo_forge.models.registry import EngineRequest, ModelSource, open_engine
-from halo_forge.runs.inputs import fetched
+from halo_forge.runs.inputs import download_model
 from halo_forge.types import Anomaly, FinishReason
 from halo_forge.types.events import Listener
 
@@ -49,7 +49,7 @@ class Describer:
 
     def __init__(self, source: ModelSource, listener: Listener, cancel: threading.Event) -> None:
         """Raises `ModelError` if the model cannot be used."""
-        engine = open_engine(EngineRequest(fetched(source, listener, cancel), _SETTINGS, _MAX_PROMPT_CHARS))
+        engine = open_engine(EngineRequest(download_model(source, listener, cancel), _SETTINGS, _MAX_PROMPT_CHARS))
         if not hasattr(engine, "reply"):
             engine.close()
             raise ModelError(f"--describe needs a chat model, and {source.name} is none; name a model or a server")

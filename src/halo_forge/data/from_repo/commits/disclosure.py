@@ -251,7 +251,7 @@ def _variant(change: Change, names: Set[str], spans: Mapping[str, list[Span]]) -
     edited = {edit.path for edit in change.source}
     for path in change.after.files:
         if path in edited or (is_source(path, change.roles) and language_of(path) in languages):
-            text = variant.get(path) or inline_tests.removed(path, text_of(change.after, path))
+            text = variant.get(path) or inline_tests.without_tests(path, text_of(change.after, path))
             if name_pattern.search(text):
                 variant[path] = name_pattern.sub(r"\g<0>Other", text)
     return variant

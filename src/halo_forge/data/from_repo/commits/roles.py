@@ -225,7 +225,7 @@ def _imported_modules(path: str, content: bytes) -> tuple[str, ...]:
     if language is Language.GO:
         return tuple(_GO_IMPORT.findall(text))
     if language is Language.RUST:
-        names = _RUST_MODULE.findall(inline_tests.removed(path, text))
+        names = _RUST_MODULE.findall(inline_tests.without_tests(path, text))
         return tuple(posixpath.join(parent, name) for name in names for parent in (directory, _import_path(path)))
     if language in (Language.C, Language.CPP):
         return tuple(posixpath.splitext(name)[0].lstrip("./") for name in _PATH_IMPORT.findall(text))

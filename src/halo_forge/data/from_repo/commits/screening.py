@@ -26,7 +26,7 @@ from halo_forge.tasks.commit import inline_tests
 from halo_forge.tasks.project import own_tests
 from halo_forge.tasks.project.applying import Patched
 from halo_forge.tasks.project.command import TestRun
-from halo_forge.tasks.project.expected import ExpectedTest, expected_from, results_of, undated
+from halo_forge.tasks.project.expected import ExpectedTest, expected_from, results_of, without_dates
 from halo_forge.tasks.project.reports import Status
 from halo_forge.tasks.project.verifier import project_of
 from halo_forge.types import LimitOverrides, Problem
@@ -282,10 +282,10 @@ def _align_names(run: TestRun, first: TestRun) -> TestRun:
         return run
     old_names: dict[str, list[str]] = {}
     for name in dict.fromkeys(test.name for test in first.tests if test.name not in current):
-        old_names.setdefault(undated(name), []).append(name)
+        old_names.setdefault(without_dates(name), []).append(name)
     tests = []
     for test in run.tests:
-        same_undated = [] if test.name in names else old_names.get(undated(test.name), [])
+        same_undated = [] if test.name in names else old_names.get(without_dates(test.name), [])
         tests.append(replace(test, name=same_undated.pop(0)) if same_undated else test)
     return replace(run, tests=tests)
 
@@ -294,7 +294,8 @@ def _usable_tests(project: Project, after: TestRun) -> list[ExpectedTest]:
     """The reported tests, except those defined inside the reference solution's source files, which an answer lacks."""
     created = [path for path in project.reference if project.text(path) is None]
     sources = {
-        path: text if path in created else inline_tests.removed(path, text) for path, text in project.reference.items()
+        path: text if path in created else inline_tests.without_tests(path, text)
+        for path, text in project.reference.items()
     }
     tests = own_tests.without_reference_tests(replace(project, reference=sources), after.tests)
     new_modules = {_rust_module(path) for path in created if path.endswith(".rs")}

@@ -15,7 +15,7 @@ from dataclasses import dataclass, replace
 from itertools import takewhile
 
 from halo_forge.data.from_repo.commits.runners import RUNNERS, Runner, in_directory
-from halo_forge.tasks.dependencies.installed.base import named
+from halo_forge.tasks.dependencies.installed.base import paths_named
 from halo_forge.types import JSONObject
 from halo_forge.types.project import Tree
 
@@ -109,7 +109,7 @@ class NpmPackage:
 def packages_in(tree: Tree) -> dict[str, NpmPackage]:
     """The packages of a tree, by directory."""
     packages = {}
-    for path in named(tree, "package.json"):
+    for path in paths_named(tree, "package.json"):
         with suppress(ValueError, TypeError):
             packages[posixpath.dirname(path)] = NpmPackage(posixpath.dirname(path), dict(json.loads(tree.files[path])))
     return packages

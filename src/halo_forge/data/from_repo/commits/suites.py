@@ -19,7 +19,7 @@ from halo_forge.data.from_repo.commits.change import Edit
 from halo_forge.data.from_repo.commits.runners import BUILD_DIRECTORY, RUNNERS, Runner, in_directory
 from halo_forge.data.from_repo.request import SetRequest
 from halo_forge.errors import UserError
-from halo_forge.tasks.dependencies.installed.base import named
+from halo_forge.tasks.dependencies.installed.base import paths_named
 from halo_forge.tasks.dependencies.installed.cmake import configured_build
 from halo_forge.types.languages import Language
 from halo_forge.types.project import Tree
@@ -166,7 +166,7 @@ def _runners_in(tree: Tree, runner: Runner) -> dict[str, Runner]:
         runners = {directory: scripts.runner_for(directory, packages) for directory in packages}
         return {directory: runner for directory, runner in runners.items() if runner is not None}
     if runner.manifest is not None and runner.has_packages:
-        return dict.fromkeys(map(posixpath.dirname, named(tree, runner.manifest)), runner)
+        return dict.fromkeys(map(posixpath.dirname, paths_named(tree, runner.manifest)), runner)
     return {runner.directory: runner} if runner.manifest is None or runner.manifest in tree.files else {}
 
 

@@ -1,4 +1,4 @@
-"""The server side of the chat APIs, for the bridge: the HTTP server through which an external agent uses the model.
+"""The server side of the chat APIs, for the bridge: the HTTP server through which another program uses the model.
 
 Each API's module parses a client's request and builds the reply; the bridge does the HTTP. A request is untrusted:
 `reading` limits its size, and reports whatever the model would not get. Texts are joined as llama-server joins them.

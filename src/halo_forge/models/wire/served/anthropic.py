@@ -10,7 +10,7 @@ from halo_forge.models.messages import Message, Reply, Tool, ToolCall
 from halo_forge.models.wire.anthropic import call_block
 from halo_forge.models.wire.served import base
 from halo_forge.models.wire.served.base import MODEL, ContextFull, Format, Incoming, ToolChoice
-from halo_forge.models.wire.served.reading import ContentPart, Fault, RequestObject, RequestReader, text_of
+from halo_forge.models.wire.served.reading import ContentPart, RequestError, RequestObject, RequestReader, text_of
 from halo_forge.types import FinishReason, JSONObject
 
 _SIGNATURE = "halo-forge"  # clients drop thinking that has no signature
@@ -82,16 +82,16 @@ class MessagesApi:
             request.stream,
         )
 
-    def whole(self, outcome: Reply | Fault) -> JSONObject:
-        if isinstance(outcome, Fault):
+    def whole(self, outcome: Reply | RequestError) -> JSONObject:
+        if isinstance(outcome, RequestError):
             return _error_body(outcome)
         return {**self._head, "content": list(_reply_blocks(outcome)), **_stop_info(outcome), "usage": _usage(outcome)}
 
     def waiting(self) -> bytes:
         return base.event_stream([*self._start_event(Reply(prompt_id="", index=0, text="")), {"type": "ping"}])
 
-    def last_events(self, outcome: Reply | Fault) -> bytes:
-        return base.event_stream([_error_body(outcome)] if isinstance(outcome, Fault) else self._events(outcome))
+    def last_events(self, outcome: Reply | RequestError) -> bytes:
+        return base.event_stream([_error_body(outcome)] if isinstance(outcome, RequestError) else self._events(outcome))
 
     def _start_event(self, reply: Reply) -> Iterator[JSONObject]:
         if not self._has_started:
@@ -168,7 +168,7 @@ def _usage(reply: Reply) -> JSONObject:
     }
 
 
-def _error_body(fault: Fault) -> JSONObject:
+def _error_body(fault: RequestError) -> JSONObject:
     message = str(fault)
     if isinstance(fault, ContextFull):
         message = f"prompt is too long: {fault.tokens} tokens > {fault.context} maximum"

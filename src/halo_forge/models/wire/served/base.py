@@ -9,7 +9,7 @@ from typing import Protocol
 
 from halo_forge.models.messages import Message, Reply, Role, Tool
 from halo_forge.models.wire.chat import REASONING_CONTENT
-from halo_forge.models.wire.served.reading import Fault, RequestObject, RequestReader, Unknown
+from halo_forge.models.wire.served.reading import RequestError, RequestObject, RequestReader, Unknown
 from halo_forge.types import JSONObject
 
 MODEL = "halo-forge"
@@ -17,7 +17,7 @@ MODEL = "halo-forge"
 _ROLES: dict[str, Role] = {"system": "system", "developer": "system", "user": "user", "assistant": "assistant"}
 
 
-class ContextFull(Fault):
+class ContextFull(RequestError):
     """The conversation is too long. Clients recognise that by each API's own error text, and may summarise it."""
 
     def __init__(self, tokens: int, context: int) -> None:
@@ -54,15 +54,15 @@ class ServedApi(Protocol):
     """Handles one request in one API. The methods for streams return the bytes of server-sent events."""
 
     def read(self, body: bytes) -> Incoming:
-        """Parse the request. Raises `Fault`, an HTTP error for the client, if it is not valid."""
+        """Parse the request. Raises `RequestError`, an HTTP error for the client, if it is not valid."""
 
-    def whole(self, outcome: Reply | Fault) -> JSONObject:
+    def whole(self, outcome: Reply | RequestError) -> JSONObject:
         """The body of a response that is not streamed."""
 
     def waiting(self) -> bytes:
         """Keep-alive events, while the model is still working. Some clients time out if they only get SSE comments."""
 
-    def last_events(self, outcome: Reply | Fault) -> bytes:
+    def last_events(self, outcome: Reply | RequestError) -> bytes:
         """The events that deliver the reply or the error, and end the stream."""
 
 
@@ -157,11 +157,11 @@ def with_one_system_message(messages: Iterable[Message]) -> tuple[Message, ...]:
         else:
             groups.append([replace(message, role="user") if groups else message])
     if all(group[0].role == "system" for group in groups):
-        raise Fault(400, "the request has no message of the user")
-    return tuple(map(joined, groups))
+        raise RequestError(400, "the request has no message of the user")
+    return tuple(map(join_messages, groups))
 
 
-def joined(messages: Sequence[Message]) -> Message:
+def join_messages(messages: Sequence[Message]) -> Message:
     """A copy of the first message, with the joined content of all messages."""
     return replace(messages[0], content="\n\n".join(message.content for message in messages if message.content))
 

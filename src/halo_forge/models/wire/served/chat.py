@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from halo_forge.models.messages import Message, Reply, ToolCall
 from halo_forge.models.wire.served import base
 from halo_forge.models.wire.served.base import MODEL, ContextFull, Format, Incoming, ToolChoice
-from halo_forge.models.wire.served.reading import ContentPart, Fault, RequestObject, RequestReader, text_of
+from halo_forge.models.wire.served.reading import ContentPart, RequestError, RequestObject, RequestReader, text_of
 from halo_forge.types import FinishReason, JSONObject
 
 
@@ -73,8 +73,8 @@ class ChatApi:
             request.stream,
         )
 
-    def whole(self, outcome: Reply | Fault) -> JSONObject:
-        if isinstance(outcome, Fault):
+    def whole(self, outcome: Reply | RequestError) -> JSONObject:
+        if isinstance(outcome, RequestError):
             return {"error": error_fields(outcome)}
         choice = {"index": 0, "message": _reply_message(outcome), "finish_reason": _finish_reason(outcome)}
         return {**self._head, "object": "chat.completion", "choices": [choice], "usage": _usage(outcome)}
@@ -82,8 +82,8 @@ class ChatApi:
     def waiting(self) -> bytes:
         return base.event_stream([self._chunk({})])
 
-    def last_events(self, outcome: Reply | Fault) -> bytes:
-        if isinstance(outcome, Fault):
+    def last_events(self, outcome: Reply | RequestError) -> bytes:
+        if isinstance(outcome, RequestError):
             return base.event_stream([self.whole(outcome)])
         return base.event_stream(self._chunks(outcome)) + b"data: [DONE]\n\n"
 
@@ -135,7 +135,7 @@ def _usage(reply: Reply) -> JSONObject:
     }
 
 
-def error_fields(fault: Fault) -> JSONObject:
+def error_fields(fault: RequestError) -> JSONObject:
     """The error object of OpenAI's APIs."""
     if not isinstance(fault, ContextFull):
         return {"message": str(fault), "type": "invalid_request_error", "param": None, "code": "invalid_request"}

@@ -16,7 +16,7 @@ from typing import Any, ClassVar, NamedTuple, TypeVar
 
 import msgspec
 
-from halo_forge._util.json_size import count_values, is_deeper
+from halo_forge._util.json_size import count_values, exceeds_depth
 from halo_forge.errors import quote
 from halo_forge.models.messages import encodable
 from halo_forge.types import JSONObject
@@ -57,7 +57,7 @@ _SURROGATE = re.compile(rb"\\u[dD][89a-fA-F]")  # a JSON escape such as \ud83d
 _RequestObjectT = TypeVar("_RequestObjectT", bound="RequestObject")
 
 
-class Fault(Exception):
+class RequestError(Exception):
     """An error that is sent to the client with this HTTP status, instead of a reply."""
 
     def __init__(self, status: int, message: str) -> None:
@@ -114,7 +114,7 @@ def text_of(content: str | Sequence[ContentPart] | None, separator: str = "\n") 
 
 
 class RequestReader:
-    """Reads one request. Its methods raise `Fault` if the request is not valid, or is past a limit.
+    """Reads one request. Its methods raise `RequestError` if the request is not valid, or is past a limit.
 
     Attributes:
         values: how many JSON values it has read.
@@ -139,7 +139,7 @@ class RequestReader:
         try:
             return msgspec.convert(self._filter_known(self._parse_json(body), shape), shape)
         except ValueError as error:
-            raise Fault(400, f"the request is not valid: {error}") from None
+            raise RequestError(400, f"the request is not valid: {error}") from None
 
     def arguments(self, raw: str | JSONObject | None) -> JSONObject:
         """The arguments of an earlier call, which may be JSON text. Any other text becomes the only argument."""
@@ -154,13 +154,13 @@ class RequestReader:
     def _parse_json(self, text: bytes) -> Any:
         self.values += count_values(text, MAX_VALUES)
         if self.values > MAX_VALUES:
-            raise Fault(413, f"a request may have {MAX_VALUES:,} JSON values at most")
-        too_deep = Fault(400, f"the request is nested more than {MAX_DEPTH} levels deep")
+            raise RequestError(413, f"a request may have {MAX_VALUES:,} JSON values at most")
+        too_deep = RequestError(400, f"the request is nested more than {MAX_DEPTH} levels deep")
         try:
             value = _decode_json(text)
         except RecursionError:
             raise too_deep from None
-        if is_deeper(value, MAX_DEPTH):
+        if exceeds_depth(value, MAX_DEPTH):
             raise too_deep
         return value
 

@@ -16,7 +16,7 @@ from halo_forge.models.wire.responses import call_item
 from halo_forge.models.wire.served import base
 from halo_forge.models.wire.served.base import MODEL, Format, Incoming, ToolChoice, full_name
 from halo_forge.models.wire.served.chat import error_fields
-from halo_forge.models.wire.served.reading import ContentPart, Fault, RequestObject, RequestReader, text_of
+from halo_forge.models.wire.served.reading import ContentPart, RequestError, RequestObject, RequestReader, text_of
 from halo_forge.types import FinishReason, JSONObject
 
 _INPUT = "input"
@@ -90,7 +90,9 @@ class ResponsesApi:
         reader = RequestReader()
         request = reader.request(body, _Request)
         if request.previous_response_id:
-            raise Fault(400, "no response is stored; send the whole conversation instead of previous_response_id")
+            raise RequestError(
+                400, "no response is stored; send the whole conversation instead of previous_response_id"
+            )
         items = [_Item(role="user", content=request.input)] if isinstance(request.input, str) else request.input
         self._add_tools([*request.tools, *(tool for item in items for tool in item.tools)], None)
         turns = (item for item in items if item.type != "additional_tools")
@@ -111,8 +113,8 @@ class ResponsesApi:
             else:
                 self._tools[full_name(namespace, tool.name)] = (namespace, tool)
 
-    def whole(self, outcome: Reply | Fault) -> JSONObject:
-        if isinstance(outcome, Fault):
+    def whole(self, outcome: Reply | RequestError) -> JSONObject:
+        if isinstance(outcome, RequestError):
             return {"error": error_fields(outcome)}
         response = {**self._response("completed"), "output": list(self._items(outcome)), "usage": _usage(outcome)}
         if outcome.finish_reason is FinishReason.LENGTH:
@@ -122,8 +124,8 @@ class ResponsesApi:
     def waiting(self) -> bytes:
         return self._stream([{"type": "response.in_progress", "response": self._response("in_progress")}])
 
-    def last_events(self, outcome: Reply | Fault) -> bytes:
-        if isinstance(outcome, Fault):
+    def last_events(self, outcome: Reply | RequestError) -> bytes:
+        if isinstance(outcome, RequestError):
             # The event "error" may have any code, but the official client knows only a few for a failed response.
             error = error_fields(outcome)
             failed = {**self._response("failed"), "error": {**error, "code": "invalid_prompt"}}

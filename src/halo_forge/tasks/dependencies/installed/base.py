@@ -78,7 +78,7 @@ class Ecosystem:
 def declared_names(tree: Tree, manifest: str, parse_name: Callable[[bytes], str]) -> list[str]:
     """The package names in a tree's manifests, except in examples. `parse_name` may raise if there is no name."""
     names = set()
-    for path in named(tree, manifest):
+    for path in paths_named(tree, manifest):
         if "examples" in path.split("/"):  # an example is often named after the dependency that it shows
             continue
         with suppress(ValueError, LookupError, TypeError, SyntaxError):
@@ -86,7 +86,7 @@ def declared_names(tree: Tree, manifest: str, parse_name: Callable[[bytes], str]
     return sorted(names)
 
 
-def named(tree: Tree, *names: str) -> list[str]:
+def paths_named(tree: Tree, *names: str) -> list[str]:
     """The paths of the files that have one of these names, apart from tests' data and vendored packages."""
     return [path for path in tree.files if path.rpartition("/")[2] in names and _SKIPPED.isdisjoint(path.split("/"))]
 

@@ -19,7 +19,7 @@ from halo_forge.tasks.dependencies.installed.base import (
     Prebuild,
     declared_names,
     glob_in,
-    named,
+    paths_named,
     read_texts,
 )
 from halo_forge.types.project import Tree
@@ -79,7 +79,7 @@ def _registry_settings(home: Path) -> Iterator[str]:
 
 def _prebuild_cargo(tree: Tree) -> Prebuild:
     stubs = {path: "fn main() {}\n" for path in tree.files if path.endswith(".rs")}
-    return Prebuild("prebuild_cargo", stubs | read_texts(tree, named(tree, "Cargo.toml", "Cargo.lock")))
+    return Prebuild("prebuild_cargo", stubs | read_texts(tree, paths_named(tree, "Cargo.toml", "Cargo.lock")))
 
 
 ECOSYSTEM = Ecosystem("Cargo.toml", _own_names, _locate_cargo, _cargo_packages, _prebuild_cargo)

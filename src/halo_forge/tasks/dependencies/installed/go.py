@@ -16,7 +16,7 @@ from halo_forge.tasks.dependencies.installed.base import (
     Prebuild,
     declared_names,
     glob_in,
-    named,
+    paths_named,
     read_texts,
 )
 from halo_forge.types.project import Tree
@@ -62,7 +62,9 @@ def _prebuild_go(tree: Tree) -> Prebuild:
     imports = b"\n".join(statement for content in sources for statement in _GO_IMPORTS.findall(content))
     imported_packages = {name.decode() for name in _GO_PACKAGE.findall(imports)} - {"C"}  # "C" is cgo, not a package
     external_packages = sorted(name for name in imported_packages if not f"{name}/".startswith(own_prefixes))
-    return Prebuild(shlex.join(["prebuild_go", *external_packages]), read_texts(tree, named(tree, *_GO_MANIFESTS)))
+    return Prebuild(
+        shlex.join(["prebuild_go", *external_packages]), read_texts(tree, paths_named(tree, *_GO_MANIFESTS))
+    )
 
 
 ECOSYSTEM = Ecosystem("go.mod", _own_names, _locate_go, _go_packages, _prebuild_go)

@@ -13,7 +13,7 @@ from halo_forge.tasks.dependencies.installed.base import (
     Packages,
     declared_names,
     glob_in,
-    named,
+    paths_named,
     tool_prefixes,
 )
 from halo_forge.types.project import Tree
@@ -28,7 +28,7 @@ def _own_names(tree: Tree) -> list[str]:
 
 
 def _locate_node(repository: Path, tree: Tree) -> Iterator[Path]:
-    for manifest in named(tree, "package.json"):
+    for manifest in paths_named(tree, "package.json"):
         directory = (repository / manifest).with_name("node_modules")
         if directory.is_dir() and Path(os.path.realpath(directory.parent)).is_relative_to(repository):
             yield directory

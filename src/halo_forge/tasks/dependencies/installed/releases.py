@@ -12,7 +12,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from halo_forge._util.text import without_spaces
-from halo_forge.tasks.dependencies.installed.base import named, version_numbers
+from halo_forge.tasks.dependencies.installed.base import paths_named, version_numbers
 from halo_forge.types.project import Project, Tree
 
 _MANIFESTS = ("package.json", "Cargo.toml")
@@ -46,7 +46,7 @@ def _name_and_version(manifest: str, content: bytes) -> tuple[str, str]:
 
 
 def _declared_versions(tree: Tree, manifest: str, name: str) -> Iterator[list[int]]:
-    for path in named(tree, manifest):
+    for path in paths_named(tree, manifest):
         with suppress(ValueError, LookupError, TypeError):
             declared_name, version = _name_and_version(manifest, tree.files[path])
             if declared_name == name and "workspace" in version:  # a crate with `version.workspace = true`
