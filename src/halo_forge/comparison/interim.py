@@ -41,7 +41,7 @@ class Conclusion(StrEnum):
     UNDECIDED = "undecided"
 
 
-Finding = Conclusion  # the released name
+Finding = Conclusion  # alias for the name in earlier releases
 
 
 @dataclass(frozen=True, slots=True)

@@ -124,14 +124,14 @@ class SamplingSettings:
         """Whether the run uses the first revision of the prompts, which is that of halo-forge 1.0."""
         return self.prompt_revision == FIRST_PROMPT_REVISION
 
-    has_first_prompts = uses_prompt_revision_1  # the released name
+    has_first_prompts = uses_prompt_revision_1  # alias for the name in earlier releases
 
     def treats_prompt_as_code(self, problem: Problem) -> bool:
         """Whether the model gets the problem's prompt as code to complete, and not as a request in prose."""
         needs_explicit_mark = self.uses_prompt_revision_1 or self.protocol is not None
         return problem.prompt_is_code if needs_explicit_mark else problem.prompt_starts_program
 
-    takes_for_code = treats_prompt_as_code  # the released name
+    takes_for_code = treats_prompt_as_code  # alias for the name in earlier releases
 
     @property
     def max_total_tokens(self) -> int:

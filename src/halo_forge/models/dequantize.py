@@ -37,9 +37,10 @@ _log = logging.getLogger(__name__)
 _CACHE_VERSION = 1  # part of the cache key; increment it when this module's output changes
 _PACKAGES = ("torch", "transformers")
 _END_TOKEN_KEYS = ("eos_token_id", "eot_token_id", "eom_token_id")
+# llama.cpp also stops at these tokens, even if the file does not declare them as end tokens.
 _END_TOKEN_TEXTS = frozenset(
     ("<|endoftext|>", "<|end_of_text|>", "<|im_end|>", "<|eot_id|>", "<|eom_id|>", "<end_of_turn>", "</s>")
-)  # llama.cpp also stops at these tokens, even if the file does not declare them as end tokens
+)
 
 
 def dequantize_gguf(gguf: Path) -> Path:

@@ -162,7 +162,7 @@ class Prompt:
         """The `program_end`, if it applies. A completion ends at its stop sequences instead."""
         return self.program_end if style is PromptStyle.CHAT else None
 
-    ending = program_end_for  # the released name
+    ending = program_end_for  # alias for the name in earlier releases
 
     def shared_start(self, text: str | None = None) -> str:
         """The prefix of `text` (by default the completion prompt) that comes before `own_part`; it may be empty."""

@@ -36,7 +36,7 @@ class StoredAnswer:
     outline: EpisodeOutline | None = None
 
 
-Answer = StoredAnswer  # the released name
+Answer = StoredAnswer  # alias for the name in earlier releases
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,7 +61,7 @@ class ResultEvidence:
         return self.problems
 
 
-Evidence = ResultEvidence  # the released name
+Evidence = ResultEvidence  # alias for the name in earlier releases
 
 
 _MAX_ANSWER_CHARS = 64_000  # longer answers are truncated to this many characters

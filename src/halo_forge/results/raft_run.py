@@ -136,7 +136,7 @@ class PairedDifference:
     verdict: str
 
 
-Difference = PairedDifference  # the released name
+Difference = PairedDifference  # alias for the name in earlier releases
 
 
 @dataclass(frozen=True, slots=True)

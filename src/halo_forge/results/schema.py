@@ -501,7 +501,7 @@ class Result(_ResultModel):
         tries = self.setting("tries")
         return tries if type(tries) is int and 1 <= tries <= MAX_TRIES else 1
 
-    most_tries = max_tries  # the released name
+    most_tries = max_tries  # alias for the name in earlier releases
 
     @property
     def feedback(self) -> Feedback:
@@ -528,14 +528,14 @@ class Result(_ResultModel):
         """The number of missing samples, summed over the first and all later tries."""
         return self.missing + sum(later.missing for later in self.later_tries.values())
 
-    all_missing = total_missing  # the released name
+    all_missing = total_missing  # alias for the name in earlier releases
 
     @property
     def total_unscored(self) -> int:
         """The number of samples that could not be judged, summed over the first and all later tries."""
         return self.unscored + sum(later.unscored for later in self.later_tries.values())
 
-    all_unscored = total_unscored  # the released name
+    all_unscored = total_unscored  # alias for the name in earlier releases
 
     @property
     def energy_wh(self) -> float | None:

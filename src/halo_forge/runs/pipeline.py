@@ -73,9 +73,8 @@ class Pipeline:
     _stop: threading.Event = field(default_factory=threading.Event, init=False)
     _error: BaseException | None = field(default=None, init=False)
     _lock: threading.Lock = field(default_factory=threading.Lock, init=False)
-    _program_locks: WeakValueDictionary[str, threading.Lock] = field(
-        default_factory=WeakValueDictionary, init=False
-    )  # one lock per program digest; an entry disappears when no thread uses it
+    # One lock per program digest. An entry disappears when no thread uses it.
+    _program_locks: WeakValueDictionary[str, threading.Lock] = field(default_factory=WeakValueDictionary, init=False)
 
     def run(self, backlog: Iterable[GeneratedSample], generate: Callable[[], Iterator[Sample]] | None = None) -> None:
         """Judge `backlog` and everything that `generate` yields. Returns when all samples are judged.

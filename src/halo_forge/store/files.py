@@ -85,7 +85,7 @@ class RunFiles:
             if os.path.lexists(path) and not path.is_file():
                 raise StoreError(f"{path} is not a regular file; choose another --output")
 
-    refuse_other_kinds = require_regular_files  # the released name
+    refuse_other_kinds = require_regular_files  # alias for the name in earlier releases
 
 
 @contextmanager

@@ -99,7 +99,7 @@ class StoredProgress:
                 self.session = session + 1
 
 
-Progress = StoredProgress  # the former name, kept for compatibility
+Progress = StoredProgress  # alias for the name in earlier releases
 
 
 def resume(files: RunFiles, on_verdict: OnVerdict) -> StoredProgress:

@@ -135,7 +135,7 @@ class TrainingCandidate:
     history: tuple[Turn, ...] = ()
 
 
-Candidate = TrainingCandidate  # an alias for the name in earlier releases
+Candidate = TrainingCandidate  # alias for the name in earlier releases
 
 
 ProgramOf = Callable[[TrainingCandidate], str | None]
@@ -157,7 +157,7 @@ class TrainingSelection:
         return dict(sorted(Counter(candidate.sample.problem_id for candidate in self.kept).items()))
 
 
-Selection = TrainingSelection  # an alias for the name in earlier releases
+Selection = TrainingSelection  # alias for the name in earlier releases
 
 
 class DuplicateFilter:

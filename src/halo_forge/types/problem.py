@@ -319,7 +319,7 @@ class Problem:
         # The suffix starts with the body's last line break, so that an answer need not end with one.
         return "\n".join([*lines[:index], ""]), "\n".join(["", *lines[index + 1 :]])
 
-    around_body = split_around_body  # the released name
+    around_body = split_around_body  # alias for the name in earlier releases
 
     def given_code(self, form: SampleForm) -> str | None:
         """The start of the program that the problem gives to an answer of this form; ``None`` if there is none."""

@@ -16,7 +16,7 @@ from halo_forge.verifiers.python.shipped import executor
 
 SIGKILL = 9
 SIGXCPU = 24
-_MAX_DETAIL_CHARS = 4000  # characters
+_MAX_DETAIL_CHARS = 4000
 _COMPILE_FILE_MB, _COMPILE_TMP_MB = 256, 512
 _COMPILE_PROCESSES = 512  # compilers written in Go start a thread for each file that is slow to read
 _SIGNAL_NAMES = {

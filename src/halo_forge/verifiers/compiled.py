@@ -96,15 +96,15 @@ class CompiledVerifier:
     def _self_test(self, spec: CompiledLanguage) -> None:
         problem = Problem(id="self-test", prompt="", language=spec.language, cases=(Case("", "ready\n"),))
         try:
-            builder = self.verify(problem, Sample("self-test", 0, spec.self_test, SampleForm.COMPLETION))
+            verdict = self.verify(problem, Sample("self-test", 0, spec.self_test, SampleForm.COMPLETION))
         except JudgeError as error:
             raise ToolchainError(f"{spec.compiler} does not work in the sandbox: {error}") from error
-        if not builder.passed:
+        if not verdict.passed:
             flags = self.context.compile_flags
             cause = (
                 f"install it with: {spec.tools[0].install}" if flags is None else f"--compile-flags {' '.join(flags)}"
             )
-            reason = next(iter(builder.detail.splitlines()), "")
+            reason = next(iter(verdict.detail.splitlines()), "")
             raise ToolchainError(f"{spec.compiler} fails on a small correct program: {reason} ({cause})")
 
     def verify(self, problem: Problem, sample: Sample) -> Verdict:

@@ -20,7 +20,7 @@ from halo_forge.types.languages import NAMES, Language
 
 MAX_LINES = 50_000
 MAX_BLOCKS = 1000
-_MAX_LABEL_CHARS = 500  # characters
+_MAX_LABEL_CHARS = 500
 _MAX_INFO_WORDS = 4  # how many words after an opening fence are searched for a file name
 _MAX_DIFF_START_LINES = 5  # a diff's header must be within the first lines of its block
 _DIFF_TAGS = ("diff", "patch", "udiff")

@@ -27,7 +27,7 @@ _NAMES_FILE_PART = re.compile(
     r"|unchanged|(?:same )?as before)\b"
 )
 _SAYS_UNCHANGED = re.compile(r"(?i)\.\.\.|…|\b(?:unchanged|the same|as before|omitted|here)\b")
-_MAX_NOTE_CHARS = 120  # characters
+_MAX_NOTE_CHARS = 120
 
 
 def omission_comment(text: str, current: str) -> str | None:

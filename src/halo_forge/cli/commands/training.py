@@ -180,9 +180,8 @@ class RaftOptions(
         int | None,
         Option(metavar="N", help="Tries for each sample. Repaired answers are learned too.", show_default="1"),
     ] = None
-    feedback: Annotated[Literal["errors", "full"] | None, Option(hidden=True)] = (
-        None  # only to explain why "full" fails
-    )
+    # This option exists only so that "full" gets an error that says why training refuses it.
+    feedback: Annotated[Literal["errors", "full"] | None, Option(hidden=True)] = None
     seed: Seed = None
     output: Annotated[str | None, options.output_option("DIR", _RUN_DIRECTORY, "models/raft")] = None
 

@@ -29,7 +29,7 @@ from halo_forge.runs.spec import JudgingSettings
 from halo_forge.types import Outcome
 
 _LINE_EVERY_S = 10.0
-_MAX_EXAMPLE_CHARS = 120  # characters
+_MAX_EXAMPLE_CHARS = 120
 _FINDING_TITLES = {
     AuditFinding.NOT_JUDGED: "could not be judged",
     AuditFinding.NO_TESTS: "no tests",

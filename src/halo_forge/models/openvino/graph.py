@@ -38,7 +38,7 @@ class PrefilledBlocks:
     table: list[int]
 
 
-Prompt = PrefilledBlocks  # alias for compatibility with earlier releases
+Prompt = PrefilledBlocks  # alias for the name in earlier releases
 
 
 class Graph:
@@ -176,7 +176,7 @@ class PagedSlots:
         return torch.from_numpy(logits[:active_rows])
 
 
-Slots = PagedSlots  # alias for compatibility with earlier releases
+Slots = PagedSlots  # alias for the name in earlier releases
 
 
 def _make_paged(model: Any, layers: list[Layer]) -> None:

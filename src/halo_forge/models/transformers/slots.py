@@ -71,7 +71,7 @@ class PrefilledCache:
         )
 
 
-Prompt = PrefilledCache  # alias for compatibility with earlier releases
+Prompt = PrefilledCache  # alias for the name in earlier releases
 
 
 def cache_argument(model: Any) -> str:
@@ -182,7 +182,7 @@ class TorchSlots:
         return mask.masked_fill_(~visible, torch.finfo(dtype).min)[:, None, None, :]
 
 
-Slots = TorchSlots  # alias for compatibility with earlier releases
+Slots = TorchSlots  # alias for the name in earlier releases
 
 
 class _StepView:

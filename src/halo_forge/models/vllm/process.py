@@ -36,9 +36,8 @@ from halo_forge.errors import ModelError
 from halo_forge.models.request_pool import JOIN_TIMEOUT_S
 from halo_forge.types import JSONObject
 
-EXIT_GRACE_S = (
-    3  # time to exit, so that vLLM's processes can free their shared memory (/dev/shm), which would outlive them
-)
+# The time in which vLLM's processes can free their shared memory (/dev/shm), which would outlive them.
+EXIT_GRACE_S = 3
 _LOG_TAIL_BYTES = 200_000  # bytes at the end of the log that are searched for errors
 _ERROR = re.compile(r"(?:^|\s)(?:[\w.]*\.)?((?:\w+Error|\w*Exception): .+)$")  # "torch.OutOfMemoryError: CUDA out of …"
 # Errors that only refer to another error in the log.

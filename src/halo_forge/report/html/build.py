@@ -220,9 +220,8 @@ def _caveats(comparison: Comparison) -> Iterator[CaveatLine]:
         yield CaveatLine(Severity.FAULT, "FORCED: these results are not comparable.")
         yield from (CaveatLine(Severity.FAULT, reason) for reason in comparison.forced)
     caveats = caveats_besides_running(comparison, [row.result for row in comparison.rows])
-    yield from named_caveat_lines(
-        (name, caveat) for name, caveat in caveats if not ending_of(caveat)
-    )  # see `endings_section`
+    # The caveats about endings are shown by `endings_section` instead.
+    yield from named_caveat_lines((name, caveat) for name, caveat in caveats if not ending_of(caveat))
     for result in (row.result for row in comparison.rows):
         if result.setting("sandbox", "tier") == "unsafe":
             yield no_sandbox_line(result.name)

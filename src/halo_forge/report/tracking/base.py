@@ -42,4 +42,4 @@ class TrackerRecord:
     folder: str
 
 
-Record = TrackerRecord  # the released name
+Record = TrackerRecord  # alias for the name in earlier releases

@@ -220,9 +220,8 @@ class EpisodeController:
             context = self._rules.context or tokens - 1
             return ContextFull(max(tokens, context + 1), context)
         if not turn.is_main:
-            return RequestError(
-                HTTPStatus.BAD_REQUEST, "the model's server refuses this request"
-            )  # its text may quote a key
+            # The server's own message is not passed on, because it may quote an API key.
+            return RequestError(HTTPStatus.BAD_REQUEST, "the model's server refuses this request")
         self.refusal = reply.refusal
         self._outcome = Ending.REFUSED
         return None

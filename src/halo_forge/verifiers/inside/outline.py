@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from typing import Any
 
 FUNCTIONS = (ast.FunctionDef, ast.AsyncFunctionDef)
-_MAX_SUMMARY_CHARS = 300  # characters
+_MAX_SUMMARY_CHARS = 300
 
 
 def outline(source: str) -> dict[str, Any]:

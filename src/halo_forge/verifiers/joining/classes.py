@@ -20,7 +20,7 @@ _BLOCK_HEADER = re.compile(r".*\b(?:class|interface|enum|record|struct|namespace
 # A template for `str.format`. It matches a definition and not a call, because a body has to follow the parameters.
 _FUNCTION_TEMPLATE = r"(?<![\w.]){name}\s*\([^;{{}}]*\)[^;{{}}()]*(?:\{{|=>)"
 _ACCESS_MODIFIER = re.compile(r"\b(?:public|internal)\b")
-_MAX_HEADER_CHARS = 1000  # characters
+_MAX_HEADER_CHARS = 1000
 _COMMENT = re.compile(r"//[^\n]*|/\*.*?\*/", re.S)
 
 
