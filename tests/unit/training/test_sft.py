@@ -13,7 +13,7 @@ from halo_forge.models.directories import model_directory
 from halo_forge.training import done_marker
 from halo_forge.training.sft import (
     SftPaths,
-    _check_data,
+    _refuse_to_overwrite_data,
     _check_output_directory,
     _lock_folder,
     _refuse_other_settings,
@@ -143,9 +143,9 @@ def test_the_model_that_is_trained_is_never_where_the_new_one_goes(tmp_path: Pat
 
 
 def test_data_that_would_be_replaced(tmp_path: Path) -> None:
-    _check_data(str(tmp_path / "answers.jsonl"), SftPaths(tmp_path))
+    _refuse_to_overwrite_data(str(tmp_path / "answers.jsonl"), SftPaths(tmp_path))
     with pytest.raises(StoreError, match="would replace"):
-        _check_data(str(tmp_path / "examples.jsonl"), SftPaths(tmp_path))
+        _refuse_to_overwrite_data(str(tmp_path / "examples.jsonl"), SftPaths(tmp_path))
 
 
 @pytest.mark.parametrize("name", ["plan.json", "cycle.json", "config.json", "adapter_config.json"])
