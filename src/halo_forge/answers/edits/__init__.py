@@ -54,7 +54,7 @@ def _apply(problem: Problem, before: Files, text: str, form: SampleForm) -> File
     try:
         if form is SampleForm.SOLUTION:
             changes = _changes_to_apply(problem, without_special_tokens(answer, problem.language), editor)
-        else:
+        else:  # the sample is plain code, for the only editable file
             changes = [WholeFile(None, text)] if text.strip() else []
         if not changes:
             return Refusal(Outcome.NO_CODE, "no code in the answer")
@@ -65,25 +65,31 @@ def _apply(problem: Problem, before: Files, text: str, form: SampleForm) -> File
 
 
 def _changes_to_apply(problem: Problem, answer: str, editor: _Editor) -> list[Change]:
-    """Select the changes to apply. A block without a clear file name counts only if no other changes that file."""
+    """All edits and all blocks that are labelled with a path, plus those unlabelled blocks that are whole files."""
     changes = find_changes(answer, editor.is_editable_name, problem.language)
     unlabelled_blocks = [change for change in changes if isinstance(change, WholeFile) and change.is_guess]
-    named = [change for change in changes if not (isinstance(change, WholeFile) and change.is_guess)]
-    if edits := [change for change in named if not isinstance(change, WholeFile)]:
-        return [*_whole_files_among_edits(unlabelled_blocks, edits, editor), *named]
-    written = {editor.resolve(change.name) for change in named if change.name is not None}
-    if editor.only_file in written:
-        return named
-    if editor.only_file is not None and not any(editor.is_editable_name(str(change.name)) for change in named):
-        if named and not unlabelled_blocks:
-            return named
+    explicit = [change for change in changes if not (isinstance(change, WholeFile) and change.is_guess)]
+    if edits := [change for change in explicit if not isinstance(change, WholeFile)]:
+        return [*_whole_files_among_edits(unlabelled_blocks, edits, editor), *explicit]
+
+    labelled_paths = {editor.resolve(change.name) for change in explicit if change.name is not None}
+    if editor.only_file in labelled_paths:  # then the unlabelled blocks are examples or excerpts
+        return explicit
+    if editor.only_file is not None and not any(editor.is_editable_name(str(change.name)) for change in explicit):
+        if explicit and not unlabelled_blocks:  # every block is labelled as some other file
+            return explicit
+        # Find the file's new text as for a single program. Its first function or class serves as the entry point.
         first_definition = recaps.DEFINITION.search(editor.text(editor.only_file) or "")
         code = extract_code(answer, problem.language, first_definition[1] if first_definition else None)
-        return named if code is None else [*named, WholeFile(None, code.rstrip("\n") + "\n")]
+        return explicit if code is None else [*explicit, WholeFile(None, code.rstrip("\n") + "\n")]
+
+    # Several files can be edited. One that only the prose names ("Now change util.py:") gets its longest block.
     by_length = sorted(unlabelled_blocks, key=lambda change: len(change.text))
     longest_by_path = {editor.resolve(change.name): change for change in by_length if change.name is not None}
-    for_other_files = [change for path, change in longest_by_path.items() if path not in written]
-    return [*named, *for_other_files] or [*unlabelled_blocks]
+    named_in_prose = [change for path, change in longest_by_path.items() if path not in labelled_paths]
+    if explicit or named_in_prose:
+        return [*explicit, *named_in_prose]
+    return [*unlabelled_blocks]  # none has a name, so `_Editor.apply` will raise an error that asks for one
 
 
 def _whole_files_among_edits(unlabelled_blocks: list[WholeFile], edits: list[Edit], editor: _Editor) -> list[WholeFile]:
@@ -131,14 +137,15 @@ class _Editor:
         return self._project.is_editable(path) and (is_known or _FILE_NAME.search(name) is not None)
 
     def resolve(self, name: str) -> str:
-        """The path that a name stands for; the name itself if that is not clear."""
+        """The path that a name stands for, such as ``src/a.py`` for ``a.py``; the name itself if that is not clear."""
         name = name.replace("\\", "/").removeprefix("./")
         if name in self._paths or not is_inside(name) or self._project.is_editable(name):
             return name
         same_name = self._paths_by_basename.get(name.rpartition("/")[2], ())
         matches = [path for path in same_name if path.endswith(f"/{name}") or name.endswith(f"/{path}")]
         siblings = {posixpath.join(posixpath.dirname(pattern), name) for pattern in self._project.editable}
-        matches = matches or [path for path in siblings if "*" not in path and self._project.is_editable(path)]
+        if not matches:  # it may be a new file, in the directory of a pattern such as src/*.py
+            matches = [path for path in siblings if "*" not in path and self._project.is_editable(path)]
         return matches[0] if len(matches) == 1 else name
 
     def apply(self, changes: list[Change]) -> None:
@@ -156,7 +163,7 @@ class _Editor:
                 continue
             try:
                 if not isinstance(change, WholeFile):
-                    self._edit(path, change, remaining[_search_key(change)])
+                    self._edit(path, change, max_matches=remaining[_search_key(change)])
                 elif self._replace(path, change.text):
                     errors_by_path.pop(path, None)  # the whole file supersedes earlier failed edits
             except BadEdit as error:
@@ -187,7 +194,7 @@ class _Editor:
         if path in self._originals and recaps.is_excerpt(text, self._originals[path], current):
             return False
         if (diff := read_headerless_diff(text)) is not None and _can_apply(current, diff):
-            self._edit(path, diff, repeats=1)
+            self._edit(path, diff, max_matches=1)
             return False
         if recaps.is_fragment(text, current):
             raise BadEdit("the block is only a part of the file; write the whole file, or edits")
@@ -197,36 +204,41 @@ class _Editor:
         self._written_whole.add(path)
         return True
 
-    def _edit(self, path: str, edit: Edit, repeats: int) -> None:
+    def _edit(self, path: str, edit: Edit, max_matches: int) -> None:
+        """Apply an edit, unless it is a recap. Its old lines may occur `max_matches` times; see `apply_replacement`."""
         current = self.text(path)
-        if self._is_recap(path, edit) or self._repeats_insertion(path, edit):
-            return
+        if self._is_recap_of_whole_file(path, edit) or self._is_recap_of_insertion(path, edit):
+            return  # these recaps might apply a second time, so they must not be tried
         try:
-            self._write(path, _apply_edit(current or "", edit, repeats))
+            self._write(path, _apply_edit(current or "", edit, max_matches))
             self._applied.append((path, edit))
         except BadEdit:
             if current is None:
                 raise BadEdit("there is no such file to edit") from None
-            is_repeated = path in self._originals and recaps.is_recap(edit, self._originals[path], current)
-            if not (is_repeated or (path in self._written_whole and recaps.adds_nothing(edit, current))):
-                raise
+            if path in self._originals and recaps.is_recap(edit, self._originals[path], current):
+                return  # its old lines are gone because the answer has already made this change
+            if path in self._written_whole and recaps.has_added_lines(current, edit):
+                return  # an inexact recap of the whole file that the answer has written
+            raise
 
-    def _is_recap(self, path: str, edit: Edit) -> bool:
+    def _is_recap_of_whole_file(self, path: str, edit: Edit) -> bool:
         return path in self._written_whole and recaps.is_recap(edit, self._originals[path], self.files[path])
 
-    def _repeats_insertion(self, path: str, edit: Edit) -> bool:
+    def _is_recap_of_insertion(self, path: str, edit: Edit) -> bool:
         if isinstance(edit, Patch) and not any(hunk.old for hunk in edit.hunks):
             return (path, edit) in self._applied  # without context, only line numbers identify an insertion
-        return path in self._originals and recaps.repeats_insertion(edit, self._originals[path], self.files[path])
+        return path in self._originals and recaps.is_recap_of_insertion(edit, self._originals[path], self.files[path])
 
     def _path_of(self, change: Change, previous: str | None) -> str:
+        """The file to change. An edit without a name goes where it fits, preferably to the `previous` change's file."""
         if change.name is not None:
             return self.resolve(change.name)
         if self.only_file is not None:
             return self.only_file
         if not isinstance(change, WholeFile):
-            if recapped_paths := [path for path in sorted(self._written_whole) if self._is_recap(path, change)]:
-                return recapped_paths[0]
+            for path in sorted(self._written_whole):
+                if self._is_recap_of_whole_file(path, change):
+                    return path
             matching = [path for path in self._editable if _can_apply(self.text(path) or "", change)]
             if previous is not None and (previous in matching or not matching):
                 return previous
@@ -237,29 +249,28 @@ class _Editor:
         )
 
     def _write(self, path: str, text: str) -> None:
-        if path not in self._paths and any(
-            f"{path}/".startswith(f"{p}/") or p.startswith(f"{path}/") for p in self._paths
-        ):
+        is_new = path not in self._paths
+        if is_new and any(path.startswith(f"{other}/") or other.startswith(f"{path}/") for other in self._paths):
             raise BadEdit("it can't be created, because a file and a directory would have the same name")
         self._originals.setdefault(path, self.text(path) or "")
         self.files[path] = text
         self._paths.add(path)
 
 
-def _apply_edit(text: str, edit: Edit, repeats: int) -> str:
+def _apply_edit(text: str, edit: Edit, max_matches: int) -> str:
     if isinstance(edit, Patch):
         return apply_patch(text, edit)
     if not "".join(_search_key(edit)).strip():  # an empty SEARCH appends, unless it holds the whole new file
         replacement_only = apply_replacement("", edit)
         if recaps.DEFINITION.search(text) and recaps.is_complete(replacement_only, text):
             return replacement_only
-    return apply_replacement(text, edit, repeats)
+    return apply_replacement(text, edit, max_matches)
 
 
 def _can_apply(text: str, edit: Edit) -> bool:
     """Whether the lines that an edit searches for occur in a text, once or more often."""
     try:
-        _apply_edit(text, edit, repeats=len(text))
+        _apply_edit(text, edit, max_matches=len(text))  # no limit: a text has no more matches than characters
     except BadEdit:
         return False
     return True

@@ -186,8 +186,8 @@ def read_diff(lines: Sequence[str], name: str | None) -> list[Patch]:
 
 def _without_undone_deletions(patches: list[Patch]) -> list[Patch]:
     """Drop each "Delete File" that an "Add File" follows, because that is how a whole file is replaced."""
-    last = {patch.name: patch for patch in patches}
-    return [patch for patch in patches if not (patch.unsupported == "deletes" and last[patch.name].creates)]
+    last_by_name = {patch.name: patch for patch in patches}
+    return [patch for patch in patches if not (patch.unsupported == "deletes" and last_by_name[patch.name].creates)]
 
 
 class _DiffReader:
@@ -255,7 +255,7 @@ class _DiffReader:
         if any(line.startswith(("+", "-")) for line in self._lines):
             self._hunks.append(_parse_hunk(self._headers, self._lines, is_at_end=is_at_end))
             self._headers = []
-        else:  # a hunk without changes only locates the next hunk
+        else:  # a hunk without changes only locates the next hunk, so its first line becomes a heading of that one
             self._headers = [f"@@ {line.strip()}" for line in self._lines if line.strip()][:1]
         self._lines = []
 
@@ -278,8 +278,8 @@ def _parse_hunk(headers: Sequence[str], raw: list[str], *, is_at_end: bool) -> H
         lines=tuple(lines),
         start=start,
         headings=tuple(heading for heading in headings if heading.strip(". ")),
-        is_at_end=is_at_end or bool(without_newline - {"+"}),
-        final_newline=(without_newline == {"-"}) if without_newline else None,
+        is_at_end=is_at_end or bool(without_newline & {" ", "-"}),  # a marked old line is the file's last one
+        final_newline=(without_newline == {"-"}) if without_newline else None,  # true if only the old file lacked it
     )
 
 

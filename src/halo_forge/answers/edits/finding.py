@@ -49,13 +49,9 @@ IsEditable = Callable[[str], bool]
 
 
 def find_changes(answer: str, is_editable: IsEditable, language: Language) -> list[Change]:
-    """The changes in an answer without its thinking, in their order.
+    """The changes in an answer without its thinking, in their order. `language` is that of blocks that name none.
 
-    Args:
-        language: the default for a block that names neither a language nor a file.
-
-    Raises:
-        BadEdit: a search-and-replace block is not complete, or the answer is past a limit.
+    Raises `BadEdit` if a search-and-replace block is not complete, or the answer is past a limit.
     """
     lines = answer.split("\n", MAX_LINES)
     fenced_blocks = len(find_fences(answer)) // 2
@@ -121,7 +117,7 @@ class _Scanner:
         body = lines_of(dedent(text, opening_indent(fence) or ""))
         self._next_line = bisect_left(self._offsets, extent.after)
 
-        is_unclosed = extent.end == extent.after < len(self._answer)
+        is_unclosed = extent.end == extent.after < len(self._answer)  # the next block starts without a closing fence
         if is_unclosed and len(body) > 1 and self._is_editable(_label_path(body[-1], self._is_editable) or ""):
             self._next_line -= 1  # its last line names the next block
             return body[:-1]
@@ -201,13 +197,11 @@ def _language_of(name: str | None, tag: str, default: Language) -> Language | No
 def _changes_in_block(
     body: list[str], tag: str, name: str | None, mentioned: str | None, in_heading: str | None, is_editable: IsEditable
 ) -> Iterator[Change]:
-    """The changes in the `body` of a fenced block.
+    """The changes in the `body` of a fenced block. `name` is the path on the fence, or alone on the line above it.
 
-    Args:
-        name: the file that the fence or the line above it gives as a label.
-        mentioned, in_heading: weaker hints, from the sentence and from the heading above the block.
+    `mentioned` and `in_heading` are weaker hints, from the sentence and from the heading above the block.
     """
-    is_diff_file = name is not None and name.endswith((".diff", ".patch")) and is_editable(name)
+    is_diff_file = name is not None and name.endswith((".diff", ".patch")) and is_editable(name)  # written, not applied
     if any(map(SEARCH.fullmatch, body)):
         yield from _replacements(body, name or mentioned, is_editable)
     elif not is_diff_file and (start := _start_of_diff(body)) is not None:
@@ -215,13 +209,13 @@ def _changes_in_block(
         is_here_document = start > 0 and "<<" in body[start - 1]  # then more shell commands may follow
         end = end_of_diff(body, start) if is_here_document else len(body)
         yield from read_diff(body[start:end], path_above or name or mentioned)
-    elif not is_diff_file and tag in _DIFF_TAGS:
+    elif not is_diff_file and tag in _DIFF_TAGS:  # a ```diff block without headers
         path_above = _label_path(body[0], is_editable) if body and is_editable(body[0]) else None
         yield from read_diff(body[1:] if path_above else body, path_above or name or mentioned)
     elif len(body) == 1 and name is None and _label_path(body[0], is_editable):
         return  # only the label of the next block
     elif body and (first_line_path := _label_path(body[0], is_editable)) and is_editable(first_line_path):
-        yield from _split_labelled_files(body, is_editable)
+        yield from _split_labelled_files(body, is_editable)  # the block starts with a path, such as "// src/a.c"
     elif name is not None:
         yield WholeFile(name, joined(body))
     elif tag.lower() not in _NON_FILE_TAGS:

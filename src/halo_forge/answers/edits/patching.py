@@ -71,7 +71,8 @@ class _PatchedFile:
 
     def add(self, hunk: Hunk, places: list[int], repeats: int) -> None:
         """Record the change of one hunk. `repeats` counts the hunks, from this one on, with the same old lines."""
-        at = self._last_place = self._locate(hunk, places, repeats) if hunk.old else self._place_without_context(hunk)
+        at = self._locate(hunk, places, repeats) if hunk.old else self._place_without_context(hunk)
+        self._last_place = at
         added = iter(self._file.reindented(at, hunk.old, [line[1:] for line in hunk.lines if line[0] == "+"]))
         for line in hunk.lines:
             if line[0] == "+":
@@ -91,19 +92,19 @@ class _PatchedFile:
         raise BadEdit(f"it is not clear where these lines of a diff go; add lines around them:\n{joined(hunk.new)}")
 
     def _locate(self, hunk: Hunk, places: list[int], repeats: int) -> int:
-        """Choose among the `places` at which a hunk's old lines occur."""
+        """Choose among the `places` at which a hunk's old lines occur. A hint that would leave none is ignored."""
         if not places:
             raise BadEdit(f"the file does not have these lines of a diff:\n{joined(hunk.old)}")
-        count, last = len(places), len(self._file.lines) - len(hunk.old)
-        if count == 1 or (hunk.is_at_end and places[-1] == last):
+        count = len(places)
+        if count == 1 or (hunk.is_at_end and places[-1] + len(hunk.old) == len(self._file.lines)):
             return places[-1]
         for heading in hunk.headings[-_MAX_HEADINGS:]:
             section = self._sections(heading)
             places = [at for at in places if at in section] or places
         if hunk.start is not None and hunk.start in places:
             return hunk.start
-        places = [at for at in places if at > self._last_place] or places
-        if len(places) <= repeats:
+        places = [at for at in places if at > self._last_place] or places  # hunks usually come in the file's order
+        if len(places) <= repeats:  # each place has a hunk of its own
             return places[0]
         if (start := hunk.start) is not None:
             nearest, second, *_ = sorted(places, key=lambda at: abs(at - start))
@@ -132,6 +133,6 @@ def _sections(lines: Sequence[str], heading: str) -> set[int]:
             if _DEFINITION.match(code) and len(indent_of(line)) <= depth:
                 depth = None
         if code.startswith(heading) and not (heading[-1].isalnum() and code[len(heading) :][:1].isidentifier()):
-            section_indexes.add(index)
+            section_indexes.add(index)  # the heading "def f" matches "def f(x):", but not "def foo(x):"
             depth = len(indent_of(line)) if depth is None else min(depth, len(indent_of(line)))
     return section_indexes

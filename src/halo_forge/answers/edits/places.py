@@ -49,10 +49,7 @@ class SearchableLines:
     def reindented(self, at: int, quoted: Sequence[str], new: Sequence[str]) -> list[str]:
         """An edit's new lines, with their indentation corrected to fit the file.
 
-        The correction is the one that turns the edit's quoted lines into the file's lines at index `at`.
-
-        Raises:
-            BadEdit: there is no such correction.
+        The correction turns the quoted lines into the file's lines at index `at`. Raises `BadEdit` if none does.
         """
         pairs = self._indents(at, quoted)
         if all(in_edit == in_file for in_edit, in_file in pairs):
@@ -84,6 +81,7 @@ def _new_indent(line: str, correct: _Reindent) -> str | None:
 
 
 def _find(text: str, quoted: Sequence[str]) -> Iterator[int]:
+    """The line index of each match. `text` starts with a newline, so that its first line can match like any other."""
     needle, position, line_index = f"\n{joined(quoted)}", 0, 0
     at = text.find(needle) if quoted else -1
     while at >= 0:

@@ -46,7 +46,7 @@ def is_complete(text: str, current: str) -> bool:
     if not current_lines:
         return True
     if omission_comment(text, current) or SearchableLines(current_lines).exact_places(lines):
-        return False
+        return False  # it omits code, or only quotes the file
     has_first_line = current_lines[0] in lines
     if names := _definitions(current):
         starts_with_definition = DEFINITION.match(current_lines[0]) is not None  # whose signature may have changed
@@ -104,7 +104,7 @@ def is_recap(edit: Edit, before: str, after: str) -> bool:
     return True
 
 
-def repeats_insertion(edit: Edit, before: str, after: str) -> bool:
+def is_recap_of_insertion(edit: Edit, before: str, after: str) -> bool:
     """Whether an edit only adds lines next to a unique place, and an earlier edit has added them there already.
 
     Unlike other edits, such an insertion would still apply a second time.
@@ -136,8 +136,8 @@ def dropped_definitions(text: str, current: str) -> list[str]:
     return sorted(_definitions(current) - _definitions(text))
 
 
-def adds_nothing(edit: Edit, current: str) -> bool:
-    """Whether a file already has all lines that an edit adds. Such an edit is only a recap of a change."""
+def has_added_lines(current: str, edit: Edit) -> bool:
+    """Whether an edit adds lines, and the file already has all of them, at any place."""
     added = {line for old, new in _old_and_new_code(edit, current) for line in set(new) - set(old)}
     return bool(added) and added <= set(_code_lines(current))
 

@@ -27,17 +27,18 @@ def read_replacement(lines: Sequence[str], start: int, name: str | None) -> tupl
     dividers = [at for at in range(first, end) if _DIVIDER.fullmatch(lines[at].removeprefix(indent))]
     if not dividers:
         raise BadEdit(f"a SEARCH block has no line {_USUAL_DIVIDER}")
-    matching_divider = "=" * sum(map(lines[start].count, "<-"))  # as long as the opening mark
+    matching_divider = "=" * (lines[start].count("<") + lines[start].count("-"))  # as long as the opening mark
     dividers = [at for at in dividers if lines[at].strip() in (matching_divider, _USUAL_DIVIDER)] or dividers
     # Models also end a block with a second divider, in place of the last line or before it.
     end_dividers = [at for at in dividers[1:] if not _is_underline(lines[at], lines[at - 1])]
     after = end + 1
-    if end == len(lines) or not _REPLACE.fullmatch(lines[end]):
+    has_replace_line = end < len(lines) and _REPLACE.fullmatch(lines[end])
+    if not has_replace_line:
         if not end_dividers:
             raise BadEdit("a SEARCH block has no line >>>>>>> REPLACE")
         end, after = end_dividers[0], end_dividers[0] + 1
     elif end_dividers == dividers[1:] == [end - 1] and not _is_underline(lines[dividers[0]], lines[dividers[0] - 1]):
-        end -= 1
+        end -= 1  # drop a needless second divider right above the REPLACE line
     divider_offsets = [at - first for at in dividers if at < end]
     return Replacement(name, tuple(lines[first:end]), tuple(divider_offsets[:_MAX_DIVIDERS])), after
 
@@ -58,15 +59,11 @@ def sides(block: Replacement, file: SearchableLines) -> tuple[list[str], list[st
     return list(block.lines[:divider]), list(block.lines[divider + 1 :])
 
 
-def apply_replacement(text: str, block: Replacement, repeats: int = 1) -> str:
+def apply_replacement(text: str, block: Replacement, max_matches: int = 1) -> str:
     """The text after the replacement. With nothing to search, the new lines are appended.
 
-    Args:
-        repeats: how many blocks, from this one on, search for these lines. If there are at least as many blocks as
-            matches, this block takes the first match.
-
-    Raises:
-        BadEdit: the lines are not there, or it is not clear which place is meant.
+    The first match is replaced. Raises `BadEdit` if there is none, or if there are more than `max_matches`. That is
+    the number of blocks, from this one on, that search for these lines: two equal blocks may replace two matches.
     """
     lines = lines_of(text)
     file = SearchableLines(lines)
@@ -78,7 +75,7 @@ def apply_replacement(text: str, block: Replacement, repeats: int = 1) -> str:
         places = file.places(search)
     if not places:
         return _replace_within_lines(joined(lines), search, new)
-    if len(places) > repeats:
+    if len(places) > max_matches:
         raise BadEdit(
             f"these lines of a SEARCH block occur {len(places)} times; add lines around them:\n{joined(search)}"
         )

@@ -142,6 +142,7 @@ def program_digest(problem: Problem, sample: Sample) -> str | None:
     program = extract_program(adapted_problem, sample)
     if isinstance(program, Refusal):
         return None
-    answer = "" if problem.custom is None and adapted_problem is problem else sample.text
+    whole_answer_matters = problem.custom is not None or adapted_problem is not problem
+    answer = sample.text if whole_answer_matters else ""
     text = f"{sample.form} {len(problem.id)} {len(program)} {problem.id}{program}{answer}{''.join(left_out)}"
     return hashlib.sha256(text.encode("utf-8", "surrogatepass")).hexdigest()[:32]

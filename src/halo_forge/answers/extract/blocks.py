@@ -76,7 +76,7 @@ def parse_blocks(text: str, language: Language) -> tuple[list[Block], str]:
     fences = find_fences(text)
     blocks: list[Block] = []
     outside: list[str] = []
-    position = i = 0
+    position = i = 0  # the offset of the text that is not read yet, and the index of the next fence
     outer_fence = ""  # the long fence around an answer that is shown as markdown, with fences of its own
     code_start = _first_code_line(text, language)
     if code_start is not None and (not fences or code_start < fences[0].start()):  # code comes before any fence
@@ -93,7 +93,7 @@ def parse_blocks(text: str, language: Language) -> tuple[list[Block], str]:
         fence = fences[i]
         i += 1
         margin = opening_indent(fence)
-        if margin is None or fence["mark"] == outer_fence:
+        if margin is None or fence["mark"] == outer_fence:  # it opens no block of code
             continue
         tag, first_line = _read_info(fence, language)
         if tag in _MARKDOWN and len(fence["mark"]) > 3:
@@ -120,17 +120,17 @@ def find_fences(text: str) -> list[Fence]:
 def read_block(text: str, fences: list[Fence], i: int, language: Language | None) -> BlockExtent:
     """The extent of the block that fence ``i - 1`` opens. Without a language, the block is a document or data."""
     end = _closing_fence(text, fences, i, language)
-    if language is not None and (inline := _fence_after_code(text, fences, i, end, language)) is not None:
-        return BlockExtent(fences[inline].start("mark"), fences[inline].end(), inline + 1)
-    if end is None:
+    if language is not None and _closes_after_code(text, fences, i, end, language):  # return x```
+        return BlockExtent(end=fences[i].start("mark"), after=fences[i].end(), next_fence=i + 1)
+    if end is None:  # the block takes the rest of the text
         start, mark = fences[i - 1].end(), fences[i - 1]["mark"]
         body = text[start:].rstrip()
         closed = body.endswith((mark[:3], "\n``"))  # at the end of a line of code, or too short
         content_end = start + len(body.rstrip(mark[0])) if closed else len(text)
-        return BlockExtent(content_end, len(text), len(fences), closed)
+        return BlockExtent(end=content_end, after=len(text), next_fence=len(fences), closed=closed)
     if _has_known_tag(fences[end]):  # it opens the next block
-        return BlockExtent(fences[end].start(), fences[end].start(), end)
-    return BlockExtent(fences[end].start(), fences[end].end(), end + 1)
+        return BlockExtent(end=fences[end].start(), after=fences[end].start(), next_fence=end)
+    return BlockExtent(end=fences[end].start(), after=fences[end].end(), next_fence=end + 1)
 
 
 def labels(text: str) -> list[Language]:
@@ -169,7 +169,8 @@ def _read_info(fence: Fence, language: Language) -> tuple[str | None, str]:
     tag = _tag(info)
     rest = info.partition(" ")[2]
     known = NAMES.get(tag) or (tag if tag in TEXT_TAGS else None)
-    return known, rest if code_pattern.match(rest) or rest.endswith(fence["mark"]) else ""
+    has_code = code_pattern.match(rest) or rest.endswith(fence["mark"])  # ```python print(1)```
+    return known, rest if has_code else ""
 
 
 def opening_indent(fence: Fence) -> str | None:
@@ -179,8 +180,8 @@ def opening_indent(fence: Fence) -> str | None:
     if _LIST_ITEM.fullmatch(fence["prefix"]):
         return " " * len(fence["prefix"])
     # "Here it is: ```cpp" at the end of a line of prose opens a block, "put it between ```cpp and ```" does not.
-    words = len(fence["info"].split())
-    opens = (words == 1 and _has_known_tag(fence)) or (words == 0 and fence["prefix"].rstrip().endswith(":"))
+    word_count = len(fence["info"].split())
+    opens = (word_count == 1 and _has_known_tag(fence)) or (word_count == 0 and fence["prefix"].rstrip().endswith(":"))
     return "" if opens else None
 
 
@@ -206,7 +207,9 @@ def _closing_fence(text: str, fences: list[Fence], i: int, language: Language | 
 
     mark = fences[i - 1]["mark"]
     end = closed_by(mark)
-    return closed_by(mark[:3]) if len(mark) > 3 and (end is None or _has_known_tag(fences[end])) else end
+    if len(mark) > 3 and (end is None or _has_known_tag(fences[end])):  # a tagged fence opens the next block
+        return closed_by(mark[:3])
+    return end
 
 
 def _end_of_document(fences: list[Fence], i: int, mark: str) -> int | None:
@@ -220,14 +223,14 @@ def _end_of_document(fences: list[Fence], i: int, mark: str) -> int | None:
         if is_inline or not fence["mark"].startswith(nested_fences[-1] if nested_fences else mark):
             continue
         if nested_fences and (not fence["info"].strip() or _is_only_text(fence, margin)):
-            nested_fences.pop()
+            nested_fences.pop()  # it closes an inner block
         elif fence["info"].strip() or _opens_nested_block(fences, k):
             nested_fences.append(fence["mark"])
             has_nested_blocks = True
         elif not (has_nested_blocks and _document_continues(fences, k, margin)):
             return k
         elif _indent(fence) <= margin and k + 2 < len(fences) and not fences[k + 2]["info"].strip():
-            nested_fences.append(fence["mark"])
+            nested_fences.append(fence["mark"])  # the next fence can close this block, and a further one the document
     return None
 
 
@@ -236,9 +239,9 @@ def _indent(fence: Fence) -> int:
 
 
 def _document_continues(fences: list[Fence], k: int, margin: int) -> bool:
-    """Whether the untagged fence `k` is still inside the document, judging by the next fence, which opens no block.
+    """Whether the untagged fence `k` is still inside the document, so that closing it there would truncate it.
 
-    Closing the document at fence `k` would then silently truncate it.
+    If `k` closed the document, the next fence would have to open a block. So `k` is inside if that one seems not to.
     """
     if k + 1 == len(fences):
         return False
@@ -260,21 +263,22 @@ def _opens_nested_block(fences: list[Fence], k: int) -> bool:
     return text.endswith(("\n\n", ":\n"), 0, start) and text[end + 1] != "\n"
 
 
-def _fence_after_code(text: str, fences: list[Fence], i: int, end: int | None, language: Language) -> int | None:
-    """Check whether code fence number `i` ends a line of code and closes its block. Returns `i` if so, else None.
-
-    Such a fence counts only if no fence on a line of its own closes the block.
-    """
-    if i >= len(fences) or i == end or (end is not None and not _has_known_tag(fences[end])):
-        return None
+def _closes_after_code(text: str, fences: list[Fence], i: int, end: int | None, language: Language) -> bool:
+    """Whether fence `i` closes its block at the end of a line of code. `end` is the result of `_closing_fence`."""
+    is_closed_on_own_line = end is not None and not _has_known_tag(fences[end])
+    if i >= len(fences) or i == end or is_closed_on_own_line:
+        return False
     fence = fences[i]
     if fence["mark"] != fences[i - 1]["mark"] or fence["info"].strip() or not fence["prefix"].strip():
-        return None
-    return None if literal_at(text, fences[i - 1].end(), fence.start("mark"), language) else i
+        return False
+    return literal_at(text, fences[i - 1].end(), fence.start("mark"), language) is None
 
 
 def _end_of_block(text: str, fences: list[Fence], i: int, start: int, language: Language, mark: str) -> int | None:
-    """The index of the fence that ends the code from ``start`` on. Fences in strings and comments do not count."""
+    """The index of the first fence, from `i` on, that starts its line with `mark` and is not in a string or comment.
+
+    The code begins at the offset `start`. `mark` is empty if no fence has opened it, so that any fence ends it.
+    """
     margin = _indent(fences[i - 1]) if mark else 0
     while i < len(fences):
         after_literal = None
@@ -298,17 +302,17 @@ def _skip_literal(
     opening = open_literal(text, start, fences[i].start(), language)
     if opening is None:
         return None
-    paired = True
+    are_paired = True
     are_all_text = True
     for k in range(i, min(i + _MAX_FENCES_IN_LITERAL, len(fences))):
         if fences[k]["mark"][0] == "`":
-            paired = not paired
+            are_paired = not are_paired
             are_all_text = are_all_text and _is_only_text(fences[k], margin)
-            if paired and fences[k]["info"].strip() and not are_all_text:
+            if are_paired and fences[k]["info"].strip() and not are_all_text:
                 return None
         stop = fences[k + 1].start() if k + 1 < len(fences) else len(text)
         if end := end_of_literal(opening, language, fences[k].end(), stop):
-            return (end, k + 1) if paired or are_all_text else None
+            return (end, k + 1) if are_paired or are_all_text else None
     return None
 
 
@@ -352,7 +356,7 @@ def unfenced_blocks(text: str, language: Language) -> list[Block]:
     blocks = []
     for prose in PROSE[syntax].finditer(text, block_start):
         if prose.start() < scanned_to or text.startswith("\\\n", max(0, prose.start() - 2)):
-            continue
+            continue  # it is inside a literal, or continues a line that ends with a backslash
         if opening := open_literal(text, scanned_to, prose.start(), language):
             scanned_to = end_of_literal(opening, language, prose.start(), len(text)) or len(text)
         else:

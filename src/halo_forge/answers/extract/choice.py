@@ -85,7 +85,8 @@ def choose(blocks: list[Block], expected: ExpectedProgram, worst: Fit) -> str | 
     language = expected.language
     entry_point = expected.entry_point and expected.entry_point.replace("()", "")
     ranked = [Code(block.code, language, _fit(block, language), closed=block.closed) for block in blocks]
-    codes = [code for code in ranked if code.rank <= Fit.PLAUSIBLE] or [code for code in ranked if code.rank <= worst]
+    plausible = [code for code in ranked if code.rank <= Fit.PLAUSIBLE]
+    codes = plausible or [code for code in ranked if code.rank <= worst]
     if len(codes) <= 1:
         return codes[0].text if codes else None
 
@@ -103,7 +104,7 @@ def choose(blocks: list[Block], expected: ExpectedProgram, worst: Fit) -> str | 
     best_rank = min(codes[i].rank for i in candidate_indices)
     last_first = [i for i in reversed(candidate_indices) if codes[i].rank == best_rank]
     name = entry_point.rpartition(".")[2] if entry_point else None
-    for chosen in last_first[:_MAX_CANDIDATES]:
+    for chosen in last_first[:_MAX_CANDIDATES]:  # take the last complete block, or else the last block
         if not _is_incomplete(codes[chosen], name or codes[chosen].last_defined(tested_names), codes[:chosen]):
             break
     else:
@@ -205,10 +206,11 @@ def _is_auxiliary(code: Code) -> bool:
 def _is_incomplete(code: Code, name: str | None, earlier: list[Code]) -> bool:
     """Whether a block lacks code: the body of function `name`, its end, or parts that it omits on purpose."""
     if code.masked.count("{") > code.masked.count("}"):
-        is_cut = not code.closed or code.lines[-1][0].isspace()
+        is_cut = not code.closed or code.lines[-1][0].isspace()  # it ends with an indented line, inside the braces
     else:  # without braces, an unclosed fence is the only sign
         is_cut = not code.closed and code.language.info.syntax is not Syntax.BRACES
-    if is_cut or _OMISSION.search(code.text) or not (code.is_script or "{" in code.masked):
+    has_no_body = not code.is_script and "{" not in code.masked  # such as a prototype alone
+    if is_cut or _OMISSION.search(code.text) or has_no_body:
         return True
     if name and re.search(_EMPTY_FUNCTION.format(re.escape(name)), code.masked):
         return True
@@ -218,7 +220,8 @@ def _is_incomplete(code: Code, name: str | None, earlier: list[Code]) -> bool:
 def _add_dependencies(code: Code, earlier: list[Code], tested_names: frozenset[str]) -> str:
     """The code, preceded by the parts of earlier blocks that it or the tests use and that it does not define."""
     available = set(code.provided)
-    words, missing = code.words | tested_names, code.undefined | (tested_names - available)
+    words = code.words | tested_names  # all that the code mentions, even in a string
+    missing = code.undefined | (tested_names - available)  # only what it uses and does not define
     texts = [code.text]
     for block in reversed(earlier):
         if PSEUDO_CODE[code.language.info.syntax].search(block.masked):
@@ -272,12 +275,13 @@ def _apply_updates(code: Code, later: list[Code]) -> Code:
     old_parts = {part.name: part for part in parts if part.name and counts[part.name] == 1}
     for update in updates:
         if any(part.name in counts and not part.can_replace(old_parts.get(part.name)) for part in update if part.name):
-            continue
+            continue  # it redefines a name with other parameters, or one that the code has twice
         new_text = ""  # a new version, after the imports and helpers that it needs
         for part in update:
             new_text += part.text
             if part.name in old_parts:
                 replaced_part = old_parts[part.name]
-                replaced_part.text = new_text.rstrip("\n") + replaced_part.text[len(replaced_part.text.rstrip("\n")) :]
+                trailing_newlines = replaced_part.text[len(replaced_part.text.rstrip("\n")) :]
+                replaced_part.text = new_text.rstrip("\n") + trailing_newlines
                 new_text = ""
     return Code("".join(part.text for part in parts), code.language)

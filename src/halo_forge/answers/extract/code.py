@@ -49,6 +49,8 @@ _USED = re.compile(rf"{_NOT_A_MEMBER}[A-Za-z_]\w*+(?![ \t]*=[^=])")  # also skip
 # In languages with typed declarations not all variables are found, so only calls and types count as used.
 _USED_TYPED = re.compile(rf"{_NOT_A_MEMBER}(?:[A-Z]\w*+|[a-z_]\w*+(?=[ \t]*\())")
 _BUILT_IN = frozenset(dir(builtins))
+# An #include line imports this name. All code counts as using it, so the #include lines of earlier blocks are needed.
+INCLUDE = "include"
 _RELATIVE_IMPORT = re.compile(r"[^\n;]*?(?:from|require\(|import\(?)[ \t]*['\"]\.")  # from "./stack"
 # a line that is not indented, and starts with no closing bracket or {
 _PART_START = re.compile(r"^(?=[^\s)\]}{])", re.M)
@@ -109,7 +111,7 @@ class Code:
 
     @property
     def imported(self) -> set[str]:
-        """The names that the code imports. An ``#include`` line adds the name "include"."""
+        """The names that the code imports. An ``#include`` line adds the name `INCLUDE`."""
         return self._defined_and_imported[1]
 
     @cached_property
@@ -120,11 +122,8 @@ class Code:
 
     @cached_property
     def words(self) -> set[str]:
-        """The set of all words in the code, including its comments and strings.
-
-        The word "include" is always added, so that the #include lines of earlier blocks count as needed.
-        """
-        return {*_WORD.findall(self.text), "include"}
+        """The set of all words in the code, including its comments and strings, plus `INCLUDE`."""
+        return {*_WORD.findall(self.text), INCLUDE}
 
     @cached_property
     def bound(self) -> set[str]:
@@ -135,7 +134,7 @@ class Code:
     @cached_property
     def undefined(self) -> set[str]:
         """The names that the code uses but does not define, including those of the language, such as keywords."""
-        used = {*(_USED if self.is_script else _USED_TYPED).findall(self.masked), "include"}
+        used = {*(_USED if self.is_script else _USED_TYPED).findall(self.masked), INCLUDE}
         if self.language is Language.PYTHON:  # an earlier block may have had a variable called sum
             used -= {name for name in used & _BUILT_IN if f"{name}(" in self.masked}
         return used - self.bound - self.provided
@@ -150,7 +149,7 @@ class Code:
     @cached_property
     def reads(self) -> bool:
         """Whether the code reads standard input, and does not replace that input with an example."""
-        if self.language is Language.BASH:  # nearly every command may read
+        if self.language is Language.BASH:  # nearly every command may read, so rule out only generators of input
             return "RANDOM" not in self.masked or "read" in self.masked
         opens_stdin = "/dev/stdin" in self.text or "://stdin" in self.text
         return (opens_stdin or READS.search(self.masked) is not None) and not REPLACES_INPUT.search(self.masked)
@@ -174,11 +173,12 @@ class Code:
         position = self._unindented.find(excerpt._unindented) if excerpt.lines else -1
         if position < 0:
             return False
-        first = self._unindented.count("\n", 0, position)
-        indentation = _indentation(self.lines[first])
-        next_lines = self.lines[first + len(excerpt.lines) :][:1]
-        cut = any(_indentation(line) > indentation or line.lstrip()[0] in ")]}" for line in next_lines)
-        return cut or indentation > _indentation(excerpt.lines[0])
+        first_line = self._unindented.count("\n", 0, position)
+        indentation = _indentation(self.lines[first_line])
+        next_lines = self.lines[first_line + len(excerpt.lines) :][:1]
+        ends_early = any(_indentation(line) > indentation or line.lstrip()[0] in ")]}" for line in next_lines)
+        was_dedented = indentation > _indentation(excerpt.lines[0])
+        return ends_early or was_dedented
 
     def can_replace(self, other: Code | None) -> bool:
         """Whether this function has as many parameters as `other`, an older function of the same name."""

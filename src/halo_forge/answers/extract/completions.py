@@ -16,7 +16,7 @@ from collections import defaultdict
 from dataclasses import replace
 from itertools import islice
 
-from halo_forge.answers.extract.code import Code
+from halo_forge.answers.extract.code import INCLUDE, Code
 from halo_forge.answers.extract.literals import open_literal, without_literals
 from halo_forge.types import Problem, Sample, SampleForm, thinking
 from halo_forge.types.languages import Language
@@ -125,7 +125,7 @@ def _statements(code: str) -> list[Code]:
 def _provided_names(statement: Code, variables: set[str], entry_point: str | None) -> set[str]:
     """The names that a statement defines, or whose values it may change, such as ``memo`` in ``memo[0] = 1``."""
     if _IMPORT.match(statement.masked):
-        return statement.words - {"from", "import", "as", "include"}  # `Code.words` always contains "include"
+        return statement.words - {"from", "import", "as", INCLUDE}
     is_compound = _COMPOUND.match(statement.masked) is not None
     if statement.name is not None and not is_compound:
         return statement.defined
@@ -150,7 +150,8 @@ def is_chat_answer(text: str) -> bool:
     before, after = text[: fence.start()], text[fence.end() :]
     if not before.strip():
         return bool(after.strip())
-    return _SENTENCE.match(before) is not None and (after[:1].isalpha() or _FENCE in after)
+    opens_block = after[:1].isalpha() or _FENCE in after  # it has a tag such as "python", or another fence follows
+    return _SENTENCE.match(before) is not None and opens_block
 
 
 def reclassify_completion(problem: Problem, sample: Sample) -> Sample:
@@ -169,8 +170,8 @@ def reclassify_completion(problem: Problem, sample: Sample) -> Sample:
     masked = without_literals(sample.text, problem.language)
     if not _redefines_function(masked, name):
         return sample
-    unclosed = masked.count("{") - masked.count("}") if str(problem.tests).lstrip().startswith("}") else 0
-    return replace(sample, text=sample.text + "\n}" * unclosed, form=SampleForm.SOLUTION)
+    missing_braces = masked.count("{") - masked.count("}") if str(problem.tests).lstrip().startswith("}") else 0
+    return replace(sample, text=sample.text + "\n}" * missing_braces, form=SampleForm.SOLUTION)
 
 
 def _unclosed_function_name(problem: Problem) -> str | None:
@@ -190,5 +191,6 @@ def _redefines_function(masked: str, name: str) -> bool:
     if definition is None:
         return False
     before = masked[: definition.start()]
-    is_at_top = definition[0][0] not in " \t" or re.search(r"\bclass\b", before) is not None or not before.strip()
-    return is_at_top and before.count("{") >= before.count("}")
+    is_indented = definition[0][0] in " \t"
+    may_be_indented = re.search(r"\bclass\b", before) is not None or not before.strip()  # a method, or the first line
+    return (not is_indented or may_be_indented) and before.count("{") >= before.count("}")

@@ -23,7 +23,7 @@ from halo_forge._util.text import without_spaces
 from halo_forge.answers.extract import extract_program, normalize
 from halo_forge.answers.extract.blocks import parse_blocks
 from halo_forge.answers.extract.choice import MAX_TEST_CHARS, gives_input, is_finished_code
-from halo_forge.answers.extract.code import Code
+from halo_forge.answers.extract.code import INCLUDE, Code
 from halo_forge.answers.extract.literals import open_literal
 from halo_forge.answers.extract.turn import strip_reasoning
 from halo_forge.types import Problem, Sample, thinking
@@ -41,7 +41,7 @@ _PROTOTYPE = re.compile(r"^(?!return\b)\w[^\n=(){};]{0,200}[ *&](\w++)\([^(){};]
 _TO_DO = re.compile(r"(?:#|//|/\*).{0,200}?(?:TODO|FIXME|(?:goes|code|logic|implementation) here)", re.I)
 # The line before a block that is only the first part of a program.
 _FIRST_STEP = re.compile(r"\bstep 1\b|^\W*+first\b|\b(?:start|begin) (?:with|by)\b|\b(?:skeleton|outline)\b", re.I)
-_PREDEFINED_IN_PYTHON = frozenset({*keyword.kwlist, *keyword.softkwlist, *dir(builtins), "__file__", "include"})
+_PREDEFINED_IN_PYTHON = frozenset({*keyword.kwlist, *keyword.softkwlist, *dir(builtins), "__file__", INCLUDE})
 
 
 @dataclass(frozen=True)
@@ -104,14 +104,13 @@ class ProgramEnd:
         """Whether a program uses something that a later block or file may define."""
         if code.language is not Language.PYTHON:
             prototypes = _PROTOTYPE.findall(code.masked) if code.language in (Language.C, Language.CPP) else []
-            return _NEEDS_OWN_FILE.search(code.text) is not None or not all(
-                _has_body(code, name) for name in prototypes
-            )
+            needs_own_file = _NEEDS_OWN_FILE.search(code.text) is not None
+            return needs_own_file or not all(_has_body(code, name) for name in prototypes)
         missing = code.undefined - self._defined_by_problem - _PREDEFINED_IN_PYTHON
         if "typing import *" in code.masked:
             missing -= set(dir(typing))
-        methods = set(_OWN_METHOD_CALL.findall(code.masked)) - code.defined
-        return bool(missing) or any(f"self.{name} =" not in code.masked for name in methods)
+        undefined_methods = set(_OWN_METHOD_CALL.findall(code.masked)) - code.defined
+        return bool(missing) or any(f"self.{name} =" not in code.masked for name in undefined_methods)
 
     def _has_tested_methods(self, code: Code) -> bool:
         """Whether a class has the methods that the prompt names and the tests call."""

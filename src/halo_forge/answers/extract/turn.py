@@ -55,10 +55,11 @@ def strip_reasoning(text: str) -> str | None:
     start = 0  # the offset of the text after the last thinking section
     fence = ""  # the opening fence of the current code block; empty outside a block
     has_closed_block = False  # whether a code block has ended
-    is_mention_only = False  # whether an end mark without a start mark is only a mention
+    ignores_lone_end = False  # whether an end mark without a start mark is ordinary text from here on
     for match in _FENCE_OR_MARK.finditer(text):
+        # The pair of marks that this match ends, if any. Only gpt-oss's end mark varies, and is not in the table.
         ended_marks = match["end"] and _MARKS_BY_END.get(match["end"].lower(), thinking.HARMONY)
-        if open_marks:
+        if open_marks:  # within thinking, only its own end mark counts
             if ended_marks is open_marks and not _is_between_quotes(text, match):
                 open_marks = None
                 start = match.end()
@@ -66,21 +67,22 @@ def strip_reasoning(text: str) -> str | None:
         elif match["fence"]:
             has_closed_block = has_closed_block or bool(fence)
             fence = _open_fence_after(text, match, fence)
-        elif ended_marks:
-            if not (kept or is_mention_only or _is_quoted(text, match)):  # the chat template opened the thinking
+        elif ended_marks:  # without a start mark
+            had_start_mark = bool(kept)
+            if not (had_start_mark or ignores_lone_end or _is_quoted(text, match)):  # the template opened the thinking
                 start = match.end()
                 fence = _fence_at(text, start)
                 has_closed_block = False
-                is_mention_only = True
+                ignores_lone_end = True
         elif fence or not _opens_thinking(text, match) or (has_closed_block and _MENTION.match(text, match.end())):
-            is_mention_only = True  # code or prose mentions the start mark, so a later end mark is only a mention too
-        else:
+            ignores_lone_end = True  # code or prose mentions the start mark, so a later end mark is only a mention too
+        else:  # a real start mark
             kept.append(text[start : match.start()])
             open_marks = _MARKS_BY_START[match["start"].lower()]
 
     if open_marks:
         return "".join(kept) if has_closed_block else None
-    if start == 0:
+    if start == 0:  # there was no thinking
         return text
     return "".join(kept) + text[start:].lstrip("\r\n")
 
@@ -171,27 +173,27 @@ def without_special_tokens(text: str, language: Language) -> str:
     text = _TURN_START.sub("", text)
     kept: list[str] = []
     keep_from = 0  # where the text that is not kept yet starts
-    start = 0  # where the scan for literals resumes
+    scan_from = 0  # where the scan for literals resumes
     fence_count = 0
     saw_begin_mark = False
     for token in _FENCE_OR_TOKEN.finditer(text):
-        if token.start() < start:
+        if token.start() < scan_from:
             continue
         if token["fence"]:
-            start = token.end()
+            scan_from = token.end()
             fence_count += 1
             continue
 
         # Skip a token that is ordinary text.
         if _is_quoted(text, token):
-            start = token.end()
+            scan_from = token.end()
             continue
         in_fence = fence_count % 2 == 1
         may_be_code = in_fence or fence_count == 0
-        if may_be_code and (end := _end_of_literal_around(text, start, token, language)) is not None:
-            start = end
+        if may_be_code and (end := _end_of_literal_around(text, scan_from, token, language)) is not None:
+            scan_from = end
             continue
-        start = token.end()
+        scan_from = token.end()
         if token["done"] and not saw_begin_mark and _line_around(text, token)[0].strip():
             continue  # this is code, such as: states = [DONE]
 
@@ -206,11 +208,11 @@ def without_special_tokens(text: str, language: Language) -> str:
             box = _BOX.match(text, token.start())
             if box and _is_unfenced_code(box["text"], language):  # add a fence, or an earlier fenced draft would win
                 kept.append(f"\n```\n{box['text']}\n```")
-                start = box.end()
+                scan_from = box.end()
             kept.append("\n")
-            if _fence_at(text, start):  # `_FENCE_OR_TOKEN` misses this fence, because it is mid-line
+            if _fence_at(text, scan_from):  # `_FENCE_OR_TOKEN` misses this fence, because it is mid-line
                 fence_count += 1
-        keep_from = start
+        keep_from = scan_from
     return "".join(kept) + text[keep_from:]
 
 

@@ -36,12 +36,10 @@ def sanitize(text: str, entry_point: str | None) -> str:
 
 
 def _longest_program(lines: list[str]) -> str:
-    """The longest range of at least two lines that is valid Python; the first one in a tie.
-
-    Empty lines do not count.
-    """
+    """The range of two or more lines that is valid Python and has the most non-blank lines; the first one in a tie."""
     nonblank_before = [0, *accumulate(bool(line.strip()) for line in lines)]
-    start, end, longest = 0, 1, 0
+    best_first, best_stop = 0, 1  # if no range is valid, the first line is returned
+    longest = 0
     for first in range(len(lines)):
         stop = len(lines)
         while stop > first + 1 and nonblank_before[stop] - nonblank_before[first] > longest:
@@ -49,11 +47,11 @@ def _longest_program(lines: list[str]) -> str:
             if error_line is None:
                 while stop > first + 2 and not lines[stop - 1].strip():
                     stop -= 1
-                start, end, longest = first, stop, nonblank_before[stop] - nonblank_before[first]
+                best_first, best_stop, longest = first, stop, nonblank_before[stop] - nonblank_before[first]
                 break
             # A shorter range that still has this line has the same error.
             stop = min(stop - 1, first + error_line - 1)
-    return "\n".join(lines[start:end])
+    return "\n".join(lines[best_first:best_stop])
 
 
 def _first_error_line(code: str) -> int | None:
