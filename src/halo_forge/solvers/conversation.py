@@ -17,28 +17,32 @@ NO_ANSWER = "(no answer)"  # servers reject an empty message
 
 
 def conversation(episode: Episode, *, with_echo: bool = False) -> tuple[Message, ...]:
-    """The messages of an episode's main conversation, without malformed tool calls, and with unique call ids.
+    """The messages of an episode, without side requests such as those for a title or a summary (`Step.aside`).
 
-    The main conversation excludes side requests (`Step.aside`), such as those for a title or a summary. For an agent
-    program, whose requests are stored, the messages are those of the last request, plus the reply to it.
-
-    Args:
-        with_echo: keep `Message.echo`, the fields that the server wants to get back, such as signed thinking.
+    An agent program's requests are stored, so its last one is used. The episodes of our own loop, and those of agent
+    programs in earlier releases, are rebuilt from their steps. Only these can keep `Message.echo` (`with_echo`): the
+    fields that the server wants to get back, such as signed thinking.
     """
     if episode.has_requests:
-        pairs = zip(episode.steps, rebuilt_requests(episode.steps), strict=True)
-        main_steps = [(step, sent) for step, sent in pairs if step.aside is None and step.format_error is None]
-        if not main_steps:
-            return ()
-        last, sent = main_steps[-1]
-        return (*map(message_without_echo, sent.messages), *_messages_of(without_echo(last), episode.format))
+        return _last_request_and_reply(episode)
+    is_own_loop = episode.tools is None  # only an agent program's episode stores its tools
     messages = [Message("system", episode.system), Message("user", episode.task)]
     for step in _with_unique_ids(step for step in episode.steps if step.aside is None):
         if step.told is not None:  # text that an agent program added before this step
             messages.append(Message("user", step.told))
-        if episode.tools is None or step.format_error is None:  # agent programs never see a malformed call
+        # Our loop tells the model of a malformed call. An agent program never sees one.
+        if is_own_loop or step.format_error is None:
             messages += _messages_of(step if with_echo else without_echo(step), episode.format)
     return tuple(messages)
+
+
+def _last_request_and_reply(episode: Episode) -> tuple[Message, ...]:
+    pairs = zip(episode.steps, rebuilt_requests(episode.steps), strict=True)
+    main_steps = [(step, sent) for step, sent in pairs if step.aside is None and step.format_error is None]
+    if not main_steps:
+        return ()
+    last, sent = main_steps[-1]
+    return (*map(message_without_echo, sent.messages), *_messages_of(without_echo(last), episode.format))
 
 
 def tools_of(episode: Episode) -> list[JSONObject]:

@@ -111,13 +111,14 @@ def _ends_before_code(problem: Problem, settings: SamplingSettings) -> bool:
     if problem.suffix is not None:  # the prompt ends with a fill-in-the-middle token
         return False
     code = problem.prompt.rstrip()
-    end, last_line = problem.prompt[len(code) :], code.rpartition("\n")[2]
-    if not end.endswith("\n"):
-        return bool(end)
+    trailing_space = problem.prompt[len(code) :]
+    last_line = code.rpartition("\n")[2]
+    if not trailing_space.endswith("\n"):
+        return bool(trailing_space)
     if last_line.endswith((":", "{")):
         return True
     # An indented line and then an empty one may end the block, unless the problem asks for a function.
-    return last_line[:1].isspace() and (end.count("\n") == 1 or problem.entry_point is not None)
+    return last_line[:1].isspace() and (trailing_space.count("\n") == 1 or problem.entry_point is not None)
 
 
 def longest_prompt(problems: Iterable[Problem], settings: SamplingSettings) -> int:
@@ -141,7 +142,7 @@ def stop_sequences(problem: Problem, settings: SamplingSettings, style: PromptSt
     protocol = settings.protocol
     if style is PromptStyle.CHAT:
         return () if protocol is None else protocol.chat_stop
-    if problem.suffix is not None:
+    if problem.suffix is not None:  # fill-in-the-middle
         return (*(settings.stop or problem.stop), *fim.end_tokens(settings.fim_template))
     if protocol is not None and not settings.stop:
         return protocol.completion_stop if problem.prompt_is_code else protocol.natural_language_stop

@@ -72,34 +72,34 @@ class _ListEncoder:
 
     def add(self, entries: Sequence[JSONObject]) -> list[Piece]:
         digests = (hashlib.sha256(json.dumps(entry).encode()).digest() for entry in entries)
-        numbers = [self._id_by_digest.setdefault(digest, len(self._id_by_digest)) for digest in digests]
+        entry_ids = [self._id_by_digest.setdefault(digest, len(self._id_by_digest)) for digest in digests]
         pieces: list[Piece] = []
-        for entry, number in zip(entries, numbers, strict=True):
-            if pieces and (extended_piece := self._extended(pieces[-1], number)) is not None:
+        for entry, entry_id in zip(entries, entry_ids, strict=True):
+            if pieces and (extended_piece := self._extended(pieces[-1], entry_id)) is not None:
                 pieces[-1] = extended_piece
-            elif number in self._last_location:
-                step, position = self._last_location[number]
+            elif entry_id in self._last_location:
+                step, position = self._last_location[entry_id]
                 pieces.append(Piece(copy=(step, position, position + 1)))
             else:
                 pieces.append(Piece(new=entry))
-        for position, number in reversed(list(enumerate(numbers))):  # backwards, so the first position wins
-            self._last_location[number] = (len(self.requests), position)
-        self.requests.append(numbers)
+        for position, entry_id in reversed(list(enumerate(entry_ids))):  # backwards, so the first position wins
+            self._last_location[entry_id] = (len(self.requests), position)
+        self.requests.append(entry_ids)
         return pieces
 
-    def _extended(self, piece: Piece, number: int) -> Piece | None:
-        """The reference `piece` extended by one entry, if the next entry of its source has the id `number`."""
+    def _extended(self, piece: Piece, entry_id: int) -> Piece | None:
+        """The reference `piece` extended by one entry, if the next entry of its source has the id `entry_id`."""
         if piece.copy is None:
             return None
         step, start, end = piece.copy
-        return Piece(copy=(step, start, end + 1)) if self.requests[step][end : end + 1] == [number] else None
+        return Piece(copy=(step, start, end + 1)) if self.requests[step][end : end + 1] == [entry_id] else None
 
 
 class _TextEncoder:
     """Finds the parts of a text that occur in earlier messages, by matching blocks as rsync does."""
 
     def __init__(self, texts: Iterable[tuple[int, int, str]]) -> None:
-        self._blocks: dict[str, tuple[int, int, str, int]] = {}
+        self._blocks: dict[str, tuple[int, int, str, int]] = {}  # block -> step, message position, text, offset in it
         for step, position, text in texts:
             for start in range(0, len(text) - _BLOCK_CHARACTERS + 1, _BLOCK_CHARACTERS):
                 self._blocks.setdefault(text[start : start + _BLOCK_CHARACTERS], (step, position, text, start))
@@ -150,7 +150,7 @@ def new_texts(stored: StoredRequest) -> dict[int, str]:
         if piece.new is not None:
             parts = (part if isinstance(part, str) else "[…]" for part in piece.text)
             texts[position] = piece.new.get("content", "".join(parts))
-        position += 1 if piece.copy is None else piece.copy[2] - piece.copy[1]
+        position += 1 if piece.copy is None else piece.copy[2] - piece.copy[1]  # a copy is (step, start, end)
     return texts
 
 

@@ -162,9 +162,15 @@ def template_variables(task: str, steps: int = 0, cost: float = 0.0, seconds: fl
 
 def default_agent_config(form: AgentFormat) -> AgentConfig:
     """halo-forge's own prompts and rules."""
-    system, task = _SYSTEM_PROMPT.format(how=_HOW[form]), "{{task}}"
     return AgentConfig(
-        _NAME, form, system, task, _OBSERVATION, _FORMAT_ERROR[form], _BASH_BLOCK, skips_here_documents=True
+        name=_NAME,
+        format=form,
+        system_template=_SYSTEM_PROMPT.format(how=_HOW[form]),
+        task_template="{{task}}",
+        observation_template=_OBSERVATION,
+        format_error_template=_FORMAT_ERROR[form],
+        command_pattern=_BASH_BLOCK,
+        skips_here_documents=True,
     )
 
 

@@ -74,7 +74,7 @@ class _Player:
         self._index = index
         self._lane = lane
         self._description = agent.workspaces.describe(problem)
-        self._episode = Episode(agent.config.format, "", "", agent.log.earlier(problem, index))
+        self._episode = Episode(agent.config.format, system="", task="", steps=agent.log.earlier(problem, index))
         self._refusal: str | None = None
         self._submission: str | None = None
 
@@ -87,7 +87,7 @@ class _Player:
             try:
                 with self._agent.workspaces.open(self._problem, config.path, config.env, config.command_cpu_s) as shell:
                     self._start(shell)
-                    ending = ending or self._play_steps(ask, shell)
+                    ending = ending or self._play_steps(ask, shell)  # it is set if the loss came after the last step
                     return self.sample(ending, shell.answer(config.submitting.patch(self._submission)))
             except HostLost:
                 losses_by_step[len(self._episode.steps)] += 1
@@ -137,7 +137,8 @@ class _Player:
         max_errors = self._config.max_format_errors
         if not steps:
             return None
-        if self._submission is not None or not (steps[-1].calls or steps[-1].format_error is not None):
+        is_final_reply = not steps[-1].calls and steps[-1].format_error is None
+        if self._submission is not None or is_final_reply:
             return Ending.FINISHED
         if has_filled_context(steps[-1], self._agent.context):
             return Ending.CONTEXT_FULL

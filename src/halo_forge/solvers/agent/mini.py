@@ -109,7 +109,7 @@ def _to_agent_config(file: _File, model_keys: Mapping[str, Any]) -> AgentConfig:
     pattern = agent.action_regex or model.action_regex
     is_text = is_version_1 or pattern or "textbased" in model.model_class or _FENCE_LANGUAGE in prompts
     form = AgentFormat.TEXT if is_text else AgentFormat.TOOLS
-    lines = (_SUBMIT_LINE, _VERSION_1_SUBMIT_LINE) if is_version_1 else (_SUBMIT_LINE,)
+    submit_lines = (_SUBMIT_LINE, _VERSION_1_SUBMIT_LINE) if is_version_1 else (_SUBMIT_LINE,)
     digest = hashlib.sha256(json.dumps(file.model_dump(), sort_keys=True).encode()).hexdigest()
     has_path = PurePosixPath(environment.cwd).is_absolute() and environment.cwd != "/"
     variables = {**model_keys, **agent.model_dump(), **environment.model_dump(), **platform.uname()._asdict()}
@@ -123,7 +123,7 @@ def _to_agent_config(file: _File, model_keys: Mapping[str, Any]) -> AgentConfig:
         format_error_template=agent.format_error_template or model.format_error_template or _FORMAT_ERROR[form],
         command_pattern=pattern or rf"```{'bash' if is_version_1 else _FENCE_LANGUAGE}\s*\n(.*?)\n```",
         timeout_template=agent.timeout_template,
-        submitting=SubmitRule(lines, may_fail=is_version_1, prints_patch=_asks_for_patch(prompts, lines)),
+        submitting=SubmitRule(submit_lines, may_fail=is_version_1, prints_patch=_asks_for_patch(prompts, submit_lines)),
         max_steps=agent.step_limit or None,
         max_cost=agent.cost_limit or None,
         max_format_errors=None if is_version_1 else agent.max_consecutive_format_errors or None,
@@ -137,10 +137,10 @@ def _to_agent_config(file: _File, model_keys: Mapping[str, Any]) -> AgentConfig:
     )
 
 
-def _asks_for_patch(prompts: str, lines: tuple[str, ...]) -> bool:
+def _asks_for_patch(prompts: str, submit_lines: tuple[str, ...]) -> bool:
     """Whether the prompts tell the model to print a patch after the submit line, as in ``echo LINE && git diff``."""
     # For each mention of a submit line, capture what follows it: "&&", ";", a git or cat line, or nothing.
-    continuations = re.findall(rf"(?:{'|'.join(lines)})['\"]?[ \t]*(&&|;|\n\s*(?:git|cat)\b)?", prompts)
+    continuations = re.findall(rf"(?:{'|'.join(submit_lines)})['\"]?[ \t]*(&&|;|\n\s*(?:git|cat)\b)?", prompts)
     return not continuations or any(continuations)  # prompts that never show the line are assumed to ask for one
 
 

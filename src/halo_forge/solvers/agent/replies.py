@@ -89,9 +89,11 @@ def _empty_reply_error(step: Step, *, is_text: bool) -> str:
 
 def _parse_text_calls(text: str, config: AgentConfig) -> ParsedCalls:
     searchable_text = _without_fences_in_here_documents(text) if config.skips_here_documents else text
-    spans = (match.span(match.re.groups) for match in re.finditer(config.command_pattern, searchable_text, re.DOTALL))
-    calls = tuple(Call("", text[start:end].strip()) for start, end in spans)
-    if len(calls) == 1 or not (calls or config.submitting.needs_command or _OPENS_BLOCK.search(text)):
+    matches = re.finditer(config.command_pattern, searchable_text, re.DOTALL)
+    spans = (match.span(match.re.groups) for match in matches)  # the last group is the command
+    calls = tuple(Call(id="", command=text[start:end].strip()) for start, end in spans)
+    is_final_reply = not (calls or config.submitting.needs_command or _OPENS_BLOCK.search(text))
+    if len(calls) == 1 or is_final_reply:
         return ParsedCalls(calls)
     return ParsedCalls(calls, f"Expected exactly 1 action, found {len(calls)}.")
 
@@ -101,11 +103,11 @@ def _without_fences_in_here_documents(text: str) -> str:
     lines = text.split("\n")
     last_index_of_line = {line.strip(): number for number, line in enumerate(lines)}
     first = next((number for number, line in enumerate(lines) if _BLOCK_START.match(line)), len(lines))
-    end = None  # the delimiter of the open here-document
+    delimiter = None  # the delimiter of the open here-document
     for number, line in enumerate(lines[first:], first):
-        if end is not None:
+        if delimiter is not None:
             lines[number] = line.replace("`", "'")
-            end = None if line.strip() == end else end
+            delimiter = None if line.strip() == delimiter else delimiter
         elif (opening := _HERE_DOCUMENT.search(line)) and last_index_of_line.get(opening["end"], 0) > number:
-            end = opening["end"]
+            delimiter = opening["end"]  # only if a later line has the delimiter, so "1 << n" opens nothing
     return "\n".join(lines)

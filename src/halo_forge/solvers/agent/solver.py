@@ -40,7 +40,7 @@ class AgentSolver:
 
     def check(self, model: Engine | Sampler, workspaces: Callable[[], LocalWorkspaces]) -> list[str]:
         engine = probe.as_engine(model)
-        workspaces()
+        workspaces()  # this call and the next ones are made only for their errors and warnings
         if self._has_tools:
             probe.tool_advice(engine)
         probe.stated_context(engine)
@@ -72,29 +72,26 @@ class AgentSolver:
 def check_conversation(engine: Engine, config: AgentConfig, cancel: threading.Event) -> AgentConfig:
     """Play a small conversation: a call, its result, a format error, and another turn. No command is run.
 
-    Returns:
-        `config`, or a variant of it that keeps replies with a format error, if the engine needs alternating roles.
-
-    Raises:
-        ModelError: the engine makes no tool call, or refuses the conversation. That would happen in the episodes too,
-            and count as the model's failure.
+    Returns `config`, or a variant of it that keeps replies with a format error, if the engine needs alternating roles.
+    Raises `ModelError` if the engine makes no tool call or refuses the conversation. That would happen in the episodes
+    too, and count as the model's failure.
     """
     if config.format is AgentFormat.TOOLS:
-        question, first = probe.first_tool_call(engine, probe.tool_advice(engine), cancel)
-        reply = probe.next_reply(engine, config.format, question, [first], cancel)
-        second = probe.require_accepted(reply, engine, "a tool call and its result")
+        question, first_step = probe.first_tool_call(engine, probe.tool_advice(engine), cancel)
+        reply = probe.next_reply(engine, config.format, question, [first_step], cancel)
+        second_reply = probe.require_accepted(reply, engine, "a tool call and its result")
     else:  # the conversation is plain text, so invented replies are enough
         question = probe.QUESTIONS[0]
-        first = Step("I list the files.", (Call("", "ls", probe.OUTPUT),))
-        second = Reply("", 0, "")
-    cut_reply = replace(second, finish_reason=FinishReason.LENGTH)  # a format error, with the model's own thinking
+        first_step = Step("I list the files.", (Call(id="", command="ls", output=probe.OUTPUT),))
+        second_reply = Reply(prompt_id="", index=0, text="")
+    # Marking the reply as truncated gives a format error that has the model's own thinking.
+    cut_reply = replace(second_reply, finish_reason=FinishReason.LENGTH)
     error_step = step_from_reply(cut_reply, config, 1, template_variables(question))
-    reply = probe.next_reply(engine, config.format, question, [first, error_step], cancel)
+    reply = probe.next_reply(engine, config.format, question, [first_step, error_step], cancel)
     if reply.refusal is not None and error_step.is_dropped:
         _log.warning("%s needs a reply before each message, so replies with a format error are kept", engine.info.name)
         config = replace(config, drops_bad_replies=False)
-        reply = probe.next_reply(
-            engine, config.format, question, [first, replace(error_step, is_dropped=False)], cancel
-        )
+        kept_error_step = replace(error_step, is_dropped=False)
+        reply = probe.next_reply(engine, config.format, question, [first_step, kept_error_step], cancel)
     probe.require_accepted(reply, engine, "a format error")
     return config

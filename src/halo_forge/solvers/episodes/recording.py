@@ -83,7 +83,9 @@ def sample_of(problem: Problem, index: int, seed: int, episode: Episode, answer:
     """An episode and its answer as a sample, whose token counts are summed over the steps."""
     ending = episode.ending
     steps = episode.steps if episode.keeps_echo else tuple(map(without_echo, episode.steps))
-    finish = FinishReason.FILTERED if ending is Ending.FILTERED else FinishReason.STOP
+    finish_reason = FinishReason.FILTERED if ending is Ending.FILTERED else FinishReason.STOP
+    if ending is Ending.CONTEXT_FULL and not steps:  # not even the task fitted
+        finish_reason = FinishReason.CONTEXT
     anomalies = {Anomaly(name) for step in steps for name in step.anomalies} - {Anomaly.CONTEXT_FULL}
     unexpected_models = (step.model for step in steps if Anomaly.OTHER_MODEL in step.anomalies)
     return Sample(
@@ -91,7 +93,7 @@ def sample_of(problem: Problem, index: int, seed: int, episode: Episode, answer:
         index,
         answer.text,
         answer.form,
-        FinishReason.CONTEXT if ending is Ending.CONTEXT_FULL and not steps else finish,
+        finish_reason,
         seed=seed,
         model=next(unexpected_models, None) or next((step.model for step in steps if step.model), None),
         anomalies=tuple(sorted(anomalies)) or None,

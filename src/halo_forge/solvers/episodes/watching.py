@@ -28,7 +28,7 @@ def stop_if_all_refused(samples: Iterable[Sample], first: Collection[SampleKey])
     for sample in samples:
         if held_samples is None or (sample.refusal is None and sample.key not in first):
             yield sample
-        elif sample.refusal is None:
+        elif sample.refusal is None:  # one of the first episodes was not refused, so the set-up works
             yield from (*held_samples, sample)
             held_samples = None
         else:

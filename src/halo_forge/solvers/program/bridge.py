@@ -139,7 +139,7 @@ class Bridge:
                     request.client = client
                     claim.release()
                     return request
-            if len(self._requests) >= MAX_OPEN_REQUESTS:
+            if len(self._requests) >= MAX_OPEN_REQUESTS:  # make room: forget the finished ones that nobody waits for
                 self._requests = [
                     other for other in self._requests if other.client is not None or not other.outcome.done()
                 ]
@@ -210,7 +210,7 @@ class _Handler(LimitedHandler):
 
     def _take_request(self, api: ServedApi) -> tuple[_PendingRequest, bool] | None:
         """Read and submit a request. Returns it and whether it is streamed; ``None`` for a token count, sent here."""
-        claim = Claim(self._bridge.in_flight, self._bridge)
+        claim = Claim(self._bridge.in_flight, episode=self._bridge)  # each episode has its own bridge
         try:
             body = self._read_body(claim)
             with _PARSING_LOCK:
@@ -236,14 +236,15 @@ class _Handler(LimitedHandler):
         if self.headers.get("Content-Encoding", "identity") != "identity":
             raise RequestError(HTTPStatus.UNSUPPORTED_MEDIA_TYPE, "a request must not be compressed")
         if self.headers.get("Transfer-Encoding", "").lower() != "chunked":
-            claim.grow_to(size := _stated_size(self.headers.get("Content-Length", ""), 10, MAX_BODY_BYTES))
+            size = _stated_size(self.headers.get("Content-Length", ""), base=10, max_size=MAX_BODY_BYTES)
+            claim.grow_to(size)
             return self.rfile.read(size)
         body = bytearray()
-        while size := _stated_size(self._read_line().partition(";")[0], 16, MAX_BODY_BYTES - len(body)):
+        while size := _stated_size(self._read_line().partition(";")[0], base=16, max_size=MAX_BODY_BYTES - len(body)):
             claim.grow_to(len(body) + size)
             body += self.rfile.read(size)
-            self._read_line()
-        self._read_line()
+            self._read_line()  # the line break after the chunk
+        self._read_line()  # the empty line after the last chunk, whose size is 0
         return bytes(body)
 
     def _read_line(self) -> str:
@@ -282,12 +283,12 @@ class _Handler(LimitedHandler):
         self.wfile.write(body)
 
     def _start_chunks(self, is_streamed: bool) -> None:
-        kind = "text/event-stream" if is_streamed else "application/json"
-        self._send_head(HTTPStatus.OK, kind, "Transfer-Encoding", "chunked")
+        content_type = "text/event-stream" if is_streamed else "application/json"
+        self._send_head(HTTPStatus.OK, content_type, "Transfer-Encoding", "chunked")
 
-    def _send_head(self, status: int, kind: str, framing_header: str, value: str) -> None:
+    def _send_head(self, status: int, content_type: str, framing_header: str, value: str) -> None:
         self.send_response_only(status)
-        self.send_header("Content-Type", kind)
+        self.send_header("Content-Type", content_type)
         self.send_header(framing_header, value)
         self.send_header("Connection", "close")
         self.end_headers()

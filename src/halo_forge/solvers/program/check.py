@@ -35,6 +35,7 @@ class _ScriptedModel:
 
     Attributes:
         first: the first request that offers the shell tool, or else one that offers tools, or else the largest one.
+        result: the tool result that the program has sent back, once it has.
     """
 
     def __init__(self, settings: ProgramSettings, rules: EpisodeRules) -> None:
@@ -53,7 +54,7 @@ class _ScriptedModel:
         # With no shell tool, the first request with tools ends the test. One without tools may only ask for a title.
         if (self._settings.shell_tool is None and prompt.tools) or self.result is not None:
             self.controller.end(Ending.FINISHED)
-        reply = Reply("", 0, "Done.", finish_reason=FinishReason.STOP)
+        reply = Reply(prompt_id="", index=0, text="Done.", finish_reason=FinishReason.STOP)
         shell = next((tool for tool in prompt.tools if tool.name == self._settings.shell_tool), None)
         if shell is None or self._has_called:
             return reply
@@ -70,16 +71,12 @@ def _rank(request: Incoming) -> tuple[bool, int]:
 def check_program(launcher: Launcher, workspaces: LocalWorkspaces, max_tokens: int) -> Incoming:
     """Have the program run one command that writes a file. Without a shell tool, it only has to ask the model.
 
-    Returns:
-        the program's first request.
-
-    Raises:
-        ToolchainError: the program does not work, or it sends fields that our API server (`Bridge`) does not know.
+    Returns its first request. Raises `ToolchainError` if it fails, or sends fields that the `Bridge` does not know.
     """
     settings = launcher.program.settings
     test_settings = structs.replace(settings, max_silence_s=min(settings.max_silence_s, _MAX_SILENCE_S))
     model = _ScriptedModel(settings, EpisodeRules(test_settings, _MAX_REQUESTS, launcher.context))
-    with workspaces.open(_TEST_PROBLEM, WORKSPACE, {}, _MAX_SILENCE_S) as shell:
+    with workspaces.open(_TEST_PROBLEM, WORKSPACE, env={}, cpu_s=_MAX_SILENCE_S) as shell:
         execution = launcher.run(shell.workspace, workspaces.describe(_TEST_PROBLEM), max_tokens, model.controller)
         has_written = model.nonce in shell.answer().text
     program, missing = launcher.program, launcher.installation.missing

@@ -130,8 +130,7 @@ class EpisodeController:
     def ending(self, result: Execution) -> Ending:
         """How the episode has ended, now that its program is gone. Later replies are no longer recorded.
 
-        Raises:
-            JudgeError: the episode gets no verdict, because the model's server has failed or was too slow.
+        Raises `JudgeError` if the episode gets no verdict, because the model's server has failed or was too slow.
         """
         with self._lock:
             self._outcome = self._outcome or self._ending_at_exit(result)
@@ -176,11 +175,11 @@ class EpisodeController:
                     return self._handle_rejection(turn, incoming, reply)
                 step = self.transcript.add(turn, reply, time.monotonic() - started)
                 self._on_change(self.transcript)
-                if step.aside is None:
+                if step.aside is None:  # only the main conversation can end the episode in these ways
                     self._is_context_full = has_filled_context(step, self._rules.context)
-                if reply.finish_reason is FinishReason.FILTERED and step.aside is None:
-                    self._outcome = Ending.FILTERED
-                    return None
+                    if reply.finish_reason is FinishReason.FILTERED:
+                        self._outcome = Ending.FILTERED
+                        return None
             if step.format_error is None:
                 return _reply_for_program(step, reply, incoming)
         self.end(Ending.FORMAT_ERRORS)
@@ -198,11 +197,7 @@ class EpisodeController:
             return self._request_count - 1
 
     def _reply(self, turn: ProgramTurn, number: int) -> Reply:
-        """The model's reply. An error is returned only if the server is healthy and the request was unexpected.
-
-        Raises:
-            JudgeError: the server has failed.
-        """
+        """The model's reply. Raises `JudgeError` for an error, unless an unexpected request has caused it."""
         prompt = Prompt("", turn.sent.messages, tools=turn.sent.tools, chat_stop=turn.stop, in_conversation=True)
         reply = self._ask(prompt, number, turn.is_main)
         if reply.error is None:
@@ -214,8 +209,9 @@ class EpisodeController:
         return self._ask(prompt, number, turn.is_main)
 
     def _handle_rejection(self, turn: ProgramTurn, incoming: Incoming, reply: Reply) -> RequestError | None:
-        if reply.refusal is None:
+        if reply.refusal is None:  # the prompt is too long
             self._is_context_full = True
+            # The program is told both numbers. They may be estimates, but the tokens have to exceed the context.
             tokens = reply.prompt_tokens or incoming.size // CHARACTERS_PER_TOKEN
             context = self._rules.context or tokens - 1
             return ContextFull(max(tokens, context + 1), context)
@@ -231,7 +227,7 @@ class EpisodeController:
         last = self.transcript.last_main_step
         if self._is_context_full:
             return Ending.CONTEXT_FULL
-        # Nothing can be inferred after a call, which may be a submit command, or without tools, where any text may be.
+        # The last reply may or may not have submitted the work if it has a call, or if the program uses no tools.
         if last is None or last.calls or not self.transcript.has_tools:
             return None
         return Ending.FORMAT_ERRORS if last.is_cut else Ending.FINISHED
@@ -239,16 +235,16 @@ class EpisodeController:
     def _ending_at_exit(self, result: Execution) -> Ending | JudgeError:
         if result.killed_by is not None or result.signal is not None:
             return Ending.CRASHED
-        if (result.exit_code or 0) <= _SIGNAL_BASE and any(
-            self._was_given_up(turn, result) for turn in self._open_turns
-        ):
+        has_exited_by_itself = (result.exit_code or 0) <= _SIGNAL_BASE
+        if has_exited_by_itself and any(self._was_given_up(turn, result) for turn in self._open_turns):
             return JudgeError("the agent program gave up while the model worked on a reply; raise its timeout")
         has_succeeded = result.exit_code == 0 and self._request_count > 0
         return self._inferred_ending() or (Ending.FINISHED if has_succeeded else Ending.CRASHED)
 
     def _was_given_up(self, turn: ProgramTurn, result: Execution) -> bool:
         """Whether the program needed the reply to a request that was open at its exit."""
-        if not turn.is_expected or bool(turn.sent.tools) != self.transcript.has_tools:
+        is_still_main = bool(turn.sent.tools) == self.transcript.has_tools  # false once a request with tools took over
+        if not (turn.is_expected and is_still_main):
             return False
         # A program may ask several times at once, and need only the first replies.
         has_other_reply = any(step.aside is None for step in self.transcript.steps[turn.earlier_steps :])

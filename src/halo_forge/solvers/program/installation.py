@@ -57,20 +57,16 @@ class _Executable:
 
 
 def find_installation(program: Program, secrets: Sequence[str] = ()) -> Installation:
-    """Find a program and its runtime.
+    """Find a program and its runtime. `secrets` are files that it must not see, such as the problems with their tests.
 
-    Args:
-        secrets: files that the program must not see, such as the problems with their tests.
-
-    Raises:
-        ToolchainError: something is missing, or the sandbox would have to show too much.
+    Raises `ToolchainError` if something is missing, or the sandbox would have to show too much.
     """
     executables = {name: _inspect_executable(path, program) for name, path in _needed_programs(program)}
     readable_paths = [_readable_path(name, program) for name in program.settings.read]
     paths = [*(path for executable in executables.values() for path in executable.read_only), *readable_paths]
     for path in paths:
         _reject_exposed_secrets(path, program, secrets)
-    versions = [_version(executable) for executable in list(executables.values())[:1]]
+    versions = [_version(executable) for executable in list(executables.values())[:1]]  # only the first, if any
     if files := [path for path in readable_paths if path.is_file()]:
         versions.append(_digest(files))
     commands = {name: executable.argv for name, executable in executables.items() if os.sep not in name}
@@ -157,7 +153,7 @@ def _mounts_for(file: Path) -> tuple[Path, ...]:
     if file.is_relative_to(VISIBLE_INSIDE):
         return ()
     if modules := [parent for parent in file.parents if parent.name == "node_modules"]:
-        return (modules[-1],)
+        return (modules[-1],)  # the outermost one
     prefix = file.parent.parent
     return (prefix,) if (prefix / "conda-meta").is_dir() else (file,)
 

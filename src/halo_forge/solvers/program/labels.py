@@ -46,7 +46,8 @@ class MainConversation:
 
     def summaries_in(self, incoming: Incoming, contained_steps: Sequence[int]) -> list[int]:
         """The numbers of the summary steps: replies that a request quotes in place of compacted earlier turns."""
-        if self._expected_steps <= set(contained_steps) or not self._has_all_tools(incoming):
+        has_all_earlier_turns = self._expected_steps <= set(contained_steps)
+        if has_all_earlier_turns or not self._has_all_tools(incoming):
             return []
         request_text = text_of(incoming.messages, "user", "assistant")
         later_steps = range(max(self._expected_steps) + 1, len(self._steps))
@@ -60,11 +61,11 @@ class MainConversation:
         """Whether a request without a summary continues the main conversation. See also `add_request`."""
         if bool(incoming.tools) != bool(self.first.tools):
             return False
-        if contained_steps:
+        if contained_steps:  # it belongs to the same conversation as the last reply that it contains
             return self._steps[contained_steps[-1]].aside is not SideStepKind.SIDE
         if self._is_subagent_task(incoming):
             return False
-        # Without tools, a program may send each question on its own.
+        # Does it open as the first request did? Without tools, a program may send each question on its own.
         roles = ("system", "user") if self.first.tools else ("system",)
         if text_of(incoming.messages, *roles).startswith(text_of(self.first.messages, *roles)):
             return True

@@ -68,4 +68,6 @@ def _with_echo(message: Message, step: Step, *, has_same_prefix: bool) -> Messag
         echo = {}  # the program has dropped the thinking, and the server does not need it
     if message.content.strip() != step.text.strip():
         echo = echo_without_text(echo)
-    return replace(message, tool_calls=calls, echo=(echo if has_same_prefix else without_signed_thinking(echo)) or None)
+    if not has_same_prefix:
+        echo = without_signed_thinking(echo)
+    return replace(message, tool_calls=calls, echo=echo or None)

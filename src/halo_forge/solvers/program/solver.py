@@ -83,7 +83,7 @@ class ProgramSolver:
         is_new_run = not (store.judged_keys or store.waiting_keys)
         on_reply = with_cache_watch(engine, session.on_step, has_prices=session.has_prices)
         # Steps are stored only for live viewers. A program can't be resumed, so an unfinished episode starts again.
-        with contextlib.closing(StepLog(store.files.steps, lambda key: True)) as log:
+        with contextlib.closing(StepLog(store.files.steps, is_finished=lambda key: True)) as log:
             player = _Player(launcher, rules, engine.settings, workspaces, log, side_offset, session.on_episode)
             yield ParallelEpisodes(engine, player.play, lanes, on_reply, is_new_run=is_new_run, stop=player.stop)
 
@@ -100,7 +100,9 @@ class ProgramSolver:
         probe.require_accepted(
             reply, engine, f"the tools of {self.program.name}", "use another server or another program"
         )
-        return TurnRules(refuses(_IRREGULAR_TURNS), no_user_after_result=refuses([*tool_turns, _QUESTION], BASH))
+        return TurnRules(
+            alternates=refuses(_IRREGULAR_TURNS), no_user_after_result=refuses([*tool_turns, _QUESTION], BASH)
+        )
 
     def _first_request(self, launcher: Launcher, engine: Engine, workspaces: LocalWorkspaces) -> Incoming:
         if self.program.settings.shell_tool is not None:
@@ -144,14 +146,14 @@ class _Player:
         try:
             with self.workspaces.open(problem, WORKSPACE, {}, _UNUSED_COMMAND_CPU_S) as shell:
                 max_tokens = self.settings.of(problem).max_total_tokens
-                done = self.launcher.run(shell.workspace, task, max_tokens, controller)
-                ending = controller.ending(done)
+                execution = self.launcher.run(shell.workspace, task, max_tokens, controller)
+                ending = controller.ending(execution)
                 answer = shell.answer()
         except JudgeError as error:
             controller.end(error)
             unfinished_sample = sample_of(problem, index, seed, self._episode(controller), Answer("", SampleForm.PATCH))
             return replace(unfinished_sample, finish_reason=FinishReason.ERROR, error=str(error))
-        episode = replace(self._episode(controller), ending=ending, last_words=_failure_output(ending, done))
+        episode = replace(self._episode(controller), ending=ending, last_words=_failure_output(ending, execution))
         return replace(sample_of(problem, index, seed, episode, answer), refusal=controller.refusal)
 
     def _episode(self, controller: EpisodeController) -> Episode:
@@ -165,10 +167,10 @@ class _Player:
         return replace(controller.transcript.episode(), warnings=warnings)
 
 
-def _failure_output(ending: Ending, done: Execution) -> str | None:
+def _failure_output(ending: Ending, execution: Execution) -> str | None:
     """How a program that failed has ended, and what it printed; ``None`` if it did not fail."""
-    has_failed = done.killed_by is None and done.exit_code != 0
+    has_failed = execution.killed_by is None and execution.exit_code != 0
     if not has_failed and ending not in (Ending.CRASHED, Ending.HUNG):
         return None
-    how = f"exit status {done.exit_code}" if done.killed_by is None else _LIMIT_TEXTS.get(done.killed_by)
-    return ": ".join(filter(None, (how, shortened(done.stdout.decode(errors="replace"))))) or None
+    how = f"exit status {execution.exit_code}" if execution.killed_by is None else _LIMIT_TEXTS.get(execution.killed_by)
+    return ": ".join(filter(None, (how, shortened(execution.stdout.decode(errors="replace"))))) or None

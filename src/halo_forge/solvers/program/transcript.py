@@ -94,7 +94,8 @@ class Transcript:
         for message in incoming.messages:
             if message.tool_call_id in self._call_steps:
                 self._add_result(self._call_steps[message.tool_call_id], message)
-        is_opening = self._main is None or (bool(incoming.tools) and not self.has_tools)
+        is_first_with_tools = bool(incoming.tools) and not self.has_tools  # it restarts the main conversation
+        is_opening = self._main is None or is_first_with_tools
         if is_opening:
             self._start(incoming)
         is_main = is_opening or self._continues_main(incoming)
@@ -112,7 +113,8 @@ class Transcript:
         number = len(self.steps)
         is_main = turn.is_main and bool(turn.sent.tools) == self.has_tools  # the main one may have restarted since
         request = self._store_request(turn, reply.seed)
-        told = self._told(turn.sent, request, is_opening=is_main and turn.is_opening and self.last_main_step is None)
+        is_first_main_step = is_main and turn.is_opening and self.last_main_step is None
+        told = self._added_text(turn.sent, request, is_opening=is_first_main_step)
         aside = None if is_main else SideStepKind.SIDE
         step = replace(plain_step(reply), duration_s=round(seconds, 3), aside=aside, told=told, request=request)
         if reply.finish_reason in (FinishReason.LENGTH, FinishReason.FILTERED):
@@ -138,7 +140,9 @@ class Transcript:
     def _start(self, incoming: Incoming) -> None:
         """Start the main conversation. Earlier requests had no tools, such as one that asks for a title."""
         for number, step in enumerate(self.steps):
-            told = step.told if number else "\n\n".join(filter(None, (self._system, step.told or self._task)))
+            told = step.told
+            if number == 0:  # add what `_added_text` has left out, since `Episode` will have the new opening instead
+                told = "\n\n".join(filter(None, (self._system, step.told or self._task)))
             self._replace_step(number, replace(step, aside=SideStepKind.SIDE, told=told))
         self._main = MainConversation(incoming, self._task, self.steps)
 
@@ -162,7 +166,7 @@ class Transcript:
             return True
         if last.calls:
             return not self._main.is_running_a_call
-        return last.is_cut or last.is_dropped
+        return last.is_cut or last.is_dropped  # any other reply without a call has ended the conversation
 
     def _step_number_of(self, message: Message) -> int | None:
         """The number of the step whose reply this message repeats, if any."""
@@ -178,7 +182,7 @@ class Transcript:
         self.stored_bytes += len(text) + BYTES_PER_VALUE * count_values(text, len(text))
         return request
 
-    def _told(self, sent: SentRequest, request: StoredRequest, *, is_opening: bool) -> str | None:
+    def _added_text(self, sent: SentRequest, request: StoredRequest, *, is_opening: bool) -> str | None:
         """The text that the program has added, without the first system message and the task, which `Episode` has."""
         if is_opening:
             new = {at: message.content for at, message in enumerate(sent.messages) if message.role != "system"}
@@ -189,26 +193,26 @@ class Transcript:
             return None
         return added_text[:_MAX_CHARACTERS] or None
 
-    def _texts_from_program(self, messages: tuple[Message, ...], new: dict[int, str]) -> Iterator[str]:
+    def _texts_from_program(self, messages: tuple[Message, ...], new_by_position: dict[int, str]) -> Iterator[str]:
         """What is new in the messages, and what is repeated after the model's last reply."""
         replies = {position for position, message in enumerate(messages) if self._is_own_reply(message)}
         last_reply = max(replies, default=len(messages))
         for position, message in enumerate(messages):
             if position in replies:
                 continue
-            if position not in new:
+            if position not in new_by_position:  # an earlier request had this message too
                 if position > last_reply and message.role == "user":
                     is_long = len(message.content) > _REPEAT_PREVIEW_CHARACTERS
                     yield message.content[:_REPEAT_PREVIEW_CHARACTERS] + ("[…]" if is_long else "")
             elif message.role == "assistant":
                 calls = (f"{call.name} {call.encoded_arguments}" for call in message.tool_calls)
-                yield "\n".join(filter(None, (_INSERTED_REPLY_NOTE, new[position], *calls, "[end of it]")))
-            elif message.role != "tool":
-                yield new[position]
+                yield "\n".join(filter(None, (_INSERTED_REPLY_NOTE, new_by_position[position], *calls, "[end of it]")))
+            elif message.role != "tool":  # a new user or system message
+                yield new_by_position[position]
             elif (output := self._output_of(message)) is not None and message.content.startswith(output):
                 yield message.content.removeprefix(output).strip()  # a user message that `TurnRules` merged into it
             else:
-                yield f"{_CHANGED_RESULT_NOTE}\n{new[position]}"
+                yield f"{_CHANGED_RESULT_NOTE}\n{new_by_position[position]}"
 
     def _is_own_reply(self, message: Message) -> bool:
         number = self._step_number_of(message)

@@ -40,12 +40,12 @@ class TurnRules:
 
 def _without_empty_turns(messages: Sequence[Message]) -> Iterator[Message]:
     """Fill empty messages with a placeholder. An empty last assistant message only asks for a reply, so drop it."""
-    for position, message in enumerate(messages, 1):
+    for position, message in enumerate(messages, start=1):
         if message.content.strip() or message.tool_calls or message.role in ("tool", "system"):
             yield message
         elif message.role == "user":
             yield Message("user", _NO_TEXT)
-        elif position < len(messages) or position == 1:
+        elif position < len(messages) or len(messages) == 1:
             yield Message("assistant", NO_ANSWER)
 
 
