@@ -165,7 +165,8 @@ def reword_options_in_errors(keywords: Mapping[str, str]) -> Iterator[None]:
 
 def last_line(output: bytes) -> str:
     """The last line of a program's output, for a one-line error message; empty if there was no output."""
-    return next(iter(reversed(output.decode(errors="replace").strip().splitlines())), "")
+    lines = output.decode(errors="replace").strip().splitlines()
+    return lines[-1] if lines else ""
 
 
 def first_line(error: BaseException) -> str:
@@ -256,4 +257,5 @@ def pluralise(number: int, word: str, plural: str | None = None) -> str:
 
     It may include a verb, as in ``1 sample is`` and ``2 samples are``.
     """
-    return f"{number} {word if number == 1 else plural or f'{word}s'}"
+    plural = plural or f"{word}s"
+    return f"{number} {word if number == 1 else plural}"

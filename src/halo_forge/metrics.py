@@ -107,7 +107,7 @@ def g_pass_at_k(n: int, c: int, k: int, tau: float | Fraction) -> float:
     min_passes = math.ceil(Fraction(str(tau)) * k)
     if min_passes > c:
         return 0.0
-    if min_passes <= k - (n - c):
+    if min_passes <= k - (n - c):  # enough pass even if every failed sample is drawn
         return 1.0
     if n > _MAX_EXACT_SAMPLES:
         from scipy.stats import hypergeom
@@ -259,33 +259,23 @@ def mean_rate(counts: Sequence[tuple[int, int]], groups: Groups | None = None) -
     # Exact integers until the last step: sum((c_i - p*n_i)**2) times samples**2.
     squares = sum(times * (samples * c - hits * n) ** 2 for (n, c), times in pairs.items())
     variance = (problems * squares) / ((problems - 1) * samples**4)
-    return _with_wilson_interval(rate, variance, problems, samples, samples)
+    return _with_wilson_interval(rate, variance, problems, max_size=samples, samples=samples)
 
 
 def wilson_interval(rate: float, size: float, quantile: float) -> tuple[float, float]:
     """The interval of [Wilson] for a rate.
 
-    ``(x + q**2/2m ± q * sqrt(x(1-x)/m + q**2/4m**2)) / (1 + q**2/m)`` with rate x, size m and quantile q.
+    ``(x + q**2/2m ± q * sqrt(x(1-x)/m + q**2/4m**2)) / (1 + q**2/m)`` with rate x, size m and quantile q. An effective
+    size need not be whole. The quantile is of the normal or t distribution: 1.96 for 95% with the normal one.
 
-    Args:
-        rate: the observed rate, in [0, 1].
-        size: sample size, above 0; an effective one need not be whole.
-        quantile: of the normal or t distribution, 0 or more; 1.96 for 95% with the normal one.
-
-    Returns:
-        (low, high) with 0 <= low <= rate <= high <= 1, also after rounding.
-
-    Raises:
-        ValueError: an argument out of its range.
+    Returns (low, high) with 0 <= low <= rate <= high <= 1, also after rounding.
     """
-    if not 0 <= rate <= 1 or not size > 0 or not quantile >= 0:
+    if not (0 <= rate <= 1 and size > 0 and quantile >= 0):  # in this form, NaN is refused too
         raise ValueError(f"need 0 <= rate <= 1, size > 0 and quantile >= 0, got {rate=}, {size=}, {quantile=}")
     half_q2_over_m = quantile * quantile / (2 * size)
     half_width = quantile * math.sqrt(rate * (1 - rate) / size + half_q2_over_m / (2 * size))
-    low, high = (
-        (rate + half_q2_over_m - half_width) / (1 + 2 * half_q2_over_m),
-        (rate + half_q2_over_m + half_width) / (1 + 2 * half_q2_over_m),
-    )
+    low = (rate + half_q2_over_m - half_width) / (1 + 2 * half_q2_over_m)
+    high = (rate + half_q2_over_m + half_width) / (1 + 2 * half_q2_over_m)
     return min(max(low, 0.0), rate), max(min(high, 1.0), rate)
 
 
@@ -304,9 +294,8 @@ def _with_group_interval(mean: Estimate, parts: Sequence[tuple[int, float]], gro
         return mean
     squares = math.fsum(deviation**2 for deviation in deviations.values())
     variance = 0.0 if squares < _ROUNDING_NOISE else group_count / (group_count - 1) * squares / total_weight**2
-    return replace(
-        _with_wilson_interval(mean.value, variance, group_count, max_size, mean.samples), problems=mean.problems
-    )
+    over_groups = _with_wilson_interval(mean.value, variance, group_count, max_size, mean.samples)
+    return replace(over_groups, problems=mean.problems)
 
 
 def _with_wilson_interval(rate: float, variance: float, problems: int, max_size: int, samples: int) -> Estimate:
@@ -432,10 +421,7 @@ def _g_pass(k: str, threshold: str) -> Metric:
 
 
 def _same_at_k(k: str) -> Metric:
-    """Build the metric same@k: the probability that k samples all pass or all fail.
-
-    It measures consistency, so a model that is consistently wrong also scores high.
-    """
+    """The metric same@k measures consistency, so a model that is consistently wrong also scores high."""
     meaning = f"chance that {k} samples are all right, or all wrong"
     return Metric(f"same@{k}", int(k), meaning, lambda n, c, k: pass_hat_k(n, c, k) + pass_hat_k(n, n - c, k))
 

@@ -66,7 +66,7 @@ class Leaderboard:
         """Each model's standing on a benchmark, for the models that could be tested against another one."""
         comparison = self.benchmarks[benchmark]
         scores = {
-            row.result.name: round(value, 12)
+            row.result.name: round(value, 12)  # equal scores may differ by rounding errors
             for row in comparison.rows
             if row.samples and (value := row.pass_at_k[self.k].value) is not None
         }
@@ -98,9 +98,8 @@ class Leaderboard:
     def gate(self) -> Gate | None:
         """The outcome of ``--require``, which has to hold on every benchmark; ``None`` without it."""
         gates = [comparison.gate for comparison in self.benchmarks.values() if comparison.gate is not None]
-        return (
-            Gate(gates[0].rule, tuple(candidate for gate in gates for candidate in gate.candidates)) if gates else None
-        )
+        candidates = tuple(candidate for gate in gates for candidate in gate.candidates)
+        return Gate(gates[0].rule, candidates) if gates else None
 
     @property
     def caveats(self) -> list[str]:

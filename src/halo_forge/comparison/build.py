@@ -108,9 +108,10 @@ def _gate_result(pair: Pair, gaps: Sequence[float], samples: int, rule: Rule, al
     candidate = Candidate(pair.a, rule.outcome(low, high), pair.difference, low, high)
     if candidate.outcome is not GateOutcome.UNDECIDED:
         return candidate
-    problems = margin.problems_to_settle(gaps, rule.is_settled, alpha)
-    more_problems = None if problems is None else _observations_to_problems(problems - len(gaps), pair, gaps)
-    candidate = replace(candidate, more_problems=more_problems)
+    observations_needed = margin.problems_to_settle(gaps, rule.is_settled, alpha)
+    if observations_needed is not None:
+        more_problems = _observations_to_problems(observations_needed - len(gaps), pair, gaps)
+        candidate = replace(candidate, more_problems=more_problems)
     if pair.rerun_se is None:
         return candidate
     return replace(
@@ -197,7 +198,8 @@ def _with_first_and_last_try(row: Row, ids: Sequence[str], tries: int) -> Row:
     """
     problems = first_try(row.result).problems or {}
     if isinstance(row.result, AfterTries):
-        tries, row = 1, replace(row, samples=sum(problems[name].n for name in ids))
+        tries = 1
+        row = replace(row, samples=sum(problems[name].n for name in ids))
     counts = counts_after(problems, tries)
     rate = mean_pass_at_k([counts[name] for name in ids] if counts else [], 1, row.result.groups_of(ids))
     return replace(row, metrics={measure_name(1, tries): rate, **row.metrics})
@@ -208,7 +210,8 @@ def _pass_rate(result: Result) -> Estimate:
         return Estimate(None, None, None, 0, 0)
     if result.intervals.groups is not None:  # the file does not say which problems' first samples passed
         return replace(result.rates["pass_rate"], samples=result.total)
-    return mean_pass_at_k([(1, 1)] * result.passed + [(1, 0)] * (result.total - result.passed), 1)
+    first_samples = [(1, 1)] * result.passed + [(1, 0)] * (result.total - result.passed)  # as (judged, passed)
+    return mean_pass_at_k(first_samples, k=1)
 
 
 def _compile_rate(result: Result, problems: Sequence[ProblemCount], groups: Groups | None) -> Estimate:
@@ -268,19 +271,18 @@ def _with_significance(pair: Pair, gaps: Sequence[float], p_holm: float, not_sig
 
     Two results are distinguishable only if the t interval excludes 0 and the corrected p-value is at most 5%.
 
-    Args:
-        not_significant: the number of pairs whose corrected p-value is above 5%. Holm's method stops at 5% divided by
-            this number, so all of these pairs count as tested at that level.
+    `not_significant` is the number of pairs whose corrected p-value is above 5%. Holm's method stops at 5% divided by
+    this number, so all of these pairs count as tested at that level.
     """
     low, high = pair.low, pair.high
     alpha = pair.look_alpha or ALPHA
-    too_few_differ = 0 < differing(gaps) < fewest_differing(ALPHA)
+    too_few_differ = 0 < differing(gaps) < fewest_differing(ALPHA)  # then the t interval is too narrow
     excludes_0 = low is not None and high is not None and (low > 0 or high < 0)
     distinguishable = excludes_0 and p_holm <= ALPHA
-    level = alpha if p_holm <= ALPHA else alpha / not_significant
+    holm_alpha = alpha if p_holm <= ALPHA else alpha / not_significant
     if low is not None and high is not None and not distinguishable and (excludes_0 or too_few_differ):
-        low, high = widen_interval(low, high, gaps, level if excludes_0 else alpha)
-    detectable = power(gaps, level, is_detected=distinguishable)
+        low, high = widen_interval(low, high, gaps, holm_alpha if excludes_0 else alpha)
+    detectable = power(gaps, holm_alpha, is_detected=distinguishable)
     needed = detectable.problems_needed
     return replace(
         pair,
@@ -289,7 +291,7 @@ def _with_significance(pair: Pair, gaps: Sequence[float], p_holm: float, not_sig
         p_holm=p_holm,
         distinguishable=distinguishable,
         differing=differing(gaps),
-        fewest_differing=fewest_differing(level),
+        fewest_differing=fewest_differing(holm_alpha),
         smallest_gap=detectable.smallest_gap,
         problems_needed=None if needed is None else _observations_to_problems(needed, pair, gaps),
     )
@@ -305,7 +307,7 @@ def _uncorrected_pair(a: Result, b: Result, ids: Sequence[str], k: int) -> Pair:
     counts_a, counts_b = _counts(a, ids), _counts(b, ids)
     alpha_share = _interim_alpha_share(a, b)
     groups = _groups(a, b, ids)
-    if len(set(groups)) < len(ids):
+    if len(set(groups)) < len(ids):  # some problems share a group
         test = clustered_mean(_gaps(a, b, ids, k), groups, ALPHA * alpha_share)
     else:
         test = difference(counts_a, counts_b, k, ALPHA * alpha_share)
@@ -352,7 +354,8 @@ def _categories(results: Sequence[Result], ids: Sequence[str], k: int) -> tuple[
     members: dict[str, list[str]] = {}
     for name in ids:
         labels = (result.problems[name].category for result in with_counts if result.problems)
-        members.setdefault(next((text for text in labels if text is not None), UNCATEGORIZED), []).append(name)
+        category = next((text for text in labels if text is not None), UNCATEGORIZED)
+        members.setdefault(category, []).append(name)
     if len(members) < 2:
         return ()
     categories = []

@@ -45,7 +45,9 @@ def obstacles(results: Sequence[Result], *, any_token_limit: bool = False) -> li
     """Reasons against comparing the results, one text each; empty if they may be compared."""
     results = _quote_paths(results)
     finished = [result for result in results if result.unfinished is None]  # unfinished results are not tested anyway
-    settings = {path: name for path, name in _must_match(results).items() if not any_token_limit or path != _MAX_TOKENS}
+    settings = _must_match(results)
+    if any_token_limit:
+        settings.pop(_MAX_TOKENS, None)
     if any(isinstance(result, AfterTries) for result in results):
         settings[_FEEDBACK] = "feedback"
     return [
@@ -113,11 +115,12 @@ def _test_visibility_difference(results: Sequence[Result]) -> Iterator[str]:
 
 
 def _problem_differences(results: Sequence[Result]) -> Iterator[str]:
-    known = {result.path: result.problems for result in results if result.problems is not None}
-    all_ids = dict.fromkeys(name for problems in known.values() for name in problems)
+    problems_by_path = {result.path: result.problems for result in results if result.problems is not None}
+    all_ids = dict.fromkeys(name for problems in problems_by_path.values() for name in problems)
     common = common_problems(results)
     if len(common) < len(all_ids):
-        absent, path = next((name, path) for name in all_ids for path in known if name not in known[path])
+        lacking = ((name, path) for name in all_ids for path, ids in problems_by_path.items() if name not in ids)
+        absent, path = next(lacking)
         # An incomplete result may lack problems for that reason.
         unjudged = next(result.missing + result.unscored for result in results if result.path == path)
         hint = f", where {unjudged} samples are missing or not judged; run its command again" if unjudged else ""
@@ -125,26 +128,27 @@ def _problem_differences(results: Sequence[Result]) -> Iterator[str]:
             f"different problems: only {len(common)} of {len(all_ids)} are in all results ({_show(absent)} is not in "
             f"{path}{hint})"
         )
-    hashes = {name: {problems[name].hash for problems in known.values()} - {None} for name in common}
+    hashes = {name: {problems[name].hash for problems in problems_by_path.values()} - {None} for name in common}
     if edited := [name for name in common if len(hashes[name]) > 1]:
         yield f"different problems under the same ids: {len(edited)} of {len(common)} ({_show(edited[0])})"
     totals = {result.path: result.total for result in results if result.total is not None}
-    if len(known) < len(results):
+    if len(problems_by_path) < len(results):  # some have only totals, so their ids could not be compared
         yield from _if_different("number of problems", totals)
 
 
 def _differing_settings(results: Sequence[Result], settings: Mapping[tuple[str, ...], str]) -> Iterator[str]:
-    for path, label in settings.items():
-        values = {result.path: value for result in results if (value := _setting(result, path)) is not _UNKNOWN}
-        distinct = {_comparison_key(comparable_tier(value) if path == _TIER else value) for value in values.values()}
-        if len(distinct) < 2 or (path == ("verifier",) and _same_judge(results)):
+    """Yield a line for each of `settings` (key path -> label) whose value differs between the files that record it."""
+    for keys, label in settings.items():
+        values = {result.path: value for result in results if (value := _setting(result, keys)) is not _UNKNOWN}
+        distinct = {_comparison_key(comparable_tier(value) if keys == _TIER else value) for value in values.values()}
+        if len(distinct) < 2 or (keys == ("verifier",) and _same_judge(results)):
             continue
-        if path == _PROMPTS and len({_comparison_key(result.setting(*_AGENT, "program")) for result in results}) > 1:
+        if keys == _PROMPTS and len({_comparison_key(result.setting(*_AGENT, "program")) for result in results}) > 1:
             continue  # the note on the programs says more
-        readable = {file: None if path == _PROMPTS else _without_hash(value) for file, value in values.items()}
+        readable = {file: None if keys == _PROMPTS else _without_hash(value) for file, value in values.items()}
         if len(set(map(_comparison_key, readable.values()))) > 1:
             yield _values_by_file(label, readable)
-        else:
+        else:  # only hashes differ
             yield f"{label}: not the same in {_list_names(list(values))}"
 
 
@@ -249,7 +253,7 @@ def _same_judge(results: Sequence[Result]) -> bool:
     values = [_setting(result, ("verifier",)) for result in results]
     named = {_comparison_key(value) for value in values if value is not _UNKNOWN and value != "auto"}
     tools = {frozenset(_as_dict(result.run.get("tools"))) for result in results if "tools" in result.run}
-    return len(named) == 1 and len(tools) == 1 and tools != {frozenset()}
+    return len(named) == 1 and len(tools) == 1 and all(tools)  # all have the same set of tools, and it is not empty
 
 
 def _unchecked_notes(result: Result, must_match: Mapping[tuple[str, ...], str]) -> Iterator[str]:
@@ -295,7 +299,7 @@ def _setting(result: Result, path: tuple[str, ...]) -> Any:
 
 def _omitted_setting(result: Result, path: tuple[str, ...]) -> Any:
     """The value of a setting that a result lacks. Newer settings are omitted when they have their defaults."""
-    if "halo_forge" not in result.run:
+    if "halo_forge" not in result.run:  # the file does not say which version wrote it, so nothing is implied
         return _UNKNOWN
     match path:
         case (name,) if name in DEFAULTS and name not in ALWAYS_RECORDED:
@@ -323,13 +327,14 @@ def _if_different(label: str, values: Mapping[str, Hashable], advice: str = "") 
 
 def _values_by_file(label: str, values: Mapping[str, Any]) -> str:
     """Say which file has which value: ``time limit: 5.0 in a.json, 2.0 in b.json and c.json``."""
-    groups: dict[str, list[str]] = {}
-    first: dict[str, Any] = {}
+    files_by_key: dict[str, list[str]] = {}
+    value_by_key: dict[str, Any] = {}
     for path, value in values.items():
-        name = f"'{path}'" if " in " in path else path  # as in "MODEL in PROGRAM"
-        groups.setdefault(_comparison_key(value), []).append(name)
-        first.setdefault(_comparison_key(value), value)
-    return f"{label}: " + ", ".join(f"{_show(first[key])} in {_list_names(paths)}" for key, paths in groups.items())
+        name = f"'{path}'" if " in " in path else path  # a name such as "MODEL in PROGRAM" would be misread
+        files_by_key.setdefault(_comparison_key(value), []).append(name)
+        value_by_key.setdefault(_comparison_key(value), value)
+    parts = (f"{_show(value_by_key[key])} in {_list_names(paths)}" for key, paths in files_by_key.items())
+    return f"{label}: {', '.join(parts)}"
 
 
 def _list_names(names: Sequence[str]) -> str:

@@ -111,9 +111,8 @@ def leaderboard(
     ks = _common_ks(list(cells.values())) if ks is None else ks
     columns: dict[str, list[Result]] = {}
     for (model, benchmark), result in sorted(cells.items(), key=lambda cell: models.index(cell[0][0])):
-        columns.setdefault(benchmark, []).append(
-            result.model_copy(update={"name": model, "path": result.path or model})
-        )
+        named_after_model = result.model_copy(update={"name": model, "path": result.path or model})
+        columns.setdefault(benchmark, []).append(named_after_model)
     objections = {name: obstacles(results, any_token_limit=True) for name, results in columns.items()}
     forced = [f"{name}: {reason}" for name, reasons in objections.items() for reason in reasons]
     _raise_unless_forced(forced, force=force)
@@ -123,10 +122,10 @@ def leaderboard(
         present = [result.name for result in results]
         comparison = build_comparison(results, base if base in present else present[0], ks, metrics, objections[name])
         if rule is not None:
-            gate = with_gate(comparison, rule, len(columns)).gate if base in present else None
+            gate = with_gate(comparison, rule, tests=len(columns)).gate if base in present else None
             candidates = [] if gate is None else list(gate.candidates)
             for model in models:
-                missing = model if base in present else base
+                missing = model if base in present else base  # without the baseline, no model can be tested
                 if model != base and missing not in present:
                     candidates.append(Candidate(model, GateOutcome.UNDECIDED, why_not=f"{missing} has no result"))
             comparison = replace(comparison, gate=Gate(rule, tuple(candidates)))
@@ -136,8 +135,8 @@ def leaderboard(
 
 def _merged_remarks(columns: Mapping[str, Sequence[Result]]) -> tuple[str, ...]:
     """The notes on all benchmarks. They name models instead of files, so that equal notes can be merged."""
-    columns_of: dict[str, list[str]] = {}
-    hashes_of: dict[str, set[str]] = {}
+    columns_of: dict[str, list[str]] = {}  # note -> the benchmarks to which it applies
+    hashes_of: dict[str, set[str]] = {}  # model -> the hashes of its file
     for benchmark, results in columns.items():
         by_model = [result.model_copy(update={"path": result.name}) for result in results]
         for line in (*token_limits(by_model), *remarks(by_model)):

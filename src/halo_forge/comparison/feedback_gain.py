@@ -46,7 +46,8 @@ class _TokenTally:
         """The expected number of tokens for sampling without feedback until one passes, at most `tries` times."""
 
         def mean_tokens(name: str, n: int, c: int) -> float:
-            total, per_failure = self.by_try[name, 1], self.first_failed[name] / max(1, n - c)
+            total = self.by_try[name, 1]  # the tokens of all n first tries, of which c passed
+            per_failure = self.first_failed[name] / max(1, n - c)
             # A further sample is needed only if all `drawn` ones have failed. It is one of the remaining samples.
             chances = (1 - pass_at_k(n, c, drawn) if drawn else 1.0 for drawn in range(tries))
             return sum(chance * (total - drawn * per_failure) / (n - drawn) for drawn, chance in enumerate(chances))

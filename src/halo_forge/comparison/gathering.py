@@ -53,14 +53,14 @@ def _other_stages(results: Sequence[Result], files: Sequence[str]) -> dict[str, 
     """The results in `files` that are comparable with `results` and are stages of the same training, by file."""
     comparable = _comparable_with(results[0], files)
     numbers = stage_numbers([*results, *comparable.values()])
-    own_numbers, others = numbers[: len(results)], numbers[len(results) :]
+    own_numbers, other_numbers = numbers[: len(results)], numbers[len(results) :]
     if all(number is None for number in own_numbers):
         return {}
-    return {file: comparable[file] for file, number in zip(comparable, others, strict=True) if number is not None}
+    return {file: comparable[file] for file, stage in zip(comparable, other_numbers, strict=True) if stage is not None}
 
 
 def _with_comparable(single_result: Result, subfolder_files: Sequence[str], notes: list[str]) -> list[Result]:
-    """The only result that was named, and the comparable ones in the files `subfolder_files` it. Adds to `notes`."""
+    """The only result that was named, and the comparable ones in `subfolder_files`. Adds to `notes`."""
     path = quote_path(single_result.path)
     added = _comparable_with(single_result, subfolder_files)
     others = _show_files([file for file in subfolder_files if file not in added])

@@ -57,14 +57,17 @@ def _are_one_benchmark(first: Sequence[Result], second: Sequence[Result]) -> boo
     if not first_problems or not second_problems:  # totals only
         return len(names - {None}) < 2
     shared_models = {result.model for result in first} & {result.model for result in second}
-    if len(names - {None}) == 2 and len(shared_models) > (1 if first_problems == second_problems else 0):
+    have_different_names = len(names - {None}) == 2
+    min_shared_models = 2 if first_problems == second_problems else 1  # identical problems need more evidence
+    if have_different_names and len(shared_models) >= min_shared_models:
         return False
     # HumanEval and HumanEval+ have the same ids, so the problems' hashes must match too, where both are known.
     hashes = dict(first_problems)
     if any(name in hashes and len({digest, hashes[name]} - {None}) < 2 for name, digest in second_problems):
         return True
     is_shard = any(result.setting("shard") for result in (*first, *second))
-    return len(names) == 1 and None not in names and (not shared_models or is_shard)
+    have_same_name = len(names) == 1 and None not in names
+    return have_same_name and (not shared_models or is_shard)
 
 
 def _ids_and_hashes(group: Sequence[Result]) -> frozenset[tuple[str, str | None]]:
@@ -100,18 +103,18 @@ def _model_names(groups: Sequence[Sequence[Result]]) -> dict[str, str]:
     """
     results = [result for group in groups for result in group]
 
-    def tells_results_apart(names: dict[str, str]) -> bool:
+    def tells_results_apart(names: dict[str, str]) -> bool:  # within each benchmark
         return all(len({names[result.path] for result in group}) == len(group) for group in groups)
 
     models = {result.path: quote_path(result.model or stem(result.path)) for result in results}
-    if tells_results_apart(models) and all("sampling" in result.run for result in results):
+    if tells_results_apart(models) and all("sampling" in result.run for result in results):  # none is from `score`
         return models
     by_location = (
         {r.path: quote_path(stem(r.path)) for r in results},
         {r.path: quote_path(_folder(r)) for r in results},
     )
     namings = [models, *(names for names in by_location if len(set(names.values())) > 1)]
-    disambiguated = dict(models)
+    disambiguated = dict(models)  # the last resort: a path in place of each model name that a benchmark has twice
     for group in groups:
         counts = Counter(models[result.path] for result in group)
         disambiguated |= {result.path: quote_path(result.path) for result in group if counts[models[result.path]] > 1}

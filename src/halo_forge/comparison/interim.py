@@ -121,15 +121,16 @@ def examine(baseline: Counts, candidate: Counts, look: Look, last: Look, questio
     """Run the interim analysis `look` on each problem's (judged, passed) counts. `last` is the last planned one."""
     test = statistics.difference(candidate, baseline, 1, look.alpha)
     low, high = (-1.0, 1.0) if test.low is None or test.high is None else (test.low, test.high)
-    sign = 0 if test.p_value > look.alpha else (low > 0) - (high < 0)
-    judged, passed = np.array([baseline, candidate], dtype=np.float64).transpose(2, 0, 1)
+    sign = 0 if test.p_value > look.alpha else (low > 0) - (high < 0)  # 1 if better, -1 if worse, else 0
+    judged, passed = np.array([baseline, candidate], dtype=np.float64).transpose(2, 0, 1)  # each is [model, problem]
     rates = passed / judged
     gaps = rates[1] - rates[0]
     if question.margin_points:
         low, high = margin.margin_interval(gaps.tolist(), look.alpha)
     low, high = margin.with_sign(sign, low, high)
     is_hopeless = False
-    if look.problems == last.problems and 1 < look.samples < last.samples and not question.is_settled(low, high):
+    only_samples_remain = look.problems == last.problems and look.samples < last.samples
+    if only_samples_remain and look.samples > 1 and not question.is_settled(low, high):  # one sample shows no noise
         noise = float((rates * (1 - rates)).sum(0).mean()) / (look.samples - 1)  # the part of Var(gap) from sampling
         removed_variance = noise * (1 - look.samples / last.samples)
         is_hopeless = _final_settle_chance(gaps.tolist(), removed_variance, last, question) < _FUTILITY_CHANCE
@@ -155,9 +156,8 @@ def _final_settle_chance(gaps: Sequence[float], removed_variance: float, last: L
     Further samples shrink the per-problem differences (`gaps`) towards their mean, and add normal noise to that mean.
     """
     mean, variance = float(np.mean(gaps)), float(np.var(gaps))
-    shrunk_gaps = mean + (np.asarray(gaps) - mean) * math.sqrt(
-        max(0.0, 1 - removed_variance / variance) if variance else 0.0
-    )
+    remaining_share = max(0.0, 1 - removed_variance / variance) if variance else 0.0
+    shrunk_gaps = mean + (np.asarray(gaps) - mean) * math.sqrt(remaining_share)
     half_width = NormalDist().inv_cdf(1 - last.alpha / 2) * float(shrunk_gaps.std()) / math.sqrt(len(gaps))
     low, high = mean - half_width, mean + half_width
     if question.margin_points:
@@ -165,6 +165,6 @@ def _final_settle_chance(gaps: Sequence[float], removed_variance: float, last: L
     settled_count = 0
     for quantile in _QUANTILES:
         shift = quantile * math.sqrt(removed_variance / len(gaps))
-        sign = (mean + shift > half_width) - (mean + shift < -half_width)
+        sign = (mean + shift > half_width) - (mean + shift < -half_width)  # 1, -1, or 0 if it is not significant
         settled_count += question.is_settled(*margin.with_sign(sign, low + shift, high + shift))
     return settled_count / len(_QUANTILES)

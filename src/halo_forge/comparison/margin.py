@@ -46,10 +46,8 @@ def with_sign(sign: float, low: float, high: float) -> tuple[float, float]:
 def problems_to_settle(gaps: Sequence[float], settles: Settles, alpha: float = ALPHA) -> int | None:
     """The total number of problems with which a comparison of two models would be conclusive in 80% of cases.
 
-    It assumes that the true difference is the mean of `gaps`, the observed score differences per problem. `settles`
-    says whether a confidence interval is conclusive.
-
-    ``None`` if no realistic number would, because the difference lies exactly at the margin.
+    It assumes that the true difference is the mean of `gaps`. ``None`` if no realistic number would do, because that
+    difference lies exactly at the margin.
     """
     values, counts = _histogram(gaps)
 
@@ -106,6 +104,7 @@ def samples_may_settle(
 
 
 def _histogram(gaps: Sequence[float]) -> tuple[_Array, _Array]:
+    """The distinct gaps, and how often each occurs."""
     values, counts = np.unique(np.asarray(gaps, dtype=np.float64), return_counts=True)
     return values, counts.astype(np.float64)
 
@@ -125,27 +124,25 @@ def _lower_bound(values: _Array, counts: _Array, z: float) -> float:
 
     heights, counts = np.append(values + 1, 0.0), np.append(counts, 1.0)  # distances from -1, plus one extra gap of -1
     spread = math.sqrt(counts @ (heights - np.average(heights, weights=counts)) ** 2)
-    if spread < 1e-9:
+    if spread < 1e-9:  # every gap is -1
         return -1.0
 
     def mean_at(offset: float) -> float:
         return float(np.average(heights, weights=counts / (heights + offset)))
 
-    def excess(log_offset: float) -> float:
+    def r_star_minus_z(log_offset: float) -> float:
         offset = math.exp(log_offset)
         mean = mean_at(offset)
         r = math.sqrt(2 * counts @ np.log((heights + offset) / (mean + offset)))
         u = math.sqrt(counts @ ((heights - mean) / (heights + offset)) ** 2)
         return r + math.log(u / r) / r - z
 
-    return mean_at(math.exp(brentq(excess, -100, math.log(3 * spread), xtol=1e-9))) - 1
+    log_offset = brentq(r_star_minus_z, -100, math.log(3 * spread), xtol=1e-9)  # the root between these two bounds
+    return mean_at(math.exp(log_offset)) - 1
 
 
 def _probably_settles(values: _Array, counts: _Array, settles: Settles, alpha: float) -> bool:
-    """Whether the confidence interval of the mean difference still satisfies `settles` when widened for chance.
-
-    `values` are the per-problem score differences, and `counts` says how often each occurs.
-    """
+    """Whether the interval for this `_histogram` of gaps still satisfies `settles` when it is widened for chance."""
     low, high = _interval(values, counts, alpha)
     deviations = values - np.average(values, weights=counts)
     allowance = _Z_FOR_POWER * math.sqrt(counts @ deviations**2) / counts.sum()

@@ -66,7 +66,9 @@ def power(gaps: Sequence[float], alpha: float, *, is_detected: bool) -> Power:
         share = float(betaincinv(min_differing, count - min_differing + 1, _POWER))
         return max(significant_gap + float(stdtrit(count - 1, _POWER)) * standard_error, step * share)
 
-    counts = range(min_differing if is_detected else max(min_differing, problems + 1), _MAX_PROBLEMS)
+    fewest_needed = min_differing if is_detected else max(min_differing, problems + 1)
+    counts = range(fewest_needed, _MAX_PROBLEMS)
     index = bisect_left(counts, True, key=lambda count: detectable_gap(count) <= abs(mean))
     smallest = detectable_gap(problems) if differing(gaps) >= min_differing else math.inf
-    return Power(smallest if smallest <= 1 else None, counts[index] if index < len(counts) else None)
+    problems_needed = counts[index] if index < len(counts) else None
+    return Power(smallest_gap=smallest if smallest <= 1 else None, problems_needed=problems_needed)

@@ -55,7 +55,7 @@ class TradeOff:
 
 def trade_offs(models: Mapping[str, tuple[Estimate, Sequence[Result]]]) -> tuple[TradeOff, ...]:
     """A `TradeOff` for each resource that is known for any model. `models` maps names to score and results."""
-    known_values = []
+    known_trade_offs = []
     for resource in RESOURCES:
         sign = 1 if resource.more_is_better else -1
         merits = {}  # each model's score and amount, with signs such that more is better
@@ -67,8 +67,8 @@ def trade_offs(models: Mapping[str, tuple[Estimate, Sequence[Result]]]) -> tuple
             is_beaten = any(_dominates(other, merit) for other in merits.values())
             points[name] = Point(name, models[name][0], sign * merit[1], unbeaten=not is_beaten)
         if points:
-            known_values.append(TradeOff(resource, points))
-    return tuple(known_values)
+            known_trade_offs.append(TradeOff(resource, points))
+    return tuple(known_trade_offs)
 
 
 def _dominates(first: tuple[float, float], second: tuple[float, float]) -> bool:

@@ -26,7 +26,7 @@ RESAMPLES = 9999
 SEED = 0  # for resampling, so that the same files give the same p-value
 _MAX_EXACT_SAMPLES = 2_000  # above this n, binomials for k > 1 are too large to sum for every problem
 _MAX_CELLS = 20_000_000  # the array size for the exact distribution: 160 MB
-_MAX_STEPS = 500_000_000  # additions for the exact test, about a second; beyond that, resampling is as fast
+_MAX_ADDITIONS = 500_000_000  # additions for the exact test, about a second; beyond that, resampling is as fast
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,12 +47,9 @@ class Difference:
 
 
 def difference(a: Counts, b: Counts, k: int, alpha: float = ALPHA) -> Difference:
-    """The difference in mean pass@k between two results, with its confidence interval and p-value.
+    """The difference in mean pass@k between two results, with its ``1 - alpha`` confidence interval and p-value.
 
-    The interval has the confidence ``1 - alpha``.
-
-    Raises:
-        ValueError: the numbers of problems differ or are 0, or n < k for any problem.
+    Raises `ValueError` if the numbers of problems differ or are 0, or if n < k for any problem.
     """
     if len(a) != len(b) or not a:
         raise ValueError(f"need the same problems, at least one, got {len(a)} and {len(b)}")
@@ -112,34 +109,34 @@ def sign_flip(a: Counts, b: Counts, k: int) -> tuple[float, Method]:
     test on the numbers above and below 0. Otherwise `scipy.stats.permutation_test` is used with `RESAMPLES` draws and a
     fixed seed.
     """
-    steps = _integer_gaps(a, b, k)
-    if steps is None:
+    gaps = _integer_gaps(a, b, k)
+    if gaps is None:
         return _resampled_sign_flip(a, b, k)
-    nonzero = [step for step in steps if step]
+    nonzero = [gap for gap in gaps if gap]
     if not nonzero:
         return 1.0, Method.EXACT
-    if len({abs(step) for step in nonzero}) == 1:
+    if len({abs(gap) for gap in nonzero}) == 1:  # all have the same size, so only their signs count
         from scipy.stats import binomtest
 
-        return float(binomtest(sum(step > 0 for step in nonzero), len(nonzero)).pvalue), Method.MCNEMAR
+        return float(binomtest(sum(gap > 0 for gap in nonzero), len(nonzero)).pvalue), Method.MCNEMAR
     # The sum of +-|d| is at least as far from 0 as the observed one if the terms of one sign add up to at most this.
     limit = (sum(map(abs, nonzero)) - abs(sum(nonzero))) // 2
-    if limit > _MAX_CELLS or limit * len(nonzero) > _MAX_STEPS:
+    if limit > _MAX_CELLS or limit * len(nonzero) > _MAX_ADDITIONS:
         return _resampled_sign_flip(a, b, k)
     return _lower_tail(sorted(map(abs, nonzero)), limit), Method.EXACT
 
 
-def _lower_tail(steps: list[int], limit: int) -> float:
-    """Twice the probability that a random subset of `steps` adds up to `limit` or less."""
+def _lower_tail(sizes: list[int], limit: int) -> float:
+    """Twice the probability that a random subset of `sizes` adds up to `limit` or less."""
     import numpy as np
 
     chance = np.zeros(limit + 1)  # the probability of each sum
     chance[0] = 1.0
     largest_sum = 0
-    for step in steps:  # in ascending order, so that few sums are reachable at first
-        largest_sum = min(limit, largest_sum + step)
-        if step <= limit:
-            chance[step : largest_sum + 1] += chance[: largest_sum + 1 - step].copy()
+    for size in sizes:  # in ascending order, so that few sums are reachable at first
+        largest_sum = min(limit, largest_sum + size)
+        if size <= limit:
+            chance[size : largest_sum + 1] += chance[: largest_sum + 1 - size].copy()
         chance[: largest_sum + 1] *= 0.5
     return min(1.0, 2 * float(chance.sum()))
 
@@ -150,9 +147,9 @@ def _integer_gaps(a: Counts, b: Counts, k: int) -> list[int] | None:
         return None
     fractions = [_exact_pass_at_k(*x, k) - _exact_pass_at_k(*y, k) for x, y in zip(a, b, strict=True)]
     common_denominator = math.lcm(*{fraction.denominator for fraction in fractions})
-    steps = [fraction.numerator * (common_denominator // fraction.denominator) for fraction in fractions]
-    divisor = math.gcd(*steps)
-    return [step // divisor for step in steps] if divisor else steps
+    gaps = [fraction.numerator * (common_denominator // fraction.denominator) for fraction in fractions]
+    divisor = math.gcd(*gaps)
+    return [gap // divisor for gap in gaps] if divisor else gaps
 
 
 @lru_cache(maxsize=65536)
@@ -197,9 +194,6 @@ def clustered_mean(gaps: Sequence[float], groups: Sequence[Hashable], alpha: flo
     one problem, the result is that of `difference`. The interval contains 0 if the p-value is above `alpha`.
 
     Limits: with few clusters (below about 20) the interval is still somewhat too narrow.
-
-    Raises:
-        ValueError: there are no gaps, or their number differs from that of the groups.
     """
     if not gaps or len(gaps) != len(groups):
         raise ValueError(f"need a group for each gap, at least one, got {len(gaps)} and {len(groups)}")
@@ -207,7 +201,7 @@ def clustered_mean(gaps: Sequence[float], groups: Sequence[Hashable], alpha: flo
     clusters = by_group(gaps, groups)
     count = len(clusters)
     low, high = None, None
-    if count > 1 and max(gaps) - min(gaps) <= ROUNDING:
+    if count > 1 and max(gaps) - min(gaps) <= ROUNDING:  # no variance, a case for which `interval` has a rule
         low, high = interval([mean] * count, [0.0] * count, alpha)
     elif count > 1:
         deviations = (math.fsum(gap - mean for gap in cluster) for cluster in clusters)

@@ -19,7 +19,7 @@ from pathlib import Path
 from halo_forge.errors import StoreError
 from halo_forge.types import Feedback
 
-_OWN_SUFFIXES = (
+_OWN_SUFFIXES = (  # in the order of the fields of `RunFiles`
     ".samples.jsonl",
     ".generated.jsonl",
     ".run.json",
@@ -214,11 +214,8 @@ def _sync_entry(path: Path) -> None:
 def repair_tail(path: Path, decode: Callable[[bytes], object]) -> None:
     """Make `path` end with a complete line.
 
-    A last line that lacks only its newline gets one. An incomplete last line is cut off.
-
-    Args:
-        decode: raises `ValueError` for an incomplete line. A truncated JSON object is never valid JSON, so a line that
-            can be decoded is complete.
+    A last line without a newline is cut off if `decode` raises `ValueError`. Otherwise it gets its newline: a truncated
+    JSON object is never valid JSON, so a line that can be decoded is complete.
     """
     if not path.exists():
         return

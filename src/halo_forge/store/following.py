@@ -188,7 +188,7 @@ class StoreFollower:
         episode = self._episodes.get(key, _OpenEpisode())
         if line.number > len(episode.offsets):  # a damaged line left a hole, so later steps are unusable
             return
-        episode.offsets[line.number :] = [offset]
+        episode.offsets[line.number :] = [offset]  # append a new step, or replace a known one and drop those after it
         episode.tokens[line.number :] = [line.step.n_tokens or 0]
         episode.last_command = line.step.last_command or episode.last_command
         self._episodes[key] = episode

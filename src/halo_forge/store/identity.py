@@ -30,8 +30,7 @@ Reconcile = Callable[[RunFiles, JSONObject, JSONObject], JSONObject]
 def resumed_identity(files: RunFiles, requested: JSONObject, reconcile: Reconcile) -> JSONObject | None:
     """The identity under which the run in `files` continues; ``None`` if there is no run yet.
 
-    Raises:
-        StoreError: `files` hold a run with other settings, or files without an identity.
+    Raises `StoreError` if `files` hold a run with other settings, or files without an identity.
     """
     stored = read_identity(files)
     if stored is not None:
@@ -108,7 +107,7 @@ def read_identity(files: RunFiles) -> JSONObject | None:
 
 
 def _flatten(value: Any, name: tuple[str, ...] = ()) -> Iterator[tuple[tuple[str, ...], Any]]:
-    if isinstance(value, dict) and (value or not name):
+    if isinstance(value, dict) and (value or not name):  # a nested empty object is a value of its own
         for key, inner in value.items():
             yield from _flatten(inner, (*name, key))
     else:

@@ -154,12 +154,13 @@ class GeneratedLine(BaseModel):
             return cls.model_validate_json(raw)
         except ValidationError:
             parsed = decode_line(raw)
-            unsafe = {name: text for name, text in parsed.items() if isinstance(text, str) and _SURROGATE.search(text)}
-            if not unsafe:
+            texts = {name: value for name, value in parsed.items() if isinstance(value, str)}
+            with_surrogates = {name: text for name, text in texts.items() if _SURROGATE.search(text)}
+            if not with_surrogates:
                 raise
         # Pydantic rejects texts with lone surrogates, so they are inserted after validation.
-        line = cls.model_validate_json(json.dumps({**parsed, **dict.fromkeys(unsafe, "")}))
-        return line.model_copy(update=unsafe)
+        line = cls.model_validate_json(json.dumps({**parsed, **dict.fromkeys(with_surrogates, "")}))
+        return line.model_copy(update=with_surrogates)
 
 
 class JudgedLine(GeneratedLine):

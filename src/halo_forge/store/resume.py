@@ -32,7 +32,7 @@ from halo_forge.types import Outcome, SampleKey, SampleKeys
 from halo_forge.types.episode import Ending, Episode
 from halo_forge.version import JUDGE_REVISION
 
-OnVerdict = Callable[[SampleKey, Outcome, float | None], None]
+OnVerdict = Callable[[SampleKey, Outcome, float | None], None]  # gets each verdict that counts, and its judging seconds
 _BUCKETS = 4096  # with a million samples, a lookup scans about 250 hashes
 
 
@@ -103,11 +103,7 @@ Progress = StoredProgress  # alias for the name in earlier releases
 
 
 def resume(files: RunFiles, on_verdict: OnVerdict) -> StoredProgress:
-    """Read the files of a run that this process has locked, and repair them if necessary.
-
-    Args:
-        on_verdict: called with key, outcome and judging seconds of each verdict that counts.
-    """
+    """Read the files of a run that this process has locked, and repair them if necessary."""
     progress = StoredProgress()
     disk.repair_tail(files.samples, decode_judged)
     disk.repair_tail(files.generated, decode_generated)
@@ -117,7 +113,7 @@ def resume(files: RunFiles, on_verdict: OnVerdict) -> StoredProgress:
     for raw, line in decode_lines(files.samples, JudgedLine.read):
         offset, end = end, end + len(raw)
         if line is None:
-            needs_rewrite = True
+            needs_rewrite = True  # a damaged line
             continue
         progress.advance_session(line.times)
         key = line.problem_id, line.index
@@ -136,11 +132,11 @@ def resume(files: RunFiles, on_verdict: OnVerdict) -> StoredProgress:
         progress.add_ending(generated.sample.key, generated.sample.episode)
         if generated.sample.key not in progress.judged and generated.sample.error is None:
             progress.waiting.add(generated.sample.key)
-    if unjudged := judge_errors - progress.judged:
+    if unjudged := judge_errors - progress.judged:  # these are judged again
         _requeue(files, unjudged - progress.waiting)
         progress.waiting |= unjudged
     if needs_rewrite or judge_errors:
-        progress.verdicts = VerdictIndex()
+        progress.verdicts = VerdictIndex()  # the offsets change, so `_valid_lines` fills it again
         disk.atomic_write(files.samples, _valid_lines(files, SampleKeys(progress.judged), progress.verdicts))
     return progress
 
@@ -151,7 +147,7 @@ def peek(files: RunFiles) -> StoredProgress:
     for line in intact_lines(files.samples, JudgedLine.read):
         if line.outcome is not Outcome.JUDGE_ERROR:
             progress.judged.add((line.problem_id, line.index))
-        elif line.error is None:
+        elif line.error is None:  # the judge failed, and not the model's server, so there is a text
             progress.waiting.add((line.problem_id, line.index))
     progress.waiting = SampleKeys((progress.waiting | _generated_keys(files)) - progress.judged)
     return progress
@@ -216,18 +212,15 @@ class Scope:
     """The stored samples that a result covers: the first `samples` samples of each of `problems`.
 
     A run may have more samples than that from earlier sessions.
-
-    Attributes:
-        problems: ids of the problems.
-        samples: number of samples for each problem; ``None`` means all.
     """
 
-    problems: Collection[str]
-    samples: int | None = None
+    problems: Collection[str]  # their ids
+    samples: int | None = None  # None means all
 
     def has(self, key: SampleKey) -> bool:
         """Whether the result covers this sample."""
-        return key[0] in self.problems and (self.samples is None or key[1] < self.samples)
+        problem_id, index = key
+        return problem_id in self.problems and (self.samples is None or index < self.samples)
 
     def count(self, keys: SampleKeys) -> int:
         """How many of `keys` the result covers."""

@@ -210,7 +210,8 @@ class RunStore:
         with self._writing():
             if sample.key in self._judged:
                 raise ValueError(f"sample {sample.key} has a verdict already")
-            self._verdicts.add(verdict.program, verdict.outcome, self._samples.append(line), judged.judge_revision)
+            offset = self._samples.append(line)
+            self._verdicts.add(verdict.program, verdict.outcome, offset, judged.judge_revision)
             self._judged.add(sample.key)
             self._waiting.discard(sample.key)
 
@@ -342,7 +343,7 @@ def _lock_run(
     lock = disk.lock(files.run)
     try:
         resumed = None if fresh else resumed_identity(files, identity, reconcile)
-        if resumed is None:
+        if resumed is None:  # a new run, or --fresh
             # The identity stays in place until it is replaced, so that samples are never stored with another identity.
             # The trackers file is moved first, so that no tracker ever receives another run's samples.
             texts = [files.tries, files.samples, files.generated, files.steps]
@@ -354,7 +355,7 @@ def _lock_run(
             for try_files in (*files.of_all_tries(), files):
                 requeue_judged(try_files)
                 rename_waiting(try_files, renamed)
-        elif resumed == read_identity(files):
+        elif resumed == read_identity(files):  # an ordinary resume, so nothing has to be written
             return lock, resumed
         if continues is not None:  # also before the identity is written: after a crash, these episodes just end again
             resumed = _continue_episodes(files, resumed, continues)

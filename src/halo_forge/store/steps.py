@@ -54,7 +54,7 @@ class StepLog:
             if not is_finished(key := (line.problem_id, line.index)):
                 steps = self._stored_steps.setdefault((key, line.problem_hash), [])
                 if line.number <= len(steps):  # after a damaged line, later steps are unusable
-                    steps[line.number :] = [line.step]
+                    steps[line.number :] = [line.step]  # append it, or replace a known step and drop those after it
 
     def earlier(self, problem: Problem, index: int) -> tuple[Step, ...]:
         """The steps that earlier sessions have stored for an episode."""

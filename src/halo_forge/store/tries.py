@@ -18,8 +18,7 @@ def read_tries(
 ) -> Iterator[tuple[int, JudgedSample]]:
     """The samples of `first_tries` and then their later tries, each with the number of its try, up to `tries`.
 
-    Raises:
-        SampleFileError: a file cannot be read.
+    Raises `SampleFileError` if a file cannot be read.
     """
     judged = first_tries
     for number in range(1, tries + 1):
