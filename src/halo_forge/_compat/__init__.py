@@ -189,7 +189,7 @@ def current_name(module: str) -> str:
     """Where a module is now: ``halo_forge.training.raft.loop`` for ``halo_forge.raft.loop``."""
     name = module.removeprefix(_PREFIX)
     package = name
-    while package and package not in MODULES:
+    while package and package not in MODULES:  # find the longest prefix that has moved: raft.loop, then raft
         package = package.rpartition(".")[0]
     if not package:
         return module

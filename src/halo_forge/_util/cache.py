@@ -53,7 +53,7 @@ def cached_directory(
     """The cached directory for `key`, created with `fill` if it is missing. Its mtime is the time of its last use.
 
     Args:
-        kind: the part of the cache that holds directories of this kind.
+        kind: the name of one of the cache's `PARTS`.
         key: everything that determines the content. Its `repr` is hashed.
         fill: fills an empty directory. Its exceptions are passed on, except `OSError`.
         on_error: returns the exception to raise for an `OSError`, given the cache directory and that error.
@@ -96,7 +96,8 @@ def evict(newest: Path, *, max_bytes: float = math.inf, max_count: float = math.
                 entries.append((directory.stat().st_mtime, directory_bytes(directory), directory))
     total_bytes, count = sum(size for _, size, _ in entries), len(entries)
     for last_used, size, directory in sorted(entries):
-        if (total_bytes <= max_bytes and count <= max_count) or time.time() - last_used < min_idle_s:
+        is_within_limits = total_bytes <= max_bytes and count <= max_count
+        if is_within_limits or time.time() - last_used < min_idle_s:  # all further entries are even newer
             break
         if directory != newest and remove_directory(directory):
             total_bytes, count = total_bytes - size, count - 1
@@ -157,7 +158,7 @@ def lock_directory(directory: Path, *, exclusive: bool = False) -> int | None:
         return None
     try:
         fcntl.flock(descriptor, (fcntl.LOCK_EX if exclusive else fcntl.LOCK_SH) | fcntl.LOCK_NB)
-        if os.path.samestat(os.fstat(descriptor), os.stat(directory)):
+        if os.path.samestat(os.fstat(descriptor), os.stat(directory)):  # it was not replaced before we had the lock
             return descriptor
     except OSError:  # the lock is taken, or the directory was removed after it was opened
         pass

@@ -38,14 +38,11 @@ class Child:
     """
 
     def __init__(self, command: Sequence[str], *, grace_s: int = 0, **options: Any) -> None:
-        """Start `command`.
+        """Start `command`. Raises `OSError` if that fails.
 
         Args:
             grace_s: how long the child may clean up after its parent has ended.
             options: keywords of `subprocess.Popen`. Standard input is empty by default.
-
-        Raises:
-            OSError: the process cannot be started.
         """
         self._close_lock = threading.Lock()
         self._watchdog, self._pipe = _start_watchdog(grace_s)

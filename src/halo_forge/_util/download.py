@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import io
+import stat
 import tarfile
 import zlib
 from pathlib import Path
@@ -20,11 +21,7 @@ class DownloadError(UserError):
 
 
 def download(url: str, *, only_https: bool = False) -> bytes:
-    """Download a URL and return its content. Redirects are followed, and variables such as ``HTTPS_PROXY`` apply.
-
-    Args:
-        only_https: whether to refuse plain HTTP, also as the target of a redirect.
-    """
+    """The content at a URL. Variables such as ``HTTPS_PROXY`` apply, and `only_https` covers redirects too."""
     import httpx  # slow to import, and most runs download nothing
 
     def require_https(request: httpx.Request) -> None:
@@ -58,6 +55,6 @@ def unpack(archive: bytes, directory: Path) -> None:
                     assert content is not None
                     (directory / path).parent.mkdir(parents=True, exist_ok=True)
                     (directory / path).write_bytes(content.read())
-                    (directory / path).chmod(0o755 if member.mode & 0o100 else 0o644)
+                    (directory / path).chmod(0o755 if member.mode & stat.S_IXUSR else 0o644)
     except (EOFError, zlib.error) as error:
         raise tarfile.ReadError(str(error)) from error

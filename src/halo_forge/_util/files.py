@@ -3,6 +3,8 @@
 A file has one object per line, or one list of them, or it is a table (`halo_forge._util.tables`) or a spreadsheet
 (`halo_forge._util.spreadsheets`). All of these are detected by content, and so are gzip and UTF-16, which Windows
 PowerShell writes. A file is opened once, so pipes work.
+
+Pass the stream from `open_file` to `read_records` (JSON objects), `read_items` (any JSON values) or `read_text`.
 """
 
 from __future__ import annotations
@@ -116,14 +118,15 @@ def _data_files(folder: str) -> list[str]:
     """The files of a folder that may hold problems, sorted by name; empty if the folder cannot be read."""
     try:
         with os.scandir(folder if folder else ".") as entries:
-            names = sorted(entry.name for entry in entries if stem(entry.name) != entry.name and entry.is_file())
+            with_known_extension = (entry for entry in entries if stem(entry.name) != entry.name)
+            return sorted(os.path.join(folder, entry.name) for entry in with_known_extension if entry.is_file())
     except OSError:
         return []
-    return [os.path.join(folder, name) for name in names]
 
 
 MAX_LINE_BYTES = 128 * 1024 * 1024
 BYTE_ORDER_MARK = b"\xef\xbb\xbf"
+_ALL = -1  # as the size to read
 
 MULTILINE_JSON_MESSAGE = "JSON spread over several lines; write one object a line, as jq -c does"
 _UNEXPECTED_LIST_MESSAGE = "a list, where a JSON object is needed; write one object a line, as jq -c '.[]' does"
@@ -151,7 +154,7 @@ def as_record(item: Item, source: Source) -> Record:
     if isinstance(item, Record):
         return item
     if isinstance(item.data, dict):
-        return Record(item.number, item.data, item.unit, item.odd_numbers)
+        return Record(item.number, item.data, item.unit, item.has_nan)
     if isinstance(item.data, list) and item.unit == "line":
         raise source.bad(_UNEXPECTED_LIST_MESSAGE, item)
     advice = "write one object a line" if item.unit == "line" else "make it one"
@@ -159,9 +162,9 @@ def as_record(item: Item, source: Source) -> Record:
 
 
 def reject_nan(item: Item, source: Source) -> None:
-    """Check that the item has no NaN or Infinity."""
-    if item.odd_numbers:
-        raise source.bad(_BAD_NUMBER_MESSAGE, item if item.unit == "line" else None)  # in a list, it may be any item
+    if item.has_nan:
+        where = item if item.unit == "line" else None  # a list is parsed as a whole, so any item may have the NaN
+        raise source.bad(_BAD_NUMBER_MESSAGE, where)
 
 
 def read_items(
@@ -177,36 +180,38 @@ def read_items(
     # The first non-blank line determines the format.
     head = list(_through_first_nonblank(lines))
     first_line_bytes = head[-1][1] if head else b""
-    if first_line_bytes.startswith(tables.MAGIC):
+    if first_line_bytes.startswith(tables.MAGIC):  # Parquet or Arrow
         if isinstance(stream, io.BufferedReader) and stream.seekable():
             stream.seek(0)
             yield from tables.read_table(stream, source)
-        else:
-            yield from tables.read_table(io.BytesIO(first_line_bytes + _read(stream.read, -1, source, None)), source)
+        else:  # a pipe or gzip: pyarrow has to seek, so read it into memory
+            yield from tables.read_table(io.BytesIO(first_line_bytes + _read(stream.read, _ALL, source)), source)
         return
-    if first_line_bytes.startswith(spreadsheets.ZIP_MAGIC):
-        yield from spreadsheets.read_workbook(first_line_bytes + _read(stream.read, -1, source, None), source)
+    if first_line_bytes.startswith(spreadsheets.ZIP_MAGIC):  # .xlsx
+        yield from spreadsheets.read_workbook(first_line_bytes + _read(stream.read, _ALL, source), source)
         return
-    if _LIST_START.match(first_line_bytes):
+    if _LIST_START.match(first_line_bytes):  # one JSON list
         yield from _list_items(first_line_bytes, stream, source)
         return
-    if allows_spread and first_line_bytes.strip() == b"{":
+    if allows_spread and first_line_bytes.strip() == b"{":  # one pretty-printed object
         blank_lines = "\n" * (len(head) - 1)  # so that an error names the right line
-        value, non_finite = _parse_json(
-            blank_lines + first_line_bytes.decode() + read_text(stream, source), source, None
-        )
-        yield Record(1, value, odd_numbers=non_finite)
+        value, has_nan = _parse_json(blank_lines + first_line_bytes.decode() + read_text(stream, source), source)
+        yield Record(1, value, has_nan=has_nan)
         return
-    if not _OBJECT_START.match(first_line_bytes):
+    if not _OBJECT_START.match(first_line_bytes):  # may be CSV, or JSONL that starts with a comment
         head += itertools.islice(lines, spreadsheets.MAX_TITLE_ROWS)
         if _CSV_EXTENSION.search(source.name) or spreadsheets.has_header([raw for _, raw in head], source):
             yield from spreadsheets.read_csv((raw for _, raw in itertools.chain(head, lines)), source)
             return
-    for number, raw in itertools.chain(head, lines):
-        if not _IGNORED_LINE.match(raw) and (skip is None or raw is first_line_bytes or not skip(raw)):
-            value, non_finite = _parse_json(_decode(raw, source, number), source, number)
-            item_type = Record if isinstance(value, dict) else Item
-            yield item_type(number, value, odd_numbers=non_finite, size=len(raw))
+    for number, raw in itertools.chain(head, lines):  # anything else is JSONL
+        if _IGNORED_LINE.match(raw):
+            continue
+        is_first_line = raw is first_line_bytes
+        if skip is not None and not is_first_line and skip(raw):
+            continue
+        value, has_nan = _parse_json(_decode(raw, source, number), source, number)
+        item_type = Record if isinstance(value, dict) else Item
+        yield item_type(number, value, has_nan=has_nan, size=len(raw))
 
 
 _IGNORED_LINE = re.compile(rb"\s*(?:\Z|#|//|```)")  # a blank line, a comment, or a Markdown code fence
@@ -223,7 +228,7 @@ def _through_first_nonblank(lines: Iterator[tuple[int, bytes]]) -> Iterator[tupl
 
 def _numbered_lines(stream: ByteStream, source: Source) -> Iterator[tuple[int, bytes]]:
     number = 1
-    while raw := _read(stream.readline, MAX_LINE_BYTES + 1 if source.limits_lines else -1, source, number):
+    while raw := _read(stream.readline, MAX_LINE_BYTES + 1 if source.limits_lines else _ALL, source, number):
         if source.limits_lines and len(raw) > MAX_LINE_BYTES:
             advice = "make this row smaller, or if the line has several rows, write one object a line"
             raise source.bad(f"longer than {MAX_LINE_BYTES // 1024**2} MB; {advice}", number)
@@ -233,10 +238,10 @@ def _numbered_lines(stream: ByteStream, source: Source) -> Iterator[tuple[int, b
 
 def read_text(stream: ByteStream, source: Source) -> str:
     """The whole of `stream` as text, with its line endings unchanged."""
-    raw = _read(stream.read, MAX_LINE_BYTES + 1, source, None)
+    raw = _read(stream.read, MAX_LINE_BYTES + 1, source)
     if len(raw) > MAX_LINE_BYTES:
         raise source.bad(f"longer than {MAX_LINE_BYTES // 1024**2} MB; name another file")
-    return _decode(raw, source, None)
+    return _decode(raw, source)
 
 
 def read_toml(path: str, manual: str) -> dict[str, Any]:
@@ -253,64 +258,63 @@ def read_toml(path: str, manual: str) -> dict[str, Any]:
 def _list_items(first_line: bytes, stream: ByteStream, source: Source) -> Iterator[Item]:
     """Yield the items of a file that is one JSON list, whose first line is `first_line`."""
     limit = MAX_LINE_BYTES - len(first_line)
-    rest = _read(stream.read, limit + 1, source, 1)
+    rest = _read(stream.read, limit + 1, source, line_number=1)
     if len(rest) > limit:
         message = f"a list of more than {MAX_LINE_BYTES // 1024**2} MB; write one object a line, as jq -c '.[]' does"
         raise source.bad(message)
-    values, non_finite = _parse_json(_decode(first_line + rest, source, 1), source, None)
+    values, has_nan = _parse_json(_decode(first_line + rest, source, line_number=1), source)
     for number, value in enumerate(values, 1):
-        yield Item(number, value, "item", non_finite)
+        yield Item(number, value, unit="item", has_nan=has_nan)
 
 
-def _read(read: Callable[[int], bytes], size: int, source: Source, number: int | None) -> bytes:
+def _read(read: Callable[[int], bytes], size: int, source: Source, line_number: int | None = None) -> bytes:
     try:
         return read(size)
     except (EOFError, zlib.error, gzip.BadGzipFile):
-        raise source.bad("the gzip data is cut off or damaged; fetch or pack the file again", number) from None
+        message = "the gzip data is cut off or damaged; fetch or pack the file again"
+        raise source.bad(message, line_number) from None
     except UnicodeDecodeError:
-        raise source.bad("the UTF-16 text is cut off or damaged; save the file as UTF-8", number) from None
+        raise source.bad("the UTF-16 text is cut off or damaged; save the file as UTF-8", line_number) from None
     except OSError as error:
-        raise source.bad(f"reading failed: {error.strerror}; check the disk", number) from None
+        raise source.bad(f"reading failed: {error.strerror}; check the disk", line_number) from None
 
 
-def _decode(raw: bytes, source: Source, number: int | None) -> str:
+def _decode(raw: bytes, source: Source, line_number: int | None = None) -> str:
     try:
         return raw.decode("utf-8")
     except UnicodeDecodeError as error:
         message = f"not UTF-8 (byte {error.start + 1} is 0x{raw[error.start]:02x}); save the file as UTF-8"
-        raise source.bad(message, number) from None
+        raise source.bad(message, line_number) from None
 
 
-def _parse_json(text: str, source: Source, number: int | None) -> tuple[Any, bool]:
-    """Parse JSON text, and return its value and whether that contains NaN or Infinity.
-
-    `number` is the line number for error messages. If it is ``None``, `text` is a whole file with one JSON value.
-    """
+def _parse_json(text: str, source: Source, line_number: int | None = None) -> tuple[Any, bool]:
+    """The value of one line of JSON, or of a whole file without `line_number`, and whether it has NaN or Infinity."""
     try:
         return from_json(text, allow_inf_nan=False), False  # several times as fast as json.loads
     except ValueError:  # also for lone surrogates, NaN and very deep nesting, which json.loads may accept
-        non_finite: list[str] = []
+        constants: list[str] = []  # "NaN", "Infinity" or "-Infinity"
 
-    def constant(name: str) -> float:
-        non_finite.append(name)
+    def record_constant(name: str) -> float:
+        constants.append(name)
         return float(name)
 
     try:
-        return json.loads(text, parse_constant=constant), bool(non_finite)
+        return json.loads(text, parse_constant=record_constant), bool(constants)
     except json.JSONDecodeError as error:
-        reason = f"not JSON: {describe_json_error(error, with_line=number is None)}"
+        is_whole_file = line_number is None
+        reason = f"not JSON: {describe_json_error(error, with_line=is_whole_file)}"
         if trailing_comma(error) is not None:
             message = f"{reason}; remove it"
-        elif number is None and text.lstrip().startswith("["):
+        elif is_whole_file and text.lstrip().startswith("["):
             message = f"{reason}; it begins with '[', so it has to be one JSON list"
-        elif number is None:
+        elif is_whole_file:  # "Extra data" means that something, such as a second object, follows the first one
             message = MULTILINE_JSON_MESSAGE if error.msg == "Extra data" else f"{reason}; correct it"
-        elif text.strip() in ("{", "["):
+        elif text.strip() in ("{", "["):  # the first line of pretty-printed JSON
             message = MULTILINE_JSON_MESSAGE
         else:
             message = f"{reason}; each line has to be one whole JSON object"
-        raise source.bad(message, number) from None
+        raise source.bad(message, line_number) from None
     except RecursionError:
-        raise source.bad("JSON that is nested too deeply; make it flatter", number) from None
-    except ValueError:
-        raise source.bad(_BAD_NUMBER_MESSAGE, number) from None
+        raise source.bad("JSON that is nested too deeply; make it flatter", line_number) from None
+    except ValueError:  # an integer with more digits than Python converts
+        raise source.bad(_BAD_NUMBER_MESSAGE, line_number) from None

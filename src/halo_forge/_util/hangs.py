@@ -90,7 +90,8 @@ class HangWatch:
             recent = self._new_activity()
             idle_activity = _Activity(idle_activity.cpu_s + recent.cpu_s, idle_activity.bytes + recent.bytes)
             log_bytes_before, log_bytes = log_bytes, os.fstat(self._log).st_size
-            if self._is_active(idle_activity) or log_bytes != log_bytes_before or not self._is_awaited():
+            has_printed = log_bytes != log_bytes_before
+            if self._is_active(idle_activity) or has_printed or not self._is_awaited():
                 idle_s, idle_activity = 0.0, _Activity()
         tail = log_tail(self._log)
         self.reason = (
@@ -100,6 +101,7 @@ class HangWatch:
         self._child.kill()
 
     def _is_active(self, activity: _Activity) -> bool:
+        """Whether this is more than an idle child may do within the whole time limit."""
         max_idle_cpu_s = max(_MIN_CPU_S, _IDLE_CPU_SHARE * self._limit_s)
         return activity.cpu_s > max_idle_cpu_s or activity.bytes > _IDLE_BYTES_PER_S * self._limit_s
 

@@ -19,9 +19,8 @@ def describe_json_error(error: Exception, *, with_line: bool = True) -> str:
 def trailing_comma(error: json.JSONDecodeError) -> int | None:
     """The position of the comma before a closing bracket or the end of the text, if that is what `error` is about."""
     before, rest = error.doc[: error.pos].rstrip(), error.doc[error.pos :]
-    if before.endswith(",") and rest.startswith(("]", "}")):
+    if before.endswith(",") and rest.startswith(("]", "}")):  # [1, 2,] before Python 3.13, which points at the bracket
         return len(before) - 1
-    # The comma follows the whole value, or Python is 3.13 or later and points at the comma itself.
-    if (error.msg == "Extra data" and rest.strip() == ",") or "trailing comma" in error.msg:
-        return error.pos
-    return None
+    follows_whole_value = error.msg == "Extra data" and rest.strip() == ","  # {"a": 1},
+    is_named_by_python = "trailing comma" in error.msg  # [1, 2,] since Python 3.13, which points at the comma
+    return error.pos if follows_whole_value or is_named_by_python else None

@@ -17,7 +17,7 @@ def count_values(text: bytes, limit: int) -> int:
     count, quotes = 1, 0
     for start in range(0, len(unescaped), _SLICE_BYTES):
         pieces = unescaped[start : start + _SLICE_BYTES].split(b'"')
-        outside_strings = pieces[quotes % 2 :: 2]
+        outside_strings = pieces[quotes % 2 :: 2]  # after an odd number of quotes, the slice starts inside a string
         count += _count_separators(b"".join(outside_strings))
         quotes += len(pieces) - 1
         if count > limit:

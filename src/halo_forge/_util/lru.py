@@ -30,11 +30,7 @@ class LruCache(Generic[Value]):
         size: Callable[..., int] = _total_string_length,
         max_size: int = _MAX_CHARACTERS,
     ) -> None:
-        """Wrap `function` in a cache whose entries have a total size of at most `max_size`.
-
-        `size` computes the size of an entry from the call's arguments. The default is the total length of the strings
-        among them.
-        """
+        """`size` computes an entry's size from the arguments of `function`. `max_size` limits the sum of the sizes."""
         self._function, self._size, self._max_size = function, size, max_size
         self._results: dict[tuple[Any, ...], Value] = {}  # the oldest first
         self._total_size = 0
@@ -43,7 +39,7 @@ class LruCache(Generic[Value]):
     def __call__(self, *arguments: Hashable) -> Value:
         with self._lock:
             if arguments in self._results:
-                self._results[arguments] = result = self._results.pop(arguments)
+                self._results[arguments] = result = self._results.pop(arguments)  # makes it the newest
                 return result
         result = self._function(*arguments)
         with self._lock:

@@ -19,8 +19,7 @@ class Item:
     Attributes:
         number: the line number, or the position in the list if the file is one JSON list; from 1.
         unit: what `number` counts: ``line``, ``item`` or ``row``.
-        odd_numbers: whether the line, or the whole list, has a NaN or Infinity. Python's json module writes
-            them, but JSON does not allow them.
+        has_nan: whether the line, or the whole list, has a NaN or Infinity, which Python writes but JSON forbids.
         is_text: whether all values are text, as in a CSV file, even those that stand for numbers.
         has_decimal_commas: whether the row is from a CSV file whose numbers may be written like ``2,5`` for 2.5.
         columns: all columns of a spreadsheet, also those that are empty in this row.
@@ -30,7 +29,7 @@ class Item:
     number: int
     data: Any
     unit: str = "line"
-    odd_numbers: bool = False
+    has_nan: bool = False
     is_text: bool = False
     has_decimal_commas: bool = False
     columns: Sequence[str] = ()
@@ -81,5 +80,5 @@ class Source:
         """The position as error messages show it: ``FILE``, ``FILE:3`` or ``FILE: item 3``."""
         file_name = quote_path(self.name)
         if isinstance(where, Item):
-            return file_name + (f":{where.number}" if where.unit == "line" else f": {where.place}")
+            return f"{file_name}:{where.number}" if where.unit == "line" else f"{file_name}: {where.place}"
         return file_name if where is None else f"{file_name}:{where}"

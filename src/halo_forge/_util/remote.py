@@ -31,7 +31,7 @@ _END_TIMEOUT_S = 30  # for the child to remove its files and stop its own childr
 _GRACE_S = 5  # the same after the parent has died; the sandbox's guard processes clean up the rest
 _MAX_THREADS = 65_536  # practically unlimited: calls may wait for each other, so a full pool could deadlock
 _FACTORY_CALL = 0  # the call number with which the child reports that the factory failed
-_END_MESSAGE = b""
+_END_MESSAGE = b""  # empty, so it ends the `while message := ...` loops of the sender and of the child
 
 _log = logging.getLogger(__name__)
 
@@ -48,14 +48,11 @@ class RemoteObject:
     """A proxy for an object in a child process. `is_alive` is true until the child has exited."""
 
     def __init__(self, factory: str, *arguments: object, cwd: str | None = None) -> None:
-        """Start the child, and return without waiting for it.
+        """Start the child, and return without waiting for it. Raises `JudgeError` if no process can be started.
 
         Args:
             factory: ``MODULE:FUNCTION``. Given `arguments`, it returns a context manager that yields the object. If
                 that fails, every call raises its error.
-
-        Raises:
-            JudgeError: no process can be started.
         """
         self.is_alive = True
         self._lock = threading.Lock()
@@ -105,7 +102,8 @@ class RemoteObject:
 
     def notify(self, method: str, *arguments: object) -> None:
         """Call a method without waiting for it. This takes no lock, so it is safe in a finalizer."""
-        self._outgoing.put(pickle.dumps((None, None, method, arguments)))
+        in_order_with = number = None  # the child does not reply to a call without a number
+        self._outgoing.put(pickle.dumps((in_order_with, number, method, arguments)))
 
     def stop(self) -> None:
         """Tell the child to exit, without waiting for it. This is safe in a finalizer."""
@@ -122,7 +120,7 @@ class RemoteObject:
 
     def _exit_error(self) -> HaloForgeError:
         if self._error is not None:
-            return type(self._error)(str(self._error))
+            return type(self._error)(str(self._error))  # a copy for each caller
         return HostLost(f"the process of the episodes has ended (exit status {self._child.process.returncode})")
 
     def _send_all(self) -> None:
@@ -135,6 +133,7 @@ class RemoteObject:
         with suppress(EOFError, OSError):
             while True:
                 self._handle_message(*self._connection.recv())
+        # The pipe has closed, so the child is exiting. Wait for that, and then fail the calls that have no reply.
         with suppress(subprocess.TimeoutExpired):
             self._child.process.wait(_END_TIMEOUT_S)
         self._child.close()

@@ -16,7 +16,7 @@ import zipfile
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from datetime import date, time, timedelta
-from typing import Any
+from typing import Any, NamedTuple
 
 from halo_forge._util.records import Record, Source
 from halo_forge.errors import first_line, quote
@@ -55,11 +55,16 @@ class _Formula(str):
     """A formula whose result is not stored in the workbook. Libraries that write workbooks do not compute results."""
 
 
+class _Header(NamedTuple):
+    position: int  # among the rows, from 0
+    matches: int  # how many of `Source.columns` it names
+
+
 def has_header(lines: Sequence[bytes], source: Source) -> bool:
-    """Whether the first lines of a file look like CSV, with a header that contains expected column names."""
+    """Whether the first lines of a file look like CSV, with two expected column names, or one in a .txt file."""
     head = [line for raw in lines for line in raw.decode("utf-8", "replace").splitlines(keepends=True)]
     min_matches = 1 if source.name.lower().endswith(".txt") else 2
-    return any(_find_header(_parse_rows(head, delimiter), source)[1] >= min_matches for delimiter in _DELIMITERS)
+    return any(_find_header(_parse_rows(head, delimiter), source).matches >= min_matches for delimiter in _DELIMITERS)
 
 
 def read_csv(raw_lines: Iterable[bytes], source: Source) -> Iterator[Record]:
@@ -75,19 +80,20 @@ def read_csv(raw_lines: Iterable[bytes], source: Source) -> Iterator[Record]:
         return matches, len(rows[position]) if rows else 0
 
     separator_line = _SEPARATOR_LINE.fullmatch(head[0]) if head else None
-    head = head[1:] if separator_line else head
-    delimiter = separator_line[1] if separator_line else max(_DELIMITERS, key=header_score)
+    if separator_line:
+        head, delimiter = head[1:], separator_line[1]
+    else:
+        delimiter = max(_DELIMITERS, key=header_score)
     first_rows = _parse_rows(head, delimiter)
-    header_index, _ = _find_header(first_rows, source)
-    header, *body = first_rows[header_index:] or [[]]
-    is_spaced = _has_space_after_separators(header, minimum=1) or (
-        bool(body) and _has_space_after_separators(body[0], minimum=2)
-    )
+    header, *body = first_rows[_find_header(first_rows, source).position :] or [[]]  # an empty file has no header
+    first_row = body[0] if body else []
+    is_spaced = _has_space_after_separators(header, minimum=1) or _has_space_after_separators(first_row, minimum=2)
     reader = csv.reader(itertools.chain(head, lines), delimiter=delimiter, skipinitialspace=is_spaced, strict=True)
     try:
         yield from _rows_to_records(reader, source, delimiter)
     except csv.Error as error:
-        raise source.bad(f"not CSV: {error}; save the table again", reader.line_num + bool(separator_line)) from None
+        line_number = reader.line_num + 1 if separator_line else reader.line_num
+        raise source.bad(f"not CSV: {error}; save the table again", line_number) from None
 
 
 def _parse_rows(lines: Sequence[str], delimiter: str) -> list[Cells]:
@@ -106,17 +112,18 @@ def _has_space_after_separators(cells: Cells, minimum: int) -> bool:
 
 def _decode_lines(raw_lines: Iterable[bytes], source: Source) -> Iterator[str]:
     """The lines as text: UTF-8, or else Windows-1252, in which Excel saves CSV in Western countries."""
-    encodings = ["utf-8", "cp1252"]  # the first line that is not ASCII decides
+    encoding, is_decided = "utf-8", False  # the first line that is not ASCII decides
     for number, raw in enumerate(raw_lines, 1):
-        if not raw.isascii() and len(encodings) > 1:
+        if not raw.isascii() and not is_decided:
+            is_decided = True
             is_utf_8 = raw.decode("utf-8", "ignore").encode() == raw
-            encodings.remove("cp1252" if is_utf_8 or _NOT_WESTERN.search(raw) else "utf-8")
-            if encodings == ["cp1252"]:
+            if not is_utf_8 and not _NOT_WESTERN.search(raw):  # other scripts get the error below
+                encoding = "cp1252"
                 source.notes.append(
                     "the file is not UTF-8, and is read as Windows-1252; if it is not, save it as UTF-8"
                 )
         try:
-            text = raw.decode(encodings[0])
+            text = raw.decode(encoding)
         except UnicodeDecodeError as error:
             message = f"not UTF-8 (byte {error.start + 1} is 0x{raw[error.start]:02x}); save the file as CSV UTF-8"
             raise source.bad(message, number) from None
@@ -129,11 +136,11 @@ def read_workbook(content: bytes, source: Source) -> Iterator[Record]:
         sheets = _read_sheets(content)
     except Exception as error:  # openpyxl passes on the exceptions of zipfile and of its XML parser
         raise source.bad(f"a zip archive, but not a readable .xlsx ({first_line(error)}); save it as CSV") from None
-    header_matches = {name: _find_header(rows, source)[1] for name, rows in sheets.items()}
+    header_matches = {name: _find_header(rows, source).matches for name, rows in sheets.items()}
     best_sheet = max(header_matches, key=header_matches.__getitem__, default="")
     if other_sheets := [quote(name) for name, count in header_matches.items() if count and name != best_sheet]:
         source.notes.append(f"only the sheet {quote(best_sheet)} is read, and not {', '.join(other_sheets)}")
-    yield from _rows_to_records(iter(sheets.get(best_sheet, ())), source, None)
+    yield from _rows_to_records(iter(sheets.get(best_sheet, ())), source, delimiter=None)
 
 
 def _read_sheets(content: bytes) -> dict[str, list[Cells]]:
@@ -168,11 +175,12 @@ def _cell_text(cell: Any, entry: object) -> str:
         case bool(value):
             return str(value).upper()
         case int(value) | float(value):
-            if digits := re.fullmatch(r"(0+)(?:\.(0+))?", cell.number_format):  # 007 and 2.50
-                return f"{value:0{len(digits[0])}.{len(digits[2] or '')}f}"
+            if padded := re.fullmatch(r"0+(?:\.(0+))?", cell.number_format):  # 000 shows 007, and 0.00 shows 2.50
+                width, decimals = len(padded[0]), len(padded[1] or "")
+                return f"{value:0{width}.{decimals}f}"
             if percent := re.fullmatch(r"0(?:\.(0+))?%", cell.number_format):  # a cell typed as 50%
                 return f"{value:.{len(percent[1] or '')}%}"
-            return str(int(value)) if value == int(value) and abs(value) < 1e15 else f"{value:.15G}"
+            return str(int(value)) if value == int(value) and abs(value) < 1e15 else f"{value:.15G}"  # Excel: 15 digits
         case date() | time() | timedelta():
             return _Date(cell.value)
     return unescape(str(cell.value)).replace("\r\n", "\n")
@@ -183,22 +191,21 @@ def _normalized(name: str) -> str:
     return re.sub(r"[\W_]+", "", name[:100]).casefold()
 
 
-def _find_header(rows: Sequence[Cells], source: Source) -> tuple[int, int]:
-    """The index of the header row, and the number of expected column names (`Source.columns`) in it."""
+def _find_header(rows: Sequence[Cells], source: Source) -> _Header:
+    """The first row with the most expected column names. If no row has one, the first row that is not empty."""
     expected_names = set(map(_normalized, source.columns))
-    # If no row has an expected name, the first one that is not empty wins.
-    counts = [
+    scores = [
         (len(expected_names.intersection(map(_normalized, cells))), any(cells)) for cells in rows[: MAX_TITLE_ROWS + 1]
     ]
-    best = max(counts, default=None)
-    return (0, 0) if best is None else (counts.index(best), best[0])
+    best = max(scores, default=None)
+    return _Header(position=0, matches=0) if best is None else _Header(position=scores.index(best), matches=best[0])
 
 
 def _rows_to_records(rows: Iterator[Cells], source: Source, delimiter: str | None) -> Iterator[Record]:
     head = list(itertools.islice(rows, MAX_TITLE_ROWS + 1))
-    position, _ = _find_header(head, source)
+    position = _find_header(head, source).position
     header = head[position] if head else []
-    keys = {_normalized(key): key for key in sorted(source.columns)}
+    keys = {_normalized(key): key for key in sorted(source.columns)}  # so that "Task ID" becomes task_id
     names = [name if name in source.columns else keys.get(_normalized(name), name) for name in map(str.strip, header)]
     for number, cells in enumerate(itertools.chain(head[position + 1 :], rows), position + 2):
         # Concatenated tables repeat the header, and a table that was copied from a chat ends with a code fence.
@@ -225,5 +232,6 @@ def _add_cell(record: Record, name: str, cell: str, source: Source) -> None:
     if name in source.columns and isinstance(cell, _Formula):
         what = f"{name!r} is a formula without a value ({quote(text)}); store it as text, or open and save the workbook"
         raise source.bad(what, record)
-    if record.data.setdefault(name, text) != text and name in source.columns:
+    first_text = record.data.setdefault(name, text)  # of two columns with one name, the first is kept
+    if first_text != text and name in source.columns:
         raise source.bad(f"two columns are called {name!r}, and they differ; remove or rename one", record)

@@ -21,7 +21,8 @@ def read_table(file: BinaryIO, source: Source) -> Iterator[Record]:
     except ImportError:
         what = "a Parquet or Arrow file, and pyarrow is missing; run"
         raise source.bad(f"{what}: {pip_install('halo-forge[parquet]')}") from None
-    magic, number = file.read(len(_ARROW)), 0
+    magic = file.read(len(_ARROW))  # the longest of `MAGIC`
+    number = 0
     file.seek(0)
     try:
         if magic.startswith(_PARQUET):
@@ -37,7 +38,7 @@ def read_table(file: BinaryIO, source: Source) -> Iterator[Record]:
             for start in range(0, batch.num_rows, rows_per_slice):
                 for row in batch.slice(start, rows_per_slice).to_pylist():
                     number += 1
-                    yield Record(number, without_null(row), "row", size=row_bytes)
+                    yield Record(number, without_null(row), unit="row", size=row_bytes)
     except (pyarrow.ArrowException, OSError) as error:
         raise source.bad(f"the table is cut off or damaged ({first_line(error)}); fetch or save it again") from None
 

@@ -19,7 +19,7 @@ def format_bytes(size: float) -> str:
 
 def without_spaces(text: AnyStr) -> AnyStr:
     """The text without any white space, so that code can be found however it is formatted."""
-    return text[:0].join(text.split())
+    return text[:0].join(text.split())  # text[:0] is "" or b""
 
 
 def natural_sort_key(name: str) -> list[str | tuple[int, str]]:

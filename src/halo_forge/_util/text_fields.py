@@ -37,5 +37,5 @@ def _label(value: str) -> str:
 
 Characters = Annotated[str, AfterValidator(_valid_unicode)]  # any valid Unicode
 Text = Annotated[str, AfterValidator(_text)]  # also not blank, and without NUL
-Code = Annotated[str, AfterValidator(_not_empty)]  # also for prompts; `escape_invalid_characters` handles NUL etc.
+Code = Annotated[str, AfterValidator(_not_empty)]  # code or a prompt; `escape_invalid_characters` later handles NUL
 Label = Annotated[str, AfterValidator(_label)]  # like `Text`, and one printable line
