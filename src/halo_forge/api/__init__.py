@@ -78,7 +78,7 @@ def run(
         settings["model_name"] = f"{name}-{secrets.token_hex(3)}"
         resume_hint = f"make the call with model_name={settings['model_name']!r}"
     if dry_run:
-        # A dry run never calls the function, which may not be picklable. So any other function can stand in for it.
+        # A dry run never calls the function, which may not be picklable. So any callable, here `str`, can replace it.
         fields = {"model": str if callable(model) else model, "prompts": prompts, **settings}
         plan: DryRun = _call_task("halo_forge.runs.dry_run:dry_run", RunSpec, fields)
         return plan
@@ -226,9 +226,8 @@ def full(
         HaloForgeError: sampling or training failed. Finished work is kept.
     """
     fields = {"model": model, "prompts": prompts, **settings}
-    result: TrainingResult | DryRun = _call_task(
-        f"halo_forge.training.raft.execute:{'dry_run' if dry_run else 'execute'}", FullSpec, fields
-    )
+    function = "dry_run" if dry_run else "execute"
+    result: TrainingResult | DryRun = _call_task(f"halo_forge.training.raft.execute:{function}", FullSpec, fields)
     return result
 
 
@@ -300,20 +299,13 @@ def _without_none(keywords: Mapping[str, Any]) -> dict[str, Any]:
 
 @contextmanager
 def _open_listener(resume_hint: str = _RESUME_HINT) -> Iterator[Listener]:
-    """Yield a listener that displays events, with command-line options reworded as Python keywords.
-
-    `resume_hint` replaces "run the same command" in messages. It tells the user how to resume the work.
-    """
+    """Yield a listener that displays events, with their messages reworded for Python."""
     with open_display() as display:
 
         def listen(event: Event) -> None:
             match event:
                 case Note(text, alarming):
-                    display(
-                        Note(
-                            options_to_keywords(text, _KEYWORDS).replace("run the same command", resume_hint), alarming
-                        )
-                    )
+                    display(Note(_reworded(text, resume_hint), alarming))
                 case Finished(result):  # show the caveats now, because the caller may only print the score
                     for line in lines_of(caveats_of(result)):
                         listen(Note(str(line), alarming=line.severity is Severity.FAULT))
@@ -329,8 +321,13 @@ def _reword_errors() -> Iterator[None]:
     try:
         yield
     except HaloForgeError as error:
-        error.args = (options_to_keywords(str(error), _KEYWORDS).replace("run the same command", _RESUME_HINT),)
+        error.args = (_reworded(str(error), _RESUME_HINT),)
         raise
+
+
+def _reworded(message: str, resume_hint: str) -> str:
+    """A message for the command line, with Python keywords for its options and `resume_hint` for how to resume."""
+    return options_to_keywords(message, _KEYWORDS).replace("run the same command", resume_hint)
 
 
 # How messages name each option in Python: --top-p becomes top_p, and --fresh becomes fresh=True.

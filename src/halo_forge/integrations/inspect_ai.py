@@ -105,10 +105,11 @@ class WorkspaceEnvironment(SandboxEnvironment):
         return content.decode() if text else content
 
     async def _read_system_file(self, file: str, max_bytes: int) -> bytes:
-        result = await self._run(["head", "-c", str(max_bytes), "--", file], None, output_bytes=max_bytes)
-        if result.exit_code != 0:
+        result = await self._run(["head", "-c", str(max_bytes), "--", file], timeout=None, output_bytes=max_bytes)
+        if result.exit_code != 0:  # "head: cannot open '/x' for reading: No such file or directory"
             reason = result.stderr.decode(errors="replace").rpartition(": ")[2].strip()
-            raise OSError(next((code for code in _READ_ERRORS if os.strerror(code) == reason), errno.EIO), reason, file)
+            error_code = next((code for code in _READ_ERRORS if os.strerror(code) == reason), errno.EIO)
+            raise OSError(error_code, reason, file)
         return result.stdout
 
     async def write_file(self, file: str, contents: str | bytes, *, user: str | None = None) -> None:

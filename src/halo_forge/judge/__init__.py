@@ -131,8 +131,10 @@ class Judge:
                 raise UserError("this judge is closed; make another one")
             try:
                 # `submit` returns ``None`` if the process has ended, for example because it was idle.
-                while self._client is None or (future := self._client.submit(problem, sample)) is None:
+                future = None if self._client is None else self._client.submit(problem, sample)
+                while future is None:
                     self._client = JudgingClient(self._workers, self._config, self._working_languages)
+                    future = self._client.submit(problem, sample)
             except (OSError, RuntimeError) as error:  # no process or thread, for example because memory is full
                 future = Future()
                 future.set_result(no_verdict(problem.id, f"judging can't be started: {error}"))
@@ -168,8 +170,8 @@ class Judge:
         deadline = _monotonic_deadline(deadline_s)
         futures: dict[Future[Verdict], str] = {}
         with _cancel_on_exit(futures):
-            for future, name in self._submit_all(answers, problems):
-                futures[future] = name
+            for future, problem_id in self._submit_all(answers, problems):
+                futures[future] = problem_id
                 await asyncio.sleep(0)  # let other tasks run
             with suppress(TimeoutError):
                 async with asyncio.timeout(_seconds_until(deadline)):
@@ -187,12 +189,13 @@ class Judge:
     def _submit(self, answer: str, problem: Problem) -> Future[Verdict]:
         if not isinstance(answer, str):
             raise UserError(f"an answer has to be a string, not {type(answer).__name__}")
-        return self.submit_sample(problem, Sample(problem.id, 0, answer))
+        return self.submit_sample(problem, Sample(problem.id, index=0, text=answer))
 
     def close(self) -> None:
         """Stop all processes. Pending answers get no verdict, and new ones are refused."""
         with self._lock:
-            self._closed, client, self._client = True, self._client, None
+            self._closed = True
+            client, self._client = self._client, None
         if client is not None:
             client.close()
 
@@ -228,10 +231,11 @@ class _FeedbackRequest(NamedTuple):
         texts = list(earlier) if is_list else []
         if not is_list or not all(isinstance(text, str) for text in texts):
             raise UserError("'earlier' has to be a list of answers, each a string")
-        return cls(read_row(problem).in_try(tuple(Turn(str(text), "") for text in texts)), answer, Feedback(kind))
+        earlier_tries = tuple(Turn(str(text), feedback="") for text in texts)
+        return cls(read_row(problem).in_try(earlier_tries), answer, Feedback(kind))
 
     def reply(self, verdict: Verdict) -> tuple[Verdict, str | None]:
-        sample = Sample(self.problem.id, 0, self.answer)
+        sample = Sample(self.problem.id, index=0, text=self.answer)
         message = feedback(self.problem, sample, verdict, self.kind) if verdict.score == 0 else None
         return verdict, message
 
@@ -268,6 +272,6 @@ def _collect_verdicts(futures: Mapping[Future[Verdict], str], deadline_s: float 
     timeout_detail = f"not judged within {deadline_s} s"
     with reword_options_in_errors(_KEYWORDS):
         return [
-            no_verdict(name, timeout_detail) if future.cancelled() else future.result()
-            for future, name in futures.items()
+            no_verdict(problem_id, timeout_detail) if future.cancelled() else future.result()
+            for future, problem_id in futures.items()
         ]

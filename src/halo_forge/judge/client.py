@@ -34,21 +34,18 @@ def default_workers() -> int:
 
 def no_verdict(problem_id: str, why: str) -> Verdict:
     """The verdict on an answer that could not be judged."""
-    return Verdict(problem_id, 0, Outcome.JUDGE_ERROR, compiled=None, detail=why)
+    return Verdict(problem_id, index=0, outcome=Outcome.JUDGE_ERROR, compiled=None, detail=why)
 
 
 class JudgingClient:
     """A judging process, and the answers that it has not judged yet."""
 
     def __init__(self, workers: int | None, config: JudgeConfig, working_languages: set[Language]) -> None:
-        """Start the process.
+        """Start the process. Raises `OSError` if that fails.
 
         Args:
             working_languages: the languages that have had a verdict. If one of them fails later, for example because
                 memory is full, the answer gets no verdict. A failure in any other language is raised as a setup error.
-
-        Raises:
-            OSError: no process can be started.
         """
         require_linux()
         from halo_forge.sandbox.zygote.syscalls import pidfd_open  # the only part of the sandbox that a caller imports
@@ -131,11 +128,11 @@ class JudgingClient:
 
     def _receive(self) -> bool:
         """Wait for one message. Returns whether there may be more."""
-        ready = wait([self._connection, self._pidfd], IDLE_S)
+        ready = wait([self._connection, self._pidfd], IDLE_S)  # the pidfd is ready once the process has exited
         if not ready:
             self._end_if_idle()
             return True
-        if self._connection not in ready:  # a fork of the caller may hold the other end open, so there is no EOF
+        if self._connection not in ready:  # exited without an EOF: a fork of the caller may hold the other end open
             return False
         try:
             number, result = self._connection.recv()
@@ -155,9 +152,11 @@ class JudgingClient:
 
     def _complete(self, number: int, result: Verdict | HaloForgeError) -> None:
         entry = self._pop_pending(number)
-        if entry is None or not entry[0].set_running_or_notify_cancel():
+        if entry is None:  # it was cancelled
             return
         future, problem = entry
+        if not future.set_running_or_notify_cancel():  # it was cancelled just now
+            return
         if isinstance(result, Verdict):
             self._working_languages.add(problem.language)
             future.set_result(result)

@@ -162,9 +162,8 @@ class _Batch:
         for position, (episode, row, prompt) in enumerate(zip(episodes, rows, prompts, strict=True)):
             if has_tests(row):
                 tagged_episode = add_opening_thinking_tag(episode, prompt, settings.thinking_opened)
-                batch.answers[position], batch.problems[position] = answer_and_problem(
-                    tagged_episode, settings.problem(row)
-                )
+                answer, problem = answer_and_problem(tagged_episode, settings.problem(row))
+                batch.answers[position], batch.problems[position] = answer, problem
         return batch
 
     @classmethod
@@ -186,11 +185,8 @@ class _Batch:
             if problem.suffix is not None:  # fill-in-the-middle: the judge adds the prefix and suffix itself
                 continue
             is_function_body = problem.prompt_starts_program and answer.lstrip("\n").startswith(("  ", "\t"))
-            if (
-                prompts[row] == problem.prompt
-                and (prompt_is_code[row] or is_function_body)
-                and not is_chat_answer(answer)
-            ):
+            continues_prompt = prompts[row] == problem.prompt and (prompt_is_code[row] or is_function_body)
+            if continues_prompt and not is_chat_answer(answer):
                 batch.answers[row] = problem.program_of(trim_completion(problem, answer))
         return batch
 
@@ -256,7 +252,9 @@ def _row_at(columns: Mapping[str, Sequence[Any]], position: int) -> JSONObject:
 
 
 def _is_empty(value: Any) -> bool:
-    return not value.strip() if isinstance(value, str) else _is_column(value) and len(value) == 0
+    if isinstance(value, str):
+        return not value.strip()
+    return _is_column(value) and len(value) == 0  # an empty list or array
 
 
 def _is_column(values: object) -> bool:
@@ -272,11 +270,13 @@ def _verl_rewards(
     settings: RewardSettings,
 ) -> list[float]:
     rows = [row_of(truth, extra) for truth, extra in zip(truths, extras, strict=True)]
-    batch = _Batch.of(episodes, rows, settings, [None] * len(rows))
+    batch = _Batch.of(episodes, rows, settings, prompts=[None] * len(rows))
     verdicts = batch.judge_all(retry=True)
     rewards = []
     for row, source in enumerate(sources):
-        score = None if row in verdicts else _verl_default_score(source, episodes[row], truths[row], extras[row])
+        score = None
+        if row not in verdicts:  # it has no tests, so it may be a maths problem or the like
+            score = _verl_default_score(source, episodes[row], truths[row], extras[row])
         rewards.append(batch.required_reward(row, verdicts) if score is None else score)
     return rewards
 

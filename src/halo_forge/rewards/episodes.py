@@ -32,7 +32,7 @@ _OTHER_TURN_START = re.compile(
     r"|<\|(?:user|system|observation|tool|tool_response|im_user|im_system|USER_TOKEN|SYSTEM_TOKEN)\|?>"
     r"|<｜(?:User|tool▁outputs?▁begin)｜>|\[(?:INST|TOOL_RESULTS)\]|^<user>|<end_of_utterance>\nUser:"
     r"|<(?P<tag>tool_response|tool_result|observation|interpreter)>"
-    # Without special tokens, only the role's name is left of a header.
+    # Without special tokens, only the role's name is left of a header. The code below calls such a header "bare".
     r"|(?:^|(?<=[`>.!}]))(?P<bare>user|tool|ipython|environment)\n",
     re.MULTILINE,
 )
@@ -76,8 +76,8 @@ def answer_and_problem(episode: Text, problem: Problem) -> tuple[str, Problem]:
     if not problem.is_tree:
         return last_code(episode, problem), problem
     edits = [part for part in _assistant_texts(episode) if _EDITS.search(part)]
-    *earlier, last = edits or [last_code(episode, problem)]
-    return last, replace(problem, history=tuple(Turn(part, "") for part in earlier))
+    answer = edits[-1] if edits else last_code(episode, problem)
+    return answer, replace(problem, history=tuple(Turn(part, feedback="") for part in edits[:-1]))
 
 
 def last_code(episode: Text, problem: Problem) -> str:
@@ -91,7 +91,7 @@ def last_code(episode: Text, problem: Problem) -> str:
         return "".join(parts)
     programs = [(part, code) for part in reversed(parts) if (code := extract_code(part, problem.language))]
     if problem.tests is not None and problem.language is Language.PYTHON:
-        programs.sort(key=lambda program: not _defines_tested_name(program[1], problem))
+        programs = [(part, code) for part, code in programs if _defines_tested_name(code, problem)] or programs
     return programs[0][0] if programs else ""
 
 
@@ -121,8 +121,9 @@ def _parts_of_messages(messages: Sequence[Mapping[str, Any]]) -> Iterator[str]:
 
 
 def _parts_of_text(text: str) -> Iterator[str]:
+    """Yield the text of each assistant turn, and then the code in its tool calls."""
     for turn in _assistant_turns(text):
-        call = _TOOL_CALL.search(turn, answer_start(turn) or 0)
+        call = _TOOL_CALL.search(turn, answer_start(turn) or 0)  # skip the thinking, if it has ended
         if call is None or _is_in_fence(turn, call.start()):
             yield _RECIPIENT_HEADER.sub("", turn)
         else:
@@ -132,35 +133,35 @@ def _parts_of_text(text: str) -> Iterator[str]:
 
 def _assistant_turns(text: str) -> Iterator[str]:
     """Yield the assistant's turns in a decoded conversation that starts with an assistant turn."""
-    start = position = fence_count = 0
+    turn_start = position = fence_count = 0
     while header := _OTHER_TURN_START.search(text, position):
         fence_count += len(_FENCE.findall(text, position, header.start()))
         position = header.end()
         if _is_false_header(text, header, in_fence=fence_count % 2 == 1):
             continue
-        end = _next_assistant_turn(text, header)
-        if end is None and header["bare"]:
+        next_start = _next_assistant_turn(text, header)
+        if next_start is None and header["bare"]:
             break  # an ordinary word: a real header of another role would be followed by the assistant's
-        yield text[start : header.start()]
-        if end is None:
+        yield text[turn_start : header.start()]
+        if next_start is None:  # the conversation ends with the other role's turn
             return
-        start, position, fence_count = end, end, 0
-    yield text[start:]
+        turn_start, position, fence_count = next_start, next_start, 0
+    yield text[turn_start:]
 
 
-def _is_false_header(text: str, mark: re.Match[str], *, in_fence: bool) -> bool:
+def _is_false_header(text: str, header: re.Match[str], *, in_fence: bool) -> bool:
     """Whether an apparent user or tool header is only a word or a string inside the assistant's own text."""
-    if mark["bare"]:
-        return in_fence and not text.startswith("<tool_response>", mark.end())
+    if header["bare"]:  # in a code block, a line such as "user" is code, unless a tool's response follows
+        return in_fence and not text.startswith("<tool_response>", header.end())
     # An odd number of quotes or backticks earlier in the line means that it is inside a string or inline code.
-    line_prefix = text[max(0, mark.start() - 200) : mark.start()].rpartition("\n")[2].replace("```", "")
+    line_prefix = text[max(0, header.start() - 200) : header.start()].rpartition("\n")[2].replace("```", "")
     is_string = any(line_prefix.count(quote) % 2 for quote in ('"', "'")) and in_fence
     return is_string or line_prefix.count("`") % 2 == 1
 
 
 def _next_assistant_turn(text: str, header: re.Match[str]) -> int | None:
     """Where the assistant's text resumes after the header of another role; ``None`` if it does not."""
-    if header["tag"]:
+    if header["tag"]:  # <tool_response> ends at </tool_response>
         end = text.find(closing := f"</{header['tag']}>", header.end())
         return None if end < 0 else end + len(closing)
     match = (_BARE_ASSISTANT_HEADER if header["bare"] else _ASSISTANT_TURN_START).search(text, header.end())
@@ -181,4 +182,4 @@ def _unquoted(string: str) -> str:
     """The value of a quoted string literal: JSON in double quotes, or Python in single quotes."""
     if string[0] == '"':
         return str(json.loads(string, strict=False))
-    return string[1:-1].encode("latin-1", "backslashreplace").decode("unicode_escape")
+    return string[1:-1].encode("latin-1", "backslashreplace").decode("unicode_escape")  # that codec reads Latin-1

@@ -26,7 +26,9 @@ def add_opening_thinking_tag(episode: Text, prompt: Text | None, is_opened: bool
         prompt: ``None`` if the trainer does not pass it.
         is_opened: the setting ``thinking_opened``, which overrides what the prompt suggests.
     """
-    if not (_opens_thinking(prompt) if is_opened is None else is_opened):
+    if is_opened is None:
+        is_opened = _opens_thinking(prompt)
+    if not is_opened:
         return episode
     if isinstance(episode, str):
         return _with_opening_tag(episode)
@@ -61,5 +63,6 @@ def _has_unparsed_thinking(message: Mapping[str, Any]) -> bool:
 def _with_opening_tag(text: str) -> str:
     """The text with an opening thinking tag prepended if it needs one. Its closing tag decides which tag that is."""
     if thinking.thinks(text) or any(marks.end in text for marks in thinking.STRIPPED_MARKS):
-        return text
-    return next((marks for marks in thinking.MARKS if marks.end in text), thinking.THINK).start + text
+        return text  # it has an opening tag, or was decoded without special tokens, as in "…assistantfinal"
+    marks = next((marks for marks in thinking.MARKS if marks.end in text), thinking.THINK)
+    return marks.start + text

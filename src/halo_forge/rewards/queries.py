@@ -32,16 +32,13 @@ def answer_of(query: str, prompt: str) -> str:
 
 
 def _find_prompt_end(reversed_prompt: str, text: str) -> int | None:
-    """The index in `text` at which the prompt ends, or ``None``.
-
-    Of all occurrences of the prompt's last characters, the first with the longest match is chosen.
-    """
+    """The index in `text` at which the prompt ends: after the first occurrence of its tail with the longest match."""
     tail = reversed_prompt[:_TAIL_CHARS][::-1]
     match_lengths: dict[int, int] = {}  # end of an occurrence -> number of matching characters
     start = text.find(tail)
     while start >= 0 and len(match_lengths) < _MAX_OCCURRENCES:
         end = start + len(tail)
-        are_equal = map(eq, text[end - 1 :: -1], reversed_prompt)
+        are_equal = map(eq, text[end - 1 :: -1], reversed_prompt)  # compare backwards, up to the first difference
         match_lengths[end] = sum(takewhile(bool, are_equal))
         start = text.find(tail, start + 1)
     return max(match_lengths, key=match_lengths.__getitem__, default=None)
@@ -51,4 +48,5 @@ def _find_prompt_end(reversed_prompt: str, text: str) -> int | None:
 def _normalized(character: str) -> str:
     """Normalise a character to what survives any tokenizer: lower case, without accents, spaces or control codes."""
     letters = unicodedata.normalize("NFKD", character).casefold()
+    # The categories are Mark, separator (Z) and Control. U+FFFD replaces bytes that could not be decoded.
     return "".join(letter for letter in letters if unicodedata.category(letter)[0] not in "MZC" and letter != "\ufffd")

@@ -44,7 +44,7 @@ class RewardSettings:
         """Extract the settings from a call's keywords. Raises `UserError` for a misspelt or invalid setting."""
         for name in keywords.keys() - _SETTING_NAMES - _PROBLEM_KEYS - _TRAINER_KEYWORDS:
             if isinstance(keywords[name], str | int | float):  # ignore the objects that trainers pass
-                _refuse_if_misspelt(name)
+                _refuse_or_warn(name)
         settings = {name: keywords[name] for name in keywords.keys() & _SETTING_NAMES}
         if not isinstance(settings.get("no_verdict"), int | float | None):
             raise UserError(f"no_verdict is {settings['no_verdict']!r}; give a number, or leave it out")
@@ -54,11 +54,7 @@ class RewardSettings:
         return cls(**settings, defaults={name: keywords[name] for name in keywords.keys() & _PROBLEM_KEYS})
 
     def problem(self, row: Mapping[str, Any]) -> Problem:
-        """The problem of a row that has tests.
-
-        Raises:
-            UserError: the row is invalid, or an answer could forge its verdict.
-        """
+        """The problem of a row that has tests. Raises `UserError` if it is invalid, or an answer could forge a pass."""
         problem = read_row(row, self.defaults)
         check_forgeable(problem, allow_in_process=self.allow_in_process)
         return problem if self.partial_credit else replace(problem, stop_at_first_failure=True)
@@ -78,7 +74,7 @@ def check_forgeable(problem: Problem, *, allow_in_process: bool) -> None:
             "a problem's tests run in the answer's own process, where training can learn to forge the verdict; "
             "leave such problems out, or pass allow_in_process=True"
         )
-    if problem.shares_process and not allow_in_process:
+    if problem.shares_process and not allow_in_process:  # only projects get here
         _warn_of_projects()
 
 
@@ -91,7 +87,7 @@ def _warn_of_projects() -> None:
 
 
 @cache  # so that it warns once
-def _refuse_if_misspelt(name: str) -> None:
+def _refuse_or_warn(name: str) -> None:
     suggestion = _ALIASES.get(name) or closest(name, sorted(_SETTING_NAMES | _PROBLEM_KEYS), cutoff=_MIN_SIMILARITY)
     if suggestion in _SETTING_NAMES | _PROBLEM_KEYS:
         raise UserError(f"{quote(name)} is not a setting of the reward; did you mean {quote(str(suggestion))}?")

@@ -194,7 +194,8 @@ class Environment:
     def close(self) -> None:
         """Remove all workspaces, and end the environment's processes. May be called twice."""
         with _process_lock:
-            self._is_closed, remote, self._remote = True, self._remote, None
+            self._is_closed = True
+            remote, self._remote = self._remote, None
         if remote is not None:
             remote.close()
 
@@ -232,6 +233,7 @@ class OpenEpisode:
         self._remote = remote
         self._key = key
         self._command_numbers = itertools.count()
+        # `_finalizer.alive` means that the episode is open, and only the first `detach()` returns a true value.
         self._finalizer = weakref.finalize(self, remote.notify, "close_episode", key)
         self._opened = self._submit("open", problem_id)
 

@@ -99,7 +99,7 @@ class Episodes:
             try:
                 result = self._host.run(key, number, command)
             except Cancelled:
-                if key not in self._states:
+                if key not in self._states:  # the whole episode was closed
                     raise
                 return "", False  # the command was interrupted, so nobody reads this value
             state.submitted = self._config.submitting.submission(result)
@@ -119,8 +119,8 @@ class Episodes:
     def verdict(self, key: int) -> Verdict:
         with self._guarded_state(key) as state:
             answer = self._answer(key, state)
-            episode = Episode(self._config.format, "", "", left_out=answer.left_out)
-            sample = Sample(state.problem.id, 0, answer.text, answer.form, episode=episode)
+            episode = Episode(self._config.format, system="", task="", left_out=answer.left_out)  # no transcript
+            sample = Sample(state.problem.id, index=0, text=answer.text, form=answer.form, episode=episode)
             with self._judging_slots:
                 verdict = judge(self._verifier, state.problem, sample)
             if verdict.score is None:
@@ -162,7 +162,7 @@ def open_episodes(spec: RunSpec, allow_in_process: bool) -> Iterator[Episodes]:
     cancel = ThreadCancel()
     with open_judging(problems, spec, _log_note, cancel, for_trainer=True) as judging:
         _report_unjudgeable(judging.problems.problems)
-        with open_workspaces(judging, cancel, None) as workspaces, closing(Host(workspaces, cancel)) as host:
+        with open_workspaces(judging, cancel, at_once=None) as workspaces, closing(Host(workspaces, cancel)) as host:
             yield Episodes(spec, solver, judging, host)
 
 

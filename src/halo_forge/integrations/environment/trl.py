@@ -78,7 +78,8 @@ class Agent:
 
     async def get_reward(self) -> float | None:
         """1.0 if the work passes and 0.0 if not; ``None``, which TRL ignores, after a failure of halo-forge."""
-        for agent in (self, *self._rollouts.members) if self._rollouts.judge_together else (self,):
+        agents_to_judge = (self, *self._rollouts.members) if self._rollouts.judge_together else (self,)
+        for agent in agents_to_judge:
             if agent._reward is None and agent._episode is not None:
                 agent._reward = asyncio.ensure_future(_reward_of(agent._episode))
         if self._reward is None or self._episode is None:

@@ -2,6 +2,8 @@
 
 An answer that could not be judged is never reported as failed. The response is either an HTTP error, or says explicitly
 that there is no verdict.
+
+A POST goes through `_respond` (errors, metrics), `_handle` (disconnects) and `_admit_request` (token, limits).
 """
 
 from __future__ import annotations
@@ -221,7 +223,7 @@ class JudgeServer:
         verdict = await sessions.verify(session_id, row)
         self._result_counter.labels("/verify", verdict.outcome).inc()
         result_fields = {"reward": verdict.score, "outcome": verdict.outcome}  # NeMo Gym expects the request plus these
-        if len(stripped_body) == len(body):
+        if len(stripped_body) == len(body):  # it had no token ids, so `row` is the whole request
             return _json_response(row | result_fields)
         return Response(bodies.with_fields(body, result_fields), media_type="application/json")
 
@@ -267,7 +269,7 @@ class JudgeServer:
                 if fits:
                     received.write(chunk)
                 else:
-                    received.close()
+                    received.close()  # frees its memory
             if not fits:
                 raise Refused(when_full, memory_full_message)
             body = received.getvalue()
@@ -310,11 +312,13 @@ class JudgeServer:
         if not isinstance(answer := request.pop("answer", None), str):
             raise UserError("'answer' is missing, or not a string")
         feedback_field = {}
-        if (kind := request.pop("feedback", None)) in (None, False):
+        feedback_kind = request.pop("feedback", None)
+        if feedback_kind in (None, False):
             (verdict,) = await self._judge_batch("/judge", [answer], [request])
         else:
             async with asyncio.timeout(_JUDGE_DEADLINE_S):
-                verdict, feedback_field["feedback"] = await self._judge.afeedback(answer, **{**request, "kind": kind})
+                verdict, message = await self._judge.afeedback(answer, **{**request, "kind": feedback_kind})
+            feedback_field = {"feedback": message}
             self._result_counter.labels("/judge", verdict.outcome).inc()
         public_fields = {name: value for name, value in asdict(verdict).items() if name not in _INTERNAL_FIELDS}
         return {
@@ -354,7 +358,7 @@ class JudgeServer:
 
     async def _get_reward(self, body: bytes) -> JSONObject | float:
         request = RewardRequest.model_validate(_parse_json_object(body))
-        if request.response is not None:
+        if request.response is not None:  # slime's form; the rest is OpenRLHF's
             return (await self._rewards([request.response], [request.label]))[0]
         if request.query is None or not len(request.query) == len(request.prompts) == len(request.labels):
             raise UserError("give 'query', 'prompts' and 'labels' of the same length, or 'response' and 'label'")

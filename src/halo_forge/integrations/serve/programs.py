@@ -107,12 +107,7 @@ class ProgramRunner:
         return dict(self._python.packages or {})
 
     async def build(self, program: ProgramToRun) -> BuildResult:
-        """Compile a program, or return its cached build.
-
-        Raises:
-            JudgeError: the compiler could not be run.
-            UserError: the compiler is not installed.
-        """
+        """Compile a program once. Raises `UserError` if the compiler is missing, and `JudgeError` if it can't run."""
         async with self._build_locks.setdefault(program, asyncio.Lock()):
             if program not in self._builds:
                 self._builds[program] = await self._in_thread(lambda: self._build(program))
@@ -153,7 +148,12 @@ class ProgramRunner:
         problem = Problem("-", "", program.language, limits=overrides)  # a placeholder that carries the limits
         if program.language is Language.PYTHON:
             limits = self._context.run_limits(problem, program.code, address_space=self._python.packages is None)
-            return BuildResult(_with_fetching(self._python_command(program, _with_wall_limit(limits)), program.fetched))
+            command = self._python_command(program, _with_wall_limit(limits))
+            return BuildResult(_with_fetching(command, program.fetched))
+        return self._build_with_toolchain(program, problem)
+
+    def _build_with_toolchain(self, program: ProgramToRun, problem: Problem) -> BuildResult:
+        """Build a program in any language but Python, with the toolchain of that language's verifier."""
         auto_verifier = self._judge.tasks.programs
         assert isinstance(auto_verifier, AutoVerifier)
         verifier = auto_verifier.by_language[program.language]
@@ -166,9 +166,8 @@ class ProgramRunner:
         limits = run_limits(self._context, spec, problem, source)
         wall_s = None
         if spec.product:  # the language has a compile step
-            compile_context = replace(
-                self._context, limits=replace(self._context.limits, compile_cpu_s=program.compile_s)
-            )
+            compile_limits = replace(self._context.limits, compile_cpu_s=program.compile_s)
+            compile_context = replace(self._context, limits=compile_limits)
             started = time.monotonic()
             try:
                 built_files, _ = replace(verifier, context=compile_context).compile(toolchain, names, files)
@@ -176,9 +175,8 @@ class ProgramRunner:
                 return BuildResult(None, time.monotonic() - started, str(error), error.killed_by)
             wall_s = time.monotonic() - started
             files = {**dict(program.files), **built_files}
-        return BuildResult(
-            _with_fetching(run_command(toolchain, names, files, "", _with_wall_limit(limits)), program.fetched), wall_s
-        )
+        command = run_command(toolchain, names, files, stdin="", limits=_with_wall_limit(limits))  # `run` adds stdin
+        return BuildResult(_with_fetching(command, program.fetched), wall_s)
 
     def _prepare(self, language: Language) -> None:
         """Test a language's toolchain once. A disconnect does not cancel this, because other clients need it too."""

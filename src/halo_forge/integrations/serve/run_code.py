@@ -87,7 +87,7 @@ async def run_code(programs: ProgramRunner, request: RunCodeRequest) -> Response
     try:
         program = _program_from_request(request)
         build = await programs.build(program)
-        if build.command is None:
+        if build.command is None:  # it does not compile
             return Response(status=RunCodeStatus.FAILED, compile_result=_compile_result(build))
         execution = await programs.run(build.command, request.stdin or "")
     except HaloForgeError as error:
@@ -96,7 +96,7 @@ async def run_code(programs: ProgramRunner, request: RunCodeRequest) -> Response
     files = fetched_files(execution) if program.fetched else {}
     return Response(
         status=RunCodeStatus.SUCCESS if result.return_code == 0 else RunCodeStatus.FAILED,
-        compile_result=None if build.wall_s is None else _compile_result(build),
+        compile_result=None if build.wall_s is None else _compile_result(build),  # none for an interpreted language
         run_result=result,
         files={name: base64.b64encode(content).decode() for name, content in files.items()},
     )
@@ -128,7 +128,8 @@ def _program_from_request(request: RunCodeRequest) -> ProgramToRun:
 def _compile_result(build: BuildResult) -> CommandResult:
     if build.killed_by in _TIME_LIMITS:
         return CommandResult(status=CommandStatus.TIME_LIMIT_EXCEEDED, execution_time=build.wall_s, stderr=build.error)
-    return CommandResult(execution_time=build.wall_s, return_code=int(build.command is None), stderr=build.error)
+    return_code = 1 if build.command is None else 0
+    return CommandResult(execution_time=build.wall_s, return_code=return_code, stderr=build.error)
 
 
 def _run_result(execution: Execution) -> CommandResult:

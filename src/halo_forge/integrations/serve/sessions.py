@@ -108,16 +108,16 @@ class Sessions:
     def fail(self, session_id: str | None, why: str) -> None:
         """Withhold a session's reward, because the model did not receive the result of a tool call."""
         if session_id in self._open and self._open[session_id].verdict is None:
-            self._open[session_id].failure = self._open[session_id].failure or why
+            self._open[session_id].failure = self._open[session_id].failure or why  # keep the first reason
 
     async def verify(self, session_id: str | None, row: JSONObject) -> Verdict:
         """End a session, and return its verdict, also on a repeated request. Raises `JudgeError` if there is none."""
         with self._use_session(session_id) as session:
             assert session_id is not None
-            if row.get("problem_id", session.episode.problem_id) != session.episode.problem_id:
+            if "problem_id" in row and row["problem_id"] != session.episode.problem_id:
                 raise UserError(f"the session is of problem {quote(session.episode.problem_id)}, and this row is not")
             session.verdict = session.verdict or asyncio.ensure_future(self._judge(session_id, session))
-            verdict = await asyncio.shield(session.verdict)
+            verdict = await asyncio.shield(session.verdict)  # judging continues if the client disconnects
         if isinstance(verdict, str):
             raise JudgeError(verdict)
         return verdict
@@ -131,7 +131,7 @@ class Sessions:
             self._close(session_id)
             self._ended[session_id] = session
             if len(self._ended) > _MAX_ENDED:
-                del self._ended[next(iter(self._ended))]
+                del self._ended[next(iter(self._ended))]  # the oldest
 
     def _close(self, session_id: str) -> None:
         self._open.pop(session_id).episode.abandon()

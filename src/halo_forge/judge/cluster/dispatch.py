@@ -2,6 +2,9 @@
 
 A "judge" here is one remote process; a machine may have several. Queued samples are sent in batches, two per judge
 at a time, so that no judge idles. The samples of a lost judge are requeued. New judges get work within seconds.
+
+`verify` puts a sample into the queue. `open`, and later `_watch`, start a `_run_judge` thread for each new judge. That
+thread starts two `_feed` threads, which take batches from the queue and set their verdicts.
 """
 
 from __future__ import annotations
@@ -94,10 +97,7 @@ class Cluster(Protocol):
     def new_judges(self) -> Iterable[RemoteJudge]:
         """Judges for the CPUs that have no judge yet, for example because a machine has joined.
 
-        Each is started when it is taken from the iterator.
-
-        Raises:
-            ClusterLost: there will never be a judge again.
+        Each is started when it is taken from the iterator. Raises `ClusterLost` if there will never be a judge again.
         """
 
     def description(self) -> JSONObject:
@@ -165,7 +165,7 @@ class ClusterVerifier:
                     self._changed.wait(_POLL_S)
             if self._cancel.is_set():
                 raise Cancelled("stopped")
-            if not (self._ready or self._saw_busy_cpus):
+            if not self._ready and not self._saw_busy_cpus:  # busy CPUs may become free, so then we try again
                 raise ToolchainError("no machine of the cluster can judge; the lines above say why")
         with self._changed:
             self._changed.wait_for(lambda: not self._starting, _GRACE_S)
@@ -203,7 +203,8 @@ class ClusterVerifier:
     def verify(self, problem: Problem, sample: Sample) -> Verdict:
         """Have a machine of the cluster judge one sample, and wait for the verdict."""
         sample = replace(sample, episode=None)  # the agent's transcript is large, and no verifier reads it
-        queued = _QueuedSample(SampleToJudge(sample, problem.history if problem.wants_errors else None), Future())
+        history = problem.history if problem.wants_errors else None  # `Problem.in_try` sets both again on the judge
+        queued = _QueuedSample(SampleToJudge(sample, history), Future())
         self._pending.add(queued.verdict)
         self._queue.put(queued)
         try:
@@ -332,7 +333,7 @@ class ClusterVerifier:
         """Send batches to a judge, one after another, until it is lost permanently."""
         while not self._closed.is_set():
             if judge in self._suspected_lost:
-                if (is_reachable := judge.is_reachable()) is None:
+                if (is_reachable := judge.is_reachable()) is None:  # not known yet
                     self._closed.wait(_CHECK_EVERY_S)
                     continue
                 if not is_reachable:
@@ -379,17 +380,18 @@ class ClusterVerifier:
         max_size = 1
         with suppress(queue.Empty):
             while len(batch) < max_size:
-                queued = self._queue.get(timeout=0.0 if batch else _CHECK_EVERY_S)
-                if queued is None:
+                queued = self._queue.get(timeout=0.0 if batch else _CHECK_EVERY_S)  # wait only for the first sample
+                if queued is None:  # put there by `close`
                     break
-                if batch and queued.send_alone:
+                if batch and queued.send_alone:  # leave it for a batch of its own
                     self._queue.put(queued)
                     break
                 batch.append(queued)
-                if not queued.send_alone:
+                if not queued.send_alone:  # otherwise `max_size` stays 1
                     # The + 1 leaves one share in the queue, for the next judge that finishes.
-                    share = len(self._pending) // (BATCHES_IN_FLIGHT * len(self._ready) + 1)
-                    max_size = max(max_size, min(share, self._batch_sizes.get(judge, 1)))
+                    fair_share = len(self._pending) // (BATCHES_IN_FLIGHT * len(self._ready) + 1)
+                    allowed_size = min(fair_share, self._batch_sizes.get(judge, 1))
+                    max_size = max(max_size, allowed_size)
         return batch
 
     def _requeue(self, batch: Iterable[_QueuedSample]) -> None:
@@ -399,7 +401,7 @@ class ClusterVerifier:
     def _requeue_lost(self, batch: Iterable[_QueuedSample], judge: RemoteJudge) -> None:
         """Queue the samples of a lost judge again. A sample that seems to crash every judge fails instead."""
         for queued in batch:
-            if queued.send_alone:
+            if queued.send_alone:  # the first loss does not count: another sample of its batch may have caused it
                 queued.lost_machines.append(judge.machine)
             queued.send_alone = True
             if len(queued.lost_machines) < _MAX_LOST_JUDGES:

@@ -39,7 +39,7 @@ class NodeHosts:
     """Chooses a judge of the cluster for each episode. Safe to use from several threads at once."""
 
     def __init__(self, cluster: ClusterVerifier, cancel: threading.Event, *, waits_for_capacity: bool) -> None:
-        """If all nodes are full, a new episode waits only with `waits_for_capacity`: waiting could deadlock."""
+        """If all nodes are full, a new episode waits if `waits_for_capacity`, or else fails, to avoid a deadlock."""
         self._cluster = cluster
         self._cancel = cancel
         self._waits_for_capacity = waits_for_capacity

@@ -31,7 +31,7 @@ from halo_forge.verifiers.registry import default_judges
 from halo_forge.verifiers.verdict import judge
 from halo_forge.version import __version__
 
-WAITING_PER_CPU = 16  # idle commands allowed besides the active ones; Ray starts a thread for each in advance
+IDLE_COMMANDS_PER_CPU = 16  # allowed besides the active ones; Ray starts a thread for each in advance
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,13 +83,9 @@ class NodeJudge:
     def open(
         self, job: NodeJob, problems: Mapping[str, Problem], threads: int
     ) -> tuple[Installation, Tier, EpisodeCapacity]:
-        """Open the sandbox and the verifier, and prepare the dependencies.
+        """Open the sandbox and the verifier, and prepare the dependencies. Raises `HaloForgeError` if one fails.
 
-        Returns:
-            The installed versions, the kind of sandbox, and this process's share of the capacity for episodes.
-
-        Raises:
-            HaloForgeError: the sandbox, a toolchain or a dependency does not work on this machine.
+        The returned capacity is only this process's share of the machine.
         """
         self._problems = problems
         self._threads = ThreadPoolExecutor(threads)
@@ -110,7 +106,7 @@ class NodeJudge:
 
     def call_host(self, method: str, key: int, *arguments: Any) -> Any:
         """Call a `Host` method for episode `key`, passing problems by id. Exceptions are returned, not raised."""
-        if method == "open":
+        if method == "open":  # its first argument after `key` is the problem's id
             arguments = (self._problems[arguments[0]], *arguments[1:])
         try:
             return getattr(self._host, method)(key, *arguments)
@@ -128,17 +124,12 @@ class NodeJudge:
 
 @dataclass(frozen=True, slots=True)
 class NodeReport:
-    """What `halo-forge doctor` shows of a machine.
+    """What `halo-forge doctor` shows of a machine."""
 
-    Attributes:
-        sandbox: why no sandbox works; ``None`` if one does.
-        tools: the versions of the tools for each language that can be judged.
-    """
-
-    halo_forge: str
+    halo_forge: str  # its `installed_version`
     niceness: int
-    sandbox: str | None
-    tools: Mapping[Language, Mapping[str, str]]
+    sandbox_error: str | None  # why no sandbox works; `None` if one does
+    tools: Mapping[Language, Mapping[str, str]]  # the tools' versions, for each language that can be judged
 
 
 def report() -> NodeReport:
@@ -147,10 +138,10 @@ def report() -> NodeReport:
     try:
         local_judge = open_judge(JudgeConfig())
     except HaloForgeError as error:
-        return NodeReport(installed_version(), niceness, str(error), {})
+        return NodeReport(installed_version(), niceness, sandbox_error=str(error), tools={})
     tools = {}
     with local_judge:
         for language in sorted(default_judges(local_judge.context)):
             with suppress(ToolchainError):
                 tools[language] = dict(local_judge.verifier.prepare(frozenset({language})))
-    return NodeReport(installed_version(), niceness, None, tools)
+    return NodeReport(installed_version(), niceness, sandbox_error=None, tools=tools)

@@ -26,7 +26,7 @@ from ray.util.scheduling_strategies import NodeAffinitySchedulingStrategy
 
 from halo_forge.errors import HaloForgeError, ToolchainError, UserError, first_line, quote
 from halo_forge.judge.cluster.dispatch import BATCHES_IN_FLIGHT, CpusBusy, JudgeLost, SampleToJudge
-from halo_forge.judge.cluster.node import WAITING_PER_CPU, Installation, NodeJob, NodeJudge, NodeReport, report
+from halo_forge.judge.cluster.node import IDLE_COMMANDS_PER_CPU, Installation, NodeJob, NodeJudge, NodeReport, report
 from halo_forge.judge.hosts.capacity import EpisodeCapacity
 from halo_forge.judge.hosts.placing import COMMANDS_PER_CPU
 from halo_forge.types import JSONObject, Problem, Verdict
@@ -124,9 +124,10 @@ class RayJudge:
         self.cpus = group.cpus
         self._open_arguments = (job, problems, group.cpus)
         self._local_installation = local_installation
+        max_commands = (COMMANDS_PER_CPU + IDLE_COMMANDS_PER_CPU) * group.cpus
         options = {
             "num_cpus": group.cpus if job.reserves_cpus else 0,
-            "max_concurrency": BATCHES_IN_FLIGHT + (COMMANDS_PER_CPU + WAITING_PER_CPU) * group.cpus + _SPARE_CALLS,
+            "max_concurrency": BATCHES_IN_FLIGHT + max_commands + _SPARE_CALLS,
             "scheduling_strategy": NodeAffinitySchedulingStrategy(group.node, soft=False),
             # Ray would kill the sandbox's guard process, and then nothing would kill the judge's other descendants.
             "runtime_env": {"env_vars": {"RAY_kill_child_processes_on_worker_exit": "false"}},
@@ -171,7 +172,7 @@ class RayJudge:
     def is_reachable(self) -> bool | None:
         try:
             ray.get(self._actor.ping.remote())
-        except ActorUnavailableError:
+        except ActorUnavailableError:  # Ray does not know yet whether the actor has died
             return None
         except RayError:
             return False
@@ -214,4 +215,5 @@ def _cpu_groups() -> Iterator[_CpuGroup]:
 def _last_line(error: RayError) -> str:
     """The line that says what went wrong. Ray puts a traceback of the other machine before it."""
     lines = [line.strip() for line in str(error).splitlines() if line.strip()]
-    return next((line for line in reversed(lines) if "Error: " in line), lines[0] if lines else type(error).__name__)
+    fallback = lines[0] if lines else type(error).__name__
+    return next((line for line in reversed(lines) if "Error: " in line), fallback)

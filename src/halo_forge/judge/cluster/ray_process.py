@@ -19,7 +19,7 @@ from typing import Any
 from halo_forge._util.remote import RemoteObject
 from halo_forge.errors import ClusterLost, HostLost, UserError, pip_install, quote
 from halo_forge.judge.cluster.dispatch import Cluster, CpusBusy, JudgeLost, RemoteJudge, SampleToJudge
-from halo_forge.judge.cluster.node import WAITING_PER_CPU, Installation, NodeJob
+from halo_forge.judge.cluster.node import IDLE_COMMANDS_PER_CPU, Installation, NodeJob
 from halo_forge.judge.hosts.capacity import EpisodeCapacity
 from halo_forge.judge.hosts.concurrency import CommandSlots
 from halo_forge.judge.hosts.placing import COMMANDS_PER_CPU
@@ -82,7 +82,7 @@ class _JudgeProxy:
         self.machine = machine
         self.cpus = cpus
         self.capacity = EpisodeCapacity(0, "it is not open yet")
-        self.slots = CommandSlots(COMMANDS_PER_CPU * cpus, max_waiting=WAITING_PER_CPU * cpus)
+        self.slots = CommandSlots(COMMANDS_PER_CPU * cpus, max_idle=IDLE_COMMANDS_PER_CPU * cpus)
 
     def open(self) -> str:
         tier, self.capacity = self._call("open")

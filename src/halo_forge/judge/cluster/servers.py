@@ -46,7 +46,8 @@ class ServerCluster:
         if config.sandbox != AUTO:
             raise UserError("--sandbox is not for servers that judge; give it to halo-forge serve")
         limits = config.limits
-        if replace(Limits(), cpu_s=limits.cpu_s, memory_mb=limits.memory_mb) != limits:
+        sendable_limits = replace(Limits(), cpu_s=limits.cpu_s, memory_mb=limits.memory_mb)  # the rest are defaults
+        if sendable_limits != limits:
             raise UserError("these problems have limits that no server applies; judge them here or on a Ray cluster")
         self._problems = {name: _with_explicit_limits(problem, limits) for name, problem in problems.items()}
         self._languages = job.languages
@@ -143,7 +144,7 @@ class ServerJudge:
             raise JudgeLost(first_line(error)) from error
         if response.status_code == httpx.codes.SERVICE_UNAVAILABLE:
             raise CpusBusy
-        if response.is_server_error and response.status_code != httpx.codes.NOT_IMPLEMENTED:
+        if response.is_server_error and response.status_code != httpx.codes.NOT_IMPLEMENTED:  # 501: it lacks a tool
             raise JudgeLost(f"HTTP {response.status_code}")
         return response
 
@@ -159,14 +160,9 @@ def _unsupported_option(changed: JSONObject) -> str | None:
 
 def _with_explicit_limits(problem: Problem, run_limits: Limits) -> Problem:
     """The problem with its missing limits filled in from the run's, because a server does not know the run."""
-    own, limits = problem.limits, kind_of(problem).limits(run_limits)
-    if limits is None:
+    own, defaults = problem.limits, kind_of(problem).limits(run_limits)
+    if defaults is None:
         return problem
-    return replace(
-        problem,
-        limits=replace(
-            own,
-            cpu_s=limits.cpu_s if own.cpu_s is None else own.cpu_s,
-            memory_mb=limits.memory_mb if own.memory_mb is None else own.memory_mb,
-        ),
-    )
+    cpu_s = defaults.cpu_s if own.cpu_s is None else own.cpu_s
+    memory_mb = defaults.memory_mb if own.memory_mb is None else own.memory_mb
+    return replace(problem, limits=replace(own, cpu_s=cpu_s, memory_mb=memory_mb))

@@ -51,19 +51,18 @@ def episode_capacity(
 ) -> EpisodeCapacity:
     """How many episodes fit on this machine, if `workers` of them are judged at once. One episode always fits.
 
-    Args:
-        memory_share: the fraction of free memory that this process may use, if other processes host episodes too.
+    `memory_share` is the fraction of free memory that this process may use, if other processes host episodes too.
     """
     files, memory_mb = max_open_files(), free_memory() // MEBIBYTE
     usable_files = files - _SPARE_FILES
-    # The second term covers fewer episodes than workers: then only one worker per episode is busy.
-    max_by_files = max(
-        (usable_files - _FILES_PER_WORKER * workers) // needs.files, usable_files // (needs.files + _FILES_PER_WORKER)
-    )
+    with_all_workers_busy = (usable_files - _FILES_PER_WORKER * workers) // needs.files
+    with_one_worker_each = usable_files // (needs.files + _FILES_PER_WORKER)  # for fewer episodes than workers
+    max_by_files = max(with_all_workers_busy, with_one_worker_each)
     max_by_memory = int(memory_share * (memory_mb - _SPARE_MB)) // needs.memory_mb
     if max_by_memory < max_by_files:
         return EpisodeCapacity(max(1, max_by_memory), f"only {memory_mb:,} MB of memory are free")
-    remedy = "; raise it (ulimit -Hn)" if files == resource.getrlimit(resource.RLIMIT_NOFILE)[1] else ""
+    _, hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)
+    remedy = "; raise it (ulimit -Hn)" if files == hard_limit else ""
     return EpisodeCapacity(max(1, max_by_files), f"the limit of open files is {files:,}{remedy}")
 
 

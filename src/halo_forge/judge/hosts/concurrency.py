@@ -16,7 +16,7 @@ _MIN_HOLD_S = 0.25  # younger commands are not polled for idleness; most have fi
 
 @dataclass(eq=False, slots=True)
 class _SlotHolder:
-    is_waiting: Callable[[], bool] | None
+    is_idle: Callable[[], bool] | None
     started: float = field(default_factory=time.monotonic)
 
 
@@ -26,10 +26,10 @@ class CommandSlots:
     An idle command, such as ``vi`` or a server in the foreground, keeps running without a slot.
     """
 
-    def __init__(self, count: int, *, max_waiting: int | None = None) -> None:
-        """Create `count` slots. At most `max_waiting` idle commands may keep running without a slot."""
+    def __init__(self, count: int, *, max_idle: int | None = None) -> None:
+        """Create `count` slots. At most `max_idle` idle commands may keep running without a slot."""
         self._free_slots = threading.Semaphore(count)
-        self._max_waiting = max_waiting
+        self._max_idle = max_idle
         self._lock = threading.Lock()
         self._poll_lock = threading.Lock()
         self._polled_at = 0.0
@@ -37,17 +37,13 @@ class CommandSlots:
         self._idle_holders: set[_SlotHolder] = set()
 
     @contextmanager
-    def take(self, cancel: threading.Event, is_waiting: Callable[[], bool] | None = None) -> Iterator[None]:
-        """Wait for a slot, and keep it until the context ends or `is_waiting` returns true.
-
-        Raises:
-            Cancelled: `cancel` was set before a slot was free.
-        """
+    def take(self, cancel: threading.Event, is_idle: Callable[[], bool] | None = None) -> Iterator[None]:
+        """Hold a slot until the context ends or `is_idle()` is true. `cancel` ends the wait with `Cancelled`."""
         while not self._free_slots.acquire(timeout=_POLL_S):
             if cancel.is_set():
                 raise Cancelled("stopped")
             self._reclaim_idle_slots()
-        holder = _SlotHolder(is_waiting)
+        holder = _SlotHolder(is_idle)
         with self._lock:
             self._holders.add(holder)
         try:
@@ -55,20 +51,20 @@ class CommandSlots:
         finally:
             with self._lock:
                 self._idle_holders.discard(holder)
-                if holder in self._holders:
+                if holder in self._holders:  # otherwise its slot was taken back already
                     self._holders.remove(holder)
                     self._free_slots.release()
 
     def _reclaim_idle_slots(self) -> None:
-        # Hundreds of threads may want a slot, and each `is_waiting` is a call to another process or machine.
+        # Hundreds of threads may want a slot, and `is_idle` may be a remote call. So only one polls in `_POLL_S`.
         if time.monotonic() - self._polled_at < _POLL_S or not self._poll_lock.acquire(blocking=False):
             return
         try:
             with self._lock:
                 holders = [holder for holder in self._holders if time.monotonic() - holder.started > _MIN_HOLD_S]
             for holder in holders:
-                may_reclaim = self._max_waiting is None or len(self._idle_holders) < self._max_waiting
-                if may_reclaim and holder.is_waiting is not None and holder.is_waiting():
+                may_reclaim = self._max_idle is None or len(self._idle_holders) < self._max_idle
+                if may_reclaim and holder.is_idle is not None and holder.is_idle():
                     self._reclaim(holder)
         finally:
             self._polled_at = time.monotonic()

@@ -45,7 +45,8 @@ class LocalHosts:
         self._tasks = tasks
         self._cancel = cancel
         self._local_host = Host(AgentWorkspaces(tasks))
-        self._max_local = EPISODES_PER_HOST if expected is None or expected <= EPISODES_PER_HOST else 0
+        will_need_children = expected is not None and expected > EPISODES_PER_HOST
+        self._max_local = 0 if will_need_children else EPISODES_PER_HOST
         self._max_children = math.ceil(workers / _CPUS_PER_CHILD)
         tier = tasks.context.judge.sandbox.tier
         # A child judges nothing, so it needs no verifier plug-in. It must use the same kind of sandbox as we do.
@@ -81,6 +82,7 @@ class LocalHosts:
             child.close()
 
     def _choose_child(self) -> RemoteObject | None:
+        """The child with the fewest episodes, which may be a new one; ``None`` for this process."""
         if self._open_episodes[None] < self._max_local or not speedups_enabled():
             return None
         self._children = [child for child in self._children if child.is_alive]

@@ -48,7 +48,7 @@ def test_only_a_holder_that_waits_loses_its_turn(is_waiting: bool) -> None:
 
 
 def test_the_holders_that_wait_without_a_turn_are_limited() -> None:
-    one = CommandSlots(1, max_waiting=2)
+    one = CommandSlots(1, max_idle=2)
     with ExitStack() as held:
         for _ in range(3):
             held.enter_context(one.take(NEVER, lambda: True))

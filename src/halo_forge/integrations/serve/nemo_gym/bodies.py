@@ -26,7 +26,8 @@ def is_rollout(body: JSONObject) -> bool:
 
 def with_fields(body: bytes, fields: JSONObject) -> bytes:
     """Append `fields` to a non-empty JSON object without parsing it. For duplicate keys, parsers keep the last."""
-    return b"".join((memoryview(body)[: body.rindex(b"}")], b", ", json.dumps(fields).encode()[1:]))
+    without_closing_brace = memoryview(body)[: body.rindex(b"}")]
+    return b"".join((without_closing_brace, b", ", json.dumps(fields).encode().removeprefix(b"{")))
 
 
 def aggregate(rollouts: list[object]) -> JSONObject:
