@@ -175,7 +175,7 @@ def run() -> int:
         discard_output()
         return 0
     except OSError as error:
-        if error.errno not in _WRITE_ERRORS or error.filename is not None:
+        if error.errno not in _WRITE_ERRORS or error.filename is not None:  # not a failed write to standard output
             raise
         discard_output()
         return _fail(f"the output cannot be written: {error.strerror}; make room and run it again", USER_ERROR_STATUS)

@@ -44,7 +44,7 @@ def _open_standard_streams() -> None:
 
     Otherwise the next pipe would get the free descriptor, and a program's output would go into that pipe.
     """
-    while (fd := os.open(os.devnull, os.O_RDWR)) <= _STDERR:
+    while (fd := os.open(os.devnull, os.O_RDWR)) <= _STDERR:  # `open` returns the lowest free descriptor
         pass
     os.close(fd)
 

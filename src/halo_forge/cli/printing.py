@@ -62,10 +62,11 @@ def note_baseline(compared: Comparison | Leaderboard, sources: Sequence[str]) ->
         return
     first = next(result for result in results if result.name == compared.baseline)
     why = "it was named first"
-    if compared.gate is None and is_unordered(sources) and stage_numbers(results)[results.index(first)] is not None:
+    is_sorted_by_stage = compared.gate is None and is_unordered(sources)  # a folder or a glob, without --require
+    if is_sorted_by_stage and stage_numbers(results)[results.index(first)] is not None:
         why = "it is the earliest stage of the training"
     elif os.path.isdir(sources[0]) and first.path != sources[0]:
-        is_from_decide = first.setting("looks", "role") == "baseline"
+        is_from_decide = first.setting("looks", "role") == "baseline"  # `decide` stores its settings under "looks"
         why = "it was that of benchmark decide" if is_from_decide else "its file is the first by name in the folder"
     note(f"note: the baseline is {first.name} ({quote_path(first.path)}), because {why}; --baseline chooses another")
 

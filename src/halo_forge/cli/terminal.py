@@ -94,7 +94,8 @@ def changed_command(changes: Mapping[str, str | None]) -> str:
     """The current command line, quoted for a shell, with the options in `changes` set (``None`` for a flag)."""
     arguments = [argument for argument in sys.argv[1:] if argument not in _NOT_REPEATED]
     for option, value in changes.items():
-        arguments = [*_without_option(arguments, option), option, *([] if value is None else [value])]
+        arguments = _without_option(arguments, option)
+        arguments += [option] if value is None else [option, value]
     return f"{program()} {shlex.join(arguments)}"
 
 
@@ -104,9 +105,10 @@ def _without_option(arguments: list[str], option: str) -> list[str]:
     remaining: list[str] = []
     rest = iter(arguments)
     for argument in rest:
+        has_attached_value = argument.startswith(f"{option}=") or (short is not None and argument.startswith(short))
         if argument in (option, short):
             next(rest, None)  # its value
-        elif not argument.startswith(f"{option}=") and (short is None or not argument.startswith(short)):
+        elif not has_attached_value:
             remaining.append(argument)
     return remaining
 

@@ -111,12 +111,12 @@ def _build_command(name: str, command: Command) -> Any:
 
 def _sections(options: type[Options]) -> dict[str, list[str]]:
     """The names of a command's options by heading: the common ones, its own, and then those of each group."""
-    headings: dict[str, str] = {}
+    headings: dict[str, str] = {}  # by option name
     for group in reversed(options.__mro__):  # a command may redefine an option, which stays in its group
         for name in inspect.get_annotations(group):
             headings.setdefault(name, getattr(group, "HEADING", ""))
     sections = {_COMMON_HEADING: list(options.COMMON)}
-    for group in options.__mro__:
+    for group in options.__mro__:  # fixes the order of the headings
         sections.setdefault(getattr(group, "HEADING", ""), [])
     for name in inspect.signature(options).parameters:
         if name not in options.COMMON:
@@ -126,7 +126,7 @@ def _sections(options: type[Options]) -> dict[str, list[str]]:
 
 def _format_options(options: type[Options], parameters: list[Any], context: Any, formatter: Any) -> None:
     arguments: list[tuple[str, str]] = []
-    records: dict[str, tuple[str, str]] = {}
+    records: dict[str, tuple[str, str]] = {}  # the usage and the help text, by option name
     for parameter in parameters:
         if (record := parameter.get_help_record(context)) is None:
             continue
@@ -143,7 +143,8 @@ def _format_options(options: type[Options], parameters: list[Any], context: Any,
         tables[_COMMON_HEADING] += [("-h", "Show the common options."), ("--help", "Show all options.")]
     else:
         tables[options.HEADING] += records.values()  # -h, --help
+    shown_headings = ("Arguments", _COMMON_HEADING) if context.meta.get(_BRIEF_HELP_KEY) else tuple(tables)
     for heading, rows in tables.items():
-        if rows and (heading in ("Arguments", _COMMON_HEADING) or not context.meta.get(_BRIEF_HELP_KEY)):
+        if rows and heading in shown_headings:
             with formatter.section(heading):
                 formatter.write_dl(rows, col_max=24)

@@ -73,8 +73,8 @@ def test_doctor_gives_torchs_own_reason(monkeypatch: pytest.MonkeyPatch) -> None
     monkeypatch.setattr(doctor_engines, "machine_gpu", lambda: STRIX_HALO)
     monkeypatch.setattr(doctor_engines, "not_installed", lambda packages: [])
     monkeypatch.setattr(doctor_engines, "try_torch_in_child", lambda: PYPI_TORCH)
-    lines = {line.what: line for line in doctor_engines.engine_lines()}
-    assert lines["gpu"].shown == "an AMD GPU (gfx1151)"
-    assert lines["torch on the GPU"].shown == "2.13.0+cu130 says: Found no NVIDIA driver on your system"
+    lines = {line.label: line for line in doctor_engines.engine_lines()}
+    assert lines["gpu"].detail == "an AMD GPU (gfx1151)"
+    assert lines["torch on the GPU"].detail == "2.13.0+cu130 says: Found no NVIDIA driver on your system"
     assert lines["torch on the GPU"].fix == torch_remedy(STRIX_HALO, PYPI_TORCH)
     assert "/vulkan xllamacpp" in str(lines["engine llamacpp"].fix)

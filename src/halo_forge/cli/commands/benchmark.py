@@ -70,7 +70,7 @@ class RunOptions(ProblemOptions, ModelOptions, SamplingOptions, AgentOptions, Ju
         "dry_run",
     )
 
-    context: typer.Context
+    context: typer.Context  # not an option; it tells which options were typed, so that those override --config
     config: Annotated[
         str | None,
         options.path_option(metavar="FILE", help="Read options from a TOML file. Those given here take precedence."),
@@ -142,7 +142,7 @@ class ScoreOptions(ProblemOptions, JudgingOptions, OutputOptions):
     samples_file: Annotated[
         str, typer.Argument(metavar="SAMPLES", parser=options.expand_home, help="A .jsonl or .json file, or a folder.")
     ]
-    prompts: Annotated[str, options.PROMPTS] = field()
+    prompts: Annotated[str, options.PROMPTS] = field()  # `field()` drops the inherited default, so it is required
     protocol: options.Protocol = None
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Check the samples and print the plan. Judge nothing.")] = (
         False

@@ -58,7 +58,7 @@ class DecideOptions(ProblemOptions, ModelOptions, SamplingOptions, AgentOptions,
     model_name: Annotated[
         list[str] | None, typer.Option(metavar="NAME", help="Give it twice: the models' names in results.")
     ] = None  # type: ignore[assignment]
-    prompts: Annotated[str, options.PROMPTS] = field()
+    prompts: Annotated[str, options.PROMPTS] = field()  # `field()` drops the inherited default, so it is required
     margin: Annotated[
         float | None, typer.Option(metavar="POINTS", help="Ignore differences of up to this many percentage points.")
     ] = None

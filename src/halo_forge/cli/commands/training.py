@@ -161,7 +161,7 @@ class RaftOptions(
         "retry_refused": "later cycles were trained on the stored verdicts",
     }
 
-    model: Model = field()
+    model: Model = field()  # `field()` drops the inherited default, so the option is required
     prompts: Annotated[str, options.PROMPTS] = field()
     samples: Annotated[
         int | None,

@@ -49,9 +49,8 @@ def merge_results(options: MergeOptions) -> int:
 
     show = partial(_print_result, as_json=options.as_json or options.output == "-", has_page=options.html is not None)
     with Display(err(), show) as display:
-        return _exit_status(
-            merge(options.results, display, prompts=options.prompts, output=options.output, html=options.html)
-        )
+        result = merge(options.results, display, prompts=options.prompts, output=options.output, html=options.html)
+        return _exit_status(result)
 
 
 def _execute(spec: RunSpec, options: RunOptions | ScoreOptions) -> int:

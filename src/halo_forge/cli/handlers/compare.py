@@ -58,7 +58,8 @@ def _validate_output_path(output: Path, results: Sequence[Result]) -> Path:
         raise StoreError(f"{output} is a directory; --output has to name a file")
     if output.exists() and not output.is_file():
         raise StoreError(f"{output} is not a regular file; choose another --output, or '-' for standard output")
-    if RunFiles.of(output).run.exists() or output.resolve() in {Path(result.path).resolve() for result in results}:
+    belongs_to_run = RunFiles.of(output).run.exists()
+    if belongs_to_run or output.resolve() in {Path(result.path).resolve() for result in results}:
         raise StoreError(f"{output} is a result; choose another --output")
     if output.exists() and output.stat().st_size:
         try:

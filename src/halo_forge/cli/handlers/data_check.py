@@ -87,7 +87,8 @@ def _audit_files(output: str | None, problems: ProblemSet) -> AuditFiles | None:
     if output is not None:
         return AuditFiles.at(file_or_in_folder(output, name))
     folder = Path("results")
-    if not os.access(folder if folder.exists() else folder.parent, os.W_OK) or folder.is_file():
+    nearest_existing = folder if folder.exists() else folder.parent
+    if not os.access(nearest_existing, os.W_OK) or folder.is_file():
         note("note: results/ cannot be written to, so nothing is kept; --output names another place")
         return None
     return AuditFiles.at(folder / name)
@@ -104,7 +105,7 @@ def _progress(total: int, activities: Activities) -> Iterator[Callable[[int, int
 
     def show(done: int, flawed_count: int) -> None:
         nonlocal last_line_at
-        if last_line_at is None:
+        if last_line_at is None:  # the first call, in which `done` counts the stored audits
             last_line_at = time.monotonic()
             if done:
                 note(f"resuming: {done} of {total} problems are audited already; --fresh audits them again")
@@ -128,7 +129,7 @@ def _show_failures(audit: ProblemAudit) -> None:
     """Print the references and submissions of one problem whose verdicts differ from what the set states."""
     headings = {
         AuditFinding.NOT_JUDGED: Outcome.JUDGE_ERROR.value,
-        AuditFinding.REFERENCE_FAILS: "".join(audit.reference[:1]),
+        AuditFinding.REFERENCE_FAILS: "".join(audit.reference[:1]),  # the outcome of the first run, if there was one
         AuditFinding.UNFAIR_TASK: "unfair; data from-repo --fresh would leave it out or correct it",
         AuditFinding.FLAKY: f"flaky ({', then '.join(audit.reference)})",
     }
@@ -142,11 +143,12 @@ def _show_failures(audit: ProblemAudit) -> None:
 
 
 def _show_counts(audits: Sequence[ProblemAudit], problems: ProblemSet) -> None:
-    if references_pass := [set(audit.reference) == {Outcome.ACCEPTED} for audit in audits if audit.reference]:
-        out().print(f"{sum(references_pass)} of {len(references_pass)} reference solutions pass")
+    if reference_outcomes := [set(audit.reference) for audit in audits if audit.reference]:
+        passing_count = reference_outcomes.count({Outcome.ACCEPTED})  # accepted every time
+        out().print(f"{passing_count} of {len(reference_outcomes)} reference solutions pass")
     matching_count = sum(audit.submissions_agree for audit in audits)
-    if submissions := matching_count + sum(len(audit.submissions_differ) for audit in audits):
-        out().print(f"{matching_count} of {submissions} submissions get their published verdict")
+    if submission_count := matching_count + sum(len(audit.submissions_differ) for audit in audits):
+        out().print(f"{matching_count} of {submission_count} submissions get their published verdict")
     if mutant_audits := [audit for audit in audits if audit.mutants_missed is not None]:
         caught = sum(audit.mutants_caught or 0 for audit in mutant_audits)
         total = caught + sum(len(audit.mutants_missed or ()) for audit in mutant_audits)

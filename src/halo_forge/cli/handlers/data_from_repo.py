@@ -55,11 +55,12 @@ def _show_tasks(new_set: RepositorySet, name: str) -> None:
 def _suggest_run(name: str) -> None:
     """Print a command whose token limit fits the longest original function, and the context that it needs."""
     problems = load_problems(name).problems
-    original = max(estimated_tokens(problem.solution or "") for problem in problems)
-    prompt = max(estimated_tokens(problem.prompt) for problem in problems)
-    limit = max(SamplingSettings().max_tokens, suitable_max_tokens(original))
-    sizes = f"the longest original has about {original:,} tokens; a server needs a context of about {prompt + limit:,}"
-    command = f"{program()} benchmark run --model MODEL --prompts {shlex.quote(name)} --max-tokens {limit}"
+    original_tokens = max(estimated_tokens(problem.solution or "") for problem in problems)
+    prompt_tokens = max(estimated_tokens(problem.prompt) for problem in problems)
+    max_tokens = max(SamplingSettings().max_tokens, suitable_max_tokens(original_tokens))
+    context = prompt_tokens + max_tokens
+    sizes = f"the longest original has about {original_tokens:,} tokens; a server needs a context of about {context:,}"
+    command = f"{program()} benchmark run --model MODEL --prompts {shlex.quote(name)} --max-tokens {max_tokens}"
     out().print(f"{sizes}\n\nnext     {command}", soft_wrap=True)
 
 

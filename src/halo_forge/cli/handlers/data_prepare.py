@@ -52,8 +52,9 @@ def prepare_set(options: PrepareOptions) -> int:
             local_judge.tasks.ignore_stored_checks()
         tasks, workers = local_judge.tasks, settings.worker_count
         set_up = tasks.set_up(loaded_set.problems, Display(err()))
-        problems, to_check = mark_unjudgeable(loaded_set, set_up.faults).problems, set(set_up.installed_by_check)
+        problems = mark_unjudgeable(loaded_set, set_up.faults).problems
         # SWE-bench instances are installed by checking them. Other problems list their dependencies.
+        to_check = set(set_up.installed_by_check)
         check_results = _check_instances([problem for problem in problems if problem.id in to_check], tasks, workers)
         others = [item for item in problems if item.id not in to_check and isinstance(tasks.of(item), NeedsSetUp)]
         install_results = list(_install_dependencies(others, local_judge, cancel, fresh=options.fresh))
@@ -100,13 +101,12 @@ def _install_dependencies(
     for language in sorted({problem.language for problem in problems}):
         try:
             local_judge.prepare_once(language)
-        except ToolchainError as error:
+        except ToolchainError as error:  # it may end with " or choose another --verifier", which is no option here
             out().print(f"{language}: failed: {str(error).partition(' or choose')[0]}", soft_wrap=True)
             yield False
             continue
-        for dependency in local_judge.tasks.dependencies(
-            [problem for problem in problems if problem.language is language]
-        ):
+        of_language = [problem for problem in problems if problem.language is language]
+        for dependency in local_judge.tasks.dependencies(of_language):
             yield _prepare_dependency(dependency, cancel, fresh=fresh)
             if cancel.is_set():
                 raise Cancelled("stopped")
@@ -125,7 +125,7 @@ def _prepare_dependency(dependency: Dependency, cancel: threading.Event, *, fres
         state = dependency.prepare(fresh=fresh, on_wait=on_wait)
     seconds = time.monotonic() - started
     status = f"failed: {state.remark}" if state.version is None else state.version
-    why = f", because {state.remark}" if state.version and state.remark else ""
+    why = f", because {state.remark}" if state.version and state.remark else ""  # a substitute was installed
     duration = f" ({seconds:.0f} s)" if seconds >= 1 else ""
     out().print(f"{dependency.name}: {status}{why}{duration}", soft_wrap=True)
     return state.version is not None

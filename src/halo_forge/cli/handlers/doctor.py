@@ -40,18 +40,12 @@ _ADVICE_SUFFIX = " or choose another --verifier"  # stripped from errors: doctor
 
 @dataclass(frozen=True, slots=True)
 class VerifierCheck:
-    """The result of trying a verifier on one of its languages.
-
-    Attributes:
-        language: empty if the verifier could not be opened.
-        tools: the version strings of its tools; empty if it does not work.
-        error: why it does not work; ``None`` if it works.
-    """
+    """The result of trying a verifier on one of its languages."""
 
     verifier: str
-    language: str
-    tools: tuple[str, ...] = ()
-    error: str | None = None
+    language: str  # empty if the verifier could not be opened
+    tools: tuple[str, ...] = ()  # their version strings; empty if it does not work
+    error: str | None = None  # why it does not work
 
 
 def list_verifiers(_: Options) -> None:
@@ -91,7 +85,7 @@ def _check_verifier(name: str, context: JudgeContext) -> list[VerifierCheck]:
     try:
         verifier = open_verifier(name, context)
     except ToolchainError as fault:  # only plug-ins fail here
-        return [VerifierCheck(name, "", error=str(fault))]
+        return [VerifierCheck(name, language="", error=str(fault))]
     checks = []
     for language in sorted(verifier.languages):
         try:
@@ -125,7 +119,7 @@ def run_doctor(options: DoctorOptions) -> int:
     def show(lines: Iterable[DoctorLine]) -> None:
         for line in lines:
             printed_lines.append(line)
-            _print_row(widths, line.what, _yes_or_no(line.works), line.shown)
+            _print_row(widths, line.label, _yes_or_no(line.works), line.detail)
 
     _print_row(widths, "", Text("works", "dim"), "")
     try:
@@ -136,7 +130,8 @@ def run_doctor(options: DoctorOptions) -> int:
     else:
         with local_judge:
             sandbox = local_judge.sandbox
-            show([DoctorLine("sandbox", f"{sandbox.tier.value}, {sandbox.description.partition(' at ')[0]}")])
+            short_description = sandbox.description.partition(" at ")[0]  # cuts " at /usr/bin/bwrap, as …"
+            show([DoctorLine("sandbox", f"{sandbox.tier.value}, {short_description}")])
             show(_language_lines(local_judge.context))
             gaps, why_not_strict = sandbox.gaps, sandbox.why_not_strict
     if dependencies := store.installed():
@@ -148,16 +143,23 @@ def run_doctor(options: DoctorOptions) -> int:
     )
     if gaps:
         _print_gaps(gaps, why_not_strict)
-    fixes = [*sandbox_fixes, *(line.fix for line in printed_lines if line.fix is not None)]
-    if fixes:
-        title = "A first run works. For more languages and engines:"
-        if broken_parts := [line.what for line in printed_lines if line.what in _FIRST_RUN_NEEDS and not line.works]:
-            title = f"A first run needs: {', '.join(broken_parts)}."
-        out().print("\nA run needs a sandbox." if sandbox_fixes else f"\n{title}")
-    for fix in dict.fromkeys(fixes):
-        out().print(f"  {fix}", soft_wrap=True)
+    _print_fixes(sandbox_fixes, printed_lines)
     out().print(f"\nTo start:\n{FIRST_RUN}", soft_wrap=True, end="")
     return 1 if sandbox_fixes else 0
+
+
+def _print_fixes(sandbox_fixes: Sequence[str], lines: Sequence[DoctorLine]) -> None:
+    fixes = [*sandbox_fixes, *(line.fix for line in lines if line.fix is not None)]
+    if not fixes:
+        return
+    if sandbox_fixes:
+        out().print("\nA run needs a sandbox.")
+    elif broken_parts := [line.label for line in lines if line.label in _FIRST_RUN_NEEDS and not line.works]:
+        out().print(f"\nA first run needs: {', '.join(broken_parts)}.")
+    else:
+        out().print("\nA first run works. For more languages and engines:")
+    for fix in dict.fromkeys(fixes):
+        out().print(f"  {fix}", soft_wrap=True)
 
 
 def _print_gaps(gaps: Sequence[Gap], why_not_strict: str | None) -> None:

@@ -28,18 +28,20 @@ def run_cluster_doctor(address: str) -> int:
             refusals = dict.fromkeys(local.tools, remote)
         else:
             refusals = {language: why for language in local.tools if (why := _difference(local, remote, language))}
-            niceness[remote.niceness] += remote.niceness > local.niceness
-        usable_machines += len(refusals) < len(local.tools)
+            if remote.niceness > local.niceness:
+                niceness[remote.niceness] += 1
+        can_judge_some = len(refusals) < len(local.tools)
+        usable_machines += can_judge_some
         if not refusals:
             works = Text("all", "green")
-        elif len(refusals) < len(local.tools):
+        elif can_judge_some:
             works = Text("some", "yellow")
         else:
             works = Text("none", "red")
         table.add_row(machine, str(cpu_count), works, _reasons(refusals, len(local.tools)))
     out().print(f"{len(machines)} machines; this one has halo-forge {installed_version()}\n")
     out().print(table)
-    for level, count in (+niceness).items():  # the plus drops counts of 0
+    for level, count in niceness.items():
         out().print(f"\n{count} judge at niceness {level}; start Ray there with RAY_worker_niceness=0", soft_wrap=True)
     return 0 if usable_machines else 1
 
@@ -57,7 +59,7 @@ def _reasons(refusals: Mapping[Language, str], language_count: int) -> str:
 
 def _difference(local: NodeReport, remote: NodeReport, language: Language) -> str | None:
     """Why a machine would be left out of a run in this language; ``None`` if it would not."""
-    if remote.sandbox is not None:
-        return remote.sandbox
+    if remote.sandbox_error is not None:
+        return remote.sandbox_error
     ours, theirs = (Installation(node.halo_forge, node.tools.get(language, {})) for node in (local, remote))
     return ours.difference(theirs)

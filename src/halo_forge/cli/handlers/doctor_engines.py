@@ -18,18 +18,12 @@ from halo_forge.training.phases import missing_packages
 
 @dataclass(frozen=True, slots=True)
 class DoctorLine:
-    """A line in the output of `doctor`.
+    """A line in the output of `doctor`."""
 
-    Attributes:
-        what: the label, such as ``engine vllm``.
-        shown: the version, or what is wrong.
-        fix: how to fix it, or how to make it use the GPU.
-    """
-
-    what: str
-    shown: str
+    label: str  # such as "engine vllm"
+    detail: str  # the version, or what is wrong
     works: bool = True
-    fix: str | None = None
+    fix: str | None = None  # how to fix it, or how to make it use the GPU
 
 
 def engine_lines() -> Iterator[DoctorLine]:
@@ -44,15 +38,15 @@ def engine_lines() -> Iterator[DoctorLine]:
     extras = [
         (f"engine {engine}", engine, packages[0], missing_packages_for(engine)) for engine, packages in EXTRAS.items()
     ]
-    for what, extra, package, missing in [*extras, ("training", "train", "trl", missing_packages())]:
+    for label, extra, package, missing in [*extras, ("training", "train", "trl", missing_packages())]:
         if missing:
-            is_useful = gpu is None or extra != "openvino"
-            yield DoctorLine(what, "not installed", works=False, fix=install_extra(extra, gpu) if is_useful else None)
+            is_useful = gpu is None or extra != "openvino"  # we run OpenVINO only on the CPU
+            yield DoctorLine(label, "not installed", works=False, fix=install_extra(extra, gpu) if is_useful else None)
         elif extra == "vllm":
             yield _vllm_line(gpu, torch)
         else:
             on_gpu = torch is not None and torch.gpu is not None and extra != "openvino"
-            yield DoctorLine(what, f"{package} {version(package)} on {'the GPU' if on_gpu else 'CPU'}")
+            yield DoctorLine(label, f"{package} {version(package)} on {'the GPU' if on_gpu else 'CPU'}")
 
 
 def _llama_cpp_lines(gpu: MachineGpu | None) -> Iterator[DoctorLine]:
@@ -63,15 +57,16 @@ def _llama_cpp_lines(gpu: MachineGpu | None) -> Iterator[DoctorLine]:
     try:
         bundled = library.build()
     except ImportError as error:
-        yield DoctorLine("engine llamacpp", first_line(error), False, pip_install("--force-reinstall", "xllamacpp"))
+        reinstall = pip_install("--force-reinstall", "xllamacpp")
+        yield DoctorLine("engine llamacpp", first_line(error), works=False, fix=reinstall)
     else:
-        is_gpu_unused = gpu is not None and not bundled.gpus and not (isinstance(server, Build) and server.gpus)
-        fix = install_xllamacpp(gpu) if gpu is not None and is_gpu_unused else None
+        either_has_gpu = bundled.gpus or (isinstance(server, Build) and server.gpus)
+        fix = install_xllamacpp(gpu) if gpu is not None and not either_has_gpu else None
         yield DoctorLine("engine llamacpp", f"xllamacpp {bundled.version} on {_device_names(bundled)}", fix=fix)
     if isinstance(server, Build):
         yield DoctorLine("engine llama-server", f"{server.version} on {_device_names(server)}")
     else:
-        yield DoctorLine("engine llama-server", str(server).rpartition("; ")[0], works=False)
+        yield DoctorLine("engine llama-server", str(server).rpartition("; ")[0], works=False)  # without its advice
 
 
 def _device_names(build: Build) -> str:
@@ -96,7 +91,8 @@ def _vllm_line(gpu: MachineGpu | None, torch: TorchStatus | None) -> DoctorLine:
     if "cpu" in build:
         return DoctorLine("engine vllm", f"vllm {build} on CPU")
     if gpu is not None and gpu.vendor is Vendor.AMD and "rocm" not in build:
-        return DoctorLine("engine vllm", f"vllm {build} is not built for ROCm", False, install_extra("vllm", gpu))
+        fix = install_extra("vllm", gpu)
+        return DoctorLine("engine vllm", f"vllm {build} is not built for ROCm", works=False, fix=fix)
     if torch is None or torch.gpu is None:
         return DoctorLine("engine vllm", f"vllm {build} needs a GPU that torch can use", works=False)
     return DoctorLine("engine vllm", f"vllm {build} on the GPU")

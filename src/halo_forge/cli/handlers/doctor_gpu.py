@@ -21,7 +21,7 @@ def run_self_test() -> int:
     gpu, lines = machine_gpu(), list(engine_lines())
     _print(f"halo-forge {__version__}, Python {platform.python_version()}, {platform.platform()}")
     for line in lines:
-        _print(f"{line.what:<{_PART_WIDTH}}  {line.shown}")
+        _print(f"{line.label:<{_PART_WIDTH}}  {line.detail}")
     _print("\nThere is no GPU, so everything is tried on the CPU.\n" if gpu is None else "")
 
     checks: list[Check] = []
@@ -32,15 +32,16 @@ def run_self_test() -> int:
 
     failed = [check.part for check in checks if check.works is False]
     on_gpu = [check.part for check in checks if check.used_gpu]
+    is_gpu_unused = gpu is not None and not on_gpu
     if failed:
         _print(f"\nFailed: {', '.join(failed)}. Please paste this report into a bug report.")
-    elif gpu is not None and not on_gpu:
+    elif is_gpu_unused:
         _print("\nEverything works, but only on the CPU: nothing that is installed can use the GPU.")
     else:
         _print(f"\nEverything works. On the GPU: {', '.join(on_gpu)}." if on_gpu else "\nEverything works on the CPU.")
     if gpu is not None and (fixes := dict.fromkeys(line.fix for line in lines if line.fix is not None)):
         _print("\nTo use the GPU for more:\n" + "\n".join(f"  {fix}" for fix in fixes))
-    return 1 if failed or (gpu is not None and not on_gpu) else 0
+    return 1 if failed or is_gpu_unused else 0
 
 
 def _print(text: str) -> None:

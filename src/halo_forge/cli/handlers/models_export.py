@@ -29,7 +29,7 @@ def run_export(options: ModelExportOptions) -> int:
         export = export_model(spec, check, display, cancel)
     console = print_json(_as_json(export)) if options.as_json else out()
     console.print()
-    if export.modelfile is None:
+    if export.modelfile is None:  # it is only written if the file matches the model
         console.print(f"{export.gguf} differs from the model:", style="bold red", soft_wrap=True)
         for difference in export.comparison.differences:
             console.print(f"  {difference}", soft_wrap=True)

@@ -48,9 +48,10 @@ def report_results(options: ReportOptions) -> None:
     def comparison() -> Comparison | Leaderboard:
         return tabulate(results, baseline=options.baseline, ks=ks, force=options.force)
 
+    has_comparison_options = ks is not None or options.baseline is not None
     if options.show is not None:
         print_problem(results, options.show, is_full=options.full)
-    elif output_format is OutputFormat.TABLE and _is_one_run(results) and ks is None and options.baseline is None:
+    elif output_format is OutputFormat.TABLE and _is_one_run(results) and not has_comparison_options:
         print_result(results[0], overview)
     elif output_format is not None:
         if options.baseline is None:
@@ -79,7 +80,7 @@ def _output_format(options: ReportOptions) -> OutputFormat | None:
 def _load_results(paths: Sequence[str], *, is_table: bool) -> tuple[list[Result], Overview | None]:
     """The results at `paths`. A single unfinished run that is shown as a table also comes with its overview."""
     files = files_of_run(paths[0]) if is_table and len(paths) == 1 else None
-    if files is not None and state_of(files) is not None:
+    if files is not None and state_of(files) is not None:  # it is running, or was stopped
         result, overview = overview_of_unfinished(files)
         return with_unique_names([result]), overview
     loaded = load_results(paths, unfinished=True)
@@ -152,10 +153,7 @@ def files_of(results: Sequence[Result]) -> list[Path]:
 
 
 def find_summary(path: str) -> tuple[Path, JSONObject] | None:
-    """The RAFT summary at `path`, which is the summary file or the directory of its run.
-
-    Returns ``None`` if there is no readable summary. The code that loads results then reports what is wrong.
-    """
+    """The RAFT summary in a file or a run's directory. If it is ``None``, loading `path` as results reports errors."""
     file = RunPaths(Path(path)).summary if Path(path).is_dir() else Path(path)
     try:
         if not file.is_file() or file.stat().st_size > _MAX_SUMMARY_BYTES:

@@ -95,7 +95,7 @@ def _open_sessions(options: ServeOptions) -> Iterator[Sessions | None]:
 
     if options.prompts is None:
         for name, value in given_options(options, _SESSION_OPTIONS).items():
-            if value is not False:
+            if value is not False:  # a flag is False if it was not given
                 raise UserError(f"{option_of(name)} is for the episodes of an agent; add --prompts SET")
         yield None
         return

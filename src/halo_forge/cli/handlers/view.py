@@ -25,7 +25,7 @@ def run_view(options: ViewOptions) -> int:
     catalogue = Catalogue(default_path if options.path is None else options.path)
     site = Site(catalogue)
     if catalogue.is_one_run:
-        site.check(*catalogue.names())
+        site.check(*catalogue.names())  # an unreadable run fails now, and not in the browser
     with stoppable() as cancel, _open_server(site, options.port) as server:
         typer.echo(server.url)
         tunnel = f"ssh -L {server.port}:{HOST}:{server.port} THIS_MACHINE"
@@ -43,6 +43,6 @@ def _open_server(site: Site, port: int | None) -> ViewServer:
         with suppress(OSError):
             return ViewServer(site, DEFAULT_PORT)
     try:
-        return ViewServer(site, port or 0)
+        return ViewServer(site, port or 0)  # 0 takes any free port
     except OSError as error:
         raise UserError(f"cannot listen on port {port or 0}: {error.strerror}; choose another --port") from None

@@ -67,7 +67,7 @@ def main(model: str, engine: str, *prompts: str) -> None:
     except Exception as error:  # any error of a library or driver belongs in the report
         kind = "" if isinstance(error, HaloForgeError) else f"{type(error).__name__}: "
         message = {"failed": kind + first_line(error)}
-    print(f"\n{json.dumps(message)}", flush=True)  # noqa: T201
+    print(f"\n{json.dumps(message)}", flush=True)  # noqa: T201  # a library may have left a line unfinished
 
 
 if __name__ == "__main__":

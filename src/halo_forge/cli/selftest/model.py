@@ -70,7 +70,7 @@ def logits(weights: Weights, tokens: Sequence[int]) -> Array:
 
     def split_heads(x: Array) -> Array:
         split = x.reshape(count, -1, _HEAD_DIM).transpose(1, 0, 2)
-        return np.repeat(split, _HEADS // len(split), axis=0)
+        return np.repeat(split, _HEADS // len(split), axis=0)  # several query heads share a key or value head
 
     def apply_rope(x: Array) -> Array:
         first, second = np.split(x, 2, axis=-1)
@@ -85,7 +85,7 @@ def logits(weights: Weights, tokens: Sequence[int]) -> Array:
         )
         hidden = hidden + attended.transpose(1, 0, 2).reshape(count, -1) @ output
         x = rms_norm(hidden)
-        hidden = hidden + (x @ gate / (1 + np.exp(-x @ gate)) * (x @ up)) @ down
+        hidden = hidden + (x @ gate / (1 + np.exp(-x @ gate)) * (x @ up)) @ down  # SwiGLU
     return rms_norm(hidden) @ weights["lm_head.weight"].T
 
 
