@@ -274,11 +274,7 @@ class Sandbox(Protocol):
         """One line for users: the sandbox program, its version and the user it runs as."""
 
     def run(self, command: Command) -> Execution:
-        """Run `command` until it ends or reaches a limit.
-
-        Raises:
-            JudgeError: the sandbox itself failed, so there is no result for the program.
-        """
+        """Run `command` until it ends or reaches a limit. Raises `JudgeError` if the sandbox itself fails."""
 
     def open_session(self, volume: Volume) -> VolumeSession:
         """Prepare to run commands that keep their files in `volume`. Close the session before the sandbox."""

@@ -100,7 +100,7 @@ class BubblewrapSandbox:
                 try:
                     return self._run_forked(command, kind)
                 except NoZygotes as error:
-                    if self._zygotes.close():
+                    if self._zygotes.close():  # true only the first time, so that there is one warning
                         _log.warning("no process can be prestarted in the sandbox (%s); judging will be slower", error)
                     break
                 except ZygoteFailed:
@@ -150,9 +150,9 @@ class BubblewrapSandbox:
             if execution.killed_by is None and exit_code is None:
                 message = last_line(execution.stdout if command.merge_stderr else execution.stderr)
                 raise JudgeError(f"the sandbox failed: {message or f'bwrap ended with {bwrap.status}'}")
-            # Process 1 reports the program's exit status to the outer bwrap, which exits first. Only if process 1
-            # itself was killed, which no program inside can do, does the outer bwrap reap it and report its end as the
-            # program's.
+            # Normally process 1 reports the program's exit status, and the outer bwrap exits without reaping process 1.
+            # If it did reap it, process 1 itself was killed, which no program inside can do. The exit status is then
+            # that of process 1, and says nothing about the program.
             if execution.killed_by is None and bwrap.root_reaped and exit_code == _SIGKILL_EXIT_CODE:
                 raise JudgeError("the sandbox failed: its process 1 was killed, and not by halo-forge")
             return fds.completed(execution, exit_code)
@@ -258,7 +258,7 @@ class BubblewrapSandbox:
         The capabilities are kept until privileges are dropped. A `trusted` process may create namespaces of its own.
         """
         yield str(self._program)
-        if uid is None:
+        if uid is None:  # halo-forge runs as an ordinary user
             yield from ("--unshare-all", "--unshare-user")
         else:
             yield from (f"--unshare-{name}" for name in ("ipc", "pid", "net", "uts", "cgroup-try"))

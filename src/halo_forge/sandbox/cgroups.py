@@ -7,13 +7,13 @@ from contextlib import suppress
 from pathlib import Path
 
 _ROOT = Path("/sys/fs/cgroup")
+CGROUP_V2 = ""  # in place of a controller's name, because version 2 has one hierarchy for all controllers
 
 
 def own_cgroups(controller: str) -> Iterator[Path]:
     """The folders of this process's cgroup and of its ancestors. A container may see only the root.
 
-    Args:
-        controller: a cgroup v1 controller, such as ``memory``, or empty for cgroup v2.
+    `controller` is a cgroup v1 controller, such as ``memory``, or `CGROUP_V2`.
     """
     with suppress(OSError):
         for line in Path("/proc/self/cgroup").read_text().splitlines():

@@ -150,8 +150,10 @@ def rlimits(limits: ResourceLimits, processes: int) -> tuple[tuple[str, int, int
     hard_limits = {"fsize": limits.file_mb * MEBIBYTE, "nproc": processes}
     hard_limits |= {"nofile": _MAX_OPEN_FILES, "core": 0, "memlock": 0, "msgqueue": 0}
     if not limits.has_shadow_memory:
-        hard_limits["data"] = memory if limits.address_space else memory + limits.processes * stack
-        hard_limits |= {"as": memory} if limits.address_space else {}
+        if limits.address_space:
+            hard_limits |= {"data": memory, "as": memory}
+        else:
+            hard_limits["data"] = memory + limits.processes * stack
     return (
         _capped_rlimit("cpu", cpu, cpu + 1),
         _capped_rlimit("stack", stack, resource.RLIM_INFINITY),  # programs may raise it themselves, as usual
@@ -194,7 +196,8 @@ def _capped_rlimit(name: str, soft: int, hard: int) -> tuple[str, int, int]:
         return name, soft, hard
     if soft > ceiling:
         _warn_of_own_limit(name)
-    return name, min(soft, ceiling), ceiling if hard == resource.RLIM_INFINITY else min(hard, ceiling)
+    capped_hard = ceiling if hard == resource.RLIM_INFINITY else min(hard, ceiling)  # RLIM_INFINITY may be -1
+    return name, min(soft, ceiling), capped_hard
 
 
 @functools.cache  # so that it warns only once

@@ -29,13 +29,13 @@ _SOCKETS = re.compile(rb"^sockets: used (\d+)", re.MULTILINE)  # "sockets: used 
 
 
 class Stat(NamedTuple):
-    """A line of /proc/PID/stat. `waited_s` is the CPU time of the children that the process has reaped."""
+    """A line of /proc/PID/stat. `own_s` is the process's CPU time, and `reaped_s` that of its reaped children."""
 
     state: str
     session: int
     started: int
     own_s: float
-    waited_s: float
+    reaped_s: float
     threads: int
     virtual_mb: float
     rss_mb: float
@@ -70,20 +70,21 @@ class TreeMeter:
         for pid in shared:
             pids.add(pid)
             if pid not in self._shared_baseline_s and (current := stat(pid)) is not None:
-                self._shared_baseline_s[pid] = current.own_s + current.waited_s
-        now = {pid: current for pid in pids | self._last.keys() if (current := stat(pid)) is not None}
+                self._shared_baseline_s[pid] = current.own_s + current.reaped_s
+        stats = {pid: current for pid in pids | self._last.keys() if (current := stat(pid)) is not None}
         # A different start time means that the process id was reused.
-        now = {pid: current for pid, current in now.items() if current.started == self._last.get(pid, current).started}
-        gone_s = sum(last.own_s + last.waited_s for pid, last in self._last.items() if pid not in now)
-        credited_s = sum(now[pid].waited_s - last.waited_s for pid, last in self._last.items() if pid in now)
-        self._unreaped_cpu_s += max(0.0, gone_s - credited_s)  # CPU time of ended processes that no parent inherited
-        self._last = now
-        living_s = sum(process.own_s + process.waited_s for process in now.values())
+        stats = {pid: new for pid, new in stats.items() if new.started == self._last.get(pid, new).started}
+        # When a process is reaped, its CPU time moves to its parent's `reaped_s`. Keep what has arrived at no parent.
+        gone_s = sum(last.own_s + last.reaped_s for pid, last in self._last.items() if pid not in stats)
+        credited_s = sum(stats[pid].reaped_s - last.reaped_s for pid, last in self._last.items() if pid in stats)
+        self._unreaped_cpu_s += max(0.0, gone_s - credited_s)
+        self._last = stats
+        living_s = sum(process.own_s + process.reaped_s for process in stats.values())
         return TreeUsage(
-            pids=tuple(now),
+            pids=tuple(stats),
             cpu_s=self._unreaped_cpu_s + living_s - sum(self._shared_baseline_s.values()),
-            rss_mb=sum(process.rss_mb for process in now.values()),
-            virtual_mb=sum(process.virtual_mb for process in now.values()),
+            rss_mb=sum(process.rss_mb for process in stats.values()),
+            virtual_mb=sum(process.virtual_mb for process in stats.values()),
         )
 
 
@@ -99,9 +100,9 @@ class WaitMeter:
     of a second are missed.
     """
 
-    longest_s: float = 0.0
+    longest_s: float = 0.0  # the result: the waiting time of the job and of the processes that serve it
     _started: float = field(default_factory=time.monotonic)
-    _job_wait_s: float = 0.0
+    _job_wait_s: float = 0.0  # of the job alone
     _wait_before_thread: dict[str, float] = field(default_factory=dict)  # thread -> the tree's earlier wait
     _shared_wait_s: dict[int, float] = field(default_factory=dict)  # pid in `shared` -> its last measured wait
 
@@ -111,29 +112,30 @@ class WaitMeter:
         Args:
             shared: those of `pids` that serve the job and were started earlier, see `TreeMeter.measure`.
         """
-        earlier_s = self._job_wait_s
+        previous_job_wait_s = self._job_wait_s
         known_threads = self._wait_before_thread
         self._wait_before_thread = {}
-        serving_s = 0.0
+        new_shared_wait_s = 0.0
         for pid in pids:
             waits = _waiting_times(pid)
             if pid not in shared:
-                for task, waited_s in waits.items():
-                    self._wait_before_thread[task] = known_threads.get(task, earlier_s)
+                for task, waited_s in waits.items():  # a thread's wait adds to what the tree had before it appeared
+                    self._wait_before_thread[task] = known_threads.get(task, previous_job_wait_s)
                     self._job_wait_s = max(self._job_wait_s, self._wait_before_thread[task] + waited_s)
             elif waits:
                 waited_s = max(waits.values())
-                serving_s += max(0.0, waited_s - self._shared_wait_s.get(pid, waited_s))
+                new_shared_wait_s += max(0.0, waited_s - self._shared_wait_s.get(pid, waited_s))
                 self._shared_wait_s[pid] = waited_s
         # The job and its helpers may have waited at the same time, so cap the sum at the elapsed time.
-        combined_s = min(self.longest_s + self._job_wait_s - earlier_s + serving_s, time.monotonic() - self._started)
-        self.longest_s = max(self._job_wait_s, combined_s)
+        combined_s = self.longest_s + self._job_wait_s - previous_job_wait_s + new_shared_wait_s
+        capped_s = min(combined_s, time.monotonic() - self._started)
+        self.longest_s = max(self._job_wait_s, capped_s)
 
 
 def _waiting_times(pid: int) -> dict[str, float]:
     """How long each thread of a process has waited for a CPU, in seconds."""
     lines = {task: read_file(f"{_PROC}/{pid}/task/{task}/schedstat").split() for task in _list(f"{_PROC}/{pid}/task")}
-    return {task: int(values[1]) / 1e9 for task, values in lines.items() if len(values) == 3}
+    return {task: int(values[1]) / 1e9 for task, values in lines.items() if len(values) == 3}  # the wait is in ns
 
 
 def stat(pid: int) -> Stat | None:
@@ -148,7 +150,7 @@ def stat(pid: int) -> Stat | None:
         session=int(values[3]),
         started=int(values[19]),
         own_s=(user + system) * _TICK_S,
-        waited_s=(waited_user + waited_system) * _TICK_S,
+        reaped_s=(waited_user + waited_system) * _TICK_S,
         threads=int(values[17]),
         virtual_mb=int(values[20]) / 2**20,
         rss_mb=int(values[21]) * _PAGE_MB,

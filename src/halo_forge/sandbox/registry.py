@@ -117,7 +117,7 @@ def open_sandbox(
     for next_tier in tiers:
         try:
             sandbox = _smoke_tested(_SANDBOXES[next_tier](cancel=cancel))
-            return FairSandbox(sandbox, errors[0] if errors else None)
+            return FairSandbox(sandbox, why_not_strict=errors[0] if errors else None)
         except (JudgeError, SandboxError) as error:
             errors.append(str(error).removeprefix("the sandbox failed: "))
     if tiers == [Tier.UNSAFE]:
@@ -159,14 +159,10 @@ _MIN_RECENT_WAIT_S, _MIN_TOTAL_WAIT_S = 1.0, 10.0  # least waiting time for `is_
 
 
 class FairSandbox:
-    """Wraps a sandbox, and repeats runs that the machine has disturbed.
-
-    Attributes:
-        why_not_strict: why the strict sandbox does not work, if this one is the fallback for it.
-    """
+    """Wraps a sandbox, and repeats runs that the machine has disturbed."""
 
     def __init__(self, inner: Sandbox, why_not_strict: str | None = None) -> None:
-        self.why_not_strict = why_not_strict
+        self.why_not_strict = why_not_strict  # why the strict sandbox does not work, if this one is its fallback
         self.tier = inner.tier
         self._inner = inner
         self._lock = _SharedLock()
@@ -202,7 +198,7 @@ class FairSandbox:
                     execution = self._run_once(command)
             if not _was_starved(execution, command.limits):
                 return execution
-        with self._lock.exclusive():
+        with self._lock.exclusive():  # after a shortage, or a timeout from waiting for a CPU, run it again alone
             return self._inner.run(command)
 
     def _run_once(self, command: Command) -> Execution:

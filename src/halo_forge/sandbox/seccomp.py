@@ -104,26 +104,26 @@ _ARCHITECTURES = {"x86_64": _X86_64, "aarch64": _AARCH64}
 def filter_program(machine: str | None = None) -> bytes | None:
     """The filter for this machine (or `machine`) as bytes for ``bwrap --seccomp``; ``None`` if it is not supported."""
     machine = platform.machine() if machine is None else machine
-    return extended_program(machine, {}, {}) if machine in _ARCHITECTURES else None
+    return extended_program(machine, rules={}, blocks={}) if machine in _ARCHITECTURES else None
 
 
-def extended_program(machine: str, more: dict[int, str], blocks: Blocks, first_missing: int | None = None) -> bytes:
+def extended_program(machine: str, rules: dict[int, str], blocks: Blocks, first_missing: int | None = None) -> bytes:
     """The filter with further rules, as a binary search for the call number.
 
     The kernel runs a new filter for every call number when it is installed. With a linear search, that would take
     longer than many programs run.
 
     Args:
-        more: call number -> label of the block that decides on it.
+        rules: call number -> label of the block that decides on it.
         blocks: further blocks. Each replaces the built-in block with the same label.
         first_missing: calls with this number or a higher one fail with ENOSYS, unless they have a rule.
     """
     architecture = _ARCHITECTURES[machine]
     labels = dict.fromkeys((_DENIED_ANYWHERE | architecture.denied).values(), "denied")
     labels |= dict.fromkeys(architecture.missing.values(), "missing")
-    labels |= {number: name for name, number in architecture.checked.items()} | more
+    labels |= {number: name for name, number in architecture.checked.items()} | rules
     ranges = [(0, "allowed")]  # runs of call numbers with the same label, as (first number, label)
-    for number in range(max(labels) + 2):
+    for number in range(max(labels) + 2):  # one number beyond the last rule starts the range of all higher numbers
         default_label = "allowed" if first_missing is None or number < first_missing else "missing"
         if (label := labels.get(number, default_label)) != ranges[-1][1]:
             ranges.append((number, label))
@@ -131,13 +131,13 @@ def extended_program(machine: str, more: dict[int, str], blocks: Blocks, first_m
     root = _binary_search(ranges, tree)
     program: Blocks = {
         # 32-bit calls on a 64-bit kernel have different numbers, which the filter would not recognise.
-        "start": [_statement(_LOAD, _OFFSET_ARCH), _Jump(_EQUAL, architecture.audit, "native", "foreign")],
-        "native": [_statement(_LOAD, _OFFSET_NUMBER), _Jump(_AT_LEAST, _X32_BIT, "foreign", root)],
+        "start": [_statement(_LOAD, _OFFSET_ARCH), _Jump(_EQUAL, architecture.audit, "native", otherwise="foreign")],
+        "native": [_statement(_LOAD, _OFFSET_NUMBER), _Jump(_AT_LEAST, _X32_BIT, then="foreign", otherwise=root)],
         **tree,
-        **any_bit("clone", argument(0), CLONE_NEW_ANY, "denied", "allowed"),
-        **one_of("ioctl", argument(1), (_TIOCSTI, _TIOCLINUX), "denied", "allowed"),
-        **one_of("socket", argument(0), _SOCKET_FAMILIES, "allowed", "no family"),
-        **one_of("prlimit", argument(0), (0,), "allowed", "denied"),  # 0 is the caller itself
+        **any_bit("clone", argument(0), CLONE_NEW_ANY, then="denied", otherwise="allowed"),
+        **one_of("ioctl", argument(1), (_TIOCSTI, _TIOCLINUX), then="denied", otherwise="allowed"),
+        **one_of("socket", argument(0), _SOCKET_FAMILIES, then="allowed", otherwise="no family"),
+        **one_of("prlimit", argument(0), (0,), then="allowed", otherwise="denied"),  # process id 0 is the caller itself
         **blocks,
         "allowed": result(_ALLOW),
         "denied": fail(errno.EPERM),

@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from halo_forge.errors import Shortage
-from halo_forge.sandbox.cgroups import own_cgroups
+from halo_forge.sandbox.cgroups import CGROUP_V2, own_cgroups
 from halo_forge.sandbox.proc import read_file
 from halo_forge.sandbox.zygote.confinement import is_disk_full
 
@@ -93,7 +93,7 @@ def _counters(_second: int) -> tuple[_Counter, ...]:
 def _oom_counter() -> _Counter:
     """The count of out-of-memory kills. Our cgroup's is preferred, because the machine's includes other containers."""
     files = (
-        *(group / "memory.events.local" for group in own_cgroups("")),
+        *(group / "memory.events.local" for group in own_cgroups(CGROUP_V2)),
         *(group / "memory.oom_control" for group in own_cgroups("memory")),
     )
     counters = (_Counter(str(file), _OOM_KILLS, _NO_MEMORY) for file in files)
@@ -103,10 +103,11 @@ def _oom_counter() -> _Counter:
 
 def _fork_counters() -> Iterator[_Counter]:
     """Depending on the kernel, a refused fork counts in the cgroup with the limit, or in the process's own."""
-    for controller in ("", "pids"):
+    for controller in (CGROUP_V2, "pids"):
         limits = {group: text for group in own_cgroups(controller) if (text := read_file(f"{group}/pids.max"))}
         limited_groups = [group for group, text in limits.items() if text.strip() != b"max"]
         if limited_groups:
-            for group in {next(iter(limits)), *limited_groups}:
+            innermost_group = next(iter(limits))
+            for group in {innermost_group, *limited_groups}:
                 name = "pids.events.local" if (group / "pids.events.local").exists() else "pids.events"
                 yield _Counter(str(group / name), _REFUSED_FORKS, _NO_PROCESSES)

@@ -34,7 +34,7 @@ _STDERR = 2
 _UMASK = 0o022
 _SWEEP_CODE = "import sys; sys.path.append(sys.argv.pop(1)); from sandbox.sweep import main; main()"
 # The guard waits as a shell, and starts Python only after a crash, because Python takes twenty times as long to start.
-_GUARD_SCRIPT = "trap '' HUP INT TERM; read -r _ || exec \"$@\""
+_GUARD_SCRIPT = "trap '' HUP INT TERM; read -r _ || exec \"$@\""  # `read` fails if the pipe ends without a line
 _REAPING_LOCK = threading.Lock()  # no thread may reap an orphan that another thread is about to signal
 _KILL_TIMEOUT_S = 10.0  # for the kernel to end a killed tree; if it takes longer, the machine has a problem
 
@@ -126,18 +126,18 @@ class SpawnedProcess:
         Returns:
             CPU seconds and peak memory in MiB of the process and the children that it waited for, as far as known.
         """
-        usage = None
+        root_usage = None
         if self.root is not None and self._root_fd is not None:
             kill_process(self._root_fd)
             _await_end(self._root_fd)
-            usage = _reap(self.root)[1]
-            self.root_reaped = usage is None
+            _, root_usage = _reap(self.root)
+            self.root_reaped = root_usage is None
         _end_orphans(self._process.pid, self.root)
         self.status, spawned_usage = _reap(self._process.pid)
         # Neither usage includes processes that were killed with their namespace, hence the maximum. The peak memory of
         # the spawned process is not used, because it includes the memory of this process at the time of the fork.
-        cpu_s = max(rusage.ru_utime + rusage.ru_stime if rusage else 0.0 for rusage in (usage, spawned_usage))
-        return cpu_s, None if usage is None else usage.ru_maxrss / 1024
+        cpu_s = max(rusage.ru_utime + rusage.ru_stime if rusage else 0.0 for rusage in (root_usage, spawned_usage))
+        return cpu_s, None if root_usage is None else root_usage.ru_maxrss / 1024
 
 
 class Guard:
@@ -341,7 +341,8 @@ class OutputStream:
         return b"".join(self._chunks)
 
 
-_IGNORED_BY_PYTHON = 1 << signal.SIGPIPE - 1 | 1 << signal.SIGXFSZ - 1  # a bit mask; Popen restores these two
+# In a signal mask, signal N is bit N - 1. Python always ignores these two signals, and Popen restores them in a child.
+_IGNORED_BY_PYTHON = (1 << (signal.SIGPIPE - 1)) | (1 << (signal.SIGXFSZ - 1))
 _SIGNAL_MASK_LINE = re.compile(r"^Sig(Blk|Ign):\s*([0-9a-f]+)$", re.MULTILINE)  # "SigIgn: 0000000000001000"
 
 

@@ -36,7 +36,7 @@ _MEASURE_UNLIMITED_EVERY_S = 0.25  # for trees without a time limit, many of whi
 # An exact measurement of memory is slow, so it is reused for this share of the tree's age, up to `_EXACT_EVERY_S`.
 _EXACT_SHARE_OF_AGE, _EXACT_EVERY_S = 0.1, 1.0
 _REMEASURE_GROWTH_MB = 8  # measure sooner if resident size plus address space grows by this much
-_MAX_STARVED_FACTOR = 30.0  # multiple of the wall limit; the lowest priority gets a 70th of a CPU
+_MAX_STARVED_FACTOR = 30.0  # multiple of the wall limit; high, as the lowest priority gets only 1/70 of a busy CPU
 _IDLE_WINDOW_S, _IDLE_SHARE = 0.25, 0.1  # idle means wanting a CPU for less than this share of the window
 
 
@@ -164,7 +164,7 @@ class _Supervisor:
                     os.fchown(fd, uid, uid)
             if isinstance(stdin, bytes):
                 child_in = input_file(stdin, child_ends)
-            else:
+            else:  # the ends of two pipes, which replace both stdin and stdout
                 child_in, child_out = stdin
                 for fd in stdin:
                     os.fchmod(fd, 0o666)  # the two ends of a pipe have one owner, and may go to two users
@@ -183,7 +183,8 @@ class _Supervisor:
         self.killed_by: KilledBy | None = None
         self.peak_rss_mb: float | None = None
         self.wall_s = self.cpu_s = 0.0
-        self._exact_mb = self._exact_at_size_mb = self._exact_until = 0.0  # the last exact measurement of memory
+        # The last exact measurement of memory: its value, `size_mb` at that time (see `_tree_mb`), and when it expires.
+        self._exact_mb = self._exact_at_size_mb = self._exact_until = 0.0
         self._noted_wall_s = self._noted_busy_s = 0.0  # when `Gauge.is_waiting` was last set
 
     def loop(self, cancel: threading.Event | None) -> None:

@@ -57,10 +57,7 @@ def _remove(directory: str) -> None:
 
 
 def main() -> None:
-    """Clean up after halo-forge has died. The guard process runs this.
-
-    Its arguments are the mark of the processes to kill, and any directories to remove.
-    """
+    """Clean up after halo-forge has died: kill the marked processes, and remove directories. The guard runs this."""
     mark, *directories = sys.argv[1:]
     _kill_until_quiet(mark)
     for directory in directories:

@@ -37,13 +37,9 @@ class UnsafeSandbox:
     description = "NO SANDBOX: programs run with your own rights (--unsafe)"
 
     def __init__(self, cancel: threading.Event | None = None) -> None:
-        """Set up the sandbox. Once `cancel` is set, `run` kills the running command and raises `Cancelled`.
-
-        Raises:
-            SandboxError: a tool of util-linux is missing, or no process can be started.
-        """
+        """Once `cancel` is set, `run` kills its command and raises `Cancelled`. Raises `SandboxError` if unusable."""
         find_tool("prlimit")
-        self._start = (find_tool("setpriv"), "--pdeathsig=KILL", "--")  # kills the program if halo-forge dies
+        self._argv_prefix = (find_tool("setpriv"), "--pdeathsig=KILL", "--")  # kills the program if halo-forge dies
         self._cancel = cancel
         become_subreaper()
         self._guard = Guard()
@@ -63,11 +59,12 @@ class UnsafeSandbox:
                 raise JudgeError(f"a temporary directory cannot be made: {error.strerror}") from error
             gauge = Gauge()
             gauge.directory = Path(home)
-            return self._run_in(home, home, command, gauge)
+            return self._run_in(cwd=home, home=home, command=command, gauge=gauge)
 
     def open_session(self, volume: Volume) -> VolumeSession:
         """Run commands in the directories of `volume`. They see these only at their real paths."""
-        return VolumeSession(None, functools.partial(self._run_in, str(volume.tree), str(volume.tmp)), lambda: None)
+        run = functools.partial(self._run_in, str(volume.tree), str(volume.tmp))
+        return VolumeSession(uid=None, run=run, close=lambda: None)
 
     def _run_in(self, cwd: str, home: str, command: Command, gauge: Gauge) -> Execution:
         mark = self._guard.job_mark()
@@ -81,7 +78,7 @@ class UnsafeSandbox:
             stack.callback(_kill_marked, mark)
             env = {"PATH": PATH, "HOME": home, "TMPDIR": home, "LC_ALL": "C.UTF-8", **command.env, MARK: mark}
             process = SpawnedProcess(
-                [*self._start, *prlimit_command(limits), *fds.argv()], fds.inherited, env, cwd, command.niceness
+                [*self._argv_prefix, *prlimit_command(limits), *fds.argv()], fds.inherited, env, cwd, command.niceness
             )
             execution = supervise(
                 process, command.limits, command.input, self._cancel, gauge=gauge, merge_stderr=command.merge_stderr

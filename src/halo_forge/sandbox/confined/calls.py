@@ -17,11 +17,12 @@ from halo_forge.sandbox.seccomp import Blocks, any_bit, argument, fail, one_of, 
 
 _NOTIFY = 0x7FC00000  # SECCOMP_RET_USER_NOTIF: stop the call, and ask the monitor
 _FIRST_UNKNOWN_CALL = 451  # the number of the first system call that is newer than this file
-_MSG_FASTOPEN = 0x20000000  # connects without connect()
+_MSG_FASTOPEN = 0x20000000  # sending with this flag opens a TCP connection, and so skips the check of connect()
 _PR_SET_DUMPABLE = 4
 _SIGNALLING_FCNTLS = (8, 15, 1024, 1026)  # F_SETOWN, F_SETOWN_EX, F_SETLEASE, F_NOTIFY
-_ALLOWED_IOCTLS = (0x541B, 0x5421, 0x5450, 0x5451)  # FIONREAD, FIONBIO, FIONCLEX, FIOCLEX; others may set file flags
-_CONNECTED_SOCKET_TYPES = (1, 5)  # SOCK_STREAM, SOCK_SEQPACKET
+# FIONREAD, FIONBIO, FIONCLEX, FIOCLEX. No other ioctl is allowed, because some can set a file's flags.
+_ALLOWED_IOCTLS = (0x541B, 0x5421, 0x5450, 0x5451)
+_CONNECTED_TYPES = (1, 5)  # SOCK_STREAM, SOCK_SEQPACKET
 _TYPE_MASK = 0xF
 
 _MACHINES = ("x86_64", "aarch64")
@@ -93,14 +94,14 @@ _DENIED: _Calls = {
     "msgctl": (71, 187),
     "msgrcv": (70, 188),
     "msgsnd": (69, 189),
-    "seccomp": (317, 277),  # with a listener of its own, a program could let its calls through
+    "seccomp": (317, 277),  # a program could add a filter that passes its calls to itself instead of to the monitor
     "semctl": (66, 191),
     "semop": (65, 193),
     "semtimedop": (220, 192),
     "shmat": (30, 196),
     "shmctl": (31, 195),
 }
-_ENOSYS_CALLS: _Calls = {  # libraries fall back to calls that are monitored
+_ENOSYS_CALLS: _Calls = {  # they fail as if the kernel lacked them, so libraries fall back to calls that are monitored
     "futimesat": (261, None),
     "inotify_add_watch": (254, 27),
     "openat2": (437, 437),
@@ -154,26 +155,27 @@ def filter_program(machine: str | None = None, token: int = 0) -> bytes:
         labels |= dict.fromkeys(_call_numbers(calls, machine).values(), label)
     labels |= {number: name for name, number in _call_numbers(_ARGUMENT_CHECKED_CALLS, machine).items()}
     labels |= {monitored_calls(machine)[name]: name for name in ("clone", "rt_sigaction")}
+    # Each of these tests an argument and jumps to a label. `seccomp` defines the labels "allowed", "denied", "missing".
     blocks: Blocks = {
-        **any_bit("clone", argument(0), seccomp.CLONE_NEW_ANY, "denied", "monitored"),
-        **one_of("rt_sigaction", argument(0), (signal.SIGCHLD,), "monitored", "allowed"),
-        **one_of("ioctl", argument(1), _ALLOWED_IOCTLS, "allowed", "no terminal"),
-        **one_of("fcntl", argument(1), _SIGNALLING_FCNTLS, "denied", "allowed"),
-        # The monitor could not read the memory of a process that is not dumpable. So the call is a no-op.
-        **one_of("prctl", argument(0), (_PR_SET_DUMPABLE,), "ignored", "allowed"),
-        **one_of("socketpair", argument(1), _CONNECTED_SOCKET_TYPES, "allowed", "denied", mask=_TYPE_MASK),
-        **any_bit("sendmsg", argument(2), _MSG_FASTOPEN, "denied", "allowed"),
-        **any_bit("sendmmsg", argument(3), _MSG_FASTOPEN, "denied", "allowed"),
-        **any_bit("sendto", argument(3), _MSG_FASTOPEN, "denied", "allowed"),
+        **any_bit("clone", argument(0), seccomp.CLONE_NEW_ANY, then="denied", otherwise="monitored"),
+        **one_of("rt_sigaction", argument(0), (signal.SIGCHLD,), then="monitored", otherwise="allowed"),
+        **one_of("ioctl", argument(1), _ALLOWED_IOCTLS, then="allowed", otherwise="no terminal"),
+        **one_of("fcntl", argument(1), _SIGNALLING_FCNTLS, then="denied", otherwise="allowed"),
+        # With PR_SET_DUMPABLE, a program could make its memory unreadable. The monitor has to read paths from there.
+        **one_of("prctl", argument(0), (_PR_SET_DUMPABLE,), then="ignored", otherwise="allowed"),
+        **one_of("socketpair", argument(1), _CONNECTED_TYPES, mask=_TYPE_MASK, then="allowed", otherwise="denied"),
+        **any_bit("sendmsg", argument(2), _MSG_FASTOPEN, then="denied", otherwise="allowed"),
+        **any_bit("sendmmsg", argument(3), _MSG_FASTOPEN, then="denied", otherwise="allowed"),
+        **any_bit("sendto", argument(3), _MSG_FASTOPEN, then="denied", otherwise="allowed"),
         "monitored": result(_NOTIFY),
-        "ignored": fail(0),
+        "ignored": fail(0),  # error number 0: the call does nothing, but seems to succeed
         "no terminal": fail(errno.ENOTTY),
         "unsupported": fail(errno.EOPNOTSUPP),
     }
-    if token:
+    if token:  # only a workspace has one
         labels |= dict.fromkeys(_call_numbers(_MONITORED_IN_WORKSPACES, machine).values(), "monitored")
         labels |= {monitored_calls(machine)[name]: "restarted" for name in _RESTARTED_CALLS}
-        blocks = one_of("restarted", argument(5), (token,), "allowed", "monitored") | blocks
+        blocks = one_of("restarted", argument(5), (token,), then="allowed", otherwise="monitored") | blocks
     return seccomp.extended_program(_machine(machine), labels, blocks, _FIRST_UNKNOWN_CALL)
 
 

@@ -39,27 +39,24 @@ def remove_abandoned(parent: Path) -> None:
     for path in parent.glob(f"{_PREFIX}*"):
         with contextlib.suppress(OSError), contextlib.ExitStack() as stack:  # the directory is in use, or not ours
             status, user = path.lstat(), os.geteuid()
-            is_ours = status.st_uid == user or (user == 0 and status.st_uid - FIRST_UID in range(MAX_UIDS))
+            belongs_to_a_job = FIRST_UID <= status.st_uid < FIRST_UID + MAX_UIDS  # root runs jobs under these ids
+            is_ours = status.st_uid == user or (user == 0 and belongs_to_a_job)
             if is_ours and stat.S_ISDIR(status.st_mode):
                 stack.callback(os.close, fd := _open_lock(path))
-                fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)  # raises if the directory is still in use
                 _remove(path)
 
 
 class LockedDirectory:
-    """A private directory. It is newly created and locked, and only its owner can enter it.
-
-    Attributes:
-        lock: the descriptor of an empty file that holds the lock.
-    """
+    """A private directory. It is newly created and locked, and only its owner can enter it."""
 
     def __init__(self, parent: Path, prefix: str = _PREFIX) -> None:
         while True:
             self.path = Path(tempfile.mkdtemp(prefix=prefix, dir=parent))
             with contextlib.suppress(FileNotFoundError):  # another process removed it as abandoned before it was locked
-                self.lock = _open_lock(self.path)
+                self.lock = _open_lock(self.path)  # the descriptor of an empty file that holds the lock
                 fcntl.flock(self.lock, fcntl.LOCK_EX)
-                if os.fstat(self.lock).st_nlink:
+                if os.fstat(self.lock).st_nlink:  # 0 if the lock file was deleted while this process waited for it
                     break
                 os.close(self.lock)
 

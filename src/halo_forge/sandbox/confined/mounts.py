@@ -29,7 +29,8 @@ def shared_entries(directory: ZygoteDirectory, read_only: Iterable[Path], hidden
     entries: Entries = {Path("/"): empty, Path("/proc"): empty}
 
     def expose(path: Path, access: int = READ, *, keep_link: bool = True) -> None:
-        real = path if keep_link and path.is_symlink() else Path(os.path.realpath(path, strict=True))
+        stays_a_link = keep_link and path.is_symlink()
+        real = path if stays_a_link else Path(os.path.realpath(path, strict=True))
         entries[path] = entries[real] = real, access  # the kernel names open files by their real paths
 
     merged = (Path("/", name) for name in visible.MERGED_DIRECTORIES)
@@ -70,11 +71,11 @@ def view_table(
     for name, real in writable.items():
         entries[Path(name)] = entries[real] = real, WRITE
     for path in list(entries):  # add the missing parent directories of each entry, as empty directories
-        access = EMPTY
-        for parent in reversed(path.parents):
+        access = EMPTY  # of the nearest entry above `parent`
+        for parent in reversed(path.parents):  # from / downwards
             if parent in entries:
                 access = entries[parent][1]
-            elif access != READ:
+            elif access != READ:  # below a READ entry, the real directory is visible already
                 entries[parent], access = (directory.empty, EMPTY), EMPTY
     if volume is not None:
         entries |= _listable_parents(entries, directory, volume)
@@ -87,9 +88,10 @@ def _listable_parents(entries: Entries, directory: ZygoteDirectory, volume: Volu
     Returns the new entries of those directories.
     """
     parents: Entries = {}
-    private = f"{directory.path}/", f"{volume.directory}/"
+    private_prefixes = f"{directory.path}/", f"{volume.directory}/"
     for path, (real, _) in entries.items():
-        if f"{path}/".startswith(private) or not path.name or entries.get(path.parent) != (directory.empty, EMPTY):
+        is_in_empty_directory = path.name and entries.get(path.parent) == (directory.empty, EMPTY)  # / has no name
+        if f"{path}/".startswith(private_prefixes) or not is_in_empty_directory:
             continue
         placeholder = directory.root / path.relative_to("/")
         if path.parent not in parents:

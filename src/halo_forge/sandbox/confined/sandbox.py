@@ -46,11 +46,7 @@ class Gap(NamedTuple):
 
 
 class ConfinedSandbox:
-    """Runs each command in a fork of a prestarted process (a zygote), confined by Landlock, a user id, or both.
-
-    Attributes:
-        landlock: the version of Landlock in use; 0 if there is none.
-    """
+    """Runs each command in a fork of a prestarted process (a zygote), confined by Landlock, a user id, or both."""
 
     tier = Tier.CONFINED
 
@@ -59,7 +55,7 @@ class ConfinedSandbox:
         if not calls.is_supported():
             raise SandboxError("there is no system-call filter for this architecture")
         find_tool("prlimit")
-        self.landlock = _landlock_abi()
+        self.landlock = _landlock_abi()  # its version; 0 if there is no Landlock
         self._user_ids = _uid_slots()
         if not self.landlock and self._user_ids is None:
             raise SandboxError("there is no Landlock (Linux 5.13), and halo-forge can't switch to another user")
@@ -90,7 +86,9 @@ class ConfinedSandbox:
     def run(self, command: Command) -> Execution:
         kind = command.zygote
         if kind is None or kind.runs_programs or not speedups_enabled():
-            kind, command = executor(command.read_only, command.hidden), replace(command, uses_server=False)
+            # Here every command needs a zygote. Use the general one, whose forks exec the command's program.
+            kind = executor(command.read_only, command.hidden)
+            command = replace(command, uses_server=False)
         for _ in range(_MAX_ATTEMPTS):
             try:
                 return self._run_forked(command, kind)
@@ -192,7 +190,10 @@ def _uid_slots() -> UidSlots | None:
     """User ids for jobs, if this process can switch to them. Root in a restricted container may be unable to."""
     status = Path("/proc/self/status").read_text()
     effective_capabilities = re.search(r"^CapEff:\s*(\w+)$", status, re.MULTILINE)  # "CapEff: 00000000a80425fb"
-    if os.geteuid() != 0 or not effective_capabilities or ~int(effective_capabilities[1], 16) & _CAPABILITIES_FOR_UIDS:
+    if os.geteuid() != 0 or not effective_capabilities:
+        return None
+    missing_capabilities = _CAPABILITIES_FOR_UIDS & ~int(effective_capabilities[1], 16)
+    if missing_capabilities:
         return None
     with contextlib.suppress(FileNotFoundError):  # the kernel has no user namespaces, so all ids exist
         ranges = [list(map(int, line.split())) for line in Path("/proc/self/uid_map").read_text().splitlines()]

@@ -71,8 +71,10 @@ class ConfinedGauge(Gauge):
         """Add up the file sizes. A large tree is scanned only at intervals, or if the free space suggests growth."""
         disk = os.statvfs(self._directories[0])
         free_bytes = disk.f_bfree * disk.f_frsize
-        may_be_full = self._used_bytes + self._free_bytes - free_bytes > self._max_bytes
-        files_may_have_doubled = self._free_inodes - disk.f_ffree > self._file_count
+        # What the whole file system has lost since the last scan may all have gone to this job.
+        lost_bytes, lost_inodes = self._free_bytes - free_bytes, self._free_inodes - disk.f_ffree
+        may_be_full = self._used_bytes + lost_bytes > self._max_bytes
+        files_may_have_doubled = lost_inodes > self._file_count
         is_due = self._file_count < _MANY_FILES or time.monotonic() >= self._next_scan
         if not (is_due or may_be_full or files_may_have_doubled):
             return

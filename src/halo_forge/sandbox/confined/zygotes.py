@@ -48,13 +48,9 @@ def executor(read_only: tuple[Path, ...], hidden: tuple[Path, ...] = ()) -> Zygo
 
 @dataclass(slots=True)
 class ConfinedZygote(RunningZygote):
-    """A running zygote of the confined sandbox. Its `process` is the keeper, the parent that cleans up after it.
+    """A running zygote of the confined sandbox. Its `process` is the keeper, the parent that cleans up after it."""
 
-    Attributes:
-        writable: the directories in which its jobs can write.
-    """
-
-    writable: Sequence[Path] = ()
+    writable: Sequence[Path] = ()  # the directories in which its jobs can write
     answer_timeout_s: float = _CLEAN_UP_TIMEOUT_S
 
     def close(self) -> None:
@@ -101,7 +97,7 @@ def start_zygote(
         uid = resources.enter_context(user)
         directory = resources.enter_context(contextlib.closing(ZygoteDirectory(parent)))
         directory.fill(kind.start.files)
-        # A workspace's monitor uses this secret to restart system calls; see `calls.filter_program`.
+        # A workspace's monitor uses this secret to restart system calls; 0 means none. See `calls.filter_program`.
         token = 0 if volume is None else 1 + secrets.randbelow(_MAX_TOKEN)
         settings = _confinement_settings(directory, kind.start, uid, landlock, volume) | {"token": token}
         if uid is not None:
@@ -136,23 +132,23 @@ def _confinement_settings(
 ) -> dict[str, object]:
     shared = mounts.shared_entries(directory, start.read_only, start.hidden)
     readable = [path for path in mounts.real_paths(shared, READ) if not path.is_relative_to(directory.path)]
-    is_reachable = all(map(mounts.is_open_to_all, (directory.path.parent, *start.read_only, *readable)))
+    any_user_can_reach = all(map(mounts.is_open_to_all, (directory.path.parent, *start.read_only, *readable)))
     # The monitor writes results into the memory of its callers, through /proc.
     writable = [directory.path, Path("/proc"), *mounts.real_paths(shared, DEVICE)]
     workdirs = {role: directory.workdir(role) for role in ROLES}
     emptied_after_job = [directory.workdir("job"), directory.shared_memory("job")]
-    aliases = {}
+    aliases = {}  # real directory -> the path that jobs are told instead
     if volume is None:
         views = {role: mounts.view_table(shared, directory, role) for role in ROLES}
     else:
         views = dict.fromkeys(ROLES, mounts.view_table(shared, directory, "job", volume))  # the roles share a volume
         aliases = {bytes(real): os.fsencode(path) for path, real in volume.mounts.items()}
-        aliases[bytes(directory.root)] = b""
+        aliases[bytes(directory.root)] = b""  # stands for /, so ROOT/usr becomes /usr
         writable.append(volume.directory)
         workdirs["job"], emptied_after_job = volume.tree, [volume.shared_memory]
     return {
         "uid": uid,
-        "ignores_permissions": uid is not None and not is_reachable,
+        "ignores_permissions": uid is not None and not any_user_can_reach,
         "directory": bytes(directory.path),
         "landlock": landlock,
         "readable": list(map(bytes, readable)),

@@ -88,7 +88,8 @@ def tree_path(value: PathName, read_only: Sequence[Path]) -> str:
     """The path at which commands see the files, such as /workspace. It must not overlap the system or `read_only`."""
     path = path_name("path", value)
     tree = PurePosixPath(path)
-    if tree.root != "/" or not tree.name or ".." in tree.parts or tree.parts[1] in _SYSTEM_DIRECTORIES:
+    is_below_root = tree.root == "/" and bool(tree.name) and ".." not in tree.parts
+    if not is_below_root or tree.parts[1] in _SYSTEM_DIRECTORIES:
         raise UserError(f"the workspace can't be at {path!r}; give an absolute path of its own, such as /workspace")
     for directory in read_only:
         quoted_path = quote_path(str(directory))

@@ -43,8 +43,8 @@ class Snapshot:
 
     def __init__(self, tree: Path) -> None:
         self._tree = tree
-        os.utime(tree.parent)
-        self._created_ns = tree.parent.stat().st_ctime_ns  # by the file system's clock, which may be coarse
+        os.utime(tree.parent)  # touch it, to read the time from the file system's own clock, which may be coarse
+        self._created_ns = tree.parent.stat().st_ctime_ns
         self._entries = {path: _Entry(status, self._digest(path, status)) for path, status in self._files().items()}
 
     def changes(self, include: Callable[[str, int], bool]) -> dict[str, File | None]:
@@ -79,7 +79,7 @@ class Snapshot:
             return True
         # A command can fake the mtime, but not the ctime. Only a write within the same clock tick keeps the ctime.
         is_untouched = os.path.samestat(old_entry.status, status) and old_entry.status.st_ctime_ns == status.st_ctime_ns
-        if is_untouched and status.st_ctime_ns < self._created_ns:
+        if is_untouched and status.st_ctime_ns < self._created_ns:  # that tick was over before the snapshot
             return False
         return self._digest(path, status) != old_entry.digest
 

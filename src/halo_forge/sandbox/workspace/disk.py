@@ -53,13 +53,13 @@ class DiskGauge(Gauge):
         self._device = directory.stat().st_dev
         self._max_mb = max_mb
         self._uid = uid
-        self._max_bytes = max_mb * MEBIBYTE
+        self._max_bytes = max_mb * MEBIBYTE  # the current command's limit; higher if the workspace was full already
         self._free = self._free_space()
         self._checked_at = time.monotonic()
         self._used_bytes = 0  # bytes at the last scan
         self._new_bytes = 0  # bytes that the files may have gained since the last scan
         self._file_count = 0  # files at the last scan
-        self._next_scan_s = 0.0  # elapsed time of commands until the next scan
+        self._until_scan_s = 0.0  # elapsed time of commands until the next scan
         self._disk_bytes = 0  # bytes at the last scan, without the holes of sparse files
         self._workspace_count: int | None = None  # workspaces on this disk; counted at most once per command
         self._scan()
@@ -69,7 +69,8 @@ class DiskGauge(Gauge):
         """Exempt the present files from the workspace's share of the free space. Only later additions count."""
         if self._new_bytes > MEBIBYTE:
             self._scan()
-        self._usage_at_mark = self._usage_at_start = self._disk_bytes, self._file_count  # each is (bytes, files)
+        self._bytes_at_mark = self._bytes_at_start = self._disk_bytes
+        self._files_at_mark = self._files_at_start = self._file_count
 
     @property
     def file_mb(self) -> int:
@@ -104,7 +105,8 @@ class DiskGauge(Gauge):
         limit = self._max_mb * MEBIBYTE
         if self._used_bytes + self._new_bytes > limit:
             self._scan()
-        self._usage_at_start, self._workspace_count = (self._disk_bytes, self._file_count), None
+        self._bytes_at_start, self._files_at_start = self._disk_bytes, self._file_count
+        self._workspace_count = None
         self._max_bytes = limit if self._used_bytes <= limit else self._used_bytes + _CLEAN_UP_BYTES
         self._free, self._checked_at = self._free_space(), time.monotonic()
 
@@ -112,12 +114,13 @@ class DiskGauge(Gauge):
         """Whether the files take more than the command may use. `pids` is empty once the command has ended."""
         free, now = self._free_space(), time.monotonic()
         self._new_bytes += sum(max(0, before - after) for before, after in zip(self._free, free, strict=True))
-        self._next_scan_s -= now - self._checked_at
+        self._until_scan_s -= now - self._checked_at
         self._free, self._checked_at = free, now
         # If the workspace was full, the command may have made room, which the free space does not prove.
-        was_full = not pids and self._used_bytes > self._max_mb * MEBIBYTE
-        is_quick = not pids and self._file_count < _FEW_FILES
-        if was_full or is_quick or self._used_bytes + self._new_bytes > self._max_bytes or self._next_scan_s <= 0:
+        was_full = self._used_bytes > self._max_mb * MEBIBYTE
+        needs_final_scan = not pids and (was_full or self._file_count < _FEW_FILES)
+        may_exceed_limit = self._used_bytes + self._new_bytes > self._max_bytes
+        if needs_final_scan or may_exceed_limit or self._until_scan_s <= 0:
             self._scan(pids)
         return self._used_bytes > self._max_bytes
 
@@ -137,11 +140,11 @@ class DiskGauge(Gauge):
         """Whether the running command may have taken the workspace past its share of the free bytes or inodes."""
         disk = os.statvfs(self.directory)
         on_disk, files = self._disk_bytes + self._new_bytes, self._file_count + self._new_bytes // _MIN_FILE_BYTES
-        has_more_bytes = disk.f_blocks > 0 and on_disk > self._usage_at_start[0] + MEBIBYTE
-        if has_more_bytes and self._exceeds_share(on_disk - self._usage_at_mark[0], disk.f_bavail * disk.f_frsize):
+        has_more_bytes = disk.f_blocks > 0 and on_disk > self._bytes_at_start + MEBIBYTE
+        if has_more_bytes and self._exceeds_share(on_disk - self._bytes_at_mark, disk.f_bavail * disk.f_frsize):
             return True
-        has_more_files = disk.f_files > 0 and files > self._usage_at_start[1] + _FEW_FILES
-        return has_more_files and self._exceeds_share(files - self._usage_at_mark[1], disk.f_favail)
+        has_more_files = disk.f_files > 0 and files > self._files_at_start + _FEW_FILES
+        return has_more_files and self._exceeds_share(files - self._files_at_mark, disk.f_favail)
 
     def _exceeds_share(self, taken: int, free: int) -> bool:
         fraction = taken / max(1, taken + free)
@@ -188,7 +191,7 @@ class DiskGauge(Gauge):
         # A directory that can't be listed may hold anything, so keep the estimate if it is higher.
         self._used_bytes = used if is_complete else max(used, self._used_bytes + self._new_bytes)
         self._new_bytes = 0
-        self._next_scan_s = max(_MIN_INTERVAL_S, _INTERVAL_PER_SCAN_TIME * (time.monotonic() - started))
+        self._until_scan_s = max(_MIN_INTERVAL_S, _INTERVAL_PER_SCAN_TIME * (time.monotonic() - started))
 
 
 def _size(status: os.stat_result) -> int:

@@ -117,7 +117,7 @@ class Files:
     def _resolve(self, path: str) -> Path:
         """The host path, without links, of what a command means by `path`. It need not exist."""
         current, links = PurePosixPath("/"), 0
-        names = list(reversed(PurePosixPath(self._volume.path, path).parts))
+        names = list(reversed(PurePosixPath(self._volume.path, path).parts))  # a stack of the names that are left
         while names:
             name = names.pop()
             current = current.parent if name == ".." else current / name
@@ -142,7 +142,7 @@ class Files:
 
     def _make_parents(self, real: Path, path: str) -> None:
         missing_parents = [parent for parent in real.parents if not parent.exists()]
-        mode = real.parents[len(missing_parents)].stat().st_mode
+        mode = real.parents[len(missing_parents)].stat().st_mode  # of the nearest parent that exists
         if not stat.S_ISDIR(mode):
             raise _error(errno.ENOTDIR, path)
         if not mode & stat.S_IWUSR:

@@ -202,7 +202,8 @@ class Workspace:
         arguments.check_type("command", command, str)
         arguments.check_type("stdin", stdin, str, bytes)
         timeout_s = self._timeout_s if timeout_s is None else timeout_s
-        cpu_s = (self._cpu_s or timeout_s) if cpu_s is None else cpu_s
+        if cpu_s is None:
+            cpu_s = self._cpu_s or timeout_s
         output_bytes = self._limits.output_bytes if output_bytes is None else output_bytes
         arguments.check_numbers(timeout_s=timeout_s, cpu_s=cpu_s)
         arguments.check_counts(output_bytes=output_bytes)
@@ -243,11 +244,12 @@ class Workspace:
             processes=self._limits.processes + processes,
         )
         # The workspace's own mounts come last, because a later mount can cover an earlier one.
-        shown = (*(path for path in dict.fromkeys(read_only) if path not in self._read_only), *self._read_only)
+        added_mounts = [path for path in dict.fromkeys(read_only) if path not in self._read_only]
+        mounts = (*added_mounts, *self._read_only)
         variables = {name: self._real_paths.to_real(value) for name, value in self._env.items()}
         argv, payload = _bash_command(self._real_paths.to_real(command), cwd=None)
         job = Command(
-            argv, limits, payload=payload, read_only=shown, hidden=self._hidden, env=variables, merge_stderr=True
+            argv, limits, payload=payload, read_only=mounts, hidden=self._hidden, env=variables, merge_stderr=True
         )
         return self._execute(job, until)
 
@@ -352,7 +354,7 @@ class Workspace:
 
         with self._exclusive():
             changes = self._snapshot.changes(include_within_limit)
-        return {path: file and self._without_real_paths(file) for path, file in changes.items()}
+        return {path: None if file is None else self._without_real_paths(file) for path, file in changes.items()}
 
     def changed_sizes(self) -> dict[str, int | None]:
         """Like `changes`, but with each file's size in place of the file, so that none is loaded."""
@@ -410,7 +412,7 @@ def _in_directory(cwd: str | None, argv: tuple[str, ...]) -> tuple[str, ...]:
 
 def _rejected_execution(message: bytes, merge_stderr: bool) -> Execution:
     stdout, stderr = (message, b"") if merge_stderr else (b"", message)
-    return Execution(_CANNOT_EXECUTE_STATUS, None, stdout, stderr, cpu_s=0.0, wall_s=0.0)
+    return Execution(_CANNOT_EXECUTE_STATUS, signal=None, stdout=stdout, stderr=stderr, cpu_s=0.0, wall_s=0.0)
 
 
 def _encoded(content: str | bytes) -> bytes:

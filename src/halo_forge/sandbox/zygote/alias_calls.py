@@ -38,7 +38,7 @@ class AliasCalls:
 
     def getcwd(self, caller: Caller, result: int, size: int, *_: int) -> int:
         link = b"/proc/%d/cwd" % caller.thread
-        if not os.stat(link).st_nlink:
+        if not os.stat(link).st_nlink:  # the directory was deleted
             raise error(errno.ENOENT)
         path = self._view.alias(os.readlink(link)) + b"\0"
         if len(path) > size:
@@ -51,7 +51,8 @@ class AliasCalls:
         node = self._find(caller, path)
         if _resolves_without_view(caller, path, node):
             return CONTINUE
-        # All hidden directories map to one real directory, so getcwd could not tell them apart. Use the visible path.
+        # All hidden directories map to one real directory, which has no alias, so getcwd could not tell them apart.
+        # Enter such a directory by its path in the view instead.
         is_hidden = node.access == EMPTY and self._view.alias(node.real) == node.real
         return self._restarter.restart(caller, node.path if is_hidden else node.real)
 
@@ -73,7 +74,7 @@ class AliasCalls:
             raise error(errno.ELOOP)
         if not needs_restart:
             return CONTINUE
-        if len(argv_start) == 1:
+        if len(argv_start) == 1:  # not a script, so the arguments stay as they are
             return self._restarter.restart(caller, node.real)
         return self._restarter.restart(caller, node.real, [*argv_start, *_read_pointer_array(caller, argv)[1:]])
 
@@ -83,12 +84,13 @@ class AliasCalls:
 
     def _find(self, caller: Caller, path: bytes) -> Node:
         node = self._view.find(caller, AT_FDCWD, path, follow=True)
-        if not node.mode:
+        if not node.mode:  # the file does not exist
             raise error(errno.ENOENT)
         return node
 
 
 def _resolves_without_view(caller: Caller, path: bytes, node: Node) -> bool:
+    """Whether the kernel, which knows no aliases, would find the same file at `path` as the view did."""
     try:
         status = os.stat(path if path.startswith(b"/") else b"/proc/%d/cwd/%s" % (caller.thread, path))
     except OSError:
@@ -115,7 +117,9 @@ def _interpreter(node: Node) -> list[bytes]:
 def _read_pointer_array(caller: Caller, array: int) -> list[int]:
     """The addresses in an array in the caller's memory, up to the null pointer."""
     pointers: list[int] = []
-    while array and (address := int.from_bytes(caller.read(array + len(pointers) * WORD_BYTES, WORD_BYTES), byteorder)):
+    if not array:  # a null pointer
+        return pointers
+    while address := int.from_bytes(caller.read(array + len(pointers) * WORD_BYTES, WORD_BYTES), byteorder):
         pointers.append(address)
         if len(pointers) > _MAX_ARGUMENTS:
             raise error(errno.E2BIG)

@@ -122,7 +122,7 @@ class Caller:
                 size = os.preadv(self._open_memory(address), (buffer,), address)
             except OSError:
                 raise error(errno.EFAULT) from None
-            end = buffer.find(0, 0, size)
+            end = buffer.find(0, 0, size)  # the first NUL byte in what was read
             path = bytes(buffer[:end]) if end >= 0 else None
             buffer[:] = zeros  # what follows the path may be a test's secret, and later forks inherit this memory
             if path is not None:
@@ -152,25 +152,25 @@ class Caller:
         Returns the value to pass to `answer`: `ANSWERED` if the call was resumed already, or else the copy's number.
         """
         try:
-            self._add_fd(fd, _FLAG_ANSWER, 0, flags)
+            self._add_fd(fd, addfd_flags=_FLAG_ANSWER, number=0, flags=flags)
         except OSError as failure:
             if failure.errno != errno.EINVAL:
                 raise
-            return self._add_fd(fd, 0, 0, flags)  # before Linux 5.14 it takes two steps
+            return self._add_fd(fd, addfd_flags=0, number=0, flags=flags)  # before Linux 5.14 it takes two steps
         return ANSWERED
 
     def replace(self, number: int, fd: int) -> None:
         """Put a copy of `fd` in place of a descriptor of the caller, and keep O_CLOEXEC and O_NONBLOCK."""
         flags = int(field(b"/proc/%d/fdinfo/%d" % (self.thread, number), b"flags"), 8)
         os.set_blocking(fd, not flags & os.O_NONBLOCK)
-        self._add_fd(fd, _FLAG_REPLACE, number, flags)
+        self._add_fd(fd, addfd_flags=_FLAG_REPLACE, number=number, flags=flags)
 
     def _add_fd(self, fd: int, addfd_flags: int, number: int, flags: int) -> int:
         request = bytearray(_NEW_FD.pack(self._id, addfd_flags, fd, number, flags & os.O_CLOEXEC))
         return int(ioctl(self._listener, _ADD_FD, request))
 
     def answer(self, result: int, error_number: int = 0) -> None:
-        """Resume the calling thread with a handler's result or an error."""
+        """Resume the calling thread with a handler's result or an error. Does nothing for `ANSWERED`."""
         if result >= 0:
             ioctl(self._listener, _SEND, bytearray(_RESPONSE.pack(self._id, result, -error_number, 0)))
         elif result == CONTINUE:

@@ -73,8 +73,8 @@ class ConfinedForker(Forker):
             confinement.restrict(abi, settings["readable"], settings["writable"])
         # With ABI 1, the kernel is too old for _WAIT_KILLABLE, or a test simulates such a kernel.
         self._seccomp_flags = _NEW_LISTENER | (0 if abi == 1 else _WAIT_KILLABLE)
-        self._seccomp, self._program = settings["seccomp"], isolation.filter_argument(program)
-        self._listeners, self._to_monitor = socketpair(AF_UNIX, SOCK_SEQPACKET)  # each fork sends its listener
+        self._seccomp_number, self._filter = settings["seccomp"], isolation.filter_argument(program)
+        self._from_forks, self._to_monitor = socketpair(AF_UNIX, SOCK_SEQPACKET)  # each fork sends its listener here
         self._workdirs = settings["workdirs"]
         self._temporary_directories = settings["temporary"]
         self._has_kept_files = False
@@ -91,9 +91,9 @@ class ConfinedForker(Forker):
 
     def _fork(self, job: Job, fds: list[int], *, is_server: bool = False) -> tuple[int, list[str] | None]:
         self._role = SERVER if is_server else JOB
-        self._channel_fd = len(fds)  # the descriptor number that the channel gets in the fork
+        self._channel_fd = len(fds)  # the descriptor number that `_to_monitor` gets in the fork
         pid, arguments = super()._fork(job, [*fds, self._to_monitor.fileno()])
-        if pid:
+        if pid:  # in the zygote
             rlimits = job[-1][0]  # see `messages.Job`
             (processes,) = (soft for which, soft, _ in rlimits if which == resource.RLIMIT_NPROC)
             self._monitors[self._role].processes.begin(pid, processes)
@@ -121,11 +121,11 @@ class ConfinedForker(Forker):
 
     def _new_listener(self) -> int:
         try:
-            return syscall(self._seccomp, _SET_MODE_FILTER, self._seccomp_flags, self._program)
+            return syscall(self._seccomp_number, _SET_MODE_FILTER, self._seccomp_flags, self._filter)
         except OSError as error:
             if error.errno != errno.EINVAL:
                 raise
-            return syscall(self._seccomp, _SET_MODE_FILTER, _NEW_LISTENER, self._program)  # before Linux 5.19
+            return syscall(self._seccomp_number, _SET_MODE_FILTER, _NEW_LISTENER, self._filter)  # before Linux 5.19
 
     def _ready(self, fds: tuple[int, ...], timeout_s: float | None = None) -> list[int]:
         """Answer system calls until one of `fds` is readable."""
@@ -137,7 +137,7 @@ class ConfinedForker(Forker):
             if poller is None:
                 monitors = {monitor.listener: monitor for monitor in self._monitors.values() if monitor.listener >= 0}
                 poller = select.poll()
-                for fd in (*fds, self._listeners.fileno(), *monitors):
+                for fd in (*fds, self._from_forks.fileno(), *monitors):
                     poller.register(fd, select.POLLIN)
             ready = []
             for fd, events in poller.poll(max(0.0, min(end, reap_at) - now) * 1000):
@@ -145,7 +145,7 @@ class ConfinedForker(Forker):
                     ready.append(fd)
                 elif fd in monitors and events & select.POLLIN:
                     monitors[fd].answer()
-                else:
+                else:  # a fork has sent a new listener, or a listener has hung up
                     poller = None
                     if fd in monitors:
                         monitors[fd].stop()  # its processes have ended
@@ -159,8 +159,8 @@ class ConfinedForker(Forker):
                 reap_at = now + _REAP_EVERY_S
 
     def _take_listeners(self) -> None:
-        while readable(self._listeners.fileno()):
-            role, (listener,) = receive(self._listeners, len(SERVER))
+        while readable(self._from_forks.fileno()):
+            role, (listener,) = receive(self._from_forks, max_bytes=len(SERVER))  # the longer role name
             self._monitors[role].listen(listener)
 
     def _end_fork(self, pid: int) -> Exit:
@@ -195,4 +195,4 @@ def _fork_from_keeper(control: Socket, directory: bytes) -> None:
             os.rmdir(directory)
         finally:
             os._exit(0)
-    isolation.call(isolation.prctl, _PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
+    isolation.call(isolation.prctl, _PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)  # again, because a fork does not inherit it

@@ -3,7 +3,7 @@
 This runs in the monitor, the trusted process to which seccomp passes those calls (`monitor`). Each handler has the name
 and the arguments of its call, and returns its result or raises OSError. Pointers, such as `path`, are addresses in the
 caller's memory, and `at` is the call's dirfd. The monitor has the job's user id, so permissions are checked as usual.
-The calls without ``at`` exist only on x86_64.
+The calls without ``at`` exist only on x86_64. A path resolves to a `Node`, whose `mode` is 0 if there is no such file.
 """
 
 from __future__ import annotations
@@ -74,25 +74,26 @@ class FileCalls:
     def openat(self, caller: Caller, at: int, path: int, flags: int, mode: int, *_: int) -> int:
         flags = signed(flags)
         if is_path_only := flags & os.O_PATH:  # seccomp can't hand O_PATH descriptors to the caller
-            flags = flags & (os.O_CLOEXEC | os.O_DIRECTORY | os.O_NOFOLLOW) | os.O_NONBLOCK
-        is_new = flags & _CREATE_EXCLUSIVE == _CREATE_EXCLUSIVE
-        node = self._find(caller, at, path, _NOFOLLOW if is_new or flags & os.O_NOFOLLOW else 0)
+            flags = (flags & (os.O_CLOEXEC | os.O_DIRECTORY | os.O_NOFOLLOW)) | os.O_NONBLOCK  # so open it for reading
+        must_be_new = flags & _CREATE_EXCLUSIVE == _CREATE_EXCLUSIVE
+        node = self._find(caller, at, path, _NOFOLLOW if must_be_new or flags & os.O_NOFOLLOW else 0)
         if node.link and is_path_only and not flags & os.O_DIRECTORY:
             raise error(errno.EOPNOTSUPP)  # lchmod() returns this error, the only one that tar accepts for a link
-        if node.link:
-            raise error(errno.EEXIST if is_new else errno.ELOOP)
+        if node.link:  # the path ends with a link that must not be followed
+            raise error(errno.EEXIST if must_be_new else errno.ELOOP)
         creates = flags & _TMPFILE_BIT or (flags & os.O_CREAT and not node.mode)
         if not (node.mode or creates):
             raise error(errno.ENOENT)
-        if (creates or flags & (os.O_ACCMODE | os.O_TRUNC)) and node.access not in (WRITE, DEVICE):
+        writes = creates or flags & (os.O_ACCMODE | os.O_TRUNC)  # O_RDONLY is 0
+        if writes and node.access not in (WRITE, DEVICE):
             raise error(errno.EROFS)
-        if S_ISFIFO(node.mode) and not flags & os.O_NONBLOCK and not node.path.startswith(b"pipe:"):
+        if S_ISFIFO(node.mode) and not flags & os.O_NONBLOCK and not node.path.startswith(b"pipe:"):  # a named pipe
             return self._open_fifo(caller, node, flags)
         fd = caller.hold(os.open(node.real, flags, _with_umask(caller, mode) if creates else 0))
         try:
             return caller.give(fd, flags)
         except OSError:
-            if is_new:
+            if must_be_new:
                 os.unlink(node.real)  # the interrupted call will be repeated, and must not find the file
             raise
 
@@ -152,6 +153,7 @@ class FileCalls:
         A second thread could swap the path in between, but Landlock checks it again.
         """
         node = self._find(caller, at, path, flags)
+        # The kernel resolves the path without the view, so for /tmp/program it would start a different file.
         if not node.mode or (node.access == WRITE and _has_different_real_path(node)):
             raise error(errno.ENOENT)
         return CONTINUE
@@ -201,7 +203,7 @@ class FileCalls:
         try:
             os.rename(source.real, target.real)
         except OSError as failure:
-            # The first version of Landlock refuses to move a file into another directory.
+            # The first version of Landlock refuses moves to another directory. Copy instead, unless it is into itself.
             if failure.errno != errno.EXDEV or target.real.startswith(source.real + b"/"):
                 raise
             if target.mode:
@@ -217,7 +219,7 @@ class FileCalls:
     def fchownat(self, caller: Caller, at: int, path: int, uid: int, gid: int, flags: int, *_: int) -> None:
         if not self._find_for_attributes(caller, at, path, flags).mode:
             raise error(errno.ENOENT)
-        if signed(uid) not in (-1, os.getuid()) or signed(gid) not in (-1, os.getgid()):
+        if signed(uid) not in (-1, os.getuid()) or signed(gid) not in (-1, os.getgid()):  # -1 means unchanged
             raise error(errno.EPERM)
 
     def utimensat(self, caller: Caller, at: int, path: int, times: int, flags: int, *_: int) -> None:

@@ -65,8 +65,8 @@ def run_programs(control_fd: int) -> None:
 
 def split_program(arguments: list[str]) -> tuple[list[str], dict[str, str]]:
     """The program with its arguments, and its environment, from the arguments of a job of `run_programs`."""
-    number, *rest = arguments
-    return rest[int(number) :], dict(variable.split("=", 1) for variable in rest[: int(number)])
+    count, *rest = arguments  # such as ["1", "HOME=/tmp", "/bin/ls", "-l"]
+    return rest[int(count) :], dict(variable.split("=", 1) for variable in rest[: int(count)])
 
 
 def fail_to_start(program: str, error: OSError) -> NoReturn:
@@ -78,8 +78,7 @@ def fail_to_start(program: str, error: OSError) -> NoReturn:
 def wait_for_job(control_fd: int, *, fork_is_init: bool = False) -> list[str]:
     """Serve jobs until the host hangs up. Returns only in forks, once they are isolated, with the job's arguments.
 
-    Args:
-        fork_is_init: whether a fork is process 1 of its namespace, instead of an idle process (see `isolation`).
+    With `fork_is_init`, a fork is process 1 of its namespace, instead of an idle process (see `isolation`).
     """
     # Duplicated to get a low number: forks only close low ones (see `_renumber`), and the host may have passed any.
     control = Socket(fileno=os.dup(control_fd))
@@ -133,36 +132,38 @@ class Forker:
         while message == GET_PROCESSES:  # the host asked about the previous job after it had ended
             message, fds = self._receive()
         job: Job = marshal.loads(message)
-        server_arguments = job[-2]
+        _, _, _, server_arguments, _ = job
         if not server_arguments:
             pid, arguments = self._fork(job, fds)
-            if arguments is not None:
+            if arguments is not None:  # in the fork
                 return arguments
             pidfd = pidfd_open(pid)
             self._wait(pidfd, pid, self._init_pid or pid)
             os.close(pidfd)
-            self._finish(self._take_down(pid, had_ended=True), fds)
+            self._finish(self._take_down(pid, fork_has_ended=True), fds)
             return None
+
+        # The job needs a server. Reuse the running one if it fits the job, or else start a new one.
         if self._server is not None and not self._server.serves(job):
             self._server.close()
             self._server = None
         if self._server is None:
             arguments = self._start_server(job, fds[STDERR])
-            if arguments is not None:
+            if arguments is not None:  # in the fork that becomes the server
                 return arguments
         server = self._server
         assert server is not None
         fork_fds = server.connect(fds)
         pid, arguments = self._fork(job, fork_fds)
-        if arguments is not None:
+        if arguments is not None:  # in the job's fork
             return arguments
         _close_all(fork_fds[-2:])  # the two pipes to the server, which the fork now has
-        had_ended = False
+        fork_has_ended = False
         self._wait(server.control.fileno(), pid, self._init_pid or pid, server.pid)
-        while server.receive_question():
-            had_ended = server.answer(pid, self._ready)
+        while server.receive_question():  # it asks how the fork has ended, until it reports that the job is over
+            fork_has_ended = server.answer(pid, self._ready)
             self._wait(server.control.fileno(), pid, self._init_pid or pid, server.pid)
-        end = server.end(self._take_down(pid, had_ended=had_ended))
+        end = server.end(self._take_down(pid, fork_has_ended=fork_has_ended))
         if not server.alive:
             self._server = None
         self._finish(end, fds)
@@ -172,7 +173,7 @@ class Forker:
         control, server_end = socketpair(AF_UNIX, SOCK_SEQPACKET)
         null = os.open(os.devnull, os.O_RDWR)
         pid, arguments = self._fork(server_job(job), [null, null, stderr, null, server_end.fileno()], is_server=True)
-        if arguments is not None:
+        if arguments is not None:  # in the fork, where the numbers of these sockets may now belong to other files
             control.detach()
             server_end.detach()
             return arguments
@@ -226,10 +227,10 @@ class Forker:
             send(self._control, PROCESSES, pidfds)
             _close_all(pidfds)
 
-    def _take_down(self, pid: int, *, had_ended: bool) -> Exit:
+    def _take_down(self, pid: int, *, fork_has_ended: bool) -> Exit:
         """Kill what is left of a fork. Returns how it ended."""
         end = self._end_fork(pid)
-        if not had_ended:
+        if not fork_has_ended:
             self._isolated_flag[0] = 1  # the fork was killed, perhaps before it was isolated, which is not a failure
         return end
 

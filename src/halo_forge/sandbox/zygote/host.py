@@ -113,17 +113,17 @@ class RunningZygote:
         """Whether the current job has ended, so that `result` would return at once."""
         return readable(self.control.fileno()) and self._peek() != PROCESSES
 
-    def processes(self, number: int) -> list[int]:
-        """The `number` pidfds of the job's processes. There are none if the job is over; call `result` then."""
+    def processes(self, count: int) -> list[int]:
+        """The `count` pidfds of the job's processes. There are none if the job is over; call `result` then."""
         if not self._has_pending_request:  # otherwise an earlier wait for the answer was interrupted
             self._has_pending_request = True
             self._send(GET_PROCESSES)
         self._wait(self.answer_timeout_s)
-        if self._peek() != PROCESSES:
+        if self._peek() != PROCESSES:  # the only other message is the job's result
             return []
         _, pidfds = self._receive()
         self._has_pending_request = False
-        if len(pidfds) != number:
+        if len(pidfds) != count:
             for fd in pidfds:
                 os.close(fd)
             raise ZygoteFailed("its processes can't be watched; too many files are open")

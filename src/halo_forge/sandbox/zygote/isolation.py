@@ -141,16 +141,16 @@ def _enter_user_namespace(uid: int, gid: int) -> None:
     Root of the sandbox is the same user outside. So process 1 is hidden: otherwise a solution could list its
     descriptors, although it is not dumpable.
     """
-    own = os.open("/proc/self", os.O_PATH | os.O_DIRECTORY)
+    proc_self = os.open("/proc/self", os.O_PATH | os.O_DIRECTORY)
     call(_mount, b"tmpfs", b"/proc/1", b"tmpfs", _SAFE_MOUNT_FLAGS | _MS_RDONLY, b"size=4096,mode=0555")
     call(_unshare, _CLONE_NEWUSER)
     call(*DUMPABLE)  # otherwise it would not own its files in /proc/self
     empty_bounding_set()  # a new user namespace starts with a full bounding set
     for name, content in (("setgroups", "deny"), ("uid_map", f"{uid} 0 1"), ("gid_map", f"{gid} 0 1")):
-        fd = os.open(name, os.O_WRONLY, dir_fd=own)
+        fd = os.open(name, os.O_WRONLY, dir_fd=proc_self)
         os.write(fd, content.encode())
         os.close(fd)
-    os.close(own)
+    os.close(proc_self)
 
 
 def call(function: Any, *arguments: Any) -> None:
@@ -160,25 +160,25 @@ def call(function: Any, *arguments: Any) -> None:
         raise OSError(number, f"{function.__name__}: {os.strerror(number)}")
 
 
-def new_namespace(own: int, *, fork_is_init: bool) -> int:
+def new_namespace(own_namespace_fd: int, *, fork_is_init: bool) -> int:
     """Put later forks into a new PID namespace.
 
     Its process 1 is the next fork if `fork_is_init`, else an idle process that leads a process group. The caller must
     have blocked all signals. The idle process inherits that mask, because programs in the namespace may signal it.
 
     Args:
-        own: a descriptor of this process's own PID namespace, which becomes the parent of the new one.
+        own_namespace_fd: this process's own PID namespace, which becomes the parent of the new one.
 
     Returns:
         The process id of the idle process 1; 0 if `fork_is_init`.
     """
-    call(_libc.setns, own, _CLONE_NEWPID)
+    call(_libc.setns, own_namespace_fd, _CLONE_NEWPID)
     call(_unshare, _CLONE_NEWPID)
     if fork_is_init:
         return 0
     _libc.signal(_SIGCHLD, _SIG_IGN)  # process 1 inherits this, so that its orphans are reaped
     stack_top = ctypes.byref(_stack, _STACK_BYTES - _STACK_ALIGNMENT)  # a stack grows downwards
-    pid: int = _libc.clone(_libc.pause, stack_top, _CLONE_VM | _SIGCHLD, None)
+    pid: int = _libc.clone(_libc.pause, stack_top, _CLONE_VM | _SIGCHLD, None)  # the new process only runs pause()
     _libc.signal(_SIGCHLD, _SIG_DFL)
     if pid < 0:
         raise OSError(_libc.__errno_location()[0], "clone failed")

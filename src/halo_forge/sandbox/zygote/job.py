@@ -35,7 +35,7 @@ if TYPE_CHECKING:
 
 
 # For estimating a message's size: the bytes of its fixed part, and the overhead of each string.
-_FIXED_BYTES, _SIZE_BYTES = 4096, 24
+_FIXED_BYTES, _PER_STRING_BYTES = 4096, 24
 _MARK = "halo-forge"  # prefix of the socket names that mark CPUs as in use
 _RANDOM = random.Random()  # training may seed the global generator, so we must not draw from it
 _PID = re.compile(r"^Pid:\s*([1-9]\d*)$", re.MULTILINE)  # "Pid: 4711"; it is -1 once the process has ended
@@ -44,7 +44,7 @@ _PID = re.compile(r"^Pid:\s*([1-9]\d*)$", re.MULTILINE)  # "Pid: 4711"; it is -1
 def fits_into_message(command: Command) -> bool:
     """Whether a job for `command` is certain to fit into one message."""
     strings = (*command.argv, *command.files, *command.env, *command.env.values())
-    sizes = (len(string.encode("utf-8", "surrogatepass")) + _SIZE_BYTES for string in strings)  # as `marshal` does
+    sizes = (len(string.encode("utf-8", "surrogatepass")) + _PER_STRING_BYTES for string in strings)  # like `marshal`
     return _FIXED_BYTES + sum(sizes) <= MAX_BYTES
 
 
@@ -52,9 +52,6 @@ class ForkedProcess:
     """A command that runs in a fork of a zygote, with its descendants. It has the interface of `SpawnedProcess`.
 
     Its methods raise `ZygoteFailed` if the run is lost, because the zygote or its server has ended.
-
-    Attributes:
-        status: exit code of the fork, or minus the signal, once it has ended.
     """
 
     name = "a fork of the zygote"
@@ -62,7 +59,7 @@ class ForkedProcess:
 
     def __init__(self, zygote: RunningZygote, command: Command, kind: Zygote, fds: Descriptors) -> None:
         self.fd = zygote.control.fileno()
-        self.status = 0
+        self.status = 0  # exit code of the fork, or minus the signal, once it has ended
         self._zygote = zygote
         self._command = command
         self._kind = kind
@@ -82,7 +79,8 @@ class ForkedProcess:
             if kind.runs_programs:
                 variables = [f"{name}={value}" for name, value in environment(command, self._zygote.workdir).items()]
                 argv = [str(len(variables)), *variables, *argv]
-        files_fd = self._fds.memory_file("files", b"".join(files.values())) if files else streams[0]  # else a filler
+        # The message always has a descriptor for the files. If there are none, stdin fills its place, and is not read.
+        files_fd = self._fds.memory_file("files", b"".join(files.values())) if files else streams[0]
         niceness = os.getpriority(os.PRIO_PROCESS, 0)
         if command.niceness:
             niceness = max(niceness, command.niceness)
@@ -102,8 +100,8 @@ class ForkedProcess:
 
         The list is empty if the job is over. They are requested lazily, because most jobs end before they are needed.
         """
-        number = 3 if self._command.uses_server and self._kind.server else 2
-        processes = [] if self._zygote.is_over() else self._zygote.processes(number)
+        count = 3 if self._command.uses_server and self._kind.server else 2
+        processes = [] if self._zygote.is_over() else self._zygote.processes(count)
         for fd in processes:
             self._stack.callback(os.close, fd)
         return processes
@@ -121,8 +119,8 @@ class ForkedProcess:
         """
         if self._zygote.is_over() or self.root is None:
             return ()
-        first = _pid_of(self._pidfds[1])
-        return self.root, *([] if first is None else proc.children(first))
+        init_pid = _pid_of(self._pidfds[1])
+        return self.root, *([] if init_pid is None else proc.children(init_pid))
 
     @property
     def shared(self) -> Sequence[int]:
@@ -136,7 +134,7 @@ class ForkedProcess:
         """Kill the job, and with it everything in the fork's namespace."""
         if not self._zygote.is_over():
             # Kill the server first. Otherwise it could see the fork end and take that for the fork's own exit.
-            for fd in reversed(self._pidfds[1:]):
+            for fd in reversed(self._pidfds[1:]):  # the server if there is one, then process 1
                 kill_process(fd)
         self.status, *self._usage = self._zygote.result()
 
@@ -224,7 +222,7 @@ class ZygotePool:
         if os.getpid() != self._owner_pid:
             return False
         with self._lock:
-            first, self.usable = self.usable, False
+            was_open, self.usable = self.usable, False
             idle = [zygote for zygotes in self._idle.values() for zygote in zygotes]
             self._idle.clear()
         for zygote in idle:  # kill all before waiting for any, so that they end in parallel
@@ -232,7 +230,7 @@ class ZygotePool:
         for zygote in idle:
             zygote.close()
         self._starter.shutdown(wait=False)
-        return first
+        return was_open
 
     def _take(self, kind: Zygote) -> RunningZygote:
         with self._lock:  # `close` must not come in between, as no zygote can be started after it
@@ -283,7 +281,7 @@ def _claim_cpu(cpus: list[int], preferred: int | None) -> tuple[int, socket.sock
 
     Several training ranks or judge processes on one machine would otherwise share CPUs and leave others idle.
     """
-    order = sorted(cpus, key=lambda number: (number != preferred, _RANDOM.random()))
+    order = sorted(cpus, key=lambda number: (number != preferred, _RANDOM.random()))  # `preferred`, then at random
     try:
         claim = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
     except OSError:  # no free descriptor; the job reports that itself

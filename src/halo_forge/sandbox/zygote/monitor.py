@@ -92,7 +92,8 @@ class Monitor:
         result: int | None = None
         error_number = 0
         try:
-            if self._undelivered.pop(caller.thread, None) != call:
+            was_performed = self._undelivered.pop(caller.thread, None) == call  # only its answer was lost; see below
+            if not was_performed:
                 result = self._handlers[caller.number](caller, *caller.arguments)
         except OSError as failure:
             result, error_number = 0, failure.errno or errno.EINVAL

@@ -47,7 +47,7 @@ class NamespacedForker(Forker):
 
     def _enter(self, job: Job) -> None:
         if self._init_pid:
-            os.setpgid(0, 1)  # so that a signal to its process group does not reach the zygote
+            os.setpgid(0, 1)  # join the group of process 1, so that a signal to the fork's group misses the zygote
         else:
             os.setsid()
         isolation.enter_namespaces(job[2])  # the capacity of /tmp

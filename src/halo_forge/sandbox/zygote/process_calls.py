@@ -35,13 +35,13 @@ class ProcessCalls:
 
     def __init__(self, root_pids: Callable[[], list[int]]) -> None:
         self._root_pids = root_pids
-        self._first_pid = self._max_threads = self._threads = 0
+        self._first_pid = self._max_threads = self._thread_count = 0
         # Cached, because checking that these threads still exist is much quicker than finding them.
         self._counted_threads: list[int] = []
 
-    def begin(self, first: int, max_threads: int) -> None:
-        """Start tracking the job whose first process is `first`. It may have `max_threads` processes and threads."""
-        self._first_pid, self._max_threads, self._threads = first, max_threads, 1
+    def begin(self, first_pid: int, max_threads: int) -> None:
+        """Start tracking the job with this first process. It may have `max_threads` processes and threads."""
+        self._first_pid, self._max_threads, self._thread_count = first_pid, max_threads, 1
         self._counted_threads = []
 
     def reap_orphans(self) -> None:
@@ -64,14 +64,17 @@ class ProcessCalls:
         return False
 
     def clone(self, *_: object) -> int:
-        if self._threads >= self._max_threads:  # an upper bound, as the monitor sees no exits; so recount
-            if len(self._counted_threads) < self._max_threads or not all(map(_process_group, self._counted_threads)):
+        """Allow a new process or thread, unless the job has reached its limit."""
+        if self._thread_count >= self._max_threads:  # the count may be too high, because the monitor sees no exits
+            was_at_limit = len(self._counted_threads) >= self._max_threads
+            is_still_at_limit = was_at_limit and all(map(_process_group, self._counted_threads))  # none has ended
+            if not is_still_at_limit:
                 self.reap_orphans()
                 self._counted_threads = [int(thread) for pid in self._members() for thread in _threads(pid)]
-            self._threads = len(self._counted_threads)
-            if self._threads >= self._max_threads:
+            self._thread_count = len(self._counted_threads)
+            if self._thread_count >= self._max_threads:
                 raise error(errno.EAGAIN)
-        self._threads += 1
+        self._thread_count += 1
         return CONTINUE
 
     def kill(self, caller: Caller, target: int, number: int, *_: int) -> int:
@@ -80,10 +83,11 @@ class ProcessCalls:
             return self._allow_within_job(caller, pid)
         if pid == -1:  # every process that the caller may signal
             others = set(self._members()) - {int(caller.status(b"Tgid"))}
-            if not [member for member in others if _try_signal(member, signed(number))]:
+            signalled = [member for member in others if _try_signal(member, signed(number))]
+            if not signalled:
                 raise error(errno.ESRCH)
             return 0
-        if -pid not in map(_process_group, self._members()):
+        if -pid not in map(_process_group, self._members()):  # any other negative number names a process group
             raise error(errno.ESRCH)
         return CONTINUE
 

@@ -41,12 +41,12 @@ class Server:
         alive: whether it has not been closed yet.
     """
 
-    def __init__(self, pid: int, first: int, control: Socket, job: Job) -> None:
-        """`first` is the idle process 1 of the server's namespace, or 0 if there is none. `job` is its first job."""
+    def __init__(self, pid: int, init_pid: int, control: Socket, job: Job) -> None:
+        """`init_pid` is the idle process 1 of the server's namespace, or 0 if there is none. `job` is its first job."""
         self.pid = pid
         self.control = control
         self.alive = True
-        self._init_pid = first
+        self._init_pid = init_pid
         self._fixed_settings = _fixed_settings(job)
         self._cpu_limit = b"%d" % _cpu_limit(job)
         self._reported_us = 0  # its CPU time in all finished jobs
@@ -58,9 +58,7 @@ class Server:
         return _fixed_settings(job) == self._fixed_settings and not has_ended
 
     def connect(self, fds: list[int]) -> list[int]:
-        """Pass a job to the server, with its CPU time limit. Returns the descriptors for the job's fork.
-
-        The last two of them are new.
+        """Pass a job to the server, with its CPU time limit. Returns the fork's descriptors; the last two are new.
 
         Args:
             fds: descriptors of the job. Those that its arguments name go to the server, and stderr goes to both.
@@ -84,12 +82,10 @@ class Server:
             self._message = self.control.recv(_MAX_MESSAGE_BYTES).split()
         except OSError:
             self._message = []
-        return len(self._message) == 1
+        return len(self._message) == 1  # a question is one word, SECONDS, and the end of a job is two
 
     def answer(self, pid: int, ready: Callable[[tuple[int, ...], float], list[int]]) -> bool:
-        """Tell the server how the job's fork ended, if it ends in time.
-
-        Returns whether it ended. The fork is not reaped.
+        """Tell the server how the job's fork ended, if it ends in time. Returns whether it did. It is not reaped.
 
         Args:
             ready: waits for descriptors, for at most the given number of seconds.

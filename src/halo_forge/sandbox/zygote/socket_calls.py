@@ -38,7 +38,7 @@ class SocketCalls:
 
     def __init__(self, view: View) -> None:
         self._view = view
-        self._address = bytes((127, *(1 + byte % 254 for byte in os.urandom(3))))
+        self._address = bytes((127, *(1 + byte % 254 for byte in os.urandom(3))))  # 127.x.y.z, each 1 to 254
         self._prefix = b"\0%s/" % os.urandom(6).hex().encode()  # keeps this job's abstract socket names private
 
     def socket(self, caller: Caller, family: int, kind: int, protocol: int, *_: int) -> int:
@@ -102,7 +102,7 @@ class SocketCalls:
         return new_socket
 
     def _unix_name(self, caller: Caller, name: bytes, *, follow: bool) -> bytes:
-        if name[:1] in (b"", b"\0"):
+        if name[:1] in (b"", b"\0"):  # an abstract name, or none, for which a random one is made
             return name if name.startswith(self._prefix) else self._prefix + (name[1:] or os.urandom(8))
         node = self._view.find(caller, AT_FDCWD, name.partition(b"\0")[0], follow=follow)
         if not self._view.may_change(node):
@@ -115,6 +115,7 @@ class SocketCalls:
 
 def _port(name: bytes, error_number: int) -> int:
     """The port of a local IPv4 address. Any other address fails with the error number `error_number`."""
-    if name[2:3] != b"\x7f" and name[2:6] != bytes(4):  # neither 127.x.x.x nor 0.0.0.0
+    port, host = name[:2], name[2:6]  # as in struct sockaddr_in, after the family
+    if host[:1] != b"\x7f" and host != bytes(4):  # neither 127.x.x.x nor 0.0.0.0
         raise error(error_number)
-    return int.from_bytes(name[:2], "big")
+    return int.from_bytes(port, "big")

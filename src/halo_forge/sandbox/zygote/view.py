@@ -100,16 +100,15 @@ class View:
         self._parents.clear()
 
     def find(self, caller: Caller, directory: int, path: bytes, *, follow: bool) -> Node:
-        """Resolve `path` relative to the caller's descriptor `directory`. The last component need not exist.
+        """Resolve `path` relative to the caller's descriptor `directory`.
 
-        Args:
-            follow: whether to follow the last name if it is a symbolic link.
+        The last name need not exist. If it is a symbolic link, it is followed only with `follow`.
         """
         if not path:
             raise error(errno.ENOENT)
         if path[0] != _SLASH:
             start = os.readlink(_descriptor_link(caller, directory))
-            if start[0] != _SLASH:
+            if start[0] != _SLASH:  # such as "pipe:[1234]"
                 raise error(errno.ENOTDIR)
             path = self.alias(start) + b"/" + path
 
@@ -154,7 +153,7 @@ class View:
 
             node = self._child(caller, parent, name)
             if node.access in _PROCESS_ACCESS or (node.link and node.access == WRITE):
-                is_stable = False
+                is_stable = False  # /proc differs between processes, and a job can replace its own links
             if not node.link:
                 nodes.append(node)
                 continue
@@ -172,7 +171,7 @@ class View:
                 raise error(errno.ELOOP)
             names += node.link.rstrip(b"/").split(b"/")[::-1]
             if node.link.startswith(b"/"):
-                del nodes[1:]
+                del nodes[1:]  # back to the root
 
         last = nodes[-1]
         if must_be_directory and last.mode and not S_ISDIR(last.mode):
@@ -187,7 +186,8 @@ class View:
             raise error(errno.EBADF) from None
         real = b"/proc/self/fd/%d" % fd
         name = os.readlink(real)
-        if name.startswith(self._writable) or (name in self._aliases and name + b"/" in self._writable):
+        is_workspace_top = name in self._aliases and name + b"/" in self._writable  # such as /workspace itself
+        if name.startswith(self._writable) or is_workspace_top:
             access = WRITE
         elif name.startswith((b"pipe:", b"/memfd:")) or self._table.get(name) == (name, DEVICE):
             access = DEVICE
@@ -203,7 +203,7 @@ class View:
         return real
 
     def may_change(self, node: Node) -> bool:
-        """Whether a job may create, remove or change this file."""
+        """Whether a job may create, remove or change this file. It may not for an entry of the table, such as /tmp."""
         return node.access == WRITE and node.path not in self._table
 
     def may_set_attributes(self, node: Node) -> bool:
