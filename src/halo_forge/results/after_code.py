@@ -45,13 +45,15 @@ class AfterCodeTally:
         if problem.id not in self._program_ends:
             self._program_ends[problem.id] = ProgramEnd.of(problem)
         program_end = self._program_ends[problem.id]
-        if program_end is None or (shortened := program_end.cut(text)) is None or not text[len(shortened) :].strip():
+        if program_end is None or (shortened := program_end.cut(text)) is None:
             return
-        if sample.think_tokens:
+        if not (text_after_code := text[len(shortened) :]).strip():
+            return
+        if sample.think_tokens:  # the thinking was counted separately, so leave it out of both the count and the text
             tokens, counted_text = sample.n_tokens - sample.think_tokens, text[thinking.answer_start(text) :]
         else:
             tokens, counted_text = sample.n_tokens, (sample.reasoning or "") + text
-        self._tokens += tokens * _estimate_tokens(text[len(shortened) :]) / _estimate_tokens(counted_text)
+        self._tokens += tokens * _estimate_tokens(text_after_code) / _estimate_tokens(counted_text)
         self._samples += 1
         if program_end.program(shortened) != program_end.program(text):
             self._other_programs += 1

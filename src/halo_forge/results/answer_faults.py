@@ -86,8 +86,8 @@ def fault_of(problem: Problem, sample: Sample, verdict: Verdict) -> AnswerFault 
     if verdict.passed:
         return None
     if not text or text.isspace():
-        blames_prompt = sample.form is not SampleForm.PATCH and not sample.reasoning
-        return AnswerFault.EMPTY if blames_prompt else None
+        has_other_cause = sample.form is SampleForm.PATCH or sample.reasoning  # no file changed, or it only thought
+        return None if has_other_cause else AnswerFault.EMPTY
     if _repeats_question(problem, text, verdict):
         return AnswerFault.REPEATS_PROMPT
     if sample.finish_reason is FinishReason.LENGTH:
@@ -114,7 +114,7 @@ def _lacks_body(problem: Problem, sample: Sample) -> bool:
     if problem.language is Language.BASH:
         return False
     syntax = _PYTHON_SYNTAX if is_python else _BRACE_SYNTAX
-    body_starts = [0] if sample.form is SampleForm.COMPLETION else []
+    body_starts = [0] if sample.form is SampleForm.COMPLETION else []  # a completion starts inside the function
     if problem.entry_point is not None:
         name = f"def {problem.entry_point}" if is_python else f" {problem.entry_point}"
         position = 0
@@ -129,25 +129,27 @@ def _lacks_body(problem: Problem, sample: Sample) -> bool:
 
 def remedy(fault: AnswerFault, result: Result) -> str:
     """What to do about a fault that many of a result's samples have."""
-    if "sampling" not in result.run:
+    if "sampling" not in result.run:  # the samples came from a file
         if fault is AnswerFault.CHAT_AS_COMPLETION:
             return "other harnesses would append them to the prompt, so store them under the key 'solution'"
         return "check the prompts with which they were generated, or let benchmark run generate them"
-    gets_completions = PromptStyle.COMPLETION in (result.setting(key, "prompt_style") for key in ("model", "sampling"))
+    prompt_styles = (result.setting("model", "prompt_style"), result.setting("sampling", "prompt_style"))
+    has_completion_prompts = PromptStyle.COMPLETION in prompt_styles
     protocol = result.setting("protocol", "name")
     if fault is AnswerFault.CHAT_AS_COMPLETION:
         return "if this is a chat model, give --prompt-style chat"
     if fault is AnswerFault.LOOPS:
         penalty = "--repetition-penalty 1.1 ends most loops, and a higher token limit does not"
-        if gets_completions:
+        if has_completion_prompts:
             return penalty
         return f"if this is a base model, give --prompt-style completion; else {penalty}"
-    depends_on_wording = fault is AnswerFault.NO_BODY or (fault is AnswerFault.EMPTY and gets_completions)
+    # The remaining faults are EMPTY, NO_BODY and REPEATS_PROMPT. Suspect the prompt's wording first, then its style.
+    depends_on_wording = fault is AnswerFault.NO_BODY or (fault is AnswerFault.EMPTY and has_completion_prompts)
     if depends_on_wording and protocol is not None:
         return f"the prompt of --protocol {protocol} may not suit this model; measure it without that option too"
     if depends_on_wording and prompt_revision_of(result.run) == FIRST_PROMPT_REVISION:
         return f"the prompts of revision 1 are known to cause that; give --prompt-revision {PROMPT_REVISION}"
-    if gets_completions:
+    if has_completion_prompts:
         return "if this is a chat model, give --prompt-style chat"
     if fault is AnswerFault.NO_BODY:
         return "--prompt-style completion lets the model continue the function itself"

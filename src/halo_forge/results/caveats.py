@@ -108,8 +108,8 @@ def _unfinished(run: _JudgedRun) -> Iterator[Caveat]:
     if progress.judged == progress.wanted:
         what += ": later tries are missing" if result.max_tries > 1 else ": the result is not written yet"
     elif result.samples.total:
-        first = "short episodes finish first" if result.agent else "the samples that finish first are not typical"
-        what += f": {first}, so the rates so far may mislead"
+        bias = "short episodes finish first" if result.agent else "the samples that finish first are not typical"
+        what += f": {bias}, so the rates so far may mislead"
         if progress.wanted:
             lowest = result.samples.passed / progress.wanted
             highest = lowest + (result.missing + result.unscored) / progress.wanted
@@ -146,10 +146,10 @@ def _worst_case_suffix(run: _JudgedRun) -> str:
 
 
 def _refused(run: _JudgedRun) -> Iterator[Caveat]:
-    refused = run.symptoms.refused
+    refused = run.symptoms.refused  # (problem id, whether it passed) -> number of samples
     if not refused:
         return
-    message = min(run.symptoms.refusals.items(), key=lambda item: (-item[1], item[0]))[0]
+    message = min(run.symptoms.refusals.items(), key=lambda item: (-item[1], item[0]))[0]  # the most frequent one
     affected = Affected(refused.total(), {name for name, _ in refused})
     consequence = "which counts as a failure" if run.result.agent is None else "and the work so far was judged"
     what = f"the server kept refusing {run.share(affected)} ({message}), {consequence}"
@@ -166,7 +166,8 @@ def _refused(run: _JudgedRun) -> Iterator[Caveat]:
 def _tries_without_verdict(run: _JudgedRun) -> Iterator[Caveat]:
     result = run.result
     estimate_note = "the rate after tries assumes that they pass as often as the others"
-    counts = [(one.n, one.c + sum(later.c for later in one.tries.values())) for one in (result.problems or {}).values()]
+    problems = (result.problems or {}).values()
+    counts = [(count.n, count.c + sum(later.c for later in count.tries.values())) for count in problems]  # any try
     if (worst_rate := mean_pass_at_k(counts, 1).value) is not None:
         estimate_note += f" (it is {worst_rate:.1%} if they all fail)"
     if missing := result.total_missing - result.missing:
@@ -344,12 +345,13 @@ def _episodes_cut_short(run: _JudgedRun) -> Iterator[Caveat]:
     if (agent := run.result.agent) is None:
         return
     is_text = run.result.setting("sampling", "agent", "format") == AgentFormat.TEXT
-    fix_format = f"try --agent-format {AgentFormat.TOOLS if is_text else AgentFormat.TEXT}"
-    if run.result.setting("sampling", "agent", "program") is not None:
-        fix_format = "check the chat template, or the server's parser of tool calls"
-    if 2 * agent.cut_replies > agent.format_errors:
+    if agent.cut_replies > agent.format_errors / 2:  # the token limit probably caused most of the format errors
         replies = pluralise(agent.cut_replies, "reply", "replies")
         fix_format = f"{replies} reached the token limit, so raise --max-tokens"
+    elif run.result.setting("sampling", "agent", "program") is not None:
+        fix_format = "check the chat template, or the server's parser of tool calls"
+    else:
+        fix_format = f"try --agent-format {AgentFormat.TOOLS if is_text else AgentFormat.TEXT}"
     for ending, how, advice in (
         (Ending.STEP_LIMIT, "at the step limit", step_limit_advice(run.result)),
         (Ending.CONTEXT_FULL, "with a full context", "give the model a longer one, if it has one"),
@@ -377,13 +379,14 @@ def _identical_samples(run: _JudgedRun) -> Iterator[Caveat]:
     if run.result.setting("model", "engine") == "function":  # the temperature of a Python function is unknown
         return
 
-    def is_random(problem: Problem) -> bool:
+    def should_vary(problem: Problem) -> bool:
         override = problem.sampling.temperature
         return counts[problem.id].n > 1 and (sampling["temperature"] if override is None else override) != 0
 
-    sampled = [problem for problem in run.problems if is_random(problem)]
+    sampled = [problem for problem in run.problems if should_vary(problem)]
     identical = [problem for problem in sampled if run.symptoms.has_identical_samples(problem)]
-    if 2 * len(identical) >= len(sampled) and sum(counts[problem.id].n for problem in identical) > 2:
+    identical_samples = sum(counts[problem.id].n for problem in identical)
+    if len(identical) >= len(sampled) / 2 and identical_samples > 2:  # a single equal pair may be chance
         what = (
             f"all samples have the same text for {len(identical)} of {pluralise(len(sampled), 'problem')} although the "
             "temperature is above 0, so pass@k says no more than pass@1 there"
@@ -408,7 +411,7 @@ def _no_main(run: _JudgedRun) -> Iterator[Caveat]:
 
 def _missing_package(run: _JudgedRun) -> Iterator[Caveat]:
     advice = "install it in the environment of --python"
-    if "packages" not in run.result.run:
+    if "packages" not in run.result.run:  # the run had no --python
         advice = "name an environment that has it with --python ENV"
     for name, samples in list(run.result.missing_modules.items())[:_MAX_LISTED]:
         affected = run.symptoms.missing_modules.get(name)
@@ -422,16 +425,16 @@ def _missing_package(run: _JudgedRun) -> Iterator[Caveat]:
 def _old_compiler(run: _JudgedRun) -> Iterator[Caveat]:
     counts = run.result.problems or {}
     csharp_counts = (counts[problem.id] for problem in run.problems if problem.language is Language.CSHARP)
-    failures = [
+    uncompiled = [  # samples per problem
         count.n - count.compiled for count in csharp_counts if count.compiled is not None and count.compiled < count.n
     ]
-    if failures and run.result.setting("tools", "mcs") is not None:
+    if uncompiled and run.result.setting("tools", "mcs") is not None:
         what = (
-            f"{pluralise(sum(failures), 'C# sample')} did not compile with mcs, which also refuses valid C# 7 (local "
+            f"{pluralise(sum(uncompiled), 'C# sample')} did not compile with mcs, which also refuses valid C# 7 (local "
             "functions, swaps by tuples, patterns in a switch)"
         )
         advice = "put Roslyn's csc on the PATH (conda-forge's mono has it), and judge them again"
-        yield Caveat("old_compiler", what, advice, len(failures), sum(failures))
+        yield Caveat("old_compiler", what, advice, len(uncompiled), sum(uncompiled))
 
 
 def _compared_by_content(run: _JudgedRun) -> Iterator[Caveat]:

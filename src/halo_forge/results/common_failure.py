@@ -67,8 +67,9 @@ class FailureReasons:
 
     def most_common(self) -> CommonFailure | None:
         """The reason for which nearly all samples failed, if there is one."""
-        top = max(self._reasons.values(), key=lambda seen: seen.samples, default=None)
-        if top is None or top.samples < max(_MIN_SAMPLES, _MIN_SHARE * self._samples) or len(top.problems) < 2:
+        top = max(self._reasons.values(), key=lambda reason: reason.samples, default=None)
+        min_samples = max(_MIN_SAMPLES, _MIN_SHARE * self._samples)
+        if top is None or top.samples < min_samples or len(top.problems) < 2:
             return None
         return CommonFailure(samples=top.samples, problems=len(top.problems), reason=top.example, advice=top.advice)
 
@@ -122,7 +123,7 @@ def _near_miss_reasons(problem: Problem, verdict: Verdict) -> Iterator[tuple[str
     if expected == actual:
         what = "white space" if expected_text.split() == verdict.stdout.split() else "upper and lower case"
         yield f"the output is right but for {what}", "say in the prompt how to write it, or correct what is expected"
-    elif expected in (actual[: len(expected)], actual[-len(expected) :]):
+    elif expected in (actual[: len(expected)], actual[-len(expected) :]):  # the output starts or ends with it
         yield "the output has more in it than is expected", "say in the prompt that nothing else is to be printed"
 
 

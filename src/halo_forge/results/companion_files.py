@@ -119,8 +119,8 @@ def stored_outlines(result: Result) -> Iterator[tuple[EpisodeOutline, Verdict]]:
     """The outline and the verdict of each episode that is stored beside `result`. No transcript is kept in memory."""
     with suppress(HaloForgeError):  # often only the result was copied
         files = files_of_result(result)
-        problems = stored_problems(files, [])
-        scope = scope_of(result, ())
+        problems = stored_problems(files, gaps=[])
+        scope = scope_of(result, stored_ids=())
         for judged in () if scope is None else scope.of(read_samples_file(files.samples)):
             outline = outline_of(judged.sample, judged.verdict, problems.get(judged.sample.problem_id))
             if outline is not None:
@@ -186,7 +186,7 @@ def _read_answers(
             outline = outline_of(sample, judged.verdict, problems.get(sample.problem_id))
             shortened = replace(sample, text=truncate(sample.text, _MAX_ANSWER_CHARS))
             answer = StoredAnswer(shortened, judged.verdict, outline=outline)
-            if try_number > 1:
+            if try_number > 1:  # append it to the first try, which was read earlier
                 answer = replace(answers[sample.key], later=(*answers[sample.key].later, answer))
             answers[sample.key] = answer
     except SampleFileError as error:
@@ -202,6 +202,6 @@ def _unjudged(files: RunFiles, result: Result, problems: Mapping[str, StoredProb
         return
     watch = RunWatch(files)
     watch.update()
-    for key in (*watch.store.playing, *watch.store.waiting):
+    for key in (*watch.store.playing, *watch.store.waiting):  # (problem id, sample index)
         if (episode := read_unjudged(watch.store, key, progress.state, problems.get(key[0]))) is not None:
             yield episode

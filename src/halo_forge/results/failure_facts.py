@@ -157,7 +157,7 @@ def _without_here_documents(command: str) -> str:
     position = 0
     while (start := _HERE_DOCUMENT.search(command, position)) is not None:
         kept.append(command[position : start.end()])
-        position = command.find(f"\n{start[1]}\n", start.end())
+        position = command.find(f"\n{start[1]}\n", start.end())  # the closing line, such as EOF
         if position < 0:
             return "".join(kept)
     return "".join(kept) + command[position:]
@@ -180,7 +180,7 @@ def _has_broken_tests(verdict: Verdict | None, problem: StoredProblem | None) ->
     if verdict.outcome is not Outcome.WRONG_ANSWER or verdict.tests_total is None or verdict.tests_passed is None:
         return None  # the tests did not run to their end
     failures = verdict.tests_total - verdict.tests_passed
-    if failures > len(problem.tests_to_fix):
+    if failures > len(problem.tests_to_fix):  # so at least one of them passed before the change
         return True
     failed_tests = _FAILED_TEST.findall(verdict.detail)[:failures]  # the runner's own output follows the names
-    return not set(failed_tests) <= set(problem.tests_to_fix)
+    return any(test not in problem.tests_to_fix for test in failed_tests)

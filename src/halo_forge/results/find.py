@@ -69,7 +69,7 @@ def load_results(sources: Sequence[ResultSource], *, unfinished: bool = False) -
             continue
         files = _results_in_folder(path, loaded.notes, unfinished) if os.path.isdir(path) else [path]
         for file in files:
-            run = _unfinished_run(file) if unfinished else None
+            run = _unfinished_run(file) if unfinished else None  # x.json and x.samples.jsonl may name the same run
             if (real_path := os.path.realpath(file if run is None else run.result)) in seen:
                 continue
             seen.add(real_path)
@@ -77,13 +77,14 @@ def load_results(sources: Sequence[ResultSource], *, unfinished: bool = False) -
                 _load_file(file, loaded)
             else:
                 loaded.results.append(read_unfinished(run))
-        for result in () if unfinished else loaded.results[first_new:]:
-            if result.unfinished is not None:  # a JSON report that was saved from an unfinished run
+        new_results = loaded.results[first_new:]
+        for result in new_results:
+            if result.unfinished is not None and not unfinished:  # a JSON report that was saved from an unfinished run
                 raise _unfinished_error(result)
         # In a folder of `benchmark decide`, put the baseline first. Sorting by name could swap the two results, and
         # so invert the outcome of `--require`.
-        if [result.setting("looks", "role") for result in loaded.results[first_new:]] == ["candidate", "baseline"]:
-            loaded.results[first_new:] = reversed(loaded.results[first_new:])
+        if [result.setting("looks", "role") for result in new_results] == ["candidate", "baseline"]:
+            loaded.results[first_new:] = reversed(new_results)
     return LoadedResults(with_unique_names(swe_bench.narrow_reports(loaded.results, loaded.notes)), loaded.notes)
 
 
@@ -111,13 +112,14 @@ def _unfinished_error(result: Result) -> ResultFileError:
 
 
 def _load_file(path: str, loaded: LoadedResults) -> None:
-    if path.endswith(_RUN_JSON) and os.path.isfile(path):
+    """Add the result in a file to `loaded`. A file of another known kind adds at most a note."""
+    if path.endswith(_RUN_JSON) and os.path.isfile(path):  # a run's settings
         result = path.removesuffix(_RUN_JSON)
         if not os.path.exists(f"{result}.json") and not os.path.isfile(result):
             loaded.notes.append(f"{quote_path(path)} belongs to a run that has no result yet; run its command again")
         return
     if (run := _unfinished_run(path)) is not None:
-        if not run.result.exists() or path.endswith(run.samples.name):
+        if not run.result.exists() or path.endswith(run.samples.name):  # otherwise `path` is an earlier result
             raise _unfinished_error(read_unfinished(run))
         loaded.notes.append(f"{quote_path(path)} is an earlier result of a run that has been started again since")
     source = Source(path, ResultFileError)
@@ -188,7 +190,7 @@ def _may_be_result(path: Path) -> bool:
     """Whether a file that was found in a folder is a result, or a ``NAME_results.jsonl``."""
     if path.name.endswith(_RUN_JSON):
         return False
-    if not _is_output_of_run(path):
+    if not _is_output_of_run(path):  # --output takes any name, so the name only matters for other files
         if path.name.startswith("."):
             return False
         if path.suffix != ".json":
@@ -230,7 +232,7 @@ def _entries_below(top: Path) -> Iterator[Path]:
                 for entry in entries:
                     if entry.is_dir() and not entry.name.startswith("."):
                         folders.append(Path(entry.path))
-                    if depth:
+                    if depth > 0:  # depth 0 has the entries of `top` itself
                         yield Path(entry.path)
 
 

@@ -52,10 +52,10 @@ class Overview:
 
 
 def _kind_of(failure: JudgedSample) -> FailureKind:
-    outline = outline_of(failure.sample, failure.verdict, None)
+    outline = outline_of(failure.sample, failure.verdict, problem=None)
     if outline is None:
         return FailureKind(failure.verdict.outcome)
-    return FailureKind(failure.verdict.outcome, outline.ending, tuple(outline.first_steps))
+    return FailureKind(failure.verdict.outcome, outline.ending, facts=tuple(outline.first_steps.keys()))
 
 
 def overview_of_unfinished(files: RunFiles) -> tuple[Result, Overview]:

@@ -25,6 +25,7 @@ Number = Annotated[
 ]
 """A number, or ``None`` if it is unknown or not finite."""
 Rate = Annotated[Estimate, BeforeValidator(lambda rate: {"problems": 0, "samples": 0, **rate})]
+"""An `Estimate` whose counts of problems and samples are 0 if the summary does not have them."""
 
 
 class Dropped(StrEnum):
@@ -224,7 +225,7 @@ def read_run(summary: JSONObject) -> RaftRun:
 
 def _cycle_fields(record: JSONObject) -> JSONObject:
     selection = record["selection"]
-    texts = zip(selection["samples"], selection["shown"], strict=False)
-    shown = [(problem, cycle, text) for (problem, cycle, _), text in texts]
+    examples = zip(selection["samples"], selection["shown"], strict=False)  # "shown" has the texts of the first two
+    shown = [(problem_id, cycle, text) for (problem_id, cycle, _index), text in examples]
     training = {**record["training"], "seconds": record["training_wall_s"]}
     return {**record, **selection, "shown": shown, "training": training}

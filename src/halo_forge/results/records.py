@@ -28,9 +28,9 @@ def records_of(result: Result, *, later_tries: bool = False) -> list[JSONObject]
     positions = {name: position for position, name in enumerate(problems)}
     in_scope = Scope(problems, result.setting("samples")).of(read_samples_file(files.samples))
     records = [_record(judged, problems[judged.sample.problem_id]) for judged in in_scope]
-    stored = Counter((record["problem_id"], record["passed"]) for record in records)
-    counts = (result.problems or {}).items()
-    if any((stored[name, True], stored[name, False]) != (count.c, count.n - count.c) for name, count in counts):
+    passed = Counter(record["problem_id"] for record in records if record["passed"])
+    scored = Counter(record["problem_id"] for record in records if record["passed"] is not None)
+    if any((scored[name], passed[name]) != (count.n, count.c) for name, count in (result.problems or {}).items()):
         raise ResultFileError(f"a later run has replaced the files of {quote_path(result.path)}; run it again")
     if later_tries:
         later = ((number, judged) for number, judged in tries_of(result, files) if number > 1)

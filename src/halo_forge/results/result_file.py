@@ -74,7 +74,8 @@ class _LineCounts:
     n: int = 0  # judged samples
     c: int = 0  # samples that passed
     compiled: int | None = 0
-    first: tuple[int, bool] | None = None  # index of the first sample, and whether it passed
+    first_index: int | None = None  # of the first sample
+    first_passed: bool = False
 
 
 def read_sample_lines(stream: ByteStream, source: Source) -> Result:
@@ -96,9 +97,9 @@ def read_sample_lines(stream: ByteStream, source: Source) -> Result:
         tally.c += passed
         index = record.data.get("index")
         position = index if type(index) is int else 0  # without an index, the first line counts
-        # A run writes samples in the order in which they were judged.
-        if tally.first is None or position < tally.first[0]:
-            tally.first = (position, passed)
+        # A run writes samples in the order in which they were judged, so the first sample need not be the first line.
+        if tally.first_index is None or position < tally.first_index:
+            tally.first_index, tally.first_passed = position, passed
         tally.compiled = _add_if_known(tally.compiled, record.data.get("compiled"))
     if not tallies:
         raise source.bad("it has no judged sample; name a NAME_results.jsonl, or a result file")
@@ -109,7 +110,7 @@ def read_sample_lines(stream: ByteStream, source: Source) -> Result:
         pass_at_k={},
         problems={name: ProblemCount(n=t.n, c=t.c, compiled=t.compiled) for name, t in tallies.items()},
         total=len(tallies),
-        passed=sum(tally.first is not None and tally.first[1] for tally in tallies.values()),
+        passed=sum(tally.first_passed for tally in tallies.values()),
         solved=sum(tally.c > 0 for tally in tallies.values()),
         tokens=TokenCount(completion=tokens),
         unscored=unscored,

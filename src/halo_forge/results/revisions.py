@@ -54,7 +54,7 @@ def describe_judges(result: Result) -> str:
 
 def rejudging_option(result: Result) -> str:
     """The option that makes the result's original command judge all samples again."""
-    return "--rejudge" if "sampling" in result.run else "--fresh"
+    return "--rejudge" if "sampling" in result.run else "--fresh"  # without "sampling", the samples came from a file
 
 
 def other_revision(result: Result, compared: Sequence[Result]) -> Caveat | None:
@@ -63,7 +63,7 @@ def other_revision(result: Result, compared: Sequence[Result]) -> Caveat | None:
     Results that all have the same revision are comparable, even if that is not this installation's.
     """
     revisions = {revision for other in compared for revision in revisions_of(other)}
-    may_differ = len(revisions) > 1 or UNRECORDED_REVISION in revisions
+    may_differ = len(revisions) > 1 or UNRECORDED_REVISION in revisions  # that value stands for several releases
     if len(compared) < 2 or not may_differ or not has_other_revision(result):
         return None
     what = (
@@ -90,7 +90,7 @@ def how_to_judge_again(result: Result, compared: Sequence[Result]) -> str:
 
 
 def _samples_file(result: Result) -> Path | None:
-    source_result = result.setting("part_of")  # `benchmark decide` draws its baseline from a stored result
+    source_result = result.setting("part_of")  # set if `benchmark decide` took the samples from a stored result
     path = os.path.expanduser(source_result) if isinstance(source_result, str) else result.path
     try:
         samples = Path(path) if path.endswith(_SAMPLES) else RunFiles.of(Path(path)).samples

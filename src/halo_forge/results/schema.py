@@ -38,7 +38,7 @@ def _valid_ks(value: object) -> object:
     """Drop the entries of a mapping of rates whose key is not a positive integer."""
     if not isinstance(value, dict):
         return value
-    return {k: rate for k, rate in value.items() if 0 < len(str(k)) <= _MAX_K_DIGITS and str(k).isdecimal() and int(k)}
+    return {k: rate for k, rate in value.items() if len(str(k)) <= _MAX_K_DIGITS and str(k).isdecimal() and int(k) > 0}
 
 
 Count = Annotated[int, Field(strict=True, ge=0, le=_MAX)]
@@ -487,7 +487,7 @@ class Result(_ResultModel):
 
     def _estimate(self, rate: float | None, bounds: Bounds | None) -> Estimate:
         low, high = (None, None) if bounds is None else bounds
-        return Estimate(rate, low, high, 0 if self.total is None else self.total, 0)
+        return Estimate(rate, low, high, problems=self.total or 0, samples=0)
 
     def groups_of(self, names: Iterable[str]) -> list[str] | None:
         """The group of each of these problems, for the intervals of a rate; ``None`` if each counts by itself."""

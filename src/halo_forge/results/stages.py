@@ -36,15 +36,16 @@ def stage_numbers(results: Sequence[Result]) -> list[int | None]:
 def in_training_order(results: Sequence[Result]) -> list[Result]:
     """The results with the stages of a training in their order. All other results keep their positions."""
     numbers = stage_numbers(results)
-    stages = {position: number for position, number in enumerate(numbers) if number is not None}
+    stage_at = {position: number for position, number in enumerate(numbers) if number is not None}
+    positions_by_stage = sorted(stage_at, key=lambda position: stage_at[position])
     ordered = list(results)
-    for target, source in zip(stages, sorted(stages, key=lambda position: stages[position]), strict=True):
+    for target, source in zip(stage_at, positions_by_stage, strict=True):  # the stages swap places among themselves
         ordered[target] = results[source]
     return ordered
 
 
 def _numbers_from_stage_ids(results: Sequence[Result]) -> list[int | None]:
-    histories = [_stage_ids(result) for result in results]
+    histories = [_stage_ids(result) for result in results]  # each ends with the result's own stage
     longest = max(histories, key=len, default=[])
     return [longest.index(ids[-1]) if ids and ids[-1] in longest else None for ids in histories]
 

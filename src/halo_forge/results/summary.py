@@ -43,7 +43,7 @@ from halo_forge.types.usage import NO_TOKENS, Usage
 class _Tally:
     """Running counts for one problem's samples."""
 
-    n: int = 0
+    n: int = 0  # samples with a verdict
     compiled: int = 0
     passed: int = 0
     repeats: int = 0
@@ -156,14 +156,10 @@ class _EpisodeTally:
 
 
 class Summary:
-    """Running counts for the samples of a run, from which a result can be made at any time.
-
-    Attributes:
-        symptoms: the signs of trouble in the samples so far.
-    """
+    """Running counts for the samples of a run, from which a result can be made at any time."""
 
     def __init__(self, problems: Sequence[ProblemFacts], earlier_times: Iterable[Times] = ()) -> None:
-        self.symptoms = Symptoms()
+        self.symptoms = Symptoms()  # the signs of trouble in the samples so far
         self._problems = problems
         self._tallies = {problem.id: _Tally() for problem in problems}
         self._totals = Totals()
@@ -206,7 +202,8 @@ class Summary:
         problems = {problem.id: tally.count(problem) for problem, tally in scored}
         has_groups = any(problem.group is not None for problem in problems.values())
         groups = group_names(problems, problems) if has_groups else None
-        pass_rate = mean_pass_at_k([(1, int(tally.first_passed)) for _, tally in scored], 1, groups)
+        first_sample_counts = [(1, int(tally.first_passed)) for _, tally in scored]
+        pass_rate = mean_pass_at_k(first_sample_counts, 1, groups)
         compile_rate = mean_rate([(tally.n, tally.compiled) for _, tally in scored], groups)
         bad_edits = mean_rate([(tally.n, tally.bad_edits) for problem, tally in scored if problem.is_tree])
         pass_at_k = {k: mean_pass_at_k(counts, k, groups) for k in ks}
@@ -319,7 +316,7 @@ def _worst_case_pass_at_1(tallies: Sequence[_Tally], requested: int, samples_eac
     """
     if sum(tally.n for tally in tallies) >= requested:
         return None
-    counts = [(tally.passed, samples_each or tally.n + tally.unscored) for tally in tallies]
+    counts = [(tally.passed, samples_each or (tally.n + tally.unscored)) for tally in tallies]
     rates = [passed / samples for passed, samples in counts if samples]
     return sum(rates) / len(rates) if rates else None
 

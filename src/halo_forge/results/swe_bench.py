@@ -19,10 +19,11 @@ from halo_forge.types.project import SWE_BENCH_REPOSITORIES
 PREDICTIONS, REPORT = "predictions.jsonl", "report.json"
 MODEL_KEY = "model_name_or_path"
 _FOLDER_SUFFIX = ".swe-bench"
-_KIND_KEY = "official_report"  # the key of `Result.run` that marks a result as a published report
-_LISTS_ALL, _LISTS_RESOLVED = "all instances", "resolved instances"  # its values: what the report lists
+_KIND_KEY = "official_report"  # only a published report has this key in `Result.run`; its value is one of these two:
+_LISTS_ALL = "all instances"  # the grader's report of a run, which names every submitted instance
+_LISTS_RESOLVED = "resolved instances"  # a leaderboard entry or a folder of logs, which may leave out failed instances
 # The instances that a report lists under these keys have failed, unless it also lists them as resolved.
-_GRADER_ID_KEYS = ("submitted_ids", "completed_ids", "unresolved_ids", "empty_patch_ids", "error_ids")
+_GRADER_ID_KEYS: tuple[str, ...] = ("submitted_ids", "completed_ids", "unresolved_ids", "empty_patch_ids", "error_ids")
 _LEADERBOARD_ID_KEYS = ("generated", "no_generation", "no_logs")
 _GENERIC_NAMES = ("logs", "report", "results")  # a published run is named after the folder above these
 
@@ -102,7 +103,10 @@ def is_report(data: JSONObject) -> bool:
 
 def read_report(data: JSONObject, source: Source) -> Result:
     """The result that a report states. As in the official rate, an instance with an error has failed."""
-    lists_all = "resolved_ids" in data
+    if "resolved_ids" in data:  # the grader's report
+        kind, failed_keys, resolved_key = _LISTS_ALL, _GRADER_ID_KEYS, "resolved_ids"
+    else:  # a leaderboard entry
+        kind, failed_keys, resolved_key = _LISTS_RESOLVED, _LEADERBOARD_ID_KEYS, "resolved"
 
     def ids(key: str) -> list[str]:
         names = data.get(key) or []
@@ -110,23 +114,23 @@ def read_report(data: JSONObject, source: Source) -> Result:
             raise source.bad(f"'{key}' must be a list of instance ids; name the report as the grader wrote it")
         return names
 
-    verdicts = {name: False for key in (_GRADER_ID_KEYS if lists_all else _LEADERBOARD_ID_KEYS) for name in ids(key)}
-    verdicts |= dict.fromkeys(ids("resolved_ids" if lists_all else "resolved"), True)
+    verdicts = {name: False for key in failed_keys for name in ids(key)}
+    verdicts |= dict.fromkeys(ids(resolved_key), True)
     if not verdicts:
         raise source.bad("the report names no instance; name another one")
-    return _result(source.name, verdicts, _LISTS_ALL if lists_all else _LISTS_RESOLVED)
+    return _result(source.name, verdicts, kind)
 
 
 def read_logs(folder: str) -> Result | None:
     """The result of a folder with the grader's ``INSTANCE/report.json`` files; ``None`` if it has none."""
     verdicts = {}
-    for file in sorted(Path(folder).glob(f"*__*/{REPORT}")):
+    for file in sorted(Path(folder).glob(f"*__*/{REPORT}")):  # such as django__django-11099/report.json
         if file.parent.suffix == _FOLDER_SUFFIX:  # the report of a whole run of halo-forge
             continue
         source = Source(str(file), ResultFileError)
         with open_file(str(file), source) as stream:
             data = parse_object(read_text(stream, source), source)
-        report = data.get(file.parent.name, data)
+        report = data.get(file.parent.name, data)  # {"INSTANCE": {"resolved": …}}, or only the inner object
         if not isinstance(report, dict) or not isinstance(report.get("resolved"), bool):
             raise source.bad("'resolved' must be true or false; name the folder of the grader's logs")
         verdicts[file.parent.name] = report["resolved"]
@@ -135,39 +139,37 @@ def read_logs(folder: str) -> Result | None:
 
 
 def narrow_reports(results: Sequence[Result], notes: list[str]) -> list[Result]:
-    """Narrow each published report to the instances that halo-forge's own results have judged.
-
-    Raises:
-        ResultFileError: a report has none of those instances.
-    """
+    """Narrow each published report to the instances that halo-forge's own results have judged. The others are kept."""
     own_problems = [result.problems for result in results if _KIND_KEY not in result.run and result.problems]
-    judged = {name: count.category for problems in own_problems for name, count in problems.items()}
-    listed = {name: None for result in results for name in result.problems or ()}
-    narrowed = []
-    for result in results:
-        if _KIND_KEY not in result.run:
-            narrowed.append(result)
-            continue
-        reported = {name: bool(count.c) for name, count in (result.problems or {}).items()}
-        asked, path = judged or listed, quote_path(result.path)
-        if not any("__" in name or name in reported for name in asked):
-            raise ResultFileError(f"{path} is a report of SWE-bench, and the other results are not; leave it out")
-        verdicts = {name: reported[name] for name in asked if name in reported}
-        if result.run[_KIND_KEY] == _LISTS_RESOLVED and _repositories(asked).isdisjoint(_repositories(reported)):
+    category_by_id = {name: count.category for problems in own_problems for name, count in problems.items()}
+    if not category_by_id:  # there are only reports, so use every instance that one of them names
+        category_by_id = {name: None for result in results for name in result.problems or ()}
+    return [_narrowed(result, category_by_id, notes) if _KIND_KEY in result.run else result for result in results]
+
+
+def _narrowed(report: Result, category_by_id: Mapping[str, str | None], notes: list[str]) -> Result:
+    """`report` for only the instances in `category_by_id`. Raises `ResultFileError` if it is about other instances."""
+    path, kind, wanted_ids = quote_path(report.path), report.run[_KIND_KEY], category_by_id.keys()
+    is_resolved = {name: count.c > 0 for name, count in (report.problems or {}).items()}  # c counts passed samples
+    has_swe_bench_ids = any("__" in name for name in wanted_ids)  # such as "django__django-11099"
+    if not has_swe_bench_ids and wanted_ids.isdisjoint(is_resolved):
+        raise ResultFileError(f"{path} is a report of SWE-bench, and the other results are not; leave it out")
+    verdicts = {name: is_resolved[name] for name in wanted_ids if name in is_resolved}
+    if kind == _LISTS_RESOLVED:  # an unlisted instance has failed, unless the report is about another data set
+        if _repositories(wanted_ids).isdisjoint(_repositories(is_resolved)):
             raise ResultFileError(f"{path} has none of the repositories of the other results; name another report")
-        if result.run[_KIND_KEY] == _LISTS_RESOLVED and (unlisted := [name for name in asked if name not in reported]):
+        if unlisted := [name for name in wanted_ids if name not in is_resolved]:
             notes.append(f"{path} does not list {len(unlisted)} of the instances, which count as not resolved")
             verdicts |= dict.fromkeys(unlisted, False)
-        if not verdicts:
-            raise ResultFileError(f"{path} has none of the instances of the other results; name another report")
-        if dropped := len(reported.keys() - verdicts.keys()):
-            notes.append(f"{path}: left out {pluralise(dropped, 'instance')} that the other results have not judged")
-        narrowed.append(_result(result.path, verdicts, result.run[_KIND_KEY], asked))
-    return narrowed
+    if not verdicts:
+        raise ResultFileError(f"{path} has none of the instances of the other results; name another report")
+    if dropped := len(is_resolved.keys() - verdicts.keys()):
+        notes.append(f"{path}: left out {pluralise(dropped, 'instance')} that the other results have not judged")
+    return _result(report.path, verdicts, kind, category_by_id)
 
 
 def _repositories(instances: Iterable[str]) -> set[str]:
-    """The repositories of some instances, as their ids name them: ``owner__name``."""
+    """The repositories of some instances: ``django__django`` for the id ``django__django-11099``."""
     return {name.rpartition("-")[0] for name in instances}
 
 
@@ -175,7 +177,8 @@ def _result(
     path: str, verdicts: Mapping[str, bool], kind: str, categories: Mapping[str, str | None] | None = None
 ) -> Result:
     file = Path(os.path.abspath(path))
-    name = next((part for part in (stem(file.name), *reversed(file.parts[:-1])) if part not in _GENERIC_NAMES), path)
+    candidates = (stem(file.name), *reversed(file.parts[:-1]))  # "my-agent/results.json" is named "my-agent"
+    name = next((part for part in candidates if part not in _GENERIC_NAMES), path)
     resolved = sum(verdicts.values())
     return Result(
         path=path,

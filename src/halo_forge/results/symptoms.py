@@ -33,8 +33,8 @@ _NO_MAIN = re.compile(
 )
 _WHOLE_PROGRAM_STYLES = (TestStyle.COMPILE, TestStyle.OUTPUT, TestStyle.CHECKER, TestStyle.INTERACTIVE)
 _MAX_REFUSALS = 100  # distinct messages that are counted; each may be unique if it has the request's id
-# An interpreter notices a program in another language only at run time.
-_OF_ANOTHER_LANGUAGE = (Outcome.COMPILE_ERROR, Outcome.NO_CODE, Outcome.RUNTIME_ERROR)
+# How an answer in the wrong language can fail. An interpreter notices it only at run time.
+_LANGUAGE_FAILURES = (Outcome.COMPILE_ERROR, Outcome.NO_CODE, Outcome.RUNTIME_ERROR)
 
 
 @dataclass(slots=True)
@@ -98,12 +98,12 @@ class Symptoms:
             self.refused[problem.id, verdict.passed] += 1
             if sample.refusal in self.refusals or len(self.refusals) < _MAX_REFUSALS:
                 self.refusals[sample.refusal] += 1
-        if sample.episode is None and THINK.start not in sample.text:
+        if sample.episode is None and THINK.start not in sample.text:  # no <think>; see `caveats._perhaps_drafts`
             if THINK.end in sample.text:
                 self.thinking_opened.add(sample)
             elif verdict.passed and sample.finish_reason not in (FinishReason.STOP, FinishReason.CODE):
                 self.passed_without_thinking.add(sample)
-        # For an episode, compare the replies: different episodes often produce the same patch.
+        # Note whether the problem's samples differ. For an episode, compare the replies: many give the same patch.
         written = sample.text if sample.episode is None else _replies(sample.episode)
         text_hash = hash(written) if written else None
         if self._text_hashes.setdefault(problem.id, text_hash) != text_hash:
@@ -129,6 +129,7 @@ class Symptoms:
                 self.other_models[sample.model].add(sample)
 
     def _cause(self, problem: Problem, sample: Sample, verdict: Verdict) -> Affected | None:
+        """The counter of the first cause that explains a failure; ``None`` if there is no such cause."""
         if sample.finish_reason is FinishReason.CONTEXT:
             return self.prompt_too_long
         if sample.finish_reason is FinishReason.FILTERED:
@@ -136,16 +137,17 @@ class Symptoms:
         if sample.episode is None and verdict.outcome is Outcome.NO_CODE and is_only_reasoning(sample.text):
             return self.only_reasoning
         # In the `long-context` benchmark, importing the requested value is the model's mistake, not a missing package.
-        may_import = verdict.outcome is Outcome.RUNTIME_ERROR and problem.prompt_tokens is None
-        if may_import and (match := _MISSING_MODULE.search(verdict.detail)):
+        is_long_context = problem.prompt_tokens is not None
+        may_lack_package = verdict.outcome is Outcome.RUNTIME_ERROR and not is_long_context
+        if may_lack_package and (match := _MISSING_MODULE.search(verdict.detail)):
             return self.missing_modules[match[1] or match[2]]
         if (language := _other_language(problem, sample, verdict)) is not None:
             return self.other_languages[problem.language, language]
         if Anomaly.CONTEXT_FULL in (sample.anomalies or ()):
             return None  # a higher token limit would not help
         if sample.finish_reason is FinishReason.LENGTH:
-            is_whole = sample.form is SampleForm.COMPLETION and has_ended(problem, sample.text)
-            return None if is_whole else self.cut_off
+            was_cut_after_code = sample.form is SampleForm.COMPLETION and has_ended(problem, sample.text)
+            return None if was_cut_after_code else self.cut_off
         is_program = problem.test_style in _WHOLE_PROGRAM_STYLES
         lacks_main = verdict.outcome is Outcome.COMPILE_ERROR and _NO_MAIN.search(verdict.detail)
         return self.no_main if is_program and lacks_main else None
@@ -153,7 +155,7 @@ class Symptoms:
 
 def _other_language(problem: Problem, sample: Sample, verdict: Verdict) -> Language | None:
     """The language of an answer that failed because it is in the wrong language; otherwise ``None``."""
-    if problem.any_language or sample.form is not SampleForm.SOLUTION or verdict.outcome not in _OF_ANOTHER_LANGUAGE:
+    if problem.any_language or sample.form is not SampleForm.SOLUTION or verdict.outcome not in _LANGUAGE_FAILURES:
         return None
     language = labelled_language(sample.text, problem.language)
     return None if language in (problem.language, problem.language.info.close_to) else language

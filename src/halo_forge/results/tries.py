@@ -41,7 +41,7 @@ def counts_after(problems: Mapping[str, ProblemCount], tries: int) -> dict[str, 
             basis = own_count if own_count.n else pooled
             if basis.n:
                 failing[name] *= Fraction(basis.n - basis.c, basis.n)
-            elif failing[name]:
+            elif failing[name]:  # some samples need this try, but no problem has a verdict for it
                 return None
     passing = {name: (count.n - failing[name]).limit_denominator(_MAX_DENOMINATOR) for name, count in problems.items()}
     return {name: (problems[name].n * c.denominator, c.numerator) for name, c in passing.items()}
@@ -57,11 +57,7 @@ class AfterTries(Result):
 
     @classmethod
     def of(cls, result: Result, tries: int) -> AfterTries:
-        """The view of `result` after the given number of tries.
-
-        Raises:
-            ResultFileError: the result has fewer tries, or one of the tries has no verdict at all.
-        """
+        """The view of `result` after this many tries. Raises `ResultFileError` if a try is missing or all unjudged."""
         path = quote_path(result.path)
         if result.max_tries < tries or result.problems is None:
             try_count = pluralise(result.max_tries, "try", "tries")
@@ -69,8 +65,7 @@ class AfterTries(Result):
         if (counts := counts_after(result.problems, tries)) is None:
             raise ResultFileError(f"{path} has a later try without any verdict; run its command again")
         included_tries = [try_ for number, try_ in result.all_tries.items() if number <= tries]
-        solved, cost = sum(c > 0 for _, c in counts.values()), result.cost
-        if cost is not None:
+        if (cost := result.cost) is not None:  # it covers only the first try
             cost = cost.model_copy(update={"total": total([cost.total, *(try_.cost for try_ in included_tries[1:])])})
         overrides = {
             "problems": {
@@ -78,7 +73,7 @@ class AfterTries(Result):
                 for name, (n, c) in counts.items()
             },
             "passed": None,
-            "solved": solved,
+            "solved": sum(c > 0 for _, c in counts.values()),
             "tokens": TokenCount(
                 prompt=total(try_.prompt_tokens for try_ in included_tries),
                 completion=total(try_.completion_tokens for try_ in included_tries),
@@ -120,7 +115,7 @@ class _TryTally:
 
     def add(self, judged: JudgedSample) -> None:
         self.totals.add(judged)
-        self.judged[judged.sample.problem_id] += judged.verdict.score is not None
+        self.judged[judged.sample.problem_id] += judged.verdict.outcome is not Outcome.JUDGE_ERROR
         self.passed[judged.sample.problem_id] += judged.verdict.passed
 
     def summary(self, expected: int, prices: Prices | None) -> LaterTry:
@@ -148,18 +143,22 @@ def with_tries(
         if number > 1:
             tallies[number].add(retry)
             symptoms.add(by_id[retry.sample.problem_id], retry.sample, retry.verdict)
-    later_tries, failed = {}, result.samples.total - result.samples.passed
+    later_tries = {}
+    failed = result.samples.total - result.samples.passed  # in the previous try, so they should all get the next one
     for number in range(2, result.max_tries + 1):
         later_tries[number] = tallies[number].summary(failed, prices)
         failed = later_tries[number].samples - later_tries[number].passed
     counts = {}
     for name, count in (result.problems or {}).items():
-        tries = {n: TryCount(n=row.judged[name], c=row.passed[name]) for n, row in tallies.items() if row.judged[name]}
+        judged_tries = ((number, tally) for number, tally in tallies.items() if tally.judged[name])
+        tries = {number: TryCount(n=tally.judged[name], c=tally.passed[name]) for number, tally in judged_tries}
         counts[name] = count.model_copy(update={"tries": tries})
-    after = {n: counts_after(counts, n) or {} for n in (1, *later_tries)}
-    rates = {n: mean_pass_at_k(list(pairs.values()), 1, result.groups_of(pairs)) for n, pairs in after.items()}
+    rates = {}
+    for number in (1, *later_tries):
+        counts_so_far = counts_after(counts, number) or {}
+        rates[number] = mean_pass_at_k(list(counts_so_far.values()), 1, result.groups_of(counts_so_far))
     bounds = {number: rate.bounds for number, rate in rates.items()}
-    revisions = set(result.judge_revisions).union(*(row.totals.judge_revisions for row in tallies.values()))
+    revisions = set(result.judge_revisions).union(*(tally.totals.judge_revisions for tally in tallies.values()))
     result = result.model_copy(
         update={
             "pass_after_tries": {number: rate.value for number, rate in rates.items()},

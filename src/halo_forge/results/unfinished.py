@@ -108,7 +108,7 @@ class RunWatch:
         """Yield each sample that was judged since the last call. `store.judged` has its offset."""
         with self._reading():
             self.state = state_of(self.files)
-            is_new_session = self._session_stamp() not in (None, self._stamp)
+            is_new_session = self._session_stamp() not in (None, self._stamp)  # None: the run has no such file
             if is_new_session or self.store.is_outdated():
                 self._start()
                 yield Restart()
@@ -135,7 +135,7 @@ class RunWatch:
         metrics = [Metric.parse(name) for name in pending.metrics]
         result = self._summary.result(pending.ks, pending.run, requested, metrics=metrics, prices=pending.prices)
         if result.max_tries > 1 and self.files.tries.exists():
-            problems = ProblemSet("", "", tuple(self._problems.values()))
+            problems = ProblemSet(name="", source="", problems=tuple(self._problems.values()))
             with self._reading():
                 result = with_tries(result, problems, tries_of(result, self.files), pending.prices)
         path = self.files.result
@@ -173,7 +173,7 @@ def _from_identity(identity: JSONObject, files: RunFiles) -> PendingResult:
     }
     facts = tuple(ProblemFacts(name, digest) for name, digest in hashes.items())
     wanted = samples_file.get("samples")
-    return PendingResult(run, facts, wanted if type(wanted) is int else None)
+    return PendingResult(run, facts, wanted=wanted if type(wanted) is int else None)
 
 
 def _dict_or_empty(value: object) -> JSONObject:

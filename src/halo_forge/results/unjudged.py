@@ -40,7 +40,7 @@ def read_unjudged(
     else:
         sample = _sample_so_far(store, key)
         stage = Stage.RUNNING if state is RunState.RUNNING else Stage.INTERRUPTED
-    if sample is None or (outline := outline_of(sample, None, problem)) is None:
+    if sample is None or (outline := outline_of(sample, verdict=None, problem=problem)) is None:
         return None
     return UnjudgedEpisode(sample, outline, stage)
 
@@ -49,12 +49,12 @@ def _sample_so_far(store: StoreFollower, key: SampleKey) -> Sample | None:
     if not (steps := store.steps(key)):
         return None
     has_tool_calls = any(call.id for step in steps for call in step.calls)
-    counted = [step for step in steps if not step.is_withheld]
+    counted = [step for step in steps if not step.is_withheld]  # a withheld reply has no token counts
     return Sample(
         *key,
         text="",
         form=SampleForm.PATCH,
         n_tokens=total(step.n_tokens for step in counted),
         prompt_tokens=total(step.prompt_tokens for step in counted),
-        episode=Episode(AgentFormat.TOOLS if has_tool_calls else AgentFormat.TEXT, "", "", steps),
+        episode=Episode(AgentFormat.TOOLS if has_tool_calls else AgentFormat.TEXT, system="", task="", steps=steps),
     )

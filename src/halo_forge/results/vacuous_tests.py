@@ -31,7 +31,7 @@ def _statements(node: ast.AST) -> list[ast.AST]:
 
 
 def _is_vacuous(node: ast.AST) -> bool:
-    match node:
+    match node:  # "assert (a, b)", or the bare statement "f(1) == 2"
         case ast.Assert(test=ast.Tuple(elts=[_, *_])) | ast.Expr(value=ast.Compare(left=ast.Call())):
             return True
     return False

@@ -42,7 +42,7 @@ def counted_devices(session: Session, kind: DeviceKind) -> list[int]:
 
 def energy_source(log: DeviceLog) -> EnergySource | None:
     """The source of a device's energy value: its counter if that ever advanced, otherwise its power readings."""
-    return log.info.counter if log.counted else log.info.power
+    return log.info.counter if log.counted else log.info.power  # here `counted` means that the counter advanced
 
 
 def energy_sources(sessions: Sequence[Session], kind: DeviceKind) -> str | None:
@@ -113,10 +113,10 @@ def _notes(session: Session) -> Iterator[str]:
         elif log.strangers:
             yield f"{log.info.name} was used by processes that cannot be told from this run's here (a container?)"
     for log in session.devices:
-        if "read" in log.faults:
+        if "read" in log.faults:  # a whole reading failed
             yield f"{log.info.name} could not be read all the time: {log.faults['read']}"
     yield from session.faults
-    asleep_s = sum(period.end - period.start - period.seconds for period in session.slices)
+    asleep_s = sum(period.end - period.start - period.seconds for period in session.slices)  # wall minus monotonic time
     if asleep_s > max(2.0, 0.01 * sum(period.seconds for period in session.slices)):
         yield f"the machine slept, or its clock was set on, for {asleep_s:.0f} s; these are in no figure"
 
@@ -128,16 +128,16 @@ def coverage_gap(sessions: Sequence[Session], spans: PhaseSpans) -> str | None:
         if not measured_sessions:
             return f"session {number} of this run was not measured"
         work_spans = [span for phase in (spans.generation, spans.judging) if (span := phase.get(number)) is not None]
-        first, last = min(start for start, _ in work_spans), max(end for _, end in work_spans)
-        missing_s = last - first
+        work_start, work_end = min(start for start, _ in work_spans), max(end for _, end in work_spans)
+        missing_s = work_s = work_end - work_start
         if slices := [period for session in measured_sessions for period in session.slices]:
             start, end = min(period.start for period in slices), max(period.end for period in slices)
-            missing_s = max(0.0, start - first) + max(0.0, last - end)
-        if missing_s > (1 - MIN_COVERAGE) * (last - first):
+            missing_s = max(0.0, start - work_start) + max(0.0, work_end - end)  # before and after the measurements
+        if missing_s > (1 - MIN_COVERAGE) * work_s:
             why = "the run was killed, or measuring failed"
             if all(session.complete for session in measured_sessions):
                 why = "a driver took long to answer, or the clock was set"
-            return f"{missing_s:.1f} of {last - first:.1f} s of session {number} were not measured; {why}"
+            return f"{missing_s:.1f} of {work_s:.1f} s of session {number} were not measured; {why}"
     return None
 
 

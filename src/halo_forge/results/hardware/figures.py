@@ -132,8 +132,11 @@ def _gpu_busy_pct(parts: Sequence[SessionSpan]) -> float | str:
 def _why_unknown(session: Session, devices: Sequence[int], name: str) -> str:
     if not devices:
         return session.missing.get(DeviceKind.GPU, "no GPU that can be measured")
-    faults = (session.devices[index].faults for index in devices)
-    return next((fault for by_name in faults if (fault := by_name.get(name, by_name.get("read")))), _TOO_SHORT)
+    for index in devices:
+        faults = session.devices[index].faults
+        if fault := faults.get(name, faults.get("read")):  # "read" says why a whole reading failed
+            return fault
+    return _TOO_SHORT
 
 
 def _cpu_busy_pct(parts: Sequence[SessionSpan]) -> float | str:
@@ -234,7 +237,7 @@ def _all_energy_wh(sessions: Sequence[Session], total: HardwareFigures, reasons:
     has_gpu = any(counted_devices(session, DeviceKind.GPU) for session in sessions)
     if total.gpu_energy_wh is None and has_gpu:
         return reasons["gpu_energy_wh"]
-    if total.cpu_energy_wh is not None:
+    if total.cpu_energy_wh is not None:  # it already includes an integrated GPU
         return total.cpu_energy_wh + (discrete_gpu_wh(sessions) if has_gpu else 0.0)
     if total.gpu_energy_wh is not None:
         return total.gpu_energy_wh

@@ -101,11 +101,11 @@ def _amd_gpu(device: Path, sys: Path, smi_of: Callable[[str], Smi | None]) -> De
     power = _first_match(device, "hwmon/hwmon*/power1_average", "hwmon/hwmon*/power1_input")
     name = _read_text_or(device / "product_name", f"AMD GPU {address}")
     info = DeviceInfo(
-        DeviceKind.GPU,
-        f"amd-{address}",
-        name,
-        EnergySource.AMDSMI_COUNTER,
-        EnergySource.AMD_POWER,
+        kind=DeviceKind.GPU,
+        id=f"amd-{address}",
+        name=name,
+        counter=EnergySource.AMDSMI_COUNTER,
+        power=EnergySource.AMD_POWER,
         in_package=_is_in_package(device),
     )
     temperature = _first_match(device, "hwmon/hwmon*/temp1_input")
@@ -133,18 +133,18 @@ class AmdGpu:
     def read(self) -> Reading:
         if not self.device.is_dir():
             raise FileNotFoundError(f"{self.device} is gone")
-        attempt = ValueReader()
-        power_w = attempt("power_w", lambda: _number(self.power, "no power in hwmon") * _MICRO)
-        temperature_c = attempt("temperature_c", lambda: _number(self.temperature, "no temperature in hwmon") * _MILLI)
+        try_read = ValueReader()
+        power_w = try_read("power_w", lambda: _number(self.power, "no power in hwmon") * _MICRO)
+        temperature_c = try_read("temperature_c", lambda: _number(self.temperature, "no temperature in hwmon") * _MILLI)
         memory_files = [self.device / f"mem_info_{kind}_used" for kind in ("vram", "gtt")]
-        memory_bytes = attempt("memory_bytes", lambda: sum(map(_number, memory_files)))
-        busy_pct = attempt("busy_pct", lambda: float(_number(self.device / "gpu_busy_percent")))
+        memory_bytes = try_read("memory_bytes", lambda: sum(map(_number, memory_files)))
+        busy_pct = try_read("busy_pct", lambda: float(_number(self.device / "gpu_busy_percent")))
         energy_j = None
         if self.smi is None:
-            attempt.faults["energy_j"] = "amdgpu has no energy counter in sysfs, and amdsmi is not there"
+            try_read.faults["energy_j"] = "amdgpu has no energy counter in sysfs, and amdsmi is not there"
         else:
-            power_w = attempt("power_w", self.smi.power_w) if power_w is None else power_w
-            energy_j = attempt("energy_j", self.smi.energy_j)
+            power_w = try_read("power_w", self.smi.power_w) if power_w is None else power_w
+            energy_j = try_read("energy_j", self.smi.energy_j)
         return Reading(
             energy_j=energy_j,
             power_w=power_w,
@@ -152,7 +152,7 @@ class AmdGpu:
             busy_pct=busy_pct,
             temperature_c=temperature_c,
             pids=self._pids(),
-            faults=attempt.faults,
+            faults=try_read.faults,
         )
 
     def _pids(self) -> frozenset[int]:
@@ -179,6 +179,7 @@ def _is_in_package(device: Path) -> bool:
 
 
 def _kfd_id(device: Path, sys: Path) -> str | None:
+    """The GPU's id in kfd. Its node there has the number of its render device: 128 for ``renderD128``."""
     for render in _glob(device / "drm", "renderD*"):
         line = f"drm_render_minor {render.name.removeprefix('renderD')}"
         for node in _glob(sys / "class/kfd/kfd/topology/nodes", "*"):
@@ -236,9 +237,9 @@ def _nvidia_gpu(nvml: Any, index: int) -> Device:
         handle = nvml.nvmlDeviceGetHandleByIndex(index)
     except Exception as error:  # the GPU exists but is broken, which every reading will report
         return _BrokenGpu(info, describe_error(error))
-    attempt = ValueReader()  # under WSL, some drivers return a non-UTF-8 name but otherwise work
-    name = attempt("name", lambda: str(nvml.nvmlDeviceGetName(handle)))
-    uuid = attempt("id", lambda: str(nvml.nvmlDeviceGetUUID(handle)))
+    try_read = ValueReader()  # under WSL, some drivers return a non-UTF-8 name but otherwise work
+    name = try_read("name", lambda: str(nvml.nvmlDeviceGetName(handle)))
+    uuid = try_read("id", lambda: str(nvml.nvmlDeviceGetUUID(handle)))
     return NvidiaGpu(nvml, handle, replace(info, id=uuid or info.id, name=name or info.name))
 
 
@@ -251,16 +252,16 @@ class NvidiaGpu:
     info: DeviceInfo
 
     def read(self) -> Reading:
-        nvml, handle, attempt = self.nvml, self.handle, ValueReader()
+        nvml, handle, try_read = self.nvml, self.handle, ValueReader()
         return Reading(
-            energy_j=attempt("energy_j", lambda: float(nvml.nvmlDeviceGetTotalEnergyConsumption(handle)) * _MILLI),
-            power_w=attempt("power_w", lambda: float(nvml.nvmlDeviceGetPowerUsage(handle)) * _MILLI),
-            memory_bytes=attempt("memory_bytes", self._used_bytes),
-            busy_pct=attempt("busy_pct", lambda: float(nvml.nvmlDeviceGetUtilizationRates(handle).gpu)),
-            temperature_c=attempt("temperature_c", self._temperature_c),
-            pids=_pids(attempt, handle, nvml.nvmlDeviceGetComputeRunningProcesses),
-            drawing=_pids(attempt, handle, nvml.nvmlDeviceGetGraphicsRunningProcesses),
-            faults=attempt.faults,
+            energy_j=try_read("energy_j", lambda: float(nvml.nvmlDeviceGetTotalEnergyConsumption(handle)) * _MILLI),
+            power_w=try_read("power_w", lambda: float(nvml.nvmlDeviceGetPowerUsage(handle)) * _MILLI),
+            memory_bytes=try_read("memory_bytes", self._used_bytes),
+            busy_pct=try_read("busy_pct", lambda: float(nvml.nvmlDeviceGetUtilizationRates(handle).gpu)),
+            temperature_c=try_read("temperature_c", self._temperature_c),
+            pids=_pids(try_read, handle, nvml.nvmlDeviceGetComputeRunningProcesses),
+            drawing=_pids(try_read, handle, nvml.nvmlDeviceGetGraphicsRunningProcesses),
+            faults=try_read.faults,
         )
 
     def _used_bytes(self) -> int:
@@ -277,8 +278,8 @@ class NvidiaGpu:
             return float(self.nvml.nvmlDeviceGetTemperatureV(self.handle, sensor))
 
 
-def _pids(attempt: ValueReader, handle: Any, processes: Callable[[Any], Sequence[Any]]) -> frozenset[int]:
-    return attempt("pids", lambda: frozenset(int(process.pid) for process in processes(handle))) or frozenset()
+def _pids(try_read: ValueReader, handle: Any, processes: Callable[[Any], Sequence[Any]]) -> frozenset[int]:
+    return try_read("pids", lambda: frozenset(int(process.pid) for process in processes(handle))) or frozenset()
 
 
 @dataclass(frozen=True, slots=True)
@@ -322,5 +323,4 @@ class CpuPackage:
     zone: Path
 
     def read(self) -> Reading:
-        """Read the package's energy counter."""
         return Reading(energy_j=int((self.zone / "energy_uj").read_text()) * _MICRO)

@@ -129,7 +129,8 @@ class _Sampler:
             while not self.stop.wait(self.interval_s):
                 cpu_before = time.thread_time()
                 collector.collect(time.time(), time.monotonic())
-                self.interval_s = min(_MAX_INTERVAL_S, max(_INTERVAL_S, (time.thread_time() - cpu_before) / _MAX_LOAD))
+                interval_at_max_load_s = (time.thread_time() - cpu_before) / _MAX_LOAD
+                self.interval_s = min(_MAX_INTERVAL_S, max(_INTERVAL_S, interval_at_max_load_s))
                 if time.monotonic() >= self.store_at:
                     self._store(collector, started, complete=False)
             collector.collect(time.time(), time.monotonic())
@@ -154,21 +155,16 @@ class _Sampler:
 
 
 def energy_between(before: Reading, after: Reading, seconds: float, wraps_at_j: float | None) -> float | None:
-    """Joules between two readings.
+    """Joules between two readings; ``None`` if unknown.
 
     The energy counter is preferred. If there is none, it stands still, or it was reset (for example because the driver
-    was reloaded), the power is interpolated linearly between the readings.
-
-    Args:
-        seconds: time between them, on a clock that stops while the machine sleeps.
-
-    Returns:
-        ``None`` if the energy is unknown.
+    was reloaded), the power is interpolated linearly between the readings. `seconds` is the time between them, on a
+    clock that stops while the machine sleeps.
     """
     counter_j = None
     if before.energy_j is not None and after.energy_j is not None:
         counter_j = _counter_increase(before.energy_j, after.energy_j, seconds, wraps_at_j)
-        if counter_j:
+        if counter_j:  # neither reset (None) nor standing still (0)
             return counter_j
     powers = [reading.power_w for reading in (before, after) if reading.power_w is not None]
     if len(powers) == 2 and seconds <= _MAX_GAP_S and all(0 <= power_w <= MAX_W for power_w in powers):
@@ -240,20 +236,15 @@ class Collector:
     _logs: list[DeviceLog] = field(default_factory=list)
     _slices: list[Slice] = field(default_factory=list)
     _last: _Snapshot | None = None
-    _readings_per_slice: int = 1
-    _snapshots: int = 0
+    _periods_per_slice: int = 1
+    _periods: int = 0
     _faults: list[str] = field(default_factory=list)
 
     def __post_init__(self) -> None:
         self._logs = [DeviceLog(device.info) for device in self.devices]
 
     def collect(self, at: float, clock_s: float) -> None:
-        """Read all devices.
-
-        Args:
-            at: Unix time in seconds.
-            clock_s: a monotonic clock that stops while the machine sleeps.
-        """
+        """Read all devices. `at` is Unix time, and `clock_s` a monotonic clock that stops while the machine sleeps."""
         host = None
         try:
             host = self.host()
@@ -266,17 +257,20 @@ class Collector:
         now = _Snapshot(at, clock_s, readings, host)
         before, self._last = self._last, now
         if before is not None and clock_s > before.clock_s:
-            # Merge into the last slice until it covers as many readings as the others, then start a new one.
             self._record_counter_state(before, now)
-            period = self._slice_between(before, now)
-            if self._snapshots % self._readings_per_slice and self._slices:
-                self._slices[-1] = merge_slices(self._slices[-1], period)
-            else:
-                self._slices.append(period)
-            self._snapshots += 1
-            if len(self._slices) == MAX_SLICES and self._snapshots % self._readings_per_slice == 0:
-                self._slices = merge_pairs(self._slices)
-                self._readings_per_slice *= 2
+            self._add_period(self._slice_between(before, now))
+
+    def _add_period(self, period: Slice) -> None:
+        """Add the period between two readings to the last slice, or start a new slice if that one is full."""
+        if self._periods % self._periods_per_slice == 0:
+            self._slices.append(period)
+        else:
+            self._slices[-1] = merge_slices(self._slices[-1], period)
+        self._periods += 1
+        is_last_slice_full = self._periods % self._periods_per_slice == 0
+        if is_last_slice_full and len(self._slices) == MAX_SLICES:
+            self._slices = merge_pairs(self._slices)
+            self._periods_per_slice *= 2
 
     def session(self, number: int, *, complete: bool) -> Session:
         """The measurements so far."""

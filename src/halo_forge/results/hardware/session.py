@@ -185,8 +185,8 @@ def _row(one: Slice) -> list[Any]:
 
 def _slice(row: Sequence[Any], device_count: int) -> Slice:
     start, end, seconds, usages, *rest = row
-    length_differences = {len(row) - len(fields(Slice)), *(len(usage) - len(fields(DeviceUsage)) for usage in usages)}
-    if len(usages) != device_count or length_differences != {0}:
+    usage_lengths = [len(usage) for usage in usages]
+    if len(row) != len(fields(Slice)) or usage_lengths != [len(fields(DeviceUsage))] * device_count:
         raise ValueError("not a measured session: a slice is too long or too short")
     numbers = [start, end, seconds, *rest, *(value for usage in usages for value in usage)]
     if not all(value is None or (type(value) in (int, float) and math.isfinite(value)) for value in numbers):
