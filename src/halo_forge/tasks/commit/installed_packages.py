@@ -30,7 +30,7 @@ from halo_forge.verifiers.base import JudgeContext
 from halo_forge.verifiers.python.interpreter import Interpreter, find_interpreter
 from halo_forge.verifiers.registry import all_tools
 
-_UNKNOWN_ORIGIN = CommitOrigin(None, [], {}, {}, "", {})
+_UNKNOWN_ORIGIN = CommitOrigin(python=None, folders=[], installed={}, own_names={}, setup="", setup_files={})
 _MAY_BE_COMPILED = re.compile(r"\.(?:[ch](?:c|h|pp|xx)?|pyx|px[di]|rs|f|f90|cu)$")  # C, Cython, Rust, Fortran, CUDA
 
 
@@ -58,7 +58,7 @@ class CommitEnvironments:
         """The environment in which an agent can run the tests of its tree at `path`."""
         environment = self.of(project, dependencies)
         env = {**environment.env, "REPORT": f"{WORKDIR}/report"}
-        if roots := commit_of(project).roots:
+        if roots := commit_of(project).roots:  # the import directories of a Python project
             env["PYTHONPATH"] = ":".join(str(Path(path, root)) for root in roots)
             # Otherwise `uv run` and `poetry run` would make an empty environment, and fail to fill it.
             prefix = str(Path(env["PYTHON"]).parents[1])
@@ -87,11 +87,10 @@ class CommitEnvironments:
         mounted_directories += [directory for ecosystem in packages for directory in ecosystem.read_only]
         to_hide = without_older_releases((path for ecosystem in packages for path in ecosystem.secret), project)
         if origin.folders:
+            repository = Path(origin.folders[0])
             # Hide compiled extensions only if they may contain the change. Otherwise the tests still need them.
             hide_compiled = project.build is not None or any(map(_MAY_BE_COMPILED.search, project.reference))
-            to_hide += installed_files(
-                python.directories, Path(origin.folders[0]), project.tree, compiled=hide_compiled
-            )
+            to_hide += installed_files(python.directories, repository, project.tree, compiled=hide_compiled)
         project_copies = ProjectCopies(python, project.tree, commit.roots, map(Path, origin.folders))
         changed_modules = [path for path in project.reference if path.endswith(".py") and path in project.tree.files]
         mounts = project_copies.mounts(changed_modules, shown=mounted_directories, secret=to_hide)

@@ -65,8 +65,9 @@ class CommitVerifier(ProjectVerifier):
         return TestRun.of(self.environments.run_tests(project_of(problem), self.dependencies(problem), command))
 
     def _command(self, problem: Problem, changed: Mapping[str, str], patched: Patched | None) -> Command:
-        original, dependencies = project_of(problem), self.dependencies(problem)
-        project, rust_files = original, inline_tests.with_reference_tests(original, changed)
+        original = project = project_of(problem)
+        dependencies = self.dependencies(problem)
+        rust_files = inline_tests.with_reference_tests(original, changed)
         if patched is not None:
             project, changed = patched.apply_to(original, changed)
             rust_files = {path: text for path, text in rust_files.items() if path not in patched.deleted}
@@ -98,7 +99,7 @@ class CommitVerifier(ProjectVerifier):
 
 def _count_regressions(project: Project, run: TestRun) -> int:
     """How many tests that passed before the commit fail now; 0 unless all tests that the commit fixes pass."""
-    n_fixed = commit_of(project).tests_to_fix
+    n_fixed = commit_of(project).tests_to_fix  # these come first in `expected_tests`
     if n_fixed is None or run.execution.killed_by is not None or _count_failing(project.expected_tests[:n_fixed], run):
         return 0
     return _count_failing(project.expected_tests, run)

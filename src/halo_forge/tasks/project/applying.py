@@ -61,20 +61,20 @@ def files_of(project: Project, paths: Iterable[str]) -> Tree:
 
 
 def apply_patch(context: JudgeContext, project: Project, patch: str) -> Patched | Refusal:
-    """The changes that a patch makes to the editable files of a project.
-
-    Raises:
-        JudgeError: git could not be started.
-    """
+    """The changes that a patch makes to a project's editable files. Raises `JudgeError` if git can't be started."""
     if not patch.strip():
         return Refusal(Outcome.NO_CODE, NO_CHANGE)
+
+    def may_be_in_patch(path: str) -> bool:
+        return path in patch or not _UNQUOTED_PATH.fullmatch(path)
+
     # Only the files that the patch may name go into the sandbox, because a project may be large.
-    mentioned_paths = [path for path in project.paths() if path in patch or not _UNQUOTED_PATH.fullmatch(path)]
+    mentioned_paths = list(filter(may_be_in_patch, project.paths()))
     old_tree = files_of(project, filter(project.is_visible, mentioned_paths))
     hidden_paths = [path for path in mentioned_paths if path not in old_tree.files]
     # The agent's workspace may have had a test file that the hidden tests remove. Skip changes to it too.
     removed_tests = set(project.hidden or ()).difference(project.paths())
-    hidden_paths += [path for path in sorted(removed_tests) if path in patch or not _UNQUOTED_PATH.fullmatch(path)]
+    hidden_paths += filter(may_be_in_patch, sorted(removed_tests))
     execution = _run_git(context, old_tree, patch, hidden_paths)
     if not execution.stdout.startswith(_STARTED):
         raise JudgeError(f"git is needed to apply a patch, and did not start: {last_line(execution.stderr)}")
@@ -99,7 +99,7 @@ def _run_git(context: JudgeContext, old_tree: Tree, patch: str, skipped: Iterabl
 
 def _changes(project: Project, old_tree: Tree, result: bytes) -> Patched | Refusal:
     """Compare the editable files in the tar file `result` with those of `old_tree`."""
-    deleted = set(filter(project.is_editable, old_tree.files))
+    deleted = set(filter(project.is_editable, old_tree.files))  # until they turn up in the tar file
     files: dict[str, str] = {}
     executable: set[str] = set()
     with tarfile.open(fileobj=io.BytesIO(result), mode="r:") as tar:

@@ -54,11 +54,7 @@ class TestRun:
 
     @classmethod
     def of(cls, execution: Execution) -> TestRun:
-        """Read the execution of a `project_command`.
-
-        Raises:
-            JudgeError: the project's commands were never started.
-        """
+        """Read the execution of a `project_command`. Raises `JudgeError` if the project's commands never started."""
         # The result is the project's directory, a line if the build succeeded, and then each report after a NUL.
         header, *reports = execution.result.decode(errors="replace").split("\0")
         if not header:
@@ -97,8 +93,8 @@ def archive(project: Project, changed: Mapping[str, str]) -> bytes:
     parts = []
     for path, content in {**project.tree.files, **texts}.items():
         header = _header(path, len(content), path in project.tree.executable, path in texts)
-        parts += [header, content, bytes(-len(content) % tarfile.BLOCKSIZE)]
-    return b"".join([*parts, bytes(2 * tarfile.BLOCKSIZE)])
+        parts += [header, content, bytes(-len(content) % tarfile.BLOCKSIZE)]  # zeros fill the last block
+    return b"".join([*parts, bytes(2 * tarfile.BLOCKSIZE)])  # two empty blocks end a tar file
 
 
 def tree_archive(tree: Tree) -> bytes:

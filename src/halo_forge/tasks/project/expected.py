@@ -48,8 +48,9 @@ def expected_from(names: Sequence[str], reported: Sequence[TestResult]) -> list[
 def results_of(expected: Sequence[ExpectedTest], reported: Sequence[TestResult]) -> list[TestResult]:
     """The result of each expected test. A test with ``passes == 0`` is left out unless it failed."""
     index, expected_names = _TestsByName(reported), {test.name for test in expected}
+    # If the expected "test_at_0x7f10" is missing, the reported "test_at_0x7f28" stands in for it, once.
     unexpected_names = defaultdict[str, list[str]](list)
-    for name in reversed(index.exact):
+    for name in reversed(index.exact):  # so that `pop` takes them in the report's order
         if name not in expected_names:
             unexpected_names[_stable_part(name)].append(name)
     results = []
@@ -72,7 +73,8 @@ def with_current_names(names: Sequence[str], reported: Sequence[TestResult]) -> 
             unexpected_names[without_dates(name)].append(name)
     expected = []
     for name in names:
-        if not (matches := index.matching(name)) and (candidates := unexpected_names.get(without_dates(name))):
+        matches = index.matching(name)
+        if not matches and (candidates := unexpected_names.get(without_dates(name))):
             current = candidates.pop()
             expected.append(ExpectedTest(current, _count_not_skipped(index.exact[current]), is_exact=True))
         else:
@@ -88,8 +90,12 @@ def without_dates(name: str) -> str:
 def has_variants(expected: Sequence[ExpectedTest], reported: Sequence[TestResult]) -> bool:
     """Whether an expected name matches several tests or a parametrised one, so the number of tests is unknown."""
     index = _TestsByName(reported)
-    groups = ((test.name, index.matching(test.name)) for test in expected)
-    return any(len(matches) > 1 or (matches and "[" in matches[0].name and "[" not in name) for name, matches in groups)
+    for test in expected:
+        matches = index.matching(test.name)
+        omits_parameters = matches and "[" in matches[0].name and "[" not in test.name  # test_a for test_a[1]
+        if len(matches) > 1 or omits_parameters:
+            return True
+    return False
 
 
 def _count_not_skipped(tests: Iterable[TestResult]) -> int:
@@ -115,7 +121,8 @@ class _TestsByName:
             name = _dotted(test.name)
             self.exact[test.name].append(test)
             self._by_name[name].append(test)
-            stem = _without_parameters(name)
+            # "a.B.test_c[1]" is also found as "B.test_c[1]" and "test_c[1]", and as all three without "[1]".
+            stem = _SIGNATURE.sub("", name.partition("[")[0][:_LONGEST_NAME])
             starts = [0, *(dot.end() for dot in re.finditer(r"\.", stem[:_LONGEST_NAME]))]
             for short in {form[start:] for form in (name, name.partition("[")[0], stem) for start in starts}:
                 self._by_suffix[short].append(test)
@@ -130,12 +137,9 @@ class _TestsByName:
 
 
 def _dotted(name: str) -> str:
+    """``tests/a.py::test_b[1]`` becomes ``tests.a.test_b[1]``."""
     path, bracket, parameters = name.partition("[")
     return re.sub(r"(?:\.py)?::|/", ".", path).removesuffix("()") + bracket + parameters
-
-
-def _without_parameters(name: str) -> str:
-    return _SIGNATURE.sub("", name.partition("[")[0][:_LONGEST_NAME])
 
 
 def _stable_part(name: str) -> str:

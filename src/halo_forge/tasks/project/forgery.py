@@ -67,6 +67,7 @@ def describe_forgery(
     A pattern that also occurs in the prompt, the given files or the reference is part of the task, and is allowed.
     """
     # A runner only imports a module, so what the module does as a main program has no effect.
+    # The exception is a file that the test command itself names.
     answer = "\n".join(text if path in project.test else _MAIN_PROGRAM.sub("", text) for path, text in files.items())
     task_source = "\n".join([prompt, *project.reference.values(), *(project.text(path) or "" for path in files)])
 

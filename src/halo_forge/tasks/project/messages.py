@@ -33,6 +33,7 @@ _UNDEFINED = re.compile(  # errors that an answer could fix by defining somethin
 )
 # The path in `src/a.c:12`, `File "a.py", line 12` or `a.js: Unexpected token (12:3)`
 _FILE_LOCATION = re.compile(r"(?:^|(?<=[\s(\"]))(?:\./)?([\w./+-]++)(?::\d|\", line \d|: .* \(\d+:\d+\))")
+# "error[E0425]: …", `  File "a.py"`, "SyntaxError: a.js: …" or "a.c:12: …"
 _STARTS_MESSAGE = re.compile(r"(?:error|warning|note|help)\b|(?:E? +File \"| *SyntaxError: \S+: )|[\w./+-]+:(?:\d|\()")
 _ENDS_MESSAGE = re.compile(r"E +(?:Syntax|Indentation|Tab)Error: ")  # pytest continues without a blank line
 _ERROR_LINE = re.compile(  # the line of a message that names the error, such as "a.c:3:1: error: …"
@@ -99,15 +100,15 @@ def _messages(output: str) -> Iterator[list[str]]:
     yield lines
 
 
-def failed_tests(failed: Sequence[TestResult], total: int, known: str) -> str:
+def failed_tests(failed: Sequence[TestResult], total: int, seen_by_model: str) -> str:
     """The names of tests that did not pass, without their parameters, which are inputs and expected values.
 
-    Args:
-        known: the text that the model has seen. `safe_exception_text` reveals nothing beyond it.
+    `seen_by_model` is the text that the model has seen. `safe_exception_text` reveals nothing beyond it.
     """
 
     def why(test: TestResult) -> str:
-        return (safe_exception_text(test.message, known) if crash_exception(test) else "") or test.status
+        exception_text = safe_exception_text(test.message, seen_by_model) if crash_exception(test) else ""
+        return exception_text or test.status
 
     lines = dict.fromkeys(f"{test.name.partition('[')[0]}: {why(test)}" for test in failed)
     more = ["…"] if len(lines) > _MAX_NAMED else []

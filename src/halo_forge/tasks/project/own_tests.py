@@ -1,7 +1,13 @@
 """Recognises tests inside an answer's files, such as Rust's unit tests, and files that belong to the tests.
 
-The verifier uses this so that an answer is not judged by tests that it has written or changed. It relies on patterns
-for the usual runners. If they are inconclusive, a test counts as a hidden one, and a file as part of the answer.
+The verifier takes three steps, so that an answer is not judged by tests that it has written or changed:
+
+1. `without_reference_tests` drops the tests that only the reference solution has from the expected ones.
+2. `belongs_to_tests` finds the changed files that are left out of an answer, such as ``conftest.py``.
+3. `changed_test` finds an expected test that the answer has rewritten in a source file. The answer then fails.
+
+The other public functions lend the same patterns to ``data from-repo`` and to SWE-bench. The patterns fit the usual
+runners. If they are inconclusive, a test counts as a hidden one, and a file as part of the answer.
 """
 
 from __future__ import annotations
@@ -33,18 +39,19 @@ _WRITES_REPORT = re.compile(r"not ok|not [\"']|<testcase|\bREPORT\b")  # a scrip
 
 def without_reference_tests(project: Project, reported: Sequence[TestResult]) -> list[TestResult]:
     """The tests of the reference's run, except those that the reference itself adds, which no model can know."""
-    texts = [str(project.text(path)) for path in project.paths() if path.endswith(_extensions(project.reference))]
-    added_tests = _test_names(project.reference.values())
-    existing_tests = _test_names(texts) if added_tests else set()
-    added_modules = _rust_modules(project.reference.values()) - _rust_modules(texts)
+    extensions = tuple({PurePosixPath(path).suffix for path in project.reference})
+    old_sources = [str(project.text(path)) for path in project.paths() if path.endswith(extensions)]
+    reference_tests = _test_names(project.reference.values())
+    existing_tests = _test_names(old_sources) if reference_tests else set()
+    added_modules = _rust_modules(project.reference.values()) - _rust_modules(old_sources)
 
     def is_added(name: str) -> bool:
         if _is_doctest(name, project.reference):
             return True
-        if "::" in name and name.split("::")[-2] in added_modules:  # a module that only the reference has
-            return name.split("::")[-1] in added_tests
+        if "::" in name and name.split("::")[-2] in added_modules:  # Rust's tests::adds, where `mod tests` is new
+            return name.split("::")[-1] in reference_tests
         candidates = _possible_definitions(name)
-        return not candidates.isdisjoint(added_tests) and candidates.isdisjoint(existing_tests)
+        return not candidates.isdisjoint(reference_tests) and candidates.isdisjoint(existing_tests)
 
     return [test for test in reported if not is_added(test.name)]
 
@@ -53,11 +60,13 @@ def changed_test(project: Project, files: Mapping[str, str], expected: Iterable[
     """The name of an expected test in an editable file that the answer has rewritten; ``None`` if there is none."""
     names = {candidate for name in expected for candidate in _possible_definitions(name)}
     for path, text in files.items():
-        if not (original := _test_bodies(project.text(path) or "")) or _TEST_FILE.search(path):
+        original = _test_bodies(project.text(path) or "")
+        if not original or _TEST_FILE.search(path):  # test files are left to `belongs_to_tests`
             continue
         in_reference, in_answer = _test_bodies(project.reference.get(path, "")), _test_bodies(text)
         for name in sorted(names & original.keys() & in_answer.keys()):
-            if in_answer[name] != original[name] and in_reference.get(name, original[name]) == original[name]:
+            reference_changes_test = name in in_reference and in_reference[name] != original[name]
+            if in_answer[name] != original[name] and not reference_changes_test:
                 return name
     return None
 
@@ -68,12 +77,14 @@ def belongs_to_tests(project: Project, path: str, text: str) -> bool:
     A problem asks for it if its reference changes the file or, without a reference, if ``editable`` has the exact path.
     """
     old_text = project.text(path)
-    if project.reference.get(path, old_text) != old_text or (path in project.editable and not project.reference):
+    reference_changes_file = path in project.reference and project.reference[path] != old_text
+    if reference_changes_file or (path in project.editable and not project.reference):
         return False
     if _is_loaded_automatically(project, path, old_text, text):
         return True
     if _TEST_FILE.search(path) and _DEFINITION.search(text if old_text is None else old_text):
         return True
+    # The last case is the project's own test runner, such as check.sh in the test command "sh ./check.sh".
     is_in_commands = path in re.findall(r"[\w./-]+", f"{project.build} {project.test}".replace(" ./", " "))
     return is_in_commands and path not in project.editable and _WRITES_REPORT.search(old_text or "") is not None
 
@@ -111,7 +122,7 @@ def split_tests(text: str) -> tuple[dict[str, str], str]:
         end = re.compile(rf"\n(?=[ \t]{{0,{depth}}}[^\s)\]}}])").search(text, match.end())
         rest.append(text[position:start])
         position = len(text) if end is None else end.end()
-        name = match[str(match.lastgroup)]
+        name = _defined_name(match)
         tests[name] = tests.get(name, "") + text[start:position]
     return tests, "".join([*rest, text[position:]])
 
@@ -121,12 +132,12 @@ def is_defined_as(reported: str, name: str) -> bool:
     return name in _possible_definitions(reported) or reported.endswith((f" {name}", f".{name}"))
 
 
-def _extensions(paths: Iterable[str]) -> tuple[str, ...]:
-    return tuple({PurePosixPath(path).suffix for path in paths})
+def _defined_name(definition: re.Match[str]) -> str:
+    return definition[str(definition.lastgroup)]  # `_DEFINITION` has one group for each language, and only one matches
 
 
 def _test_names(texts: Iterable[str]) -> set[str]:
-    return {match[str(match.lastgroup)] for text in texts for match in _DEFINITION.finditer(text)}
+    return {_defined_name(match) for text in texts for match in _DEFINITION.finditer(text)}
 
 
 def _rust_modules(texts: Iterable[str]) -> set[str]:
@@ -135,17 +146,18 @@ def _rust_modules(texts: Iterable[str]) -> set[str]:
 
 def _possible_definitions(name: str) -> set[str]:
     """The names under which a reported test may be defined: its title, its function, or the Go test that runs it."""
-    parts = re.split(r"::|[./]", re.split(r"[\[(]", name)[0])
+    parts = re.split(r"::|[./]", re.split(r"[\[(]", name)[0])  # "a.TestB/case[1]" gives a, TestB and case
     return {name, parts[-1], *(part for part in parts if part.startswith("Test"))}
 
 
 def _is_doctest(name: str, files: Mapping[str, str]) -> bool:
+    """Whether a test is a doctest in `files`. cargo calls it ``src/lib.rs - add``, and pytest ``pkg.text.wrap``."""
     modules = (path.removesuffix(".py").replace("/", ".") for path, text in files.items() if ">>>" in text)
     return name.startswith((*(f"{path} - " for path in files), *(f"{module}." for module in modules)))
 
 
 def _test_bodies(text: str) -> dict[str, str]:
-    """The source of each test, without white space and commas, which a formatter changes."""
+    """The source of each test by name, without comment lines, white space and commas, which a formatter changes."""
     bodies = {}
     definitions = list(_DEFINITION.finditer(text))
     for match, end in zip(definitions, [*(other.start() for other in definitions[1:]), len(text)], strict=False):
@@ -155,5 +167,5 @@ def _test_bodies(text: str) -> dict[str, str]:
             if line.strip() and len(indent_of(line)) <= depth:
                 break
             body += "" if line.lstrip().startswith(("//", "#")) else line
-        bodies[match[str(match.lastgroup)]] = re.sub(r"[\s,]+", "", body)
+        bodies[_defined_name(match)] = re.sub(r"[\s,]+", "", body)
     return bodies

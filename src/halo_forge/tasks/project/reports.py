@@ -65,7 +65,7 @@ def read_report(text: str) -> list[TestResult]:
     with suppress(ValueError, TypeError, KeyError, AttributeError, RecursionError, ElementTree.ParseError):
         if text.startswith("<"):
             return list(_read_junit(text))
-        if re.search(r'^\{.{0,80}"Action":', text, re.M):
+        if re.search(r'^\{.{0,80}"Action":', text, re.M):  # {"Time":"…","Action":"run",…}
             return list(_read_go_json(text))
         if text.startswith("{"):
             return list(_read_jest(text))
@@ -186,7 +186,7 @@ def _read_cargo(text: str) -> Iterator[TestResult]:
     Its final list of failures decides, because a test can print "ok" where its result would be.
     """
     statuses = {"ok": Status.PASSED, "FAILED": Status.FAILED, "ignored": Status.SKIPPED}
-    sections = _CARGO_OUTPUT.split(text)
+    sections = _CARGO_OUTPUT.split(text)  # the start, and then each test's name followed by its output
     output = dict(zip(sections[1::2], sections[2::2], strict=True))
     failures = _cargo_failures(text)
     for name, word in _CARGO_TEST.findall(_CARGO_DETAILS.split(text, maxsplit=1)[0]):

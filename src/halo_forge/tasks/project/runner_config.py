@@ -75,7 +75,8 @@ def configures_runner(path: str, before: str, after: str) -> bool:
     name = PurePosixPath(path).name
     if name not in _MANIFESTS:
         return bool(_CONFIG_FILE.match(f"/{path}") or _RUNNER.match(path))
-    if any(map(_TEST_SETTING.search, set(after.splitlines()) ^ set(before.splitlines()))):
+    changed_lines = set(after.splitlines()) ^ set(before.splitlines())
+    if any(map(_TEST_SETTING.search, changed_lines)):
         return True
     read, keys = _MANIFESTS[name]
     return any(_value_at(read, before, key) != _value_at(read, after, key) for key in keys)
@@ -93,8 +94,7 @@ def _value_at(read: Callable[[str], Any], text: str, dotted_key: str) -> object:
 def shadows_module(new_path: str, roots: Iterable[str] = ()) -> bool:
     """Whether Python would import this new file in place of a module that it or pytest needs.
 
-    Args:
-        roots: the directories on the import path, besides the project's own.
+    `roots` are the directories on the import path, besides the project's own.
     """
     file = PurePosixPath(new_path)
     for root in (".", *roots):

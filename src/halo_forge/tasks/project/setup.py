@@ -52,15 +52,16 @@ def setup_of(
     package_versions = tuple((package.name, package.installed_version()) for package in packages)
     key = ("setup", declared.setup, tree.digest, tuple(sorted(versions.items())), package_versions)
     build = partial(_build, declared.setup, tree, run)
-    return Dependency(f"{language} setup {short_digest(key)}", key, build, "PREBUILT", _PREBUILT)
+    return Dependency(f"{language} setup {short_digest(key)}", key, build, variable="PREBUILT", entry=_PREBUILT)
 
 
 def _build(setup: str, tree: Tree, run: Callable[[Command], Execution], directory: Path) -> tuple[str, None]:
     command = Command(("/bin/sh", "-c", _SCRIPT, "setup", RESULT_PATH, setup), _LIMITS, wants_result=True)
     execution = run(replace(command, stdin=tree_archive(tree)))
     if (failure_reason := failure(execution, _LIMITS)) is not None:
+        _, how = failure_reason
         last_output = last_line(execution.stderr or execution.stdout)
-        raise DependencyError(f"the command 'setup' failed: {failure_reason[1].splitlines()[0]} {last_output}".strip())
+        raise DependencyError(f"the command 'setup' failed: {how.splitlines()[0]} {last_output}".strip())
     (directory / _PREBUILT).mkdir()
     try:
         unpack(execution.result, directory / _PREBUILT)

@@ -27,8 +27,8 @@ from halo_forge.types.project import Project, Tree, matches
 
 def describe(problem: Problem) -> str:
     project = project_of(problem)
-    kept = f"Only your changes to {', '.join(project.editable)} are kept."
-    return f"{(project.task or problem.prompt).strip()}\n\n{kept}"
+    editable_note = f"Only your changes to {', '.join(project.editable)} are kept."
+    return f"{(project.task or problem.prompt).strip()}\n\n{editable_note}"
 
 
 def visible_files(project: Project) -> Tree:
@@ -88,14 +88,14 @@ class ProjectTask(NeedsSetUp):
         if project.dependencies.setup and not all(map(project.is_visible, project.dependencies.setup_files)):
             dependencies = dependencies[:-1]  # drop the setup, whose output may include the hidden tests
         environment = replace(with_tools(python, dependencies), linking=link_npm_packages(project))
-        if python.packages is None:
+        if python.packages is None:  # this Python has only the standard library
             return environment
         # The user's environment may have a copy of the project, with the fix.
         with self._lock:
             if project.tree.digest not in self._copies_by_tree:
                 self._copies_by_tree[project.tree.digest] = ProjectCopies(python, project.tree, (".", "src"), ())
         mounts = self._copies_by_tree[project.tree.digest].mounts()
-        tool_mounts = environment.read_only[len(python.read_only) :]
+        tool_mounts = environment.read_only[len(python.read_only) :]  # `with_tools` lists Python's mounts first
         return replace(environment, read_only=(*mounts.read_only, *tool_mounts), hidden=mounts.hidden)
 
 

@@ -44,7 +44,7 @@ def _install(report: str) -> None:
         original = getattr(unittest.TestResult, method)
 
         def recording(result: unittest.TestResult, test: Any, *details: Any, **keywords: Any) -> Any:
-            error = [None, *details, *keywords.values()][-1]
+            error = [None, *details, *keywords.values()][-1]  # `exc_info` is the last argument, if there is one
             if method != "addSubTest" or error is not None:
                 record(action, test, error)
             return original(result, test, *details, **keywords)

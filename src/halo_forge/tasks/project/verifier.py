@@ -103,7 +103,7 @@ class ProjectVerifier:
             return builder.build(Outcome.BAD_EDIT, compiled=False, detail=forgery_reason, errors=forgery_reason)
 
         run = self.run_tests(problem, files, patched)
-        if reference is None and has_variants(expected, run.tests):
+        if reference is None and has_variants(expected, run.tests):  # only a run shows how many cases have to pass
             expected = self._untouched_baseline(problem).expected
         verdict = _verdict(run, project, expected, self._limits(problem), builder)
 
@@ -170,7 +170,7 @@ class ProjectVerifier:
                         f"the test {quote(name)} has another name in each run; give it a fixed one, or name the tests "
                         "in 'expected_tests'"
                     )
-        self._reference_baseline(problem, key)
+        self._reference_baseline(problem, key)  # raises `JudgeError` if a message was stored above
 
     def dependencies(self, problem: Problem) -> list[Dependency]:
         """The packages of a problem, followed by its setup. Which setup that is depends on the packages' versions."""
@@ -195,11 +195,7 @@ class ProjectVerifier:
         return hashlib.sha256(ascii(content).encode()).hexdigest()
 
     def _reference_baseline(self, problem: Problem, key: str, *, trusts_cache: bool = True) -> _Baseline:
-        """The result of testing the project with its reference solution, which has to pass.
-
-        Raises:
-            JudgeError: the reference solution does not pass.
-        """
+        """The result of testing the project with its reference solution. Raises `JudgeError` unless that passes."""
         with self._locks[key]:
             if key not in self._reference_baselines:
                 if trusts_cache and self._caches_references and speedups_enabled():
@@ -227,6 +223,7 @@ class ProjectVerifier:
             return "all tests of the project are in its reference's own files, which no model sees; add hidden tests"
         if verdict.passed and (missing := _missing_tests(expected, tests)):
             return f"the expected test {quote(missing[0].name)} is in the reference's own files, which no model sees"
+        # If the problem names its tests, others may fail. Otherwise the test command has to succeed as a whole.
         if verdict.passed and (project.expected_tests or run.execution.exit_code == 0):
             return _Baseline(expected, forgery.has_summary(run))
 
@@ -257,8 +254,8 @@ class ProjectVerifier:
                 project = project_of(problem)
                 run = self.run_tests(problem, {})
                 expected = expected_from(project.expected_tests, run.tests)
-                is_whole = len(run.tests) >= len(expected)
-                faults = frozenset(_signs_of_a_fault(run, project, expected, is_whole=is_whole))
+                has_all_tests = len(run.tests) >= len(expected)
+                faults = frozenset(_signs_of_a_fault(run, project, expected, has_all_tests=has_all_tests))
                 self._untouched_baselines[problem.hash] = _Baseline(expected, forgery.has_summary(run), faults)
         return self._untouched_baselines[problem.hash]
 
@@ -315,7 +312,7 @@ def _notes_on_edits(project: Project, files: Mapping[str, str], ignored_paths: S
 
 
 def project_limits(run_limits: Limits) -> Limits:
-    """The limits for building and testing together, in a run that has the `run_limits` ones for a program."""
+    """The limits for building and testing a project together, given the run's limits for a single program."""
     memory_mb = max(run_limits.compile_memory_mb, run_limits.memory_mb)
     return replace(run_limits, cpu_s=_BUILD_AND_TEST_S + run_limits.cpu_s, memory_mb=memory_mb)
 
@@ -337,10 +334,11 @@ def _load(directory: Path) -> _Baseline:
 def _verdict(
     run: TestRun, project: Project, expected: Sequence[ExpectedTest], limits: ResourceLimits, builder: VerdictBuilder
 ) -> Verdict:
+    """The first that applies: not compiled, stopped by a limit, passed, report too long, no test ran, tests failed."""
     results = results_of(expected, run.tests)
     failed = [test for test in results if test.status is not Status.PASSED]
     none_ran = all(test.status is Status.MISSING for test in results)
-    failure_reason = failure(run.execution, limits)
+    failure_reason = failure(run.execution, limits)  # (outcome, description); None if the commands succeeded
     output = _output_with_load_errors(run) if none_ran else run.output.strip()
     limit_line = ""  # a line about the limit that stopped the run
     if failure_reason is not None and run.execution.killed_by is not None:
@@ -399,12 +397,12 @@ def _missing_tests(expected: Sequence[ExpectedTest], tests: Sequence[TestResult]
 
 
 def _signs_of_a_fault(
-    run: TestRun, project: Project, expected: Sequence[ExpectedTest], *, is_whole: bool = False
+    run: TestRun, project: Project, expected: Sequence[ExpectedTest], *, has_all_tests: bool = False
 ) -> set[str]:
     """Descriptions of the failures in a test run that the machine or the problem may have caused.
 
-    A test that did not run counts only if the run succeeded, or if `is_whole` says that the report has as many tests as
-    expected. Otherwise the code under test may have aborted the run.
+    A test that did not run counts only if the run succeeded, or if the report has as many tests as expected
+    (`has_all_tests`). Otherwise the code under test may have aborted the run.
     """
     missing = messages.missing_names(f"{run.output}\n{run.report}")
     signs = {f"{quote(name)} is missing" for name in missing if not _answer_may_create(name, project)}
@@ -412,7 +410,7 @@ def _signs_of_a_fault(
         signs.add("cargo names no tests in its report; run it without -q")
     elif run.execution.exit_code == 0 and not run.tests:
         signs.add(_NO_REPORT_MESSAGE)
-    elif run.execution.exit_code == 0 or is_whole:
+    elif run.execution.exit_code == 0 or has_all_tests:
         results = results_of(expected, run.tests)
         absent = (test for test in results if test.status in (Status.MISSING, Status.SKIPPED))
         signs |= {f"the test {quote(test.name)} is not run" for test in absent}
@@ -427,6 +425,6 @@ def _mentions_report(project: Project) -> bool:
 
 def _answer_may_create(missing: str, project: Project) -> bool:
     """Whether a module or header that was not found may be a file that the answer has to create."""
-    last_names = {PurePosixPath(missing).stem, missing.rpartition(".")[2]}
+    last_names = {PurePosixPath(missing).stem, missing.rpartition(".")[2]}  # "b" for a/b.h, and for the module a.b
     parts = {name for path in project.editable for name in PurePosixPath(path).with_suffix("").parts}
-    return missing.startswith(".") or not last_names.isdisjoint(parts)
+    return missing.startswith(".") or not last_names.isdisjoint(parts)  # "./b" is an import from the project itself
