@@ -1,8 +1,8 @@
 """The child process that builds one environment: Python and conda's packages from conda-forge, the others with pip.
 
-Its argument is the directory. Standard input has JSON: the `Pins`, or a list with the names of system packages. It
-needs neither conda nor root, and runs no link script of a conda package. If it fails, the last line of its standard
-error says why.
+Its argument is the directory to fill. Standard input has JSON: the `Pins` (exact versions) of a Python environment, or
+a list of Ubuntu packages. It uses the library rattler, so it needs neither conda nor root, and runs no link script of a
+conda package. What can't be installed is listed in `LEFT_OUT_FILE`. If it fails, its last line on stderr says why.
 """
 
 from __future__ import annotations
@@ -39,25 +39,25 @@ _LAYER_HOOK = (
 
 
 class _Solver:
-    """Finds conda-forge's packages for as many pins as possible."""
+    """Collects as many requirements as conda-forge can satisfy together, from packages older than `cut_off`."""
 
     def __init__(self, cut_off: datetime | None, constraints: Sequence[str] = ()) -> None:
         self._packages = cache.root() / cache.CONDA_PACKAGES
         self._packages.mkdir(exist_ok=True)
-        os.utime(self._packages)
-        lock_directory(self._packages)  # until this process ends
-        self.specs: list[str] = []
-        self.records: list[rattler.RepoDataRecord] = []
+        os.utime(self._packages)  # mark the downloads as recently used
+        lock_directory(self._packages)  # against eviction, until this process ends
+        self._accepted_specs: list[str] = []
+        self._solution: list[rattler.RepoDataRecord] = []
         self._gateway = rattler.Gateway(cache_dir=self._packages / "index")
         self._cut_off = cut_off
         self._constraints = constraints
 
-    async def add(self, *specs: str) -> bool:
+    async def try_add(self, *specs: str) -> bool:
         """Require these packages too, if that can be solved. Returns whether it can."""
         try:
-            self.records = await rattler.solve(
+            self._solution = await rattler.solve(
                 [os.environ.get("HALO_FORGE_CONDA_CHANNEL") or "conda-forge"],
-                [*self.specs, *specs],
+                [*self._accepted_specs, *specs],
                 constraints=self._constraints,
                 gateway=self._gateway,
                 virtual_packages=rattler.VirtualPackage.detect(),
@@ -66,34 +66,35 @@ class _Solver:
             )
         except SolverError:
             return False
-        self.specs += specs
+        self._accepted_specs += specs
         return True
 
     async def add_pins(self, pins: Sequence[Pin]) -> list[Pin]:
         """Require these versions, bisecting the list if it can't be solved. Returns the pins that were dropped."""
-        if await self.add(*(f"{name}=={version}" for name, version in pins)):
+        if await self.try_add(*(f"{name}=={version}" for name, version in pins)):
             return []
-        half = len(pins) // 2
-        if half == 0:
+        if len(pins) <= 1:
             return list(pins)
+        half = len(pins) // 2
         return await self.add_pins(pins[:half]) + await self.add_pins(pins[half:])
 
     async def install(self, directory: Path) -> None:
-        await rattler.install(self.records, directory, cache_dir=self._packages / "files", show_progress=False)
+        await rattler.install(self._solution, directory, cache_dir=self._packages / "files", show_progress=False)
 
 
 async def _install_from_conda(environment: InstanceEnvironment, directory: Path) -> list[Pin]:
     """Install Python and what conda-forge has. Returns the Python packages that conda-forge lacks."""
     pins = environment.pins
     # A version alone does not say which BLAS is meant: for "blas==1.0", the solver would take MKL.
-    solver = _Solver(environment.cut_off, [f"{name} * *{pins.blas}" for name in ("blas", "libblas")])
-    for version in (pins.python, environment.minor_version):
-        if await solver.add(f"python {version}.*", "pip"):
+    blas_constraints = [f"{name} * *{pins.blas}" for name in ("blas", "libblas")]  # conda's "NAME VERSION BUILD"
+    solver = _Solver(environment.cut_off, blas_constraints)
+    for version in (pins.python, environment.minor_version):  # such as 3.9.20, or else any 3.9
+        if await solver.try_add(f"python {version}.*", "pip"):
             break
     else:
         sys.exit(f"conda-forge has no Python {environment.minor_version} for this machine")
     lacking = await solver.add_pins(pins.conda)
-    await solver.add_pins(pins.libraries)
+    await solver.add_pins(pins.libraries)  # pip can't supply the dropped ones, since they are not Python packages
     await solver.install(directory)
     return lacking
 
@@ -104,7 +105,7 @@ async def _install_system_packages(names: Sequence[str], directory: Path) -> lis
     lacking = []
     for name in names:
         for candidate in system_packages.conda_names(name):
-            if await solver.add(candidate):
+            if await solver.try_add(candidate):
                 break
         else:
             lacking.append(name)
@@ -120,12 +121,13 @@ def _run_conda(work: Coroutine[None, None, _T]) -> _T:
 
 
 def _install_with_pip(environment: InstanceEnvironment, pins: Sequence[Pin]) -> list[str]:
-    """Install exactly these versions. Returns those that can't be installed, such as one that needs a C library."""
+    """Install these versions, bisecting on failure. Returns those that fail, such as one that needs a C library."""
     if not pins:
         return []
     requirements = [f"{name}=={version}" for name, version in pins]
     command = [str(environment.python), "-I", "-m", "pip", "--disable-pip-version-check", "install", "--no-deps"]
-    command += [] if environment.pins.is_trusted else ["--only-binary=:all:"]
+    if not environment.pins.is_trusted:  # building a package would run its code, outside the sandbox
+        command.append("--only-binary=:all:")
     env = {
         **os.environ,
         "PIP_USER": "0",
@@ -136,22 +138,23 @@ def _install_with_pip(environment: InstanceEnvironment, pins: Sequence[Pin]) -> 
     process = subprocess.run([*command, *requirements], capture_output=True, env=env, check=False)
     if process.returncode == 0:
         return []
-    # The environment is kept, so it must not lack a package because of a temporary failure. And pip must not run
-    # again after it has installed a record's own packages, whose .pth files would then run outside the sandbox.
+    # Don't bisect after a temporary failure: the cached environment would lack the package for good. Nor for untrusted
+    # pins: the second pip would start with the first half installed, and run its .pth files outside the sandbox.
     if _RETRYABLE.search(process.stderr) or not environment.pins.is_trusted:
         sys.exit(f"pip: {last_line(process.stderr)}")
-    half = len(pins) // 2
-    if half == 0:
+    if len(pins) == 1:
         return requirements
+    half = len(pins) // 2
     return [*_install_with_pip(environment, pins[:half]), *_install_with_pip(environment, pins[half:])]
 
 
 def _build_environment(request: Mapping[str, Any], directory: Path) -> list[str]:
-    """Build the environment for the pins `request`. Returns the packages that were left out."""
+    """Build the environment for `request`, which is `Pins` as JSON. Returns the packages that were left out."""
     pin_tuples = {key: tuple(map(tuple, value)) for key, value in request.items() if isinstance(value, list)}
     environment = InstanceEnvironment(Pins(**{**request, **pin_tuples}))
-    unavailable = _run_conda(_install_from_conda(environment, directory))
-    by_name = {normalised(name): (name, version) for name, version in (*unavailable, *environment.pins.pip)}
+    not_on_conda = _run_conda(_install_from_conda(environment, directory))
+    # If a package is in both lists, the version from pip's list wins.
+    by_name = {normalised(name): (name, version) for name, version in (*not_on_conda, *environment.pins.pip)}
     left_out = _install_with_pip(environment, list(by_name.values()))
     hook = _LAYER_HOOK.format(variable=LAYER_VARIABLE, minor=environment.minor_version)
     (environment.site_packages / "halo-forge-layer.pth").write_text(hook)

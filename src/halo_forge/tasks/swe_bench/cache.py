@@ -65,16 +65,15 @@ def ensure(path: Path, fill: Callable[[Path], None], tick: Callable[[], None], *
     """
     if fresh or not is_complete(path):
         try:
-            with exclusive_file_lock(
-                cache_path("dependency-locks", path.name), tick, lambda _, error: unwritable(error)
-            ):
-                if fresh or not is_complete(path):
+            lock_file = cache_path("dependency-locks", path.name)
+            with exclusive_file_lock(lock_file, tick, lambda _, error: unwritable(error)):
+                if fresh or not is_complete(path):  # another process may have built it meanwhile
                     _build(path, fill)
         except OSError as error:
             raise unwritable(error) from error
         evict(path, max_bytes=limit_bytes(), min_idle_s=_IN_USE_S)
     with suppress(OSError):  # the cache may belong to a different user
-        os.utime(path)
+        os.utime(path)  # mark it as recently used
 
 
 def _build(path: Path, fill: Callable[[Path], None]) -> None:

@@ -107,7 +107,7 @@ class InstanceTools:
         python = context.python
         assert python is not None
         sources: dict[str, bytes] = {}
-        with suppress(DependencyError):  # it has no Python file
+        with suppress(DependencyError):  # git fails if the commit has no Python file
             members = read_archive(clone.git("archive", "--format=tar", commit, "*.py"))
             sources = {name: content for name, (_, content) in members.items()}
         mounts = ProjectCopies(python, Tree(sources), (".", "src"), [clone.git_directory]).mounts()
@@ -143,11 +143,7 @@ class WheelFetcher:
     _fetched: set[str] = field(default_factory=set)
 
     def fetch_missing(self, output: bytes) -> bool:
-        """Download what pip did not find, according to its `output`. Returns whether another try can get further.
-
-        Raises:
-            DependencyError: a package can't be downloaded.
-        """
+        """Download what pip's `output` says is missing. Returns whether a retry can help. Raises `DependencyError`."""
         missing = set(_MISSING_PACKAGE.findall(output.decode(errors="replace"))) - self._fetched
         if self.environment is None or len(self._fetched) >= _MAX_WHEELS:
             return False
@@ -158,11 +154,7 @@ class WheelFetcher:
 
 
 def install(clone: Clone, commit: str, recipe: Recipe, tools: InstanceTools, directory: Path, tick: Tick) -> float:
-    """Install a commit, and store `GIT`, `FILES` and `LAYER` in `directory`. Returns the CPU time of installing it.
-
-    Raises:
-        DependencyError: installing fails.
-    """
+    """Install a commit as `GIT`, `FILES` and `LAYER` in `directory`. Returns the CPU time. Raises `DependencyError`."""
     commit = clone.git("rev-parse", f"{commit}^{{commit}}").decode().strip()
     pack, environment = clone.pack(commit, directory), tools.environment
     pre_install = "\n".join(map(script.adapted_command, recipe.pre_install))
@@ -179,11 +171,13 @@ def install(clone: Clone, commit: str, recipe: Recipe, tools: InstanceTools, dir
         if (failure_reason := failure(execution, LIMITS)) is None:
             break
         if execution.killed_by is not None:
-            raise DependencyError(f"installing the commit {failure_reason[1]}")
+            _, how = failure_reason
+            raise DependencyError(f"installing the commit {how}")
         _fetch_missing(execution, sources, wheels)
     members = read_archive(execution.result)
     for name in (GIT, FILES, LAYER):
-        (directory / name).write_bytes(members[name][1])
+        _, content = members[name]
+        (directory / name).write_bytes(content)
     if sources.submodules:
         (directory / _SUBMODULES).write_text(json.dumps(sources.submodules))
     return execution.cpu_s
@@ -222,7 +216,7 @@ def store_bytecode(archive: bytes, changed: Set[str], directory: Path) -> None:
     changed_modules = {(PurePosixPath(path).parent, PurePosixPath(path).stem) for path in changed}
     with tarfile.open(directory / BYTECODE, "w:gz", compresslevel=1) as bytecode_tar:
         for name, (member, content) in read_archive(archive).items():
-            path = PurePosixPath(name).relative_to("testbed")
+            path = PurePosixPath(name).relative_to("testbed")  # such as pkg/__pycache__/a.cpython-39-pytest-7.4.pyc
             is_rewritten = "pytest" in path.name.partition(".")[2].lower()  # such bytecode embeds the tree's path
             if not is_rewritten and (path.parent.parent, path.name.partition(".")[0]) not in changed_modules:
                 bytecode_tar.addfile(member, io.BytesIO(content))

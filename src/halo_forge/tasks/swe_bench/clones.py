@@ -48,24 +48,15 @@ class _TemporaryFailure(DependencyError):
 
 @dataclass(frozen=True, slots=True)
 class Clone:
-    """A repository on this machine.
+    """A repository on this machine."""
 
-    Attributes:
-        repository: ``owner/name``.
-        is_local: whether it is the user's own clone, which is never modified.
-    """
-
-    repository: str
+    repository: str  # owner/name
     git_directory: Path
-    is_local: bool
+    is_local: bool  # whether it is the user's own clone, which is never modified
     tick: Tick
 
     def require(self, commit: str) -> None:
-        """Make sure that the clone has a commit.
-
-        Raises:
-            DependencyError: it lacks the commit, and can't fetch it.
-        """
+        """Make sure that the clone has a commit. Raises `DependencyError` if it is missing and can't be fetched."""
         with suppress(DependencyError):
             self.git("cat-file", "-e", f"{commit}^{{commit}}")
             return
@@ -109,7 +100,7 @@ class Clone:
         try:
             return _git([*options, *arguments], self.tick, env=_NO_NETWORK)
         except DependencyError as error:
-            if not any(self.git_directory.glob("objects/pack/*.promisor")):
+            if not any(self.git_directory.glob("objects/pack/*.promisor")):  # only a partial clone has such files
                 raise
             raise DependencyError(
                 f"{self._directory} is a partial clone that lacks a needed file; "
@@ -124,7 +115,8 @@ def open_clone(repository: str, tick: Tick = lambda: None) -> Clone:
         DependencyError: it can't be cloned, or ``HALO_FORGE_REPOS`` is set and lacks it.
     """
     if local := os.environ.get(VARIABLE):
-        return Clone(repository, _local_git_directory(Path(local).expanduser().absolute(), repository), True, tick)
+        git_directory = _local_git_directory(Path(local).expanduser().absolute(), repository)
+        return Clone(repository, git_directory, is_local=True, tick=tick)
     path = _cache_entry(repository)
 
     def fill(directory: Path) -> None:
@@ -137,7 +129,7 @@ def open_clone(repository: str, tick: Tick = lambda: None) -> Clone:
 
     cache.ensure(path, fill, tick)
     cache.hold(path)
-    return Clone(repository, path, False, tick)
+    return Clone(repository, path, is_local=False, tick=tick)
 
 
 def needs_cloning(repository: str) -> bool:
@@ -147,8 +139,10 @@ def needs_cloning(repository: str) -> bool:
 
 def missing_local_clones(repositories: Iterable[str]) -> list[str]:
     """The repositories that have no clone in ``HALO_FORGE_REPOS``; empty if that variable is not set."""
+    if not os.environ.get(VARIABLE):
+        return []
     missing = []
-    for repository in dict.fromkeys(repositories) if os.environ.get(VARIABLE) else ():
+    for repository in dict.fromkeys(repositories):
         try:
             open_clone(repository)
         except DependencyError:
@@ -198,6 +192,6 @@ def _git(arguments: Sequence[str], tick: Tick, stdin: bytes = b"", env: Mapping[
     process: subprocess.CompletedProcess[bytes] = run_child(["git", *arguments], tick, stdin=stdin, env=variables)
     if process.returncode != 0:
         errors = [line for line in process.stderr.splitlines() if line.startswith(b"fatal: ")]
-        kind = _TemporaryFailure if _TEMPORARY_ERROR.search(process.stderr) else DependencyError
-        raise kind(f"git: {last_line(errors[0] if errors else process.stderr).removeprefix('fatal: ')}")
+        error_class = _TemporaryFailure if _TEMPORARY_ERROR.search(process.stderr) else DependencyError
+        raise error_class(f"git: {last_line(errors[0] if errors else process.stderr).removeprefix('fatal: ')}")
     return process.stdout

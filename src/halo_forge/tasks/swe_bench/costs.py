@@ -67,7 +67,8 @@ class BuildEstimator:
     def __init__(self) -> None:
         downloads = cache.root() / cache.CONDA_PACKAGES
         self._has_index = downloads.exists()
-        self._cached_packages = {tuple(path.name.rsplit("-", 2)[:2]) for path in downloads.glob("files/*/")}
+        unpacked = downloads.glob("files/*/")  # each is called NAME-VERSION-BUILD
+        self._cached_packages = {tuple(path.name.rsplit("-", 2)[:2]) for path in unpacked}
 
     def environment(self, pins: Pins) -> Cost:
         from_pip_mb = sum(_size_mb(name) for name, _ in pins.pip)

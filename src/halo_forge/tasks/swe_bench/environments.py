@@ -29,7 +29,8 @@ LEFT_OUT_FILE = "left-out.json"
 _FORMAT = 1  # increase it whenever `build` would produce a different environment from the same pins
 _LONGEST_LINE = 500  # characters
 _CUT_OFF_DATE = datetime(2025, 4, 1, tzinfo=UTC)  # SWE-bench's last images were built in March 2025
-_ONLY_MAIN_INDEX = {"PIP_EXTRA_INDEX_URL": " ", "PIP_FIND_LINKS": " "}  # pip applies no cut-off to local files
+# pip applies no cut-off to local files. A space overrides the user's pip.conf, whereas pip ignores an empty value.
+_ONLY_MAIN_INDEX = {"PIP_EXTRA_INDEX_URL": " ", "PIP_FIND_LINKS": " "}
 
 
 @dataclass(frozen=True, slots=True)
@@ -115,8 +116,8 @@ class InstanceEnvironment:
             download += ["--only-binary=:all:", f"--python-version={self.pins.python}", f"--dest={directory}"]
             # Try pins and cut-off date, then only the date, then neither (some mirrors have no upload dates).
             for versions, options in ((pins, cut_off_options), ({}, cut_off_options), ({}, [])):
-                lines = (f"{name}=={version}\n" for name, version in {**versions, own_package(repository): "0"}.items())
-                constraints.write_text("".join(lines))
+                allowed = {**versions, own_package(repository): "0"}  # requiring version 0 excludes the real releases
+                constraints.write_text("".join(f"{name}=={version}\n" for name, version in allowed.items()))
                 env = {**os.environ, **(_ONLY_MAIN_INDEX if options else {})}
                 pip = run_child([*download, *options, f"--constraint={constraints}", "--", requirement], tick, env=env)
                 if pip.returncode == 0:

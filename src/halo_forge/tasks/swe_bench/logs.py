@@ -75,7 +75,7 @@ def _pytest_verbose(lines: list[str]) -> Iterator[tuple[str, Status]]:
     """The summary, and lines such as ``a.py::test_b PASSED [ 50%]``."""
     for line in lines:
         words = line.split(maxsplit=2)
-        if words[1:2] == ["PASSED"] and len(words) > 2:
+        if len(words) > 2 and words[1] == "PASSED":
             yield words[0], Status.PASSED
         elif words[:1] in (["PASSED"], ["FAILED"]):
             yield from _pytest_summary([line])
@@ -110,7 +110,7 @@ def _statuses_around_failed_subtests(lines: list[str], missing: Set[str]) -> Ite
             failed |= {name for name in (heading[1], following) if name in missing}
     yield from ((name, Status.FAILED) for name in sorted(failed))
     for line in map(str.strip, lines):
-        *names, status = line.split(_DOTS)
+        *names, status = line.split(_DOTS)  # "test_a (m.C) ... test_b (m.C) ... ok", where test_a has failed
         if failed.intersection(names[:-1]) and status.startswith(("ok", "skipped")):
             yield names[-1], Status.SKIPPED if status.startswith("skipped") else Status.PASSED
 
@@ -190,9 +190,9 @@ def _first_few(names: Sequence[str]) -> str:
 def _status(name: str, statuses: Mapping[str, Status]) -> Status:
     if name in statuses:
         return statuses[name]
-    if name.count("[") > name.count("]"):  # the record has only the beginning of this name
+    if name.count("[") > name.count("]"):  # the data set has cut the name: "test_a[b" for "test_a[b c]"
         matches = [status for full_name, status in statuses.items() if full_name.startswith(name)]
-        if len({status is Status.PASSED for status in matches}) == 1:
+        if len({status is Status.PASSED for status in matches}) == 1:  # all of them passed, or none
             return matches[0]
         return Status.FAILED if matches else Status.MISSING
     return Status.MISSING

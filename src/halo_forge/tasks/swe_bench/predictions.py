@@ -57,7 +57,9 @@ def _is_input_of_build(path: str, *, is_new: bool) -> bool:
     if _CONFIGURES_BUILD.match(name):
         return True
     # A build may read any file of the commit. But most new files are leftovers of an agent's experiments.
-    return _COMPILED_SOURCE.search(name) is not None if is_new else not name.endswith(_NEEDS_NO_REBUILD)
+    if is_new:
+        return _COMPILED_SOURCE.search(name) is not None
+    return not name.endswith(_NEEDS_NO_REBUILD)
 
 
 def patch_in(sample: Sample) -> str:
@@ -73,11 +75,7 @@ def patch_in(sample: Sample) -> str:
 
 
 def apply(patch: str, git: bytes, tools: InstanceTools) -> AppliedPatch:
-    """Apply a patch to the commit in the archive `git`.
-
-    Raises:
-        BadEdit: it can't be applied.
-    """
+    """Apply a patch to the commit in the archive `git`. Raises `BadEdit` if it can't be applied."""
     content = encode_text(patch)
     if len(content) > MAX_PATCH_BYTES:
         raise BadEdit(f"the patch has more than {MAX_PATCH_BYTES // 1024**2} MB")
@@ -88,7 +86,8 @@ def apply(patch: str, git: bytes, tools: InstanceTools) -> AppliedPatch:
     if execution.exit_code != 0:
         raise JudgeError(f"the commit could not be unpacked: {last_line(execution.stderr)}")
     members = read_archive(execution.result)
-    changes: dict[str, File | None] = dict.fromkeys(map(os.fsdecode, members["deleted"][1].split(b"\0")[:-1]))
+    _, deleted_list = members["deleted"]  # each path ends with a NUL
+    changes: dict[str, File | None] = dict.fromkeys(map(os.fsdecode, deleted_list.split(b"\0")[:-1]))
     before = {}
     for name, (member, data) in members.items():
         side, _, path = name.partition("/")
@@ -106,11 +105,12 @@ def belonging_to_tests(instance: Instance, test_script: str, applied: AppliedPat
     command = script.test_command(test_script)
     words = {word.removeprefix("./") for word in re.findall(r"[\w./-]+", command)}
     programs = script.programs_of(command)
-    # A runner finds modules such as its settings in its own directory.
+    # A runner finds modules in its own directory: "tests/runtests.py --settings=test_sqlite" has tests/test_sqlite.py.
     directories = {PurePosixPath(program).parent for program in programs if "/" in program}
     runner_files = programs | {f"{directory}/{word}.py" for directory in directories for word in words}
     runner_files |= {f"{module.replace('.', '/')}.py" for module in re.findall(r" -p ?([\w.]+)", command)}  # plug-ins
     test_paths = {name.partition("::")[0] for name in (*instance.fail_to_pass, *instance.pass_to_pass) if "::" in name}
+    # The file of a doctest may be what has to be fixed, and only a gold patch shows whether it is.
     test_files = test_patch_paths | runner_files | (test_paths if gold_paths else set())
     mentioned_paths = test_files | words | test_paths
     parents = {str(parent) for path in mentioned_paths for parent in PurePosixPath(path).parents}
@@ -128,7 +128,8 @@ def belonging_to_tests(instance: Instance, test_script: str, applied: AppliedPat
         if path not in applied.before and runner_config.shadows_module(path):
             return True
         if file is not None and file.link is not None:
-            return runner_config.configures_runner(path, before, "addopts")  # its target may have any setting
+            # A link's target may have any setting, so pretend that the new text has one of pytest's.
+            return runner_config.configures_runner(path, before, after="addopts")
         return runner_config.configures_runner(path, before, "" if file is None else _text(file.content))
 
     return [path for path, file in applied.changes.items() if path not in gold_paths and belongs(path, file)]

@@ -96,7 +96,7 @@ def recipe_of(instance: Instance, *, has_environment: bool) -> Recipe:
         return Recipe()
     if instance.script is not None and instance.environment is not None:
         install = _INSTALL.search(instance.script)
-        return Recipe(read_pins(instance.environment, instance.repository), install=install and install[0])
+        return Recipe(read_pins(instance.environment, instance.repository), install=install[0] if install else None)
     # Other repositories have no pins, so SWE-bench's repository is not cloned just to find that out.
     may_have_spec = has_environment or instance.repository in SWE_BENCH_REPOSITORIES
     spec = _specs().get(instance.repository, {}).get(instance.version) if may_have_spec else None
@@ -127,7 +127,7 @@ def read_pins(text: str, repository: str) -> Pins:
     libraries: list[Pin] = []
     for pin in conda_pins:
         if pin["name"] != "python" and normalised(pin["name"]) != own_name:
-            is_python_package = pin["build"] is None or "py" in pin["build"]
+            is_python_package = pin["build"] is None or "py" in pin["build"]  # a build such as py39_0
             (conda if is_python_package else libraries).append((pin["name"], pin["version"]))
     pip = [(pin["name"], pin["version"]) for pin in (_parse_pin(_PIP_PIN, line) for line in pip_lines)]
     pip = [pin for pin in pip if normalised(pin[0]) != own_name]
@@ -153,8 +153,9 @@ def _official_pins(instance: Instance, spec: Mapping[str, Any]) -> Pins:
     Only SWE-bench Verified has lock files. Any other instance uses those of the nearest Verified instance, preferring
     the same Python, then the same project version. Pip packages that its own recipe pins override them.
     """
-    folder, numbers = instance.repository.replace("/", "__"), _locked_instances(instance.repository)
-    name, _, digits = instance.name.rpartition("-")
+    folder = instance.repository.replace("/", "__")
+    numbers = _locked_instances(instance.repository)
+    name, _, digits = instance.name.rpartition("-")  # such as django__django-11099
     number = int(digits) if digits.isdecimal() else 0
     if name == folder and number in numbers:
         return _locked_pins(instance.repository, number)

@@ -1,6 +1,8 @@
 """Adapts an instance's test script, which was written for a docker image, to the sandbox. Nothing is run here.
 
-The adapted script writes the tests' output to descriptor 9, and their exit status to descriptor 8.
+`script_of` gets the official script, and `adapted` rewrites it. The adapted script writes the tests' output to
+descriptor 9, and a line ``ended STATUS`` to descriptor 8 (see ``verifier.sh``). `test_command`, `programs_of` and
+`patched_paths` find the files that the script runs or changes, so that a model's changes to them can be left out.
 """
 
 from __future__ import annotations
@@ -8,6 +10,7 @@ from __future__ import annotations
 import re
 import shlex
 from collections.abc import Iterable, Iterator
+from itertools import pairwise
 from pathlib import PurePosixPath
 
 from halo_forge.tasks.swe_bench import logs
@@ -15,7 +18,7 @@ from halo_forge.tasks.swe_bench.recipes import Recipe
 from halo_forge.types.project import Instance
 
 TREE = "/testbed"
-_START, _END = ">>>>> Start Test Output", ">>>>> End Test Output"
+_START, _END = ">>>>> Start Test Output", ">>>>> End Test Output"  # the official markers around the test command
 _START_CAPTURE = "{ set +x; } 2>/dev/null; exec >&9 2>&9"
 _REPORT_EXIT_STATUS = 'printf "ended %s\\n" "$?" >&8; exit'
 _HERE_DOCUMENT = re.compile(r"(?<!<)<<-?\s*(['\"]?)(?P<end>[A-Za-z_]\w*)\1")  # <<EOF, <<-'EOF'
@@ -25,18 +28,19 @@ _REAL_TREE = re.compile(rf"(?<![\w./-])/[\w./-]{{1,200}}?{TREE}(?![\w.-])")  # /
 _IMAGE_SETUP_COMMAND = re.compile(
     r"\s*(?:(?:source|\.) \S*conda\S*(?: \w+)?|conda [^&;|]*)\s*$|.*(?:locale[.-]gen|\bapt-get )"
 )
-_STUBS = "conda() { :; }"
+_CONDA_STUB = "conda() { :; }"  # makes any remaining conda command do nothing
 _ONLY_PRINTS = re.compile(r"git (?:status|show|-c core\.fileMode=false diff \w+)$")
 _LOCALE = re.compile(r"^(export (?:LANG|LC_\w+)=)\w+\.(?i:UTF-?8)$")  # export LANG=en_US.UTF-8
 # A path in the header of a diff
 _PATCHED_PATH = re.compile(r"^(?:--- a/|\+\+\+ b/|rename (?:from|to) |diff --git a/.* b/)([^\t\r\n]+)", re.M)
 _ASSIGNMENT = re.compile(r"\w+=")
 _INTERPRETER = re.compile(r"(?:^|/)(?:python[\d.]*|(?:ba)?sh|coverage|\$\{?PYTHON\}?)$")
+# The official harness's NON_TEST_EXTS, where "csv" has no dot either
 _NOT_TESTS = (".json", ".png", "csv", ".txt", ".md", ".jpg", ".jpeg", ".pkl", ".yml", ".yaml", ".toml")
 
 
 def script_of(instance: Instance, recipe: Recipe) -> str:
-    """The record's script. For an older record, one that does what the official harness did."""
+    """The instance's ``eval_script``. Older data sets have none, so build one as the official harness did."""
     if instance.script is not None:
         return instance.script
     end = "END_OF_TEST_PATCH"
@@ -50,28 +54,25 @@ def _test_arguments(instance: Instance, recipe: Recipe) -> list[str]:
     paths = [path for path in paths if not path.endswith(_NOT_TESTS)]
     if logs.reader_of(instance) is not logs.READERS["django"]:
         return paths
-    # A runner of unittest takes the names of modules, below its own directory.
+    # Django's runner takes modules below its own directory: for tests/runtests.py, tests/a/b.py becomes a.b.
     directory = f"{PurePosixPath(str(recipe.test_command).split()[0]).parent}/"
     return [path.removesuffix(".py").removeprefix(directory).replace("/", ".") for path in paths]
 
 
 def adapted(script: str, *, without: str | None = None) -> str:
-    """The script for the sandbox, where ``$TESTBED`` is the tree. Here-documents stay as they are.
-
-    Args:
-        without: a line to leave out.
-    """
+    """The script for the sandbox, minus the line `without`. ``$TESTBED`` is the tree. Here-documents are unchanged."""
     has_markers = _START in script and _END in script
-    lines = [_STUBS, *([] if has_markers else [_START_CAPTURE])]
+    lines = [_CONDA_STUB] if has_markers else [_CONDA_STUB, _START_CAPTURE]  # without markers, all output is the log
     for line, is_command in _lines(script):
         if not is_command:
             lines.append(line)
         elif has_markers and (_START in line or _END in line):
             lines.append(_START_CAPTURE if _START in line else _REPORT_EXIT_STATUS)
         elif line == without or _ONLY_PRINTS.match(line):
-            lines.append(":")
+            lines.append(":")  # the shell's no-op
         else:
             lines.append(adapted_command(line))
+    # The end marker exits. A script without one has no known test command, so it reports 0, and its log alone decides.
     return "\n".join([*lines, 'printf "ended 0\\n" >&8', ""])
 
 
@@ -85,7 +86,7 @@ def adapted_command(line: str) -> str:
 
 
 def _is_quoted(line_start: str) -> bool:
-    """Whether this beginning of a line ends between single quotes."""
+    """Whether this start of a line is inside single quotes: one is left after removing escapes and whole strings."""
     return re.sub(r"""\\.|'[^']*'|"(?:\\.|[^"\\])*(?:"|$)""", "", line_start).count("'") == 1
 
 
@@ -99,7 +100,8 @@ def test_command(script: str) -> str:
     commands = "\n".join(line for line, is_command in _lines(script) if is_command)
     if _START not in commands:
         return commands
-    return "\n".join(commands.partition(_START)[2].partition(_END)[0].split("\n")[1:-1])
+    between_markers = commands.partition(_START)[2].partition(_END)[0]
+    return "\n".join(between_markers.split("\n")[1:-1])  # without the rest of the markers' own lines
 
 
 def programs_of(commands: str) -> set[str]:
@@ -110,11 +112,11 @@ def programs_of(commands: str) -> set[str]:
         programs.update(words[:1])
         interpreter = next((position for position, word in enumerate(words) if _INTERPRETER.search(word)), len(words))
         arguments = words[interpreter + 1 :]
-        for option, argument in zip(["", *arguments], arguments, strict=False):
-            if option == "-m" and argument != "coverage":
+        for previous, argument in pairwise(["", *arguments]):
+            if previous == "-m" and argument != "coverage":  # "python -m a.b" starts a/b.py
                 programs.add(f"{argument.replace('.', '/')}.py")
                 break
-            if "/" in argument or argument.endswith((".py", ".sh")):
+            if "/" in argument or argument.endswith((".py", ".sh")):  # "python -m coverage run tests/run.py"
                 programs.add(argument)
                 break
     return {_TREE_PATH.sub(".", program).removeprefix("./") for program in programs}
@@ -127,7 +129,7 @@ def patched_paths(patches: Iterable[str]) -> set[str]:
 
 def _lines(script: str) -> Iterator[tuple[str, bool]]:
     """Each line, and whether it is a command and not a part of a here-document."""
-    end = None
+    end = None  # inside a here-document, the word that ends it, such as EOF
     for line in script.split("\n"):
         if end is not None:
             end = None if line.lstrip("\t") == end else end

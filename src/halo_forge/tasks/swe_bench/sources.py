@@ -58,8 +58,7 @@ class Sources:
     def add_missing(self, urls: Iterable[str]) -> bool:
         """Add what a failed installation may have lacked. Returns whether another try can get further.
 
-        Args:
-            urls: the URLs that the installation tried to open.
+        `urls` are those that the installation tried to open.
         """
         return self._add_submodules() or self._add_archives(urls)
 
@@ -128,11 +127,12 @@ def _submodules(clone: Clone, commit: str) -> Iterator[tuple[str, str, str]]:
     except DependencyError:  # it has no such file
         return
     settings = {key: value for key, _, value in (entry.partition("\n") for entry in listed.split("\0"))}
-    paths = {path: key.removesuffix(".path") for key, path in settings.items() if key.endswith(".path")}
+    # A submodule has the keys "submodule.NAME.path" and "submodule.NAME.url". Map its path to "submodule.NAME".
+    sections = {path: key.removesuffix(".path") for key, path in settings.items() if key.endswith(".path")}
     for entry in os.fsdecode(clone.git("ls-tree", "-rdz", commit)).split("\0")[:-1]:
-        _, kind, pinned, path = entry.split(maxsplit=3)
-        if kind == "commit" and path in paths:
-            yield path, settings.get(f"{paths[path]}.url", ""), pinned
+        _, object_type, pinned_commit, path = entry.split(maxsplit=3)
+        if object_type == "commit" and path in sections:
+            yield path, settings.get(f"{sections[path]}.url", ""), pinned_commit
 
 
 def _repository_at(url: str, parent: str) -> str:

@@ -74,30 +74,26 @@ class Prepared:
         """The files that `checkout.UNPACK` needs."""
         archives = {name: (self.directory / name).read_bytes() for name in (GIT, FILES, LAYER)}
         if with_bytecode and speedups_enabled() and (self.directory / BYTECODE).exists():
-            archives[FILES] += (self.directory / BYTECODE).read_bytes()
+            archives[FILES] += (self.directory / BYTECODE).read_bytes()  # unpack.sh reads concatenated archives
         return archives
 
     def reinstalls(self, applied: AppliedPatch) -> bool:
         """Whether the script's install command runs for these changes."""
-        return " -e " not in (self.recipe.install or "") or applied.affects_build or not speedups_enabled()
+        is_editable_install = " -e " in (self.recipe.install or "")
+        return not is_editable_install or applied.affects_build or not speedups_enabled()
 
 
 @dataclass(frozen=True, slots=True)
 class _Run:
-    """One run of an instance's script.
-
-    Attributes:
-        status: the exit status of the test command; ``None`` if it did not end.
-        bytecode: a tar archive, if it was asked for.
-    """
+    """One run of an instance's script."""
 
     execution: Execution
     limits: ResourceLimits
     log: str
-    statuses: dict[str, Status]
-    failed: list[TestResult]
-    status: int | None
-    bytecode: bytes
+    statuses: dict[str, Status]  # of all tests in the log, by name
+    failed: list[TestResult]  # the expected tests that did not pass, including missing ones
+    exit_status: int | None  # of the test command; None if it did not end
+    bytecode: bytes  # a tar archive, if it was asked for
 
 
 class InstanceVerifier:
@@ -145,11 +141,7 @@ class InstanceVerifier:
         return [with_elapsed_time(what, time.monotonic() - started) for what, started in self._activities.copy()]
 
     def recipe(self, instance: Instance) -> Recipe:
-        """How an instance is installed and tested.
-
-        Raises:
-            DependencyError: that is not known.
-        """
+        """How an instance is installed and tested. Raises `DependencyError` if that is not known."""
         if logs.reader_of(instance) is None:
             known = ", ".join(f"parse_log_{name}" for name in ("pytest", "django", "sympy"))
             raise DependencyError(f"there is no reader for the log format {quote(instance.log_parser)}; try {known}")
@@ -165,11 +157,7 @@ class InstanceVerifier:
         return SystemPackages.installed_by(self.recipe(instance).pre_install)
 
     def clone(self, instance: Instance) -> Clone:
-        """The clone of an instance's repository, with its commit.
-
-        Raises:
-            DependencyError: the repository or the commit is not available.
-        """
+        """The clone of an instance's repository, with its commit. Raises `DependencyError` if either is unavailable."""
         cloning = self._doing(f"cloning {instance.repository}") if needs_cloning(instance.repository) else nullcontext()
         with self._locked_with_cached_error(instance.repository), cloning:
             clone = open_clone(instance.repository, self.tick)
@@ -185,12 +173,9 @@ class InstanceVerifier:
         return [archive for archive in known if archive.name not in cached]
 
     def fetch_archives(self, instance: Instance) -> None:
-        """Get the `missing_archives`. That needs neither a clone nor an environment, so it can come first.
-
-        Raises:
-            DependencyError: some archives are not available. The message names all of them.
-        """
-        archives = Archives(instance.repository, self.tick, not self._context.serves_clients, is_public=True)
+        """Get the `missing_archives`, which needs no clone or environment. One `DependencyError` names all failures."""
+        may_download = not self._context.serves_clients
+        archives = Archives(instance.repository, self.tick, may_download, is_public=True)
         failures = []
         for archive in self.missing_archives(instance):
             try:
@@ -246,7 +231,8 @@ class InstanceVerifier:
         """
         try:
             with self._locked_with_cached_error(instance):
-                prepared, rechecked = self._prepared(instance), self._checked_again
+                prepared = self._prepared(instance)
+                rechecked = self._checked_again
                 fresh = rechecked is not None and instance not in rechecked
                 cache.ensure(prepared.directory, partial(self._install_and_check, prepared), self.tick, fresh=fresh)
                 if rechecked is not None:
@@ -334,7 +320,7 @@ class InstanceVerifier:
         """Why an instance can't be trusted, if so, and the CPU time of its tests."""
         instance, builder = prepared.instance, VerdictBuilder(Sample("", 0, ""))
         limits = checkout.with_cpu(checkout.OFFICIAL_TIMEOUT_S, self._context.limits.memory_mb)
-        gold_s = None
+        gold_s = None  # the CPU time with the gold patch, if there is one
         if instance.gold.strip():
             try:
                 applied = predictions.apply(instance.gold, prepared.git(), prepared.tools)
@@ -351,14 +337,17 @@ class InstanceVerifier:
         empty_run = _test(prepared, AppliedPatch({}, {}), limits)
         if _verdict(instance, empty_run, builder).passed:
             return "the empty patch passes here, so the tests do not show whether the issue is fixed", 0.0
+        if gold_s is not None:
+            return None, gold_s
+        # Without a gold patch, the run with the empty patch has to show that the tests work here.
         broken = [test for test in empty_run.failed if test.name not in instance.fail_to_pass]
-        if gold_s is None and (broken or not empty_run.statuses):
+        if broken or not empty_run.statuses:
             why = f"{quote(broken[0].name)}: {broken[0].status}" if broken else messages.NO_TEST_REPORTED
             fault = f"the record has no gold patch, and its tests do not work here without one ({why})"
             return "; ".join([fault, *_missing_requirements(prepared, empty_run)]), 0.0
-        if gold_s is None and (unknown := _unknown_test(instance, empty_run)) is not None:
-            return _why_not_run(prepared, empty_run, unknown), 0.0
-        return None, _effective_cpu_s(empty_run.execution) if gold_s is None else gold_s
+        if (record_fault := _unknown_test(instance, empty_run)) is not None:
+            return _why_not_run(prepared, empty_run, record_fault), 0.0
+        return None, _effective_cpu_s(empty_run.execution)
 
     def _test_gold(self, prepared: Prepared, applied: AppliedPatch, limits: ResourceLimits) -> tuple[_Run, Verdict]:
         """Run the tests with the gold patch. If it adds a dependency, download that and run them again."""
@@ -412,7 +401,8 @@ def _test(prepared: Prepared, applied: AppliedPatch, limits: ResourceLimits, *, 
     adapted = script.adapted(prepared.script, without=skipped)
     files = {**prepared.archives(), **change_files(applied.changes), "eval.sh": adapted.encode(errors="replace")}
     shell = shell_script(__package__, checkout.ENTER, checkout.UNPACK, "verifier.sh")
-    execution = prepared.tools.run(shell, "1" * keeps_bytecode, files=files, limits=limits)
+    execution = prepared.tools.run(shell, "1" if keeps_bytecode else "", files=files, limits=limits)
+    # The result has a line for each stage that was reached: "unpacked", "changed", "ended STATUS". Bytecode follows.
     stage, _, rest = execution.result.partition(b"\n")
     if stage != b"unpacked":
         why = last_line(execution.stderr) or f"it reached the limit of {execution.killed_by}"
@@ -422,11 +412,11 @@ def _test(prepared: Prepared, applied: AppliedPatch, limits: ResourceLimits, *, 
         raise BadEdit(f"the patch's files can't be written: {last_line(execution.stderr) or execution.killed_by}")
     ending, _, bytecode = rest.partition(b"\n")
     digits = ending.removeprefix(b"ended ")
-    status = int(digits) if digits.isdigit() and len(digits) <= 3 else None
+    exit_status = int(digits) if digits.isdigit() and len(digits) <= 3 else None
     log = script.with_official_paths(execution.stdout.decode(errors="replace"))
     statuses = logs.read_log(prepared.instance, log)
     failed = logs.not_passed(prepared.instance, statuses)
-    return _Run(execution, limits, log, statuses, failed, status, bytecode if keeps_bytecode else b"")
+    return _Run(execution, limits, log, statuses, failed, exit_status, bytecode if keeps_bytecode else b"")
 
 
 def _effective_cpu_s(execution: Execution) -> float:
@@ -439,7 +429,8 @@ def _verdict(instance: Instance, run: _Run, builder: VerdictBuilder) -> Verdict:
     build = partial(builder.build, compiled=True, cpu_s=execution.cpu_s, total=total)
     output = (run.log.strip() or execution.stderr.decode(errors="replace").strip())[-_SHOWN_OUTPUT:]
     if execution.killed_by is not None and (limit := failure(execution, run.limits)) is not None:
-        return build(limit[0], detail=f"the tests {limit[1]}\n{output}", errors=f"the tests {limit[1]}", passed=0)
+        outcome, how = limit
+        return build(outcome, detail=f"the tests {how}\n{output}", errors=f"the tests {how}", passed=0)
     if all(test.status is Status.MISSING for test in run.failed) and len(run.failed) == total:
         detail = f"{messages.NO_TEST_REPORTED}\n{output}"
         if messages.says_not_compiled(output):
@@ -450,8 +441,8 @@ def _verdict(instance: Instance, run: _Run, builder: VerdictBuilder) -> Verdict:
         errors = messages.failed_tests(run.failed, total, builder.answer)
         return build(Outcome.WRONG_ANSWER, detail=detail, errors=errors, passed=total - len(run.failed))
     # As in the official grader: do not trust a log without failures if the test command itself failed.
-    if run.status is None or (run.status != 0 and Status.FAILED not in run.statuses.values()):
-        how = "did not end" if run.status is None else f"ended with exit status {run.status}"
+    if run.exit_status is None or (run.exit_status != 0 and Status.FAILED not in run.statuses.values()):
+        how = "did not end" if run.exit_status is None else f"ended with exit status {run.exit_status}"
         detail = f"the test command {how}, although its output reports no failure"
         return build(Outcome.RUNTIME_ERROR, detail=f"{detail}\n{output}", errors=detail, passed=0)
     return build(Outcome.ACCEPTED, passed=total)
