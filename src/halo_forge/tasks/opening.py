@@ -39,11 +39,7 @@ class OpenJudge:
         return {} if python is None else dict(python.packages or {})
 
     def prepare_once(self, language: Language) -> None:
-        """Test the tools of a language at its first use. Safe to call from several threads.
-
-        Raises:
-            ToolchainError: a tool is missing or does not work.
-        """
+        """Test a language's tools at its first use, and raise `ToolchainError` if they fail. It is thread-safe."""
         if language in self._prepared_languages:
             return
         with self._prepare_lock:

@@ -64,11 +64,7 @@ class PatchRules:
 
 
 def collect_patch(context: JudgeContext, workspace: Workspace, rules: PatchRules) -> Answer:
-    """The changes in a workspace that count, as ``git diff --binary`` writes them.
-
-    Raises:
-        JudgeError: git could not read the tree in which the agent started.
-    """
+    """The changes that count, as ``git diff --binary`` has them. Raises `JudgeError` if git can't read the old tree."""
     collector = _Collector(context, workspace, rules)
     patch = collector.patch()
     left_out = tuple(left_out_line(reason, sorted(paths)) for reason, paths in collector.left_out.items())
@@ -94,7 +90,7 @@ class _Collector:
         self._context = context
         self._workspace = workspace
         self._rules = rules
-        self._sizes = workspace.changed_sizes()
+        self._sizes = workspace.changed_sizes()  # by changed path; None for a deleted file
         self.left_out: defaultdict[str, list[str]] = defaultdict(list)  # paths by the reason for leaving them out
 
     def patch(self) -> str:
@@ -112,8 +108,8 @@ class _Collector:
         changes = self._read(self._within_limits(self._most_important_first(modified, added, ignored)))
         patch = self._diff(changes)
         if patch is None:  # retry without the new files, because a fix is usually in tracked files
-            self._filter(changes, tracked.__contains__, "git could not make a patch with them")
-            changes = {path: file for path, file in changes.items() if path in tracked}
+            tracked_paths = self._filter(changes, tracked.__contains__, "git could not make a patch with them")
+            changes = {path: changes[path] for path in tracked_paths}
             patch = self._diff(changes)
         if patch is None:
             self.left_out["git could not make a patch with them"] += changes
@@ -146,7 +142,8 @@ class _Collector:
 
     def _most_important_first(self, modified: list[str], added: list[str], ignored: Collection[str]) -> list[str]:
         """Sort the paths so that, if the patch gets too large, build output is dropped before the agent's fix."""
-        sibling_counts = Counter(map(dirname, added))
+        sibling_counts = Counter(map(dirname, added))  # a directory with many new files is probably build output
+        # Small changed files come first, and deleted ones last.
         modified = sorted(modified, key=lambda path: (self._sizes[path] is None, self._sizes[path] or 0))
         added = sorted(added, key=lambda path: (path in ignored, sibling_counts[dirname(path)], path.count("/")))
         return [*modified, *added]
@@ -160,11 +157,11 @@ class _Collector:
     def _read(self, paths: list[str]) -> Changes:
         requested_paths = set(paths)
         changes = self._workspace.changes(lambda path, size: path in requested_paths)
-        links = {path for path, file in changes.items() if file is not None and file.link is not None}
-        if self._rules.has_links:  # git refuses this one link, because it could redirect a submodule
-            links = {path for path in links if ".gitmodules" in path.lower().split("/")}
-        self._filter(changes, lambda path: path not in links, "they are links")
-        return {**changes, **dict.fromkeys(links)}  # a link that is left out counts as a deleted file
+        refused_links = {path for path, file in changes.items() if file is not None and file.link is not None}
+        if self._rules.has_links:  # git still refuses this one link, because it could redirect a submodule
+            refused_links = {path for path in refused_links if ".gitmodules" in path.lower().split("/")}
+        self._filter(changes, lambda path: path not in refused_links, "they are links")  # only to record the reason
+        return {**changes, **dict.fromkeys(refused_links)}  # a link that is left out counts as a deleted file
 
     def _diff(self, changes: Changes) -> str | None:
         """The patch that makes these changes; ``None`` if they make git fail, or the patch too long."""

@@ -103,10 +103,10 @@ class Tasks:
         """Each task that needs a set-up, with those of its problems that can be judged, if there are any."""
         judgeable = [problem for problem in problems if problem.fault is None]
         for task in self._tasks.values():
-            if isinstance(task, NeedsSetUp) and (
-                subset := [problem for problem in judgeable if self.of(problem) is task]
-            ):
-                yield task, subset
+            if isinstance(task, NeedsSetUp):
+                task_problems = [problem for problem in judgeable if self.of(problem) is task]
+                if task_problems:
+                    yield task, task_problems
 
 
 def open_tasks(name: str, context: JudgeContext) -> tuple[Tasks, Verifier]:
@@ -116,7 +116,7 @@ def open_tasks(name: str, context: JudgeContext) -> tuple[Tasks, Verifier]:
         ToolchainError: there is no such verifier, or it is a plug-in that cannot be loaded.
     """
     tasks = Tasks(context, open_program_verifier(name, context))
-    return tasks, tasks if name == AUTO else tasks.programs
+    return tasks, (tasks if name == AUTO else tasks.programs)
 
 
 def open_verifier(name: str, context: JudgeContext) -> Verifier:

@@ -55,9 +55,11 @@ class AgentShell:
             KilledBy.OUTPUT: f"printed more than {_OUTPUT_MB} MB",
             KilledBy.FILES: "filled the disk",
         }
-        return CommandResult(run.stdout, None, why[run.killed_by], run.killed_by in (KilledBy.CPU, KilledBy.WALL))
+        timed_out = run.killed_by in (KilledBy.CPU, KilledBy.WALL)
+        return CommandResult(run.stdout, exit_code=None, limit=why[run.killed_by], timed_out=timed_out)
 
     def answer(self, submitted: str | None = None) -> Answer:
+        """The patch that the agent has `submitted`, or else the changes in its workspace."""
         if submitted is None:
             try:
                 return self.task.answer(self.problem, self.workspace)

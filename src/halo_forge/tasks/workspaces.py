@@ -51,7 +51,7 @@ def tool_variables(python: Interpreter, dependencies: Sequence[Dependency]) -> d
     """The variables by which commands find all tools, this Python and these dependencies."""
     # The system's directories come last, so that a command gets the compiler whose version the run records.
     directories = sorted(all_tools().path.split(":"), key=PATH.split(":").__contains__)
-    if python.packages is not None:
+    if python.packages is not None:  # an environment, and not only an interpreter with the standard library
         directories.insert(0, str(python.executable.parent))
     tool_env = {"PATH": ":".join(directories), "PYTHON": str(python.executable), "PYTHONDONTWRITEBYTECODE": "1"}
     return {**python.env, **tool_env, **store.environment(dependencies)}
@@ -64,7 +64,7 @@ def with_tools(python: Interpreter, dependencies: Sequence[Dependency] = ()) -> 
     read_only = (*python.read_only, *all_tools().directories, *(dependency.directory for dependency in dependencies))
     if python.packages is not None:
         return CommandEnvironment(read_only, env)
-    env["PATH"] = f"{PROGRAMS}:{env['PATH']}"
+    env["PATH"] = f"{PROGRAMS}:{env['PATH']}"  # without an environment, there may be no command called `python`
     return CommandEnvironment(read_only, env, programs={"python": python.executable})
 
 

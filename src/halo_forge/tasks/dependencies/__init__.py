@@ -14,11 +14,7 @@ from halo_forge.types.project import Project
 
 
 def packages_of(project: Project) -> list[Dependency]:
-    """The packages that a project names.
-
-    Raises:
-        DependencyError: a declaration is invalid, or names something other than a registry's package.
-    """
+    """The packages that a project names. Raises `DependencyError` if one is invalid, or is not from a registry."""
     declared = project.dependencies
     packages = [maven.jar(coordinates) for coordinates in declared.maven]
     if declared.npm is not None:

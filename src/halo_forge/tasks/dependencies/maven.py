@@ -34,8 +34,9 @@ def jar(coordinates: str) -> Dependency:
     """The jar ``GROUP:ARTIFACT:VERSION``, which may be followed by ``#`` and its SHA-256 or SHA-1."""
     if (match := _COORDINATES.fullmatch(coordinates)) is None:
         raise DependencyError(f"{quote(coordinates)} names no jar; write GROUP:ARTIFACT:VERSION, or the same #SHA256")
-    install = partial(_install, match[1], match[2], match[3], match[4])
-    return Dependency(coordinates.partition("#")[0], ("maven", coordinates), install, "CLASSPATH", _JAR)
+    group, artifact, version, checksum = match.groups()
+    install = partial(_install, group, artifact, version, checksum)
+    return Dependency(coordinates.partition("#")[0], ("maven", coordinates), install, variable="CLASSPATH", entry=_JAR)
 
 
 def _install(group: str, artifact: str, version: str, checksum: str | None, directory: Path) -> tuple[str, str | None]:

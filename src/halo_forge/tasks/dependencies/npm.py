@@ -35,7 +35,7 @@ def locked_packages(lock_file: str) -> Dependency:
         raise DependencyError(f"'npm' names no package-lock.json with 'packages'; {advice}") from None
     key = ("npm", json.dumps(packages, sort_keys=True))
     install = functools.partial(_install, packages)
-    return Dependency(f"npm packages {short_digest(key)}", key, install, "NODE_PATH", "node_modules")
+    return Dependency(f"npm packages {short_digest(key)}", key, install, variable="NODE_PATH", entry="node_modules")
 
 
 def _validated_entry(path: str, entry: JSONObject) -> JSONObject:
@@ -48,7 +48,8 @@ def _validated_entry(path: str, entry: JSONObject) -> JSONObject:
             f"package-lock.json asks for {quote(bad_range)}; only packages of the registry are installed"
         )
     is_pinned = "integrity" in entry or entry.get("inBundle")
-    if path and (entry.get("link") or not is_pinned or not _PATH.fullmatch(path)):
+    is_project_itself = path == ""
+    if not is_project_itself and (entry.get("link") or not is_pinned or not _PATH.fullmatch(path)):
         raise DependencyError(f"{quote(path)} in package-lock.json is not a registry package with a checksum")
     return {key: value for key, value in entry.items() if key != "resolved"}
 
@@ -56,6 +57,6 @@ def _validated_entry(path: str, entry: JSONObject) -> JSONObject:
 def _install(packages: JSONObject, directory: Path) -> tuple[str, None]:
     (directory / "package.json").write_text(json.dumps(packages[""]))
     (directory / "package-lock.json").write_text(json.dumps({"lockfileVersion": 3, "packages": packages}))
-    run_client(_INSTALL_COMMAND, directory, {"npm_config_update_notifier": "false"}, "(?i)npm err")
+    run_client(_INSTALL_COMMAND, directory, {"npm_config_update_notifier": "false"}, error_pattern="(?i)npm err")
     (directory / "node_modules").mkdir(exist_ok=True)
     return pluralise(len(packages) - 1, "package"), None

@@ -40,12 +40,9 @@ class Checkout:
     def __init__(
         self, context: JudgeContext, python: Interpreter, tree: Tree, roots: Sequence[str], folders: Iterable[Path]
     ) -> None:
-        """Prepare to run jobs on the project `tree` with the environment `python`.
+        """Prepare to run jobs on `tree` with the environment `python`. Raises `ToolchainError` if that has no pytest.
 
         `roots` are the tree's import directories. `folders` contain the original source, and are hidden from the jobs.
-
-        Raises:
-            ToolchainError: the environment has no pytest.
         """
         require_pytest(python)
         self.context, self.tree, self.roots = context, tree, tuple(roots)
@@ -122,11 +119,7 @@ class JobReport:
 
     @classmethod
     def of(cls, execution: Execution, text: bytes | None = None) -> JobReport:
-        """The report of an execution, from its result or from `text`.
-
-        Raises:
-            JudgeError: the job was never started.
-        """
+        """The report of an execution, from its result or from `text`. Raises `JudgeError` if the job never started."""
         lines = []
         for line in (execution.result if text is None else text).splitlines():
             with suppress(ValueError, RecursionError):  # the job was killed while it wrote

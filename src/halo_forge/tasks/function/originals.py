@@ -44,9 +44,10 @@ class ProjectCopies:
 
         `roots` are the tree's import directories; `folders` are known to contain the original source.
         """
-        self._tree, self._prefix = tree, Path(os.path.realpath(python.executable.parents[1]))
+        self._tree = tree
+        self._prefix = Path(os.path.realpath(python.executable.parents[1]))  # the environment's directory
         self._copies = {Path(os.path.realpath(folder)) for folder in folders}
-        modules = {
+        modules = {  # such as pkg/a.py -> "src/pkg/a.py"
             PurePosixPath(path).relative_to(root): path
             for root in roots
             for path in tree.files
@@ -106,7 +107,7 @@ class ProjectCopies:
         ancestors = [other for other in (*shown, SYSTEM, *self._hidden_by_sandbox) if path.is_relative_to(other)]
         nearest = max(ancestors, key=lambda other: len(other.parts), default=None)
         is_visible = nearest in (*shown, SYSTEM)  # the innermost mounted or hidden ancestor decides
-        if any(path in other.parents for other in must_stay_visible):
+        if any(path in other.parents for other in must_stay_visible):  # such as a checkout with a .venv in it
             for child in path.iterdir():
                 if child not in must_stay_visible and not child.is_symlink():
                     yield from self._parts_to_hide(child, shown)
@@ -120,7 +121,8 @@ def _top_level_packages(modules: Iterable[PurePosixPath]) -> set[PurePosixPath]:
     Namespace packages are not returned, because other projects may share them.
     """
     paths = set(modules)
-    return {next((top for top in reversed(path.parents[:-1]) if top / "__init__.py" in paths), path) for path in paths}
+    packages = {path.parent for path in paths if path.name == "__init__.py"}
+    return {next((parent for parent in reversed(path.parents[:-1]) if parent in packages), path) for path in paths}
 
 
 def _with_bytecode(path: Path) -> list[Path]:

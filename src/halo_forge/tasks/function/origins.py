@@ -61,11 +61,7 @@ def setup_key(ecosystems: Iterable[str]) -> str:
 
 
 def remember(tree: Tree, python: Path, folders: Iterable[Path]) -> None:
-    """Store the origin of a project's tree in the cache. Folders that were stored for it before are kept.
-
-    Raises:
-        OSError, StoreError: the cache can't be written.
-    """
+    """Store a tree's origin in the cache, and keep its earlier folders. May raise `OSError` or `StoreError`."""
     previous_origin = origin_of(tree)
     origin = Origin(str(python), sorted({*map(str, folders), *(previous_origin.folders if previous_origin else ())}))
     _store(tree.digest, origin)
@@ -128,9 +124,9 @@ def _origins_with_python(problems: Iterable[Problem]) -> Iterator[tuple[str, Ori
     for problem in problems:
         if (project := problem.project) is None:
             continue
-        if problem.blank is not None:
+        if problem.blank is not None:  # a function whose body was removed
             trees[project.tree.digest] = (problem.id, project.tree)
-        elif project.commit is not None and project.commit.roots:
+        elif project.commit is not None and project.commit.roots:  # a commit of a Python project
             commits[project.commit.origin] = problem.id
     yield from ((name, origin_of(tree)) for name, tree in trees.values())
     yield from ((name, commit_origin(key)) for key, name in commits.items())

@@ -158,7 +158,8 @@ class FunctionTestRun:
         lines = {str(line["test"]): line for line in self.tests_report.lines_with("test")}
         expected = project_and_function(self.problem)[0].expected_tests
         reported = {test: lines.get(test, {}) for test in expected}
-        return {test: line for test, line in reported.items() if line.get("failure", "") is not None}
+        # Only an explicit "failure": null is a pass.
+        return {test: line for test, line in reported.items() if "failure" not in line or line["failure"] is not None}
 
     def why_one_process_may_help(self) -> str | None:
         """Why the tests may fail only because they run in a separate process; ``None`` if nothing suggests that.
@@ -172,7 +173,7 @@ class FunctionTestRun:
             return reason
         if shared_state := _MORE_SHARED_STATE.search(source):
             return f"use {shared_state[0]}"
-        missed: str | None = self.tests_report.value("missed")
+        missed: str | None = self.tests_report.value("missed")  # an action of the tests that may need one process
         return missed
 
     def verdict(self, builder: VerdictBuilder) -> Verdict:
@@ -187,7 +188,9 @@ class FunctionTestRun:
         build = partial(builder.build, compiled=True, cpu_s=self.cpu_s, passed=total - len(failures), total=total)
         for run in (self.answer, self.tester):
             if run.killed_by is not None and (limit := failure(run, self.limits)):
-                return build(limit[0], detail=f"the tests {limit[1]}", errors=f"The tests {limit[1]}.", passed=0)
+                outcome, how = limit
+                return build(outcome, detail=f"the tests {how}", errors=f"The tests {how}.", passed=0)
+        # "gone" says how the answer's process stopped responding. The line with "status" is written after pytest ends.
         if self.tests_report.value("gone") or not self.tests_report.lines_with("status"):
             outcome, how = failure(self.answer, self.limits) or (Outcome.RUNTIME_ERROR, "exit status 0")
             errors = "The process ended before the tests did."
@@ -197,7 +200,7 @@ class FunctionTestRun:
             return build(Outcome.ACCEPTED)
         heading = f"{len(failures)} of {pluralise(total, 'test')} did not pass"
         name, first_failure = next(((name, line) for name, line in failures.items() if line), ("", {}))
-        if not first_failure:  # the function is called while the tests are imported
+        if not first_failure:  # no test ran, for example because importing the tests already calls the function
             detail = str(self.tests_report.value("detail") or self.tester.stderr.decode(errors="replace"))
             errors = f"The tests can't be imported.\n{self._safe_exception(detail)}"
             return build(Outcome.RUNTIME_ERROR, detail=f"{heading}, and none was run\n{detail}", errors=errors)

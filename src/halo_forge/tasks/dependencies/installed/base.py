@@ -36,6 +36,7 @@ class Packages:
         """Return a copy that also mounts the programs `names` and adds them to PATH, if they are outside /usr."""
         mounted, path = list(self.read_only), list(self.path)
         for program in filter(None, map(shutil.which, names)):
+            # The entry on PATH may be a link into the installation: /opt/bin/pnpm -> /opt/lib/node_modules/pnpm/…
             link = Path(os.path.realpath(os.path.dirname(program)), os.path.basename(program))
             real_path = Path(os.path.realpath(link))
             if real_path.is_relative_to(_SYSTEM) or (directory := _installation_directory(real_path)) is None:
@@ -115,6 +116,6 @@ def _installation_directory(program: Path) -> Path | None:
     """The directory to mount for a program; ``None`` if mounting it would also expose the user's other files."""
     packages = [parent for parent in program.parents if parent.parent.name == "node_modules"]
     prefix = program.parents[1] if program.parent.name == "bin" else program.parent
-    directory = packages[-1] if packages else prefix
+    directory = packages[-1] if packages else prefix  # for an npm package, the outermost one
     user_data = (Path.home() / ".local/share").resolve()
-    return None if user_data.is_relative_to(directory) else directory
+    return None if user_data.is_relative_to(directory) else directory  # as for a program in ~/bin or ~/.local/bin

@@ -52,7 +52,8 @@ def _cargo_packages(repository: Path, cargo_homes: Sequence[Path], own_names: Se
     linking = [shlex.join(["link_cargo", settings, *map(str, caches)])]
     if unreadable_crates := list(_unreadable_crates(caches)):
         linking.append(shlex.join(["unpack_again", *unreadable_crates]))
-    return Packages(mounted, [*glob_in(cargo_homes, patterns), *debian_copies], [*linking, "check_cargo_lock"])
+    to_hide = [*glob_in(cargo_homes, patterns), *debian_copies]
+    return Packages(read_only=mounted, secret=to_hide, linking=[*linking, "check_cargo_lock"])
 
 
 def _unreadable_crates(caches: Sequence[Path]) -> Iterator[str]:
@@ -60,7 +61,9 @@ def _unreadable_crates(caches: Sequence[Path]) -> Iterator[str]:
 
     cargo keeps the file modes of a crate's archive, and if halo-forge runs as root, the sandbox runs as another user.
     """
-    for crate in glob_in(caches, ["src/*/*"]) if os.geteuid() == 0 else ():
+    if os.geteuid() != 0:
+        return
+    for crate in glob_in(caches, ["src/*/*"]):
         files = (Path(directory, name) for directory, _, names in os.walk(crate) for name in names)
         if any(not file.lstat().st_mode & stat.S_IROTH for file in files):
             yield f"{crate.parent.name}/{crate.name}"
@@ -78,7 +81,7 @@ def _registry_settings(home: Path) -> Iterator[str]:
 
 
 def _prebuild_cargo(tree: Tree) -> Prebuild:
-    stubs = {path: "fn main() {}\n" for path in tree.files if path.endswith(".rs")}
+    stubs = {path: "fn main() {}\n" for path in tree.files if path.endswith(".rs")}  # in place of the project's code
     return Prebuild("prebuild_cargo", stubs | read_texts(tree, paths_named(tree, "Cargo.toml", "Cargo.lock")))
 
 

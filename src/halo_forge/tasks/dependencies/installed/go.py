@@ -51,9 +51,9 @@ def _go_packages(repository: Path, directories: Sequence[Path], own_names: Set[s
         for major in ("", "/v[0-9]*", ".v[0-9]*"):
             # The go.mod files beside the archives stay visible: a dependency may require a version of the project.
             patterns += [f"{escaped_module}{major}@*", f"cache/download/{escaped_module}{major}/@v/*.zip"]
-        copies.append(Path("/usr/share/gocode/src", module))
+        copies.append(Path("/usr/share/gocode/src", module))  # where Debian's package would have it
     linking = shlex.join(["link_go", *map(str, directories)])
-    return Packages(directories, [*copies, *glob_in(directories, patterns)], [linking])
+    return Packages(read_only=directories, secret=[*copies, *glob_in(directories, patterns)], linking=[linking])
 
 
 def _prebuild_go(tree: Tree) -> Prebuild:
@@ -62,9 +62,8 @@ def _prebuild_go(tree: Tree) -> Prebuild:
     imports = b"\n".join(statement for content in sources for statement in _GO_IMPORTS.findall(content))
     imported_packages = {name.decode() for name in _GO_PACKAGE.findall(imports)} - {"C"}  # "C" is cgo, not a package
     external_packages = sorted(name for name in imported_packages if not f"{name}/".startswith(own_prefixes))
-    return Prebuild(
-        shlex.join(["prebuild_go", *external_packages]), read_texts(tree, paths_named(tree, *_GO_MANIFESTS))
-    )
+    manifests = read_texts(tree, paths_named(tree, *_GO_MANIFESTS))
+    return Prebuild(shlex.join(["prebuild_go", *external_packages]), manifests)
 
 
 ECOSYSTEM = Ecosystem("go.mod", _own_names, _locate_go, _go_packages, _prebuild_go)

@@ -31,7 +31,7 @@ def _own_names(tree: Tree) -> list[str]:
 
 def _coordinates(pom: bytes) -> str:
     project = ElementTree.fromstring(pom)
-    keys = ("groupId", "artifactId", "version")
+    keys = ("groupId", "artifactId", "version")  # each may be inherited from <parent>; {*} means any XML namespace
     values = (project.findtext(f"{{*}}{key}") or project.findtext(f"{{*}}parent/{{*}}{key}") or "" for key in keys)
     return ":".join(value.strip() for value in values)
 
@@ -64,7 +64,7 @@ def _project_jars(name: str, repositories: Sequence[Path]) -> Iterator[Path]:
     """The project's jars of its current or a later version. Older ones lack the change, and plug-ins may need them."""
     if (match := _COORDINATES.fullmatch(name)) is not None:
         group, artifact, version = match.groups()
-        for jar in glob_in(repositories, [f"{group.replace('.', '/')}/{artifact}/*/*.?ar"]):
+        for jar in glob_in(repositories, [f"{group.replace('.', '/')}/{artifact}/*/*.?ar"]):  # .jar, .war, .ear
             if version_numbers(jar.parent.name) >= version_numbers(version):
                 yield jar
 

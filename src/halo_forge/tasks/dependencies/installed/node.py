@@ -54,7 +54,7 @@ def _installed_packages(directory: Path) -> Iterator[Path]:
     for entry in directory.glob("*"):
         if entry.is_symlink() or not entry.is_dir():
             continue
-        if entry.name.startswith("@") and directory.name == "node_modules":
+        if entry.name.startswith("@") and directory.name == "node_modules":  # a scope, such as @types
             yield from _installed_packages(entry)
         elif entry.name in (".pnpm", ".store"):
             for inner in glob_in([entry], ["*/node_modules"]):

@@ -26,7 +26,9 @@ def without_older_releases(hidden: Iterable[Path], project: Project) -> list[Pat
 
 def _unpacked_path(path: Path) -> Path:
     """For a ``.crate`` archive, the directory into which cargo unpacks it. Other paths are unchanged."""
-    return path.parents[2] / "src" / path.parent.name / path.stem if path.suffix == ".crate" else path
+    if path.suffix != ".crate":
+        return path
+    return path.parents[2] / "src" / path.parent.name / path.stem  # cache/INDEX/a-1.0.crate -> src/INDEX/a-1.0
 
 
 def _is_older(copy: Path, project: Project) -> bool:
