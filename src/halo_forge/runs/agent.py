@@ -37,7 +37,7 @@ def agent_solver(spec: RunSpec, listener: Listener) -> AgentSolver | None:
     if not spec.is_agent:
         return None
     config = _config(spec)
-    if "temperature" in spec.chosen_sampling():
+    if "temperature" in spec.chosen_sampling():  # the user's temperature overrides the configuration's
         config = replace(config, temperature=None)
     settings = _agent_settings(spec, config)
     for note in _notes(spec, config):

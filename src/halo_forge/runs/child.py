@@ -166,13 +166,15 @@ def _serve(descriptor: int, task: str) -> None:
     call = resolve_name(task)
     caller = _CallerConnection(descriptor)
     argument = caller.connection.recv()
+    # If the model is a function, `execute_in_child` has removed it from the spec, and it runs in the caller.
     if isinstance(argument, RunSpec) and argument.model is None and argument.samples_file is None:
         argument = argument.model_copy(update={"model": caller.ask})
     for signal_number in (signal.SIGINT, signal.SIGTERM):  # a scheduler sends them to every process of a job
         signal.signal(signal_number, lambda *_: caller.stop())
     threading.Thread(target=caller.receive_all, daemon=True).start()
     try:
-        caller.send((call(argument, caller.send, caller.cancel), None))
+        value = call(argument, caller.send, caller.cancel)
+        caller.send((value, None))  # the fields of `_End`
     except HaloForgeError as error:
         caller.send((None, Cancelled("stopped") if caller.cancel.is_set() else to_picklable_error(error)))
 

@@ -89,7 +89,8 @@ class Counts:
         """Count a sample that the model has finished."""
         with self._lock:
             self.generated_now += 1
-            self.tokens += (sample.n_tokens or 0) if sample.episode is None else 0  # `stepped` counts an episode's
+            if sample.episode is None:  # `stepped` has already counted an episode's tokens
+                self.tokens += sample.n_tokens or 0
             self.last_sample_at = time.monotonic()
             self.judged_at_last_sample = self.judged_now
             self._active_episodes.pop(sample.key, None)
@@ -144,7 +145,7 @@ class Counts:
         Judging runs at lower priority while a model generates, so its speed then does not predict its later speed.
         """
         since, done, remaining = self.started, self.generated_now, self.to_generate - self.generated_now
-        if remaining <= 0:
+        if remaining <= 0:  # only judging is left
             since = self.started if self.last_sample_at is None else self.last_sample_at
             done = self.judged_now - self.judged_at_last_sample
             remaining = self.total - self.already_judged - self.judged_now
@@ -165,7 +166,8 @@ class Counts:
         groups = [self.groups.get(name, name) for name in counts] if self.groups else None
         pass_at_1 = mean_pass_at_k(list(counts.values()), 1, groups)
         mean_times = [(name, seconds / timed) for name, _, _, timed, seconds in problems if timed]
-        results = InterimResults(pass_at_1, outcomes, tuple(heapq.nlargest(3, mean_times, key=lambda mean: mean[1])))
+        slowest_problems = tuple(heapq.nlargest(3, mean_times, key=lambda mean: mean[1]))
+        results = InterimResults(pass_at_1, outcomes, slowest_problems)
         self._interim_results = (now, results)
         return results
 

@@ -45,6 +45,7 @@ def dependency_versions(tasks: Tasks, problems: ProblemSet, listener: Listener) 
     needed = list(tasks.dependencies(problems.problems))
     versions = store.versions(needed, problems.source)
     states = ((dependency.name, dependency.state()) for dependency in needed)
+    # An installed dependency has a remark only if its download failed, and Debian's package took its place.
     if replaced := [name for name, state in states if state is not None and state.remark]:
         subject = pluralise(len(replaced), "dependency is", "dependencies are")
         listener(Note(f"note: {subject} Debian's, in other versions: {replaced[0]} is {versions[replaced[0]]}"))

@@ -64,6 +64,7 @@ def earlier_problems(
 
 
 def _match_each_hash(problems: ProblemSet, hashes: Mapping[str, str], prompts: Mapping[str, str]) -> EarlierProblems:
+    """Recognise each problem by the stored hash of its prompt. For the arguments, see `problem_hashes`."""
     former_ids = {new_id: old_id for old_id, new_id in problems.earlier_ids.items()}
     recognised = {}  # stored id -> current problem
     for problem in problems.problems:
@@ -94,7 +95,8 @@ def _earlier_variants(problem: Problem) -> Iterator[Problem]:
 
 
 def _match_set_hash(files: RunFiles, stored: Mapping[str, Any], problems: ProblemSet, spec: RunSpec) -> EarlierProblems:
-    no_match = EarlierProblems(None, {}, are_corrected=False)
+    """Find the selection of problems that has the stored hash: as it is read now, or else with its former ids."""
+    no_match = EarlierProblems(hashes=None, renamed={}, are_corrected=False)
     count = stored.get("count")
     if type(count) is not int or count < 1 or not isinstance(spec.prompts, str):
         return no_match

@@ -17,7 +17,8 @@ def warn_on_truncated_thinking(
     generate: Callable[[], Iterator[Sample]], settings: SamplingSettings, listener: Listener
 ) -> Iterator[Sample]:
     """Yield from `generate()`, and tell `listener` once if many samples reach the token limit while they think."""
-    samples, cut = generate(), 0
+    samples = generate()
+    cut = 0  # the number of samples that were truncated while thinking
     for seen, sample in enumerate(samples, 1):
         cut += _is_truncated_while_thinking(sample)
         if cut >= max(_MIN_CUT_SAMPLES, _MIN_CUT_SHARE * seen):
@@ -30,7 +31,7 @@ def warn_on_truncated_thinking(
             yield sample
             break
         yield sample
-    yield from samples
+    yield from samples  # those after the warning
 
 
 def _is_truncated_while_thinking(sample: Sample) -> bool:

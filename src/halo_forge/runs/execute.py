@@ -44,7 +44,8 @@ def execute(spec: RunSpec, listener: Listener, cancel: threading.Event) -> Resul
     """
     reject_overwriting_inputs(spec.output, spec.inputs)
     chosen = choose_problems(spec)
-    source = (FromModel if spec.samples_file is None else FromFile)(spec, chosen, listener, cancel)
+    source_class = FromModel if spec.samples_file is None else FromFile
+    source = source_class(spec, chosen, listener, cancel)
     answered_ids = source.answered() if isinstance(source, FromFile) else None
     with (
         open_judging(chosen.problems, spec, listener, cancel, spec.harness, answered=answered_ids) as opened_judging,
@@ -58,10 +59,11 @@ def execute(spec: RunSpec, listener: Listener, cancel: threading.Event) -> Resul
         with source.open_store(settings, judging, counts.resumed) as store:
             settings["sandbox"] = add_sandbox(store, judging.sandbox.tier.value, listener)
             covers_whole_run = _is_whole_run(store, source.scope, listener)
-            if counts.already_judged < counts.total or spec.max_tries > 1:
+            has_unjudged = counts.already_judged < counts.total
+            if has_unjudged or spec.max_tries > 1:
                 run = _run_section(spec, judging, settings, source.description(store))
                 mark_unfinished(store, judging.problems, run, source.total, spec)
-            monitor = measure_hardware(store, enabled=spec.hardware_metrics and counts.already_judged < counts.total)
+            monitor = measure_hardware(store, enabled=spec.hardware_metrics and has_unjudged)
             try:
                 with source.work(store, judging, counts) as work, monitor:  # the model's loading is not measured
                     failure = judge_all(judging, store, counts, work, listener, cancel)
@@ -70,7 +72,7 @@ def execute(spec: RunSpec, listener: Listener, cancel: threading.Event) -> Resul
                 raise
             if isinstance(source, FromModel) and spec.max_tries > 1 and failure is None:
                 failure = _try_again(source, store, judging, listener)
-            result = summarize(
+            result = summarize(  # times and hardware were measured for the whole run, so a part of it gets none
                 judging.problems,
                 source.counted(source.scope.of(store.read_judged(), timed=covers_whole_run)),
                 spec.ks,

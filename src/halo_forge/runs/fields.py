@@ -225,9 +225,10 @@ def parse_request_fields(value: object) -> dict[str, Any]:
         try:
             if isinstance(value, Mapping):
                 setting = json.dumps(value[text])
+            # Python's True, False and None are refused as invalid JSON. A lower-case none is an ordinary word.
             is_word = _BARE_WORD.fullmatch(setting) and setting.lower() not in ("true", "false", "null", "none")
             fields[key] = setting if is_word or setting == "none" else json.loads(setting)
-            json.dumps(fields[key], allow_nan=False, ensure_ascii=False).encode()
+            json.dumps(fields[key], allow_nan=False, ensure_ascii=False).encode()  # raises for NaN or a lone surrogate
         except (ValueError, TypeError, RecursionError):
             example = """'provider={"only": ["deepinfra"], "allow_fallbacks": false}'"""
             raise UserError(f"--request-field {key}: its value is no JSON; write for example {example}") from None

@@ -73,7 +73,7 @@ class FromFile:
         return None
 
     def answered(self) -> set[str] | None:
-        """The ids of the problems that have a sample. ``None`` unless the set has projects: files may be huge."""
+        """The ids of the problems with a sample. ``None`` if the set has no projects, to save reading a huge file."""
         if not any(problem.is_tree for problem in self._problems.problems):
             return None
         return set(count_samples(self._path, self._problems))
@@ -125,10 +125,11 @@ class FromFile:
         spec = self._spec
         match self._stored_identity:
             case {"samples_file": {"sha256": str(sha256)}} if sha256 != self._counted_samples.sha256:
-                if changed := changed_sample(self._path, self._problems, self._files.samples):
-                    differences = (f"samples_file: sample {changed[1]} of '{changed[0]}' has changed",)
-            case {"samples_file": _} if self._has_old_format:
-                if changed_sample(self._path, self._problems, self._files.samples):  # parsed differently then
+                if changed_key := changed_sample(self._path, self._problems, self._files.samples):
+                    problem_id, index = changed_key
+                    differences = (f"samples_file: sample {index} of '{problem_id}' has changed",)
+            case {"samples_file": _} if self._has_old_format:  # the same file, which that version may have misread
+                if changed_sample(self._path, self._problems, self._files.samples):
                     spec = spec.model_copy(update={"fresh": True})
         return identity, spec, differences
 
@@ -136,7 +137,7 @@ class FromFile:
     def work(self, store: RunStore, judging: Judging, counts: Counts) -> Iterator[RemainingWork]:
         """Yield the samples that have no verdict yet, and check afterwards that the file is still the same."""
         store.ensure_writable()
-        yield RemainingWork(self._unjudged_samples(store, counts.total - counts.already_judged), None)
+        yield RemainingWork(self._unjudged_samples(store, counts.total - counts.already_judged), generate=None)
         if self._counted_samples.has_grown():
             judged = f"only its first {self.total} samples were judged"
             self._listener(Note(f"note: {self._path} grew meanwhile; {judged}"))

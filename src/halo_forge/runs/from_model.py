@@ -139,17 +139,18 @@ class FromModel:
     def check(self, output: Path) -> JSONObject:
         """Run the checks of `open` and `open_store` that need no loaded model, so that a caller can fail early.
 
-        Returns:
-            the sampling settings, as far as they are known without the model.
+        Returns the sampling settings, as far as they are known without the model.
         """
         spec, model, files = self._spec, self._model, RunFiles.of(output)
         self._adopt_stored_revision(output)
-        sampling: JSONObject = json.loads(json.dumps(self._sampling_identity()))
-        if not isinstance(model, ModelSource):
+        sampling: JSONObject = json.loads(json.dumps(self._sampling_identity()))  # as stored, with lists for tuples
+        if not isinstance(model, ModelSource):  # a Python function
             return sampling
-        check_request(EngineRequest(model, self._sampling, 0, None, spec.concurrency, spec.engine_option))
+        concurrency, options = spec.concurrency, spec.engine_option
+        check_request(EngineRequest(model, self._sampling, longest_prompt=0, concurrency=concurrency, options=options))
         if model.path is not None and not model.path.exists():
             raise ModelError(f"there is no file {model.path}")
+        # With --sampling model, the settings are not known yet, so they can't be compared with the stored ones.
         stored = None if spec.fresh or spec.sampling == "model" else read_identity(files)
         if stored is not None and files.samples.exists() and files.samples.stat().st_size:
             if step_limit.raises_limit(stored, spec):
@@ -279,9 +280,8 @@ class FromModel:
         workload = self.workload(problems)
         plan = workload.plan(f"{self._name} on {problems.name}", self.output, engine, stored)
         episodes = self._episode_plan(plan.samples - plan.generated)
-        return with_typical_usage(
-            replace(plan, warnings=(*plan.warnings, *self._warnings), episodes=episodes), workload
-        )
+        plan = replace(plan, warnings=(*plan.warnings, *self._warnings), episodes=episodes)
+        return with_typical_usage(plan, workload)
 
     def _episode_plan(self, remaining: int) -> EpisodePlan | None:
         if (agent := self._solver.agent) is None or not remaining:
@@ -344,7 +344,8 @@ class FromModel:
             dry_run,
         )
         engine = open_engine(self._request)
-        if problems[0].suffix is not None and not isinstance(engine, Sampler):
+        is_fill_in_the_middle = problems[0].suffix is not None  # either all problems have a suffix, or none
+        if is_fill_in_the_middle and not isinstance(engine, Sampler):
             engine = self._with_fim_template(engine, self._request)
         info = engine.info
         # An engine may have unpacked a GGUF file, but the size that counts is that of the user's file.
@@ -352,7 +353,7 @@ class FromModel:
         self._gguf_file = source.path if is_gguf else None
         self._size_bytes = info.size_bytes if self._gguf_file is None else gguf.file_size(self._gguf_file)
         has_fallen_back = info.engine == source.otherwise
-        self._engine_reason = f"{source.engine} could not" if has_fallen_back else source.why or "asked for"
+        self._engine_reason = f"{source.engine} could not" if has_fallen_back else (source.why or "asked for")
         return engine
 
     def _with_fim_template(self, engine: Engine, request: EngineRequest) -> Engine | Sampler:

@@ -44,7 +44,7 @@ def stored_settings(settings: JSONObject, problems: ProblemSet) -> JSONObject:
 
 def predates_format_3(stored: JSONObject | None) -> bool:
     """Whether a stored run is from a version that also read files of samples, and split sets, in another way."""
-    return stored is not None and stored.get("format") in (None, 2)
+    return stored is not None and stored.get("format") in (None, 2)  # the first format has no number
 
 
 def problem_hashes(problems: ProblemSet) -> Hashes:
@@ -142,7 +142,7 @@ def generation_settings(settings: JSONObject) -> JSONObject:
     sampling = dict(as_object(settings.get("sampling")))
     if sampling:
         sampling["prompt_revision"] = prompt_revision_of(settings)
-    if isinstance(shots := sampling.get("few_shot"), dict):
+    if isinstance(shots := sampling.get("few_shot"), dict):  # the set of examples may be renamed
         sampling["few_shot"] = {name: value for name, value in shots.items() if name != "name"}
     return {"model": model, "sampling": sampling, "protocol": settings.get("protocol")}
 

@@ -65,9 +65,10 @@ def choose_problems(spec: RunSpec) -> ChosenProblems:
         problems = load_rows(spec.prompts, Selection.of(spec.limit, spec.since, spec.until, spec.shuffle))
         problems = problems if only is None else problems.only(only)
     problems = mark_unavailable(problems)
-    chosen = ChosenProblems(problems, None, {})
+    chosen = ChosenProblems(problems, shard=None, shard_settings={})
     if spec.shard is not None:
-        shard, source = Shard.parse(spec.shard), spec.prompts if isinstance(spec.prompts, str) else problems.name
+        shard = Shard.parse(spec.shard)
+        source = spec.prompts if isinstance(spec.prompts, str) else problems.name
         settings = {"number": shard.number, "count": shard.parts, "prompts": source, "hash": problems.hash}
         if spec.shuffle is not None:
             settings["shuffle"] = spec.shuffle
@@ -170,7 +171,8 @@ def download_model(source: ModelSource, listener: Listener, cancel: threading.Ev
         except ModelError:
             raise error from None
     listener(Note(f"note: {model.name} could not be fetched; using {other.name} instead, made from {other.repository}"))
-    return replace(source, name=other.name if source.name == model.name else source.name, built_in=other, path=path)
+    name = other.name if source.name == model.name else source.name  # keep a name that the user has chosen
+    return replace(source, name=name, built_in=other, path=path)
 
 
 def load_few_shot(spec: RunSpec, problems: ProblemSet, listener: Listener) -> FewShot | None:

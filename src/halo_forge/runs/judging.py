@@ -90,7 +90,8 @@ class Judging:
 
     def settings(self, identity: JSONObject, ks: tuple[int, ...]) -> JSONObject:
         """The ``run`` section of the result file: the identity, and further details for readers."""
-        problems, protocol = identity["problems"], {}
+        problems = identity["problems"]
+        protocol = {}
         if self.problems.revision is not None:
             problems = {**problems, "source": self.problems.source, "revision": self.problems.revision}
         if self.protocol is not None:
@@ -169,7 +170,7 @@ def open_judging(
         set_up = opened.tasks.set_up(to_set_up, listener, builds=builds_locally, dry_run=dry_run)
         problems = mark_unjudgeable(problems, set_up.faults)
         versions = {**tools, **set_up.versions}
-        judging = Judging(
+        judging = Judging(  # `workers` and `local_workers` are equal, unless a cluster is added below
             problems, verifier, context, sandbox, versions, workers, opened.tasks, config, workers, protocol=protocol
         )
         if settings.cluster is None or dry_run:

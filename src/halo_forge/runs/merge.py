@@ -37,21 +37,15 @@ _RESUME_ADVICE = "run the command of that shard again, and merge again"
 
 @dataclass(frozen=True, slots=True)
 class _ShardResult:
-    """The result of one shard.
-
-    Attributes:
-        identity: the identity of its run, which may have more samples than the result.
-        path: its file, quoted for messages.
-        ids: the problems that the result covers.
-    """
+    """The result of one shard."""
 
     result: Result
-    path: str
+    path: str  # its file, quoted for messages
     files: RunFiles
-    identity: JSONObject
-    ids: tuple[str, ...]
+    identity: JSONObject  # of its run, which may have more samples than the result
+    ids: tuple[str, ...]  # the problems that the result covers
     number: int
-    count: int
+    count: int  # the total number of shards
 
     @classmethod
     def of(cls, result: Result) -> _ShardResult:
@@ -92,18 +86,14 @@ class _ShardResult:
         hardware = [decode_line(line) for line in read_lines(self.files.hardware)] if has_hardware else []
         store.add_run(scope.of(read_samples_file(self.files.samples), timed=is_timed), hardware)
         for number, tries in groupby(tries_of(self.result, self.files), itemgetter(0)):
-            if number > 1:
+            if number > 1:  # the first tries were added above
                 store.add_try(self.result.feedback, number, (judged for _, judged in tries))
 
 
 def merge(
     results: Sequence[str], listener: Listener, *, prompts: str | None, output: str | None, html: str | None
 ) -> Result:
-    """Join the results, and write the merged one.
-
-    Args:
-        prompts: the current location of the problem set; ``None`` uses the location that the shards recorded.
-    """
+    """Join the results, and write the merged one. `prompts` overrides the problem set's path in the shards."""
     reject_overwriting_inputs(output, (prompts,))
     shards = sorted(map(_ShardResult.of, _load(results, listener)), key=lambda shard: shard.number)
     _check_complete(shards)
@@ -126,7 +116,7 @@ def merge(
         for shard in shards:
             shard.add_to(store)
         judged = store.read_judged()
-        if "samples" in run:
+        if "samples" in run:  # only a run that samples from a model has this setting
             judged = with_unjudgeable(judged, problems.problems, run["samples"])
         result = summarize(
             problems,
@@ -205,11 +195,11 @@ def _merged_identity(shards: Sequence[_ShardResult], problems: ProblemSet) -> JS
             raise ResultFileError(f"{shard.path} does not belong to {first.path}: {join_differences(changes)}")
         merged = {**merged, "sandbox": with_tiers(merged["sandbox"], tiers_of(shard.identity["sandbox"]))}
         merged = {**merged, "tools": {**merged["tools"], **shard.identity["tools"]}}
-    described = {"name": merged["problems"]["name"]}
+    problems_record = {"name": merged["problems"]["name"]}
     for kind in ("hashes", "prompts"):
         by_id = {name: digest for shard in shards for name, digest in shard.identity["problems"][kind].items()}
-        described[kind] = {problem.id: by_id[problem.id] for problem in problems.problems}
-    merged = {**merged, "problems": described}
+        problems_record[kind] = {problem.id: by_id[problem.id] for problem in problems.problems}
+    merged = {**merged, "problems": problems_record}
     if merged.get("samples_file"):
         samples = sum(shard.requested_samples for shard in shards)
         merged["samples_file"] = {**merged["samples_file"], "samples": samples, "problems": problems.hash}

@@ -1,6 +1,7 @@
 """Chooses the paths of a run's output files, and checks them before the run starts.
 
-Each path must be writable, and must not overwrite an unrelated file.
+`result_file` is for ``--output``, `validate_report_path` for ``--html``, and `sample_results_file` for
+``--results-jsonl``. A path that is not writable, or would overwrite an unrelated file, raises `UserError`.
 """
 
 from __future__ import annotations
@@ -34,16 +35,17 @@ class Outputs:
     @classmethod
     def checked(cls, spec: RunSpec, result: Path) -> Outputs:
         """The checked paths of the optional outputs of the run whose result file is `result`."""
-        samples = result if spec.samples_file is None else Path(spec.samples_file)
-        sample_results = sample_results_file(samples, result) if spec.results_jsonl else None
+        named_after = result if spec.samples_file is None else Path(spec.samples_file)
+        sample_results = sample_results_file(named_after, result) if spec.results_jsonl else None
         html = None if spec.html is None else str(spec.html)
-        return cls(sample_results, validate_report_path(html, [samples, *RunFiles.of(result).all()], result.stem))
+        page = validate_report_path(html, taken=[named_after, *RunFiles.of(result).all()], name=result.stem)
+        return cls(sample_results, page)
 
 
 def safe_name(*parts: str) -> str:
     """A file name: the parts joined by dashes, with unusual characters replaced."""
-    kept = "".join(c if c.isalnum() or c in "._-" else "-" for c in "-".join(parts))
-    return kept.strip("-.") or "run"
+    name = "".join(c if c.isalnum() or c in "._-" else "-" for c in "-".join(parts))
+    return name.strip("-.") or "run"
 
 
 def validate_report_path(html: str | None, taken: Iterable[Path], name: str = "report") -> Path | None:
@@ -109,12 +111,12 @@ def check_writable(folder: Path, what: str) -> None:
         raise UserError(f"{what}: {existing} cannot be written to; choose another place")
 
 
-def sample_results_file(path: Path, result: Path) -> Path:
+def sample_results_file(named_after: Path, result: Path) -> Path:
     """The file for ``--results-jsonl``, checked before the work starts.
 
-    It is ``NAME_results.jsonl`` for ``NAME.jsonl``, ``NAME.json``, ``NAME.jsonl.gz`` or a folder ``NAME``.
+    It is ``NAME_results.jsonl`` if `named_after` is ``NAME.jsonl``, ``NAME.json``, ``NAME.jsonl.gz`` or ``NAME/``.
     """
-    file = path.with_name(f"{stem(path.name)}_results.jsonl")
+    file = named_after.with_name(f"{stem(named_after.name)}_results.jsonl")
     if file.resolve() in {other.resolve() for other in RunFiles.of(result).all()}:
         raise UserError(f"{file} is among the files of the result {result}; give another --output")
     if not _is_missing_or_sample_results(file):
@@ -130,7 +132,7 @@ def _is_missing_or_sample_results(file: Path) -> bool:
     try:
         with file.open("rb") as lines:
             line = lines.readline()
-        return not line or {"result", "passed"} <= json.loads(line).keys()
+        return not line or {"result", "passed"} <= json.loads(line).keys()  # the keys of `to_human_eval`
     except (OSError, ValueError, AttributeError):
         return False
 
@@ -140,7 +142,8 @@ def to_human_eval(verdict: Verdict) -> JSONObject:
 
     ``passed`` is ``null`` if the sample could not be judged, because neither true nor false would be correct.
     """
-    reason = without_home(next(iter(verdict.detail.splitlines()), ""))[:_MAX_REASON_CHARS]
+    first_line = verdict.detail.splitlines()[0] if verdict.detail else ""
+    reason = without_home(first_line)[:_MAX_REASON_CHARS]
     match verdict.outcome:
         case Outcome.ACCEPTED:
             result = "passed"
@@ -153,13 +156,17 @@ def to_human_eval(verdict: Verdict) -> JSONObject:
     return {"result": result, "passed": None if verdict.outcome is Outcome.JUDGE_ERROR else verdict.passed}
 
 
+def _is_folder(user_path: str) -> bool:
+    return user_path.endswith("/") or os.path.isdir(user_path)
+
+
 def file_or_in_folder(user_path: str, name: str) -> Path:
     """The path to write to: `user_path`, or the file `name` inside it if `user_path` is a directory."""
-    return Path(user_path, name) if user_path.endswith("/") or os.path.isdir(user_path) else Path(user_path)
+    return Path(user_path, name) if _is_folder(user_path) else Path(user_path)
 
 
 def result_file(user_path: str | Path | None, name: str) -> Path:
-    """The result file for ``--output``. A missing ``.json`` is added; in a directory the file is called `name`.
+    """The result file for ``--output``: ``a.json`` for ``a``, and ``a/NAME.json`` for ``a/`` or an existing directory.
 
     With ``-`` the JSON goes to standard output, and the files to the default path.
     """
@@ -167,11 +174,12 @@ def result_file(user_path: str | Path | None, name: str) -> Path:
         return Path("results", f"{name}.json")
     path = Path(user_path)
     is_device = path.exists() and not path.is_file() and not path.is_dir()  # such as /dev/null, which is refused later
-    with_extension = path if path.suffix or not path.name or is_device else path.with_name(f"{path.name}.json")
-    if path.name and with_extension.with_suffix(".run.json").exists():
-        return with_extension  # resume this run, even if a directory of the same name exists by now
-    target = file_or_in_folder(str(user_path), f"{name}.json")
-    return with_extension if target == path else target
+    has_name = path.name != ""  # "." and "/" have none
+    needs_extension = has_name and not path.suffix and not is_device
+    file = path.with_name(f"{path.name}.json") if needs_extension else path
+    if has_name and file.with_suffix(".run.json").exists():
+        return file  # a run is stored there, so resume it, even if a directory of the same name exists by now
+    return path / f"{name}.json" if _is_folder(str(user_path)) else file
 
 
 def reject_overwriting_inputs(output: str | Path | None, inputs: Iterable[str | None]) -> None:
@@ -179,8 +187,8 @@ def reject_overwriting_inputs(output: str | Path | None, inputs: Iterable[str | 
     if output is None or output == "-":
         return
     written = {os.path.realpath(path) for path in RunFiles.of(result_file(output, "result")).all()}
-    for name in inputs:
-        if name is not None and os.path.realpath(read := name.removeprefix(SCRIPTED)) in written:
-            raise UserError(
-                f"--output {quote_path(str(output))} would replace {quote_path(read)}; choose another --output"
-            )
+    input_paths = (name.removeprefix(SCRIPTED) for name in inputs if name is not None)
+    for path in input_paths:
+        if os.path.realpath(path) in written:
+            option = f"--output {quote_path(str(output))}"
+            raise UserError(f"{option} would replace {quote_path(path)}; choose another --output")

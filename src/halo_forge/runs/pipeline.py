@@ -36,10 +36,7 @@ _POLL_S = 0.1  # how soon a thread notices that the run was cancelled
 
 
 class Observer(Protocol):
-    """Is notified of each generated or judged sample.
-
-    Called from several threads, so it must be fast and thread-safe.
-    """
+    """Is notified of each generated or judged sample. Several threads call it, so it must be fast and thread-safe."""
 
     def generated(self, sample: Sample) -> None:
         """A model finished a sample."""

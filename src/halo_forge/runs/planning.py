@@ -55,11 +55,12 @@ class Workload:
         """The plan of what is left to do, given the `stored` samples."""
         spec, agent, count = self.spec, self.agent, self.spec.samples_each
         scope = Scope({problem.id for problem in self.problems}, count)
-        generated = Counter(key[0] for keys in (stored.judged, stored.waiting) for key in keys if scope.has(key))
+        stored_keys = (key for keys in (stored.judged, stored.waiting) for key in keys if scope.has(key))
+        generated = Counter(problem_id for problem_id, _ in stored_keys)
         lengths = [self._prompt_tokens(problem) for problem in self.problems]
         if agent is None:
             settled = self._settled_tries(RunFiles.of(output), scope, stored)
-            settled.update({(name, 1): done for name, done in generated.items()})
+            settled.update({(problem_id, 1): done for problem_id, done in generated.items()})  # the first tries
             bounds = list(self._answer_bounds(lengths, settled))
         else:
             bounds = [self._episode_bound(p, count - generated[p.id], agent, engine.context) for p in self.problems]
@@ -106,7 +107,7 @@ class Workload:
             return settled
         first = scope.of(intact_lines(files.samples, decode_judged))
         for number, judged in read_tries(files, self.spec.feedback_kind, max_tries, first):
-            last = max_tries if judged.verdict.passed else number
+            last = max_tries if judged.verdict.passed else number  # a pass settles all later tries too
             if judged.sample.error is None:
                 settled.update((judged.sample.problem_id, later) for later in range(max(2, number), last + 1))
         return settled
@@ -166,15 +167,16 @@ class Workload:
             return
         # Problems with `prompt_tokens` need no warning, because the run leaves them out if they do not fit.
         estimates = [(p, tokens) for p, tokens in zip(self.problems, lengths, strict=True) if p.prompt_tokens is None]
-        sums = [tokens + self.sampling.of(problem).max_total_tokens for problem, tokens in estimates]
-        advice = f"give the model a context of about {max(sums, default=0):,}, or leave these problems out with --only"
+        needed_contexts = [tokens + self.sampling.of(problem).max_total_tokens for problem, tokens in estimates]
+        largest = max(needed_contexts, default=0)
+        advice = f"give the model a context of about {largest:,}, or leave these problems out with --only"
         if too_long := sum(tokens >= context for _, tokens in estimates):
             longest, tokens = max(estimates, key=lambda pair: pair[1])
             yield (
                 f"prompts longer than the context of {context:,} tokens: about {too_long} of {len(lengths)} "
                 f"('{longest.id}' has about {tokens:,}); they get no answer, so {advice}"
             )
-        elif self.agent is None and (tight := sum(needed > context for needed in sums)):
+        elif self.agent is None and (tight := sum(needed > context for needed in needed_contexts)):
             yield (
                 f"prompts that leave less than the token limit in the context of {context:,} tokens: about {tight} of "
                 f"{len(lengths)}; their answers may be cut off, so {advice}"

@@ -64,10 +64,11 @@ def open_run(
         stored = None if spec.fresh else read_identity(files)
         resumption = _Resumption(spec, earlier_problems(files, stored, problems, spec), other_differences)
     raises_step_limit = step_limit.raises_limit(stored, spec)
+    rereads_samples_file = resumption.corrects_problems and spec.samples_file is not None  # so no text is lost
     store = RunStore.open(
         output,
         identity,
-        fresh=spec.fresh or (resumption.corrects_problems and spec.samples_file is not None),  # the file has the texts
+        fresh=spec.fresh or rereads_samples_file,
         rejudge=resumption.rejudges,
         renamed={} if resumption.earlier is None else resumption.earlier.renamed,
         retry_refused=spec.retry_refused,
@@ -109,8 +110,7 @@ def stored_prompt_revision(outputs: Iterable[Path]) -> int | None:
 def check_weights(files: RunFiles, fingerprint: JSONObject) -> tuple[tuple[str, ...], Note | None]:
     """Check that a server still has the weights of the stored run, given its current `fingerprint`.
 
-    Returns:
-        the difference that forbids resuming, if there is one, and a note for the user if the check is not conclusive.
+    Returns the difference that forbids resuming, if any, and a note for the user if the check is not conclusive.
     """
     stored = read_identity(files)
     if stored is None or _is_empty(files):
@@ -132,14 +132,10 @@ def check_weights(files: RunFiles, fingerprint: JSONObject) -> tuple[tuple[str, 
 
 @dataclass(frozen=True, slots=True)
 class _Resumption:
-    """The request to resume a stored run.
-
-    Attributes:
-        earlier: the stored problems, if an earlier version stored them.
-    """
+    """The request to resume a stored run."""
 
     spec: RunSpec
-    earlier: EarlierProblems | None
+    earlier: EarlierProblems | None  # the stored problems, if an earlier version stored them
     other_differences: tuple[str, ...]
 
     @property
@@ -163,7 +159,7 @@ class _Resumption:
         if raises_limit:
             step_limit.check_continuable(files, stored, requested)
 
-        adds_problems = not requested["problems"]["hashes"].keys() <= hashes["hashes"].keys()
+        adds_problems = any(name not in hashes["hashes"] for name in requested["problems"]["hashes"])
         adds_samples = requested.get("samples_file") != stored.get("samples_file")
         if not (adds_problems or adds_samples or self.rejudges):
             return resumed
@@ -201,7 +197,7 @@ class _Resumption:
         """The requested identity, merged with the stored identity's record of the samples that are kept."""
         problems = requested["problems"]
         # Keep the old format number if unrequested problems remain, since they may still have old-format hashes.
-        keeps_format = "format" in stored and not hashes["hashes"].keys() <= problems["hashes"].keys()
+        keeps_format = "format" in stored and any(name not in problems["hashes"] for name in hashes["hashes"])
         earlier_tools = {} if judging_differs else as_object(stored.get("tools"))
         return {
             **requested,
@@ -221,5 +217,5 @@ def _is_empty(files: RunFiles) -> bool:
 
 
 def _problem_changes(what: str, stored: Mapping[str, str], requested: Mapping[str, str]) -> list[str]:
-    changed = [name for name in requested if stored.get(name, requested[name]) != requested[name]]
+    changed = [name for name in requested if name in stored and stored[name] != requested[name]]
     return [f"{what} of {pluralise(len(changed), 'problem')}, such as '{changed[0]}'"] if changed else []

@@ -15,6 +15,7 @@ import os
 import sys
 from dataclasses import dataclass
 from pathlib import Path
+from typing import NamedTuple
 
 from halo_forge.errors import SampleFileError
 from halo_forge.problems.base import ProblemSet
@@ -23,7 +24,13 @@ from halo_forge.store import read_samples_file
 from halo_forge.types import SampleKey
 
 _READ_BLOCK_BYTES = 1 << 20
-_FileStat = tuple[int, int, int, int]  # a file's inode, size, mtime and ctime
+
+
+class _FileStat(NamedTuple):
+    inode: int
+    size: int
+    mtime_ns: int
+    ctime_ns: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,7 +41,7 @@ class CountedSamples:
         total: the number of samples.
         size: the size of the file in bytes; 0 for a folder.
         sha256: the hash of the file's first `size` bytes, or the fingerprint of a folder.
-        state: changes when the samples are written to: (inode, size, mtime, ctime), or a folder's fingerprint.
+        state: changes when the samples are written to. For a folder, it is a string: the fingerprint.
     """
 
     path: str
@@ -53,19 +60,19 @@ class CountedSamples:
         if state is None or _state(path) != state:
             raise SampleFileError(f"{path} is being written to; score it when it is complete, or score a copy")
         if isinstance(state, str):
-            return cls(path, total, 0, state, state)
-        return cls(path, total, state[1], _hash(path, state[1]), state)
+            return cls(path, total, size=0, sha256=state, state=state)
+        return cls(path, total, state.size, _hash(path, state.size), state)
 
     @classmethod
     def counted_before(cls, path: str, sha256: str, total: int) -> CountedSamples | None:
         """The state from an earlier count; ``None`` if the hash is no longer `sha256`, or `path` is a folder."""
         try:
             state = None if os.path.isdir(path) else _state(path)
-            if not isinstance(state, tuple) or _hash(path, state[1]) != sha256 or _state(path) != state:
+            if not isinstance(state, _FileStat) or _hash(path, state.size) != sha256 or _state(path) != state:
                 return None
         except OSError:
             return None
-        return cls(path, total, state[1], sha256, state)
+        return cls(path, total, state.size, sha256, state)
 
     def has_grown(self) -> bool:
         """Whether the file has grown since it was counted.
@@ -76,9 +83,10 @@ class CountedSamples:
         state = _state(self.path)
         if state == self.state:
             return False
-        if not isinstance(state, tuple) or isinstance(self.state, str) or _hash(self.path, self.size) != self.sha256:
+        was_folder = isinstance(self.state, str)
+        if was_folder or not isinstance(state, _FileStat) or _hash(self.path, self.size) != self.sha256:
             raise self.changed()
-        return state[1] > self.size
+        return state.size > self.size
 
     def changed(self) -> SampleFileError:
         """The error for samples that changed while they were judged."""
@@ -86,10 +94,7 @@ class CountedSamples:
 
 
 def changed_sample(path: str, problems: ProblemSet, judged: Path) -> SampleKey | None:
-    """The key of a sample in the run's file `judged` that is missing from `path` or has a different text there.
-
-    Returns ``None`` if there is no such sample.
-    """
+    """The key of a sample in the run's file `judged` that is missing or different in `path`, if there is one."""
     if not judged.exists():
         return None
     problem_ids = {problem.id for problem in problems.problems}
@@ -106,16 +111,13 @@ def changed_sample(path: str, problems: ProblemSet, judged: Path) -> SampleKey |
 
 
 def _state(path: str) -> _FileStat | str | None:
-    """Values that change when the samples are written to: a file's status, or the fingerprint of a folder.
-
-    ``None`` if `path` is neither.
-    """
+    """What changes when samples are written to: a file's status, a folder's fingerprint, or ``None`` for neither."""
     if os.path.isdir(path):
         return fingerprint(path)
     if not os.path.isfile(path):
         return None
     status = os.stat(path)
-    return status.st_ino, status.st_size, status.st_mtime_ns, status.st_ctime_ns
+    return _FileStat(status.st_ino, status.st_size, status.st_mtime_ns, status.st_ctime_ns)
 
 
 def _hash(path: str, size: int) -> str:

@@ -243,9 +243,11 @@ class RunSettings(ScoreSettings, frozen=True):
         harness = self.harness
         if harness is not None and (harness.answer_start or harness.prompt_style is PromptStyle.COMPLETION):
             option = f"--protocol {self.protocol}"
+        elif self.prompt_style is PromptStyle.COMPLETION:
+            option = "--prompt-style completion"
         else:
-            option = "--prompt-style completion" if self.prompt_style is PromptStyle.COMPLETION else ""
-        if option and self.max_tries > 1:
+            return self
+        if self.max_tries > 1:
             raise UserError(f"--tries needs a chat, and {option} uses completion prompts; leave one out")
         return self
 
@@ -351,9 +353,10 @@ class RunSpec(RunSettings, frozen=True):
         count = self.samples_each
         required_samples = [(f"pass@{k}", k, "--k") for k in self.k or ()]
         required_samples += [(metric.name, metric.k, "--metrics") for metric in parse_metrics(self.metrics)]
-        for name, k, by in required_samples:
+        for name, k, option in required_samples:
             if k > count:
-                raise UserError(f"{name} needs {k} samples a problem and --samples is {count}; raise it or lower {by}")
+                advice = f"raise it or lower {option}"
+                raise UserError(f"{name} needs {k} samples a problem and --samples is {count}; {advice}")
         if self.protocol and count > 1 and self.temperature is None and self.sampling_settings().temperature == 0:
             raise UserError(
                 f"--protocol {self.protocol} is greedy, so all samples of a problem are the same; leave --samples "

@@ -13,15 +13,11 @@ from halo_forge.verifiers.verdict import judge
 
 @dataclass(frozen=True, slots=True)
 class JudgedSubmission:
-    """A submission with the verdict that halo-forge gave it.
-
-    Attributes:
-        verdict: ``None`` if it was not run; `skipped` says why.
-    """
+    """A submission with the verdict that halo-forge gave it."""
 
     problem_id: str
     submission: Submission
-    verdict: Verdict | None = None
+    verdict: Verdict | None = None  # None if it was not run; `skipped` says why
     skipped: str = ""
 
     @property
@@ -40,6 +36,7 @@ class JudgedSubmission:
         """Our outcome against the published one, as text, such as ``time_limit, not accepted``."""
         assert self.verdict is not None
         expected = self.submission.expected
+        # If the set allows several kinds of failure, call the published outcome "rejected".
         has_several_failures = {Outcome.WRONG_ANSWER, Outcome.TIME_LIMIT} <= set(expected)
         is_any_failure = has_several_failures and Outcome.ACCEPTED not in expected
         return f"{self.verdict.outcome.value}, not {'rejected' if is_any_failure else expected[0].value}"

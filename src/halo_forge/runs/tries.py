@@ -60,10 +60,7 @@ class LaterTries:
     outage_s: Callable[[], float | None]
 
     def run(self, first_tries: Iterable[JudgedSample], tries: int) -> str | None:
-        """Generate and judge the missing samples of tries 2 to `tries`.
-
-        Returns the error message if generation failed.
-        """
+        """Generate and judge what is missing of tries 2 to `tries`. Returns the error message if generation failed."""
         self.store.finish()  # sync first, so that a later try is never on disk without the try before it
         failures = {judged.sample.key: _failure((), judged) for judged in first_tries if judged.verdict.score == 0}
         for number in range(2, tries + 1):
@@ -126,13 +123,10 @@ class LaterTries:
         }
 
     def _verdict_with_errors(self, problems: dict[str, Problem], failure: _Failure) -> Verdict | None:
-        """The failure's verdict with `Verdict.errors`, found by judging the sample again.
-
-        A run with one try does not store the errors.
-        """
+        """Judge the sample again to get `Verdict.errors`, which a run with one try does not store."""
         problem = problems[failure.sample.problem_id].in_try(failure.history)
         rejudged = judge(self.judging.answer_verifier, problem, failure.sample)
-        if rejudged.score is None:
+        if rejudged.score is None:  # a judge error
             reason = rejudged.detail.partition("\n")[0]
             self.listener(Note(f"no feedback for sample {rejudged.index} of '{problem.id}': {reason}"))
             return None
@@ -150,4 +144,5 @@ def add_tries(result: Result, problems: ProblemSet, store: RunStore, prices: Pri
 
 
 def _failure(history: tuple[Turn, ...], judged: JudgedSample) -> _Failure:
-    return _Failure(history, replace(judged.sample, token_ids=None, reasoning=None), judged.verdict)
+    small_sample = replace(judged.sample, token_ids=None, reasoning=None)  # all failures are held in memory
+    return _Failure(history, small_sample, judged.verdict)

@@ -108,7 +108,8 @@ def _checked_source(spec: RunSpec, chosen: ChosenProblems, cancel: threading.Eve
 def _plan(source: FromModel, spec: RunSpec, chosen: ChosenProblems, judging: Judging, *, dry_run: bool) -> RunPlan:
     with source.preview(can_open=False):
         run = source.plan(judging.problems)
-    is_complete = run.judged == run.samples and run.completion_tokens == 0  # then the model's server may be down
+    # A complete run needs no model, so skip the checks that would fail if its server is down.
+    is_complete = run.judged == run.samples and run.completion_tokens == 0
     return check_and_plan(source, spec, chosen, judging) if dry_run and not is_complete else run
 
 

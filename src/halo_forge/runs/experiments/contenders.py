@@ -56,9 +56,9 @@ class SampledModel:
             ids_file.parent.mkdir(parents=True, exist_ok=True)
             atomic_write(ids_file, (f"{name}\n".encode() for name in ids))
         settings = self.spec.given() | {"only": ids_file, "samples": samples}
-        is_first, self._has_run = not self._has_run, True
-        if not is_first:
+        if self._has_run:
             return self._execute(settings | _LATER_STAGE_OVERRIDES)
+        self._has_run = True
         reused_result = None if self.spec.fresh else _copy_earlier_run(self.earlier, files)
         return self._execute(settings) if reused_result is None else self._resume_copy(settings, files, reused_result)
 
@@ -88,7 +88,8 @@ class SampledModel:
         return execute_in_child(RunSpec(**settings), self._forward_event, self.cancel)
 
     def _forward_event(self, event: Event) -> None:
-        if not (isinstance(event, Finished) or (isinstance(event, Note) and event.text.startswith(PARTIAL_RUN_NOTE))):
+        is_partial_run_note = isinstance(event, Note) and event.text.startswith(PARTIAL_RUN_NOTE)
+        if not isinstance(event, Finished) and not is_partial_run_note:  # both are only about one stage
             self.listener(event)
 
 

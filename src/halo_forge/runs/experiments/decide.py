@@ -94,7 +94,7 @@ def decide(
         if question.is_over(evidence[-1]):
             break
         listener(Note(f"not settled: {format_points(evidence[-1].low)} to {format_points(evidence[-1].high)} pts"))
-    more_problems = None
+    more_problems = None  # an estimate of how many further problems would settle the question
     if not question.is_settled(evidence[-1].low, evidence[-1].high):
         deltas = [c / n - base_c / base_n for (base_n, base_c), (n, c) in zip(baseline, candidate, strict=True)]
         needed = margin.problems_to_settle(deltas, question.is_settled, planned[-1].alpha)
@@ -137,10 +137,12 @@ def _prepare(
     *,
     dry_run: bool,
 ) -> _Design:
+    """Check the settings, make a contender of each model, and plan the looks on the problems that both can have."""
     question = Question.of(settings.require, settings.margin)
     if len(models) != 2:
         raise UserError(f"a decision is between two models, not {len(models)}; give --model twice, the baseline first")
-    shared = settings.run_settings() | {"prompts": path_or_rows(prompts), "samples": 1}  # may be a one-shot iterator
+    # Convert `prompts` once for both models, because it may be a one-shot iterator. Each look sets its own `samples`.
+    shared = settings.run_settings() | {"prompts": path_or_rows(prompts), "samples": 1}
     entries = [_stored_result(model) or RunSpec(**shared, model=model) for model in models]
     spec = next((entry for entry in entries if isinstance(entry, RunSpec)), None)
     if spec is None:
@@ -159,7 +161,8 @@ def _prepare(
             if has_other_revision(entry):  # warn before any token is paid for
                 judged = f"the verdicts of {name} come from {describe_judges(entry)}"
                 listener(Note(f"WARNING: {judged}, so a difference may come from the judge", alarming=True))
-            sides.append(stored := StoredResult(name, entry, output, seed))
+            stored = StoredResult(name, entry, output, seed)
+            sides.append(stored)
             problems = stored.shared_problems(problems)
         else:
             name_override = {"model_name": name} if settings.model_name or callable(entry.model) else {}
@@ -175,9 +178,8 @@ def _prepare(
         return hashlib.sha256(f"{seed}\0{name}".encode("utf-8", "surrogatepass")).digest()
 
     ids = sorted((problem.id for problem in problems), key=shuffled_position)
-    page = validate_report_path(
-        None if settings.html is None else str(settings.html), [folder / DECISION_FILE], folder.name
-    )
+    html = None if settings.html is None else str(settings.html)
+    page = validate_report_path(html, [folder / DECISION_FILE], folder.name)
     looks = plan_looks(len(ids), _max_samples(sides, settings, listener))
     _check_enough_problems(question, looks[-1], listener)
     return _Design(question, sides, ids, looks, folder, page)
@@ -189,7 +191,8 @@ def _prompt_revision(entries: Sequence[_Entry], outputs: Sequence[Path], spec: R
         return spec.prompt_revision
     resumed_revision = None if spec.fresh else stored_prompt_revision(outputs)
     result_revisions = (prompt_revision_of(entry.run) for entry in entries if isinstance(entry, Result))
-    revision = min(resumed_revision or next(result_revisions, None) or PROMPT_REVISION, PROMPT_REVISION)
+    stored_revision = resumed_revision or next(result_revisions, None) or PROMPT_REVISION
+    revision = min(stored_revision, PROMPT_REVISION)  # a newer halo-forge may have stored a revision that is unknown
     if revision != PROMPT_REVISION:
         listener(Note(f"note: the prompts are of revision {revision}, like those of the stored samples"))
     return revision
@@ -328,5 +331,6 @@ def _comparable_problems(results: Sequence[Result]) -> list[str]:
 
 
 def _counts(result: Result, names: Sequence[str], tries: int) -> list[tuple[int, int]]:
+    """For each problem, the number of samples (n) and of those that passed (c) within `tries` tries."""
     problems = (result if tries == 1 else AfterTries.of(result, tries)).problems or {}
     return [(problems[name].n, problems[name].c) for name in names]

@@ -107,16 +107,14 @@ def run_suite(
 
 def _with_common_prompts(specs: Mapping[_Cell, RunSpec], listener: Listener) -> dict[_Cell, RunSpec]:
     """If some cells were started with an earlier prompt revision, give it to the cells that have not started too."""
-    unset = {cell: spec for cell, spec in specs.items() if spec.prompt_revision is None and not spec.fresh}
-    stored = {cell: stored_prompt_revision([Path(str(spec.output))]) for cell, spec in unset.items()}
-    revision = min(filter(None, stored.values()), default=PROMPT_REVISION)
-    if revision == PROMPT_REVISION or all(stored.values()):
+    unpinned_cells = [cell for cell, spec in specs.items() if spec.prompt_revision is None and not spec.fresh]
+    stored_revisions = {cell: stored_prompt_revision([Path(str(specs[cell].output))]) for cell in unpinned_cells}
+    not_started = [cell for cell in unpinned_cells if not stored_revisions[cell]]
+    oldest = min(filter(None, stored_revisions.values()), default=PROMPT_REVISION)
+    if oldest == PROMPT_REVISION or not not_started:
         return dict(specs)
-    listener(kept_revision_note(revision))
-    new = {
-        cell: spec.model_copy(update={"prompt_revision": revision}) for cell, spec in unset.items() if not stored[cell]
-    }
-    return {**specs, **new}
+    listener(kept_revision_note(oldest))
+    return {**specs, **{cell: specs[cell].model_copy(update={"prompt_revision": oldest}) for cell in not_started}}
 
 
 def _unchecked_server_remark(result: Result) -> str:
@@ -135,10 +133,11 @@ def plan_suite(
 def _check(
     suite: Suite, specs: Mapping[_Cell, RunSpec], listener: Listener, cancel: threading.Event, *, dry_run: bool
 ) -> CheckedRuns:
-    pairs = max(1, math.comb(len({model for model, _ in specs}), 2))
+    model_pairs = max(1, math.comb(len({model for model, _ in specs}), 2))
+    alpha = ALPHA / model_pairs  # the strictest level of Holm's correction for comparing every pair
     titled = {" on ".join(cell): spec for cell, spec in specs.items()}
     with waiting(listener, f"checking {len(specs)} runs"), within(suite.origin):
-        return check_in_child(CheckRequest(titled, ALPHA / pairs, dry_run), listener, cancel)  # Holm's strictest level
+        return check_in_child(CheckRequest(titled, alpha, dry_run), listener, cancel)
 
 
 def _run_cell(spec: RunSpec, listener: Listener, cancel: threading.Event) -> tuple[Result | None, str | None]:
@@ -161,7 +160,7 @@ def _run_cell(spec: RunSpec, listener: Listener, cancel: threading.Event) -> tup
     if result.total_missing:
         return None, f"{result.total_missing} samples are missing"
     failure = f"{pluralise(result.total_unscored, 'sample')} could not be judged" if result.total_unscored else None
-    return (result if result.total else None), failure
+    return (result if result.total else None), failure  # `total` counts the problems with a verdict
 
 
 def _with_engine_errors(function: ModelFunction) -> ModelFunction:

@@ -73,6 +73,7 @@ class Suite:
     def is_named_by_server(self, model: str) -> bool:
         """Whether the model's name comes from its server. File names then use the address, as it may be offline."""
         entry = self.models[model]
+        # In http://host/v1#NAME, the user has named the model.
         is_address = isinstance(entry["model"], str) and "://" in entry["model"] and "#" not in entry["model"]
         return is_address and "model_name" not in entry and model == _default_name(entry, "model")
 
@@ -143,19 +144,19 @@ def read_suite(source: str | os.PathLike[str] | Mapping[str, Any]) -> Suite:
         path = str(expand_user_path(source))
         origin, folder, content = quote_path(path), os.path.dirname(path), read_toml(path, "docs/reference/suites.md")
     with within(origin):
-        tables = content.pop("models", ()), content.pop("benchmarks", ())
+        raw_models, raw_benchmarks = content.pop("models", ()), content.pop("benchmarks", ())
         shared = _parse_table(content, _KEYS, folder, "models", "benchmarks")
         if not isinstance(shared.get("output", ""), str) or not isinstance(shared.get("html", ""), str):
             raise UserError("output and html are paths; put them in quotes")
-        models = _parse_entries(tables[0], "models", "model", _KEYS - _BENCHMARK_KEYS, folder)
-        benchmarks = _parse_entries(tables[1], "benchmarks", "prompts", _KEYS - _MODEL_KEYS - _SUITE_KEYS, folder)
-        if any(tables):  # one of the two lists may be replaced by a top-level `model` or `prompts`
+        models = _parse_entries(raw_models, "models", "model", _KEYS - _BENCHMARK_KEYS, folder)
+        benchmarks = _parse_entries(raw_benchmarks, "benchmarks", "prompts", _KEYS - _MODEL_KEYS - _SUITE_KEYS, folder)
+        if raw_models or raw_benchmarks:  # one of the two lists may be replaced by a top-level `model` or `prompts`
             models |= _top_level_entry(shared, models, "models", "model")
             benchmarks |= _top_level_entry(shared, benchmarks, "benchmarks", "prompts")
     return Suite(origin, shared, models, benchmarks)
 
 
-def _parse_table(table: Mapping[str, Any], allowed: frozenset[str], folder: str, *hints: str) -> dict[str, Any]:
+def _parse_table(table: Mapping[str, Any], allowed: frozenset[str], folder: str, *other_keys: str) -> dict[str, Any]:
     """Validate a TOML table's keys and convert them to field names. Input paths are looked up in `folder`."""
     settings: dict[str, Any] = {}
     for key, value in table.items():
@@ -165,7 +166,7 @@ def _parse_table(table: Mapping[str, Any], allowed: frozenset[str], folder: str,
         if name in _COMMAND_LINE_ONLY:
             raise UserError(f"{name} would apply whenever the run is resumed; give --{name} when you need it")
         if name not in _KEYS:
-            raise UserError(f"there is no setting {quote(str(key))}{did_you_mean(name, [*_KEYS, *hints])}")
+            raise UserError(f"there is no setting {quote(str(key))}{did_you_mean(name, [*_KEYS, *other_keys])}")
         if name not in allowed:
             owners = dict.fromkeys(_SUITE_KEYS, "the suite") | dict.fromkeys(_MODEL_KEYS, "a model")
             raise UserError(f"{name} is a setting of {owners.get(name, 'a benchmark')}; move it there")
@@ -187,7 +188,7 @@ def _path_in_folder(value: object, folder: str) -> object:
 
 
 def _parse_entries(section: object, title: str, key: str, allowed: frozenset[str], folder: str) -> _Entries:
-    """Parse the ``models`` or ``benchmarks`` section: a list of names or tables, or a table of those by name."""
+    """Parse the section `title`: a list of names or tables, or a table of those. A bare name is the value of `key`."""
     if isinstance(section, Mapping):
         section = [{"name": name, **(raw if isinstance(raw, Mapping) else {key: raw})} for name, raw in section.items()]
     if isinstance(section, str) or not isinstance(section, Sequence):
@@ -231,7 +232,8 @@ def _name_of(entry: Mapping[str, Any], key: str) -> str:
         raise UserError(f'{kind} needs a name; give {{"name": "…", "{key}": …}}')
     if not isinstance(value, str):
         raise UserError(f'{key} is no text; put it in quotes, or add name = "…"')
-    if "://" in value:  # a server: the name of its model, or else its host, without credentials
-        return value.partition("#")[2] or value.split("://")[1].split("/")[0].rpartition("@")[2]
+    if "://" in value:  # http://user:password@HOST/v1#MODEL gives MODEL, or else HOST
+        host = value.split("://")[1].split("/")[0].rpartition("@")[2]
+        return value.partition("#")[2] or host
     name = Path(value.removeprefix(SCRIPTED)).name.removesuffix(".gguf")
     return (stem(name) if key == "prompts" or value.startswith(SCRIPTED) else name) or value
