@@ -109,12 +109,12 @@ def _with_common_prompts(specs: Mapping[_Cell, RunSpec], listener: Listener) -> 
     """If some cells were started with an earlier prompt revision, give it to the cells that have not started too."""
     unpinned_cells = [cell for cell, spec in specs.items() if spec.prompt_revision is None and not spec.fresh]
     stored_revisions = {cell: stored_prompt_revision([Path(str(specs[cell].output))]) for cell in unpinned_cells}
-    not_started = [cell for cell in unpinned_cells if not stored_revisions[cell]]
+    new_cells = [cell for cell in unpinned_cells if not stored_revisions[cell]]
     oldest = min(filter(None, stored_revisions.values()), default=PROMPT_REVISION)
-    if oldest == PROMPT_REVISION or not not_started:
+    if oldest == PROMPT_REVISION or not new_cells:
         return dict(specs)
     listener(kept_revision_note(oldest))
-    return {**specs, **{cell: specs[cell].model_copy(update={"prompt_revision": oldest}) for cell in not_started}}
+    return {**specs, **{cell: specs[cell].model_copy(update={"prompt_revision": oldest}) for cell in new_cells}}
 
 
 def _unchecked_server_remark(result: Result) -> str:
