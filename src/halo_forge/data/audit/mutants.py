@@ -66,14 +66,14 @@ def mutants(tree: ast.Module, limit: int, *, first_line: int = 1, runs_as_main: 
     for index in sorted(random.Random(0).sample(range(len(changes)), min(limit, len(changes)))):
         node, name, value = changes[index]
         before, original = _preview(node), getattr(node, name)
-        setattr(node, name, value)
+        setattr(node, name, value)  # mutate the tree in place, and restore it below
         result.append(Mutant(ast.unparse(tree), f"line {getattr(node, 'lineno', 0)}: {before} -> {_preview(node)}"))
         setattr(node, name, original)
     return result
 
 
 def _mutable_nodes(node: ast.AST, *, runs_as_main: bool) -> Iterator[ast.AST]:
-    if isinstance(node, ast.If) and "__name__" in ast.unparse(node.test):
+    if isinstance(node, ast.If) and "__name__" in ast.unparse(node.test):  # if __name__ == "__main__":
         children = list[ast.AST](node.body if runs_as_main else [])
     else:
         yield node

@@ -89,10 +89,10 @@ class Auditor:
         if problem.test_style is TestStyle.COMPILE:
             audit.findings[AuditFinding.NO_TESTS] = "every answer that compiles passes"
             return audit
-        if problem.suffix is not None:
+        if problem.suffix is not None:  # fill-in-the-middle
             self._check_empty_gap(problem, audit)
             return audit
-        if problem.is_tree:
+        if problem.is_tree:  # a project of several files
             self._check_untouched(problem, audit)
             if reasons := list(why_unfair(problem)):
                 audit.findings[AuditFinding.UNFAIR_TASK] = "\n".join(reasons)
@@ -162,12 +162,12 @@ class Auditor:
                     audit.findings.setdefault(AuditFinding.RIGHT_SUBMISSION_FAILS, submission.name)
 
     def _check_trivial(self, problem: Problem, reference: ast.Module | None, audit: ProblemAudit) -> None:
-        empty_programs, constant_programs = ["pass"], {}
-        if problem.cases and problem.tests is None and problem.custom is None:
+        empty_programs, constant_programs = ["pass"], {}  # the latter maps each program to its description
+        if problem.cases and problem.tests is None and problem.custom is None:  # a program that prints its answer
             if (output := trivial.constant_output(problem)) is not None:
                 constant_programs[f"print({output!r}, end='')"] = f"it prints {output.strip()[:40]!r}"
             passes = self._program_passes
-        elif problem.language is Language.PYTHON:
+        elif problem.language is Language.PYTHON:  # functions that the tests call
             empty_programs += filter(None, [trivial.constant_program("None", problem, reference)])
             for result in trivial.constant_results(problem.tests or ""):
                 if (program := trivial.constant_program(result, problem, reference)) is not None:
@@ -192,7 +192,7 @@ class Auditor:
 
     def _verdict(self, problem: Problem, source: str) -> Verdict:
         """Judge Python source as if it were a model's answer, so that it gets the imports of the prompt."""
-        fence = "`" * (10 if "```" in source else 3)
+        fence = "`" * (10 if "```" in source else 3)  # longer than any fence in the source
         return judge(self._verifier, problem, Sample(problem.id, 0, f"{fence}python\n{source}\n{fence}"))
 
     def _check_mutants(self, problem: Problem, tree: ast.Module, reference: Verdict, audit: ProblemAudit) -> None:
@@ -206,7 +206,7 @@ class Auditor:
         mutated = mutants(tree, MUTANTS, first_line=prompt_lines + 1, runs_as_main=problem.tests is None)
         verdicts = [self._verdict(problem, mutant.source) for mutant in mutated]
         missed = [mutant.change for mutant, verdict in zip(mutated, verdicts, strict=True) if verdict.passed]
-        caught = sum(verdict.score == 0 for verdict in verdicts)
+        caught = sum(verdict.score == 0 for verdict in verdicts)  # a judge error has no score, and is not counted
         audit.mutants_caught, audit.mutants_missed = caught, missed
         judged_count = caught + len(missed)
         if judged_count >= _MIN_MUTANTS and caught < len(missed):

@@ -31,7 +31,7 @@ _LENIENT_TEST = re.compile(
 def why_needs_checker(problem: Problem, reference: Verdict | None) -> str | None:
     """Why the problem seems to need a checker or a tolerance; ``None`` if nothing suggests that."""
     compares_output = problem.test_style is TestStyle.OUTPUT
-    if not compares_output and (problem.tests is None or _LENIENT_TEST.search(problem.tests)):
+    if not compares_output and (problem.tests is None or _LENIENT_TEST.search(problem.tests)):  # no exact comparison
         return None
     statement = " ".join(_MARKUP.sub("", problem.prompt).split())
     if (phrase := _ANY_ANSWER.search(statement)) is not None:
@@ -57,10 +57,9 @@ def _explain_near_miss(problem: Problem, verdict: Verdict) -> str | None:
 
 
 def _is_close(first: str, second: str) -> bool:
+    if first == second:
+        return True
     try:
-        has_fraction = "." in first + second
-        return first == second or (
-            has_fraction and math.isclose(float(first), float(second), rel_tol=1e-4, abs_tol=1e-6)
-        )
+        return "." in first + second and math.isclose(float(first), float(second), rel_tol=1e-4, abs_tol=1e-6)
     except ValueError:
         return False

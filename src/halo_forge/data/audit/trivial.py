@@ -15,7 +15,7 @@ from collections.abc import Iterator
 from halo_forge.types import Problem
 
 _LONGEST_CONSTANT = 1 << 20  # characters
-_ENTRY_POINT = re.compile(r"(?:(\w+)\(\)\.)?(\w+)")  # f, or Solution().f
+_ENTRY_POINT = re.compile(r"(?:(?P<class>\w+)\(\)\.)?(?P<function>\w+)")  # f, or Solution().f
 _EQUAL_METHODS = ("assertEqual", "assertEquals", "assertIs", "assertAlmostEqual", "assertListEqual", "assertCountEqual")
 
 
@@ -51,8 +51,8 @@ def constant_program(result: str, problem: Problem, reference: ast.Module | None
         return ast.unparse(tree) if functions else None  # otherwise it would be the reference itself
     if (match := _ENTRY_POINT.fullmatch(problem.entry_point or "")) is None:
         return None
-    function = f"def {match[2]}(*args, **kwargs): return {result}"
-    return function if match[1] is None else f"class {match[1]}:\n    {function}"
+    function = f"def {match['function']}(*args, **kwargs): return {result}"
+    return function if match["class"] is None else f"class {match['class']}:\n    {function}"
 
 
 def _expected_literals(tests: ast.Module) -> Iterator[str]:

@@ -50,14 +50,14 @@ def make_set(spec: FromRepoSpec, listener: Listener, cancel: threading.Event) ->
         wants_commits = _wants_commits(request)
         if (refusal := request.history.refusal) is not None and not wants_commits:
             listener(Note(f"note: all files are used as they are, because {refusal}"))
-        from_functions = None if wants_commits else _make_from_functions(request, listener, cancel)
-        folder, untried = from_functions or make_from_commits(request, listener, cancel)
+        function_set = None if wants_commits else _make_from_functions(request, listener, cancel)
+        folder, untried = function_set or make_from_commits(request, listener, cancel)
     except Cancelled:
         listener(Note("stopped; run the same command to resume"))
         raise
     finally:
         listener(Done())
-    if from_functions and folder.problems and folder.path.resolve().is_relative_to(Path(spec.repository).resolve()):
+    if function_set and folder.problems and folder.path.resolve().is_relative_to(Path(spec.repository).resolve()):
         advice = "move it out of the repository"
         listener(Note(f"note: {folder.path} has a copy of the tests, which pytest may collect; {advice}"))
     left_out = {}
@@ -65,27 +65,25 @@ def make_set(spec: FromRepoSpec, listener: Listener, cancel: threading.Event) ->
         if ids := tuple(item.id for item in folder.left_out.values() if item.reason == reason):
             left_out[reason.value] = ids
     in_process = tuple(name for name, is_in_process in folder.problems.items() if is_in_process)
-    return RepositorySet(folder.path, tuple(folder.problems), in_process, left_out, untried, from_functions is None)
+    from_commits = function_set is None
+    return RepositorySet(folder.path, tuple(folder.problems), in_process, left_out, untried, from_commits)
 
 
 def _wants_commits(request: SetRequest) -> bool:
     """Whether to make tasks from commits: the user asked for it, or the file names show no usable Python functions."""
     spec = request.spec
-    if spec.asks_for_commits or spec.fill_in is not None:
+    if spec.asks_for_commits or spec.fill_in is not None:  # --fill-in asks for functions
         return spec.asks_for_commits
-    if not request.history.tracked:
+    if not request.history.tracked:  # no commits to use; but without Python files, let them report git's refusal
         return request.history.refusal is not None and not any(request.root.rglob("*.py"))
     paths = request.history.tracked | request.history.untracked
     if not any(path.endswith(".py") and not is_test(path) for path in paths):
         return True
-    # A project in another language may have some scripts in Python.
+    has_python_tests = any(path.endswith(".py") and is_test(path) for path in paths)
+    # A project in another language (one with go.mod, for example) may have some scripts in Python.
     if request.python is None and any(runner.manifest in paths for runner in RUNNERS.values()):
-        return not paths & {"pyproject.toml", "setup.py"} or not any(map(_is_python_test, paths))
-    return spec.python is None and not any(map(_is_python_test, paths))
-
-
-def _is_python_test(path: str) -> bool:
-    return path.endswith(".py") and is_test(path)
+        return not has_python_tests or paths.isdisjoint({"pyproject.toml", "setup.py"})
+    return spec.python is None and not has_python_tests
 
 
 def _make_from_functions(
@@ -122,7 +120,8 @@ def _make_from_functions(
             return None
         if not documented:
             raise UserError(f"{repo_name} has no Python function with a docstring and a body, outside of its tests")
-        manifest = None if spec.fresh else folder.earlier({"--commits": None, **inputs})
+        # A set of commits has stored "--commits": True, so it is not resumed here.
+        manifest = None if spec.fresh else folder.stored_manifest({"--commits": None, **inputs})
         stored_survey = None if manifest is None else manifest.survey
         for line in (*filter(None, [judge.sandbox.notice]), *_snapshot_notes(snapshot)):
             note(line)
@@ -138,13 +137,13 @@ def _make_from_functions(
                 remember(tree, Path(os.path.abspath(environment)), (root, output))
             except (OSError, StoreError):
                 note("the cache can't be written, so runs of this set need --python again")
-            sources = {path: module for path, module in modules.items() if path not in test_survey.of_tests}
+            source_modules = {path: module for path, module in modules.items() if path not in test_survey.of_tests}
             python_version = ".".join(python.version.split(".")[:2])  # such as 3.12
             maker = _ProblemMaker(
-                checkout, sources, documented, test_survey, history, since, python_version, spec.fill_in
+                checkout, source_modules, documented, test_survey, history, since, python_version, spec.fill_in
             )
             decided_ids = folder.problems.keys() | folder.left_out.keys()
-            pending = [item for item in functions if item.id not in decided_ids and item.module.path in sources]
+            pending = [item for item in functions if item.id not in decided_ids and item.module.path in source_modules]
             return folder, _add_problems(folder, maker, pending, spec, listener)
 
 
@@ -197,7 +196,7 @@ class _ProblemMaker:
             path=path,
             name=definition.name,
             line=definition.line,
-            body=[definition.docstring + 1, definition.last],
+            body=[definition.docstring_end + 1, definition.last],
             roots=list(self.checkout.roots),
             tests=self.survey.tests[function.id],
         )
@@ -219,7 +218,7 @@ class _ProblemMaker:
         }
 
     def _date_written(self, function: Function) -> date | None:
-        return self.history.written(function.module.path, function.definition.docstring + 1, function.body)
+        return self.history.date_written(function.module.path, function.definition.docstring_end + 1, function.body)
 
 
 def _add_problems(

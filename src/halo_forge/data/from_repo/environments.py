@@ -58,18 +58,18 @@ def _candidates(root: Path, history: History) -> Iterator[FoundEnvironment]:
 
 
 def _project_environments(project: Path, root: Path, history: History) -> Iterator[FoundEnvironment]:
-    def untracked(pattern: str, marker: str = "pyvenv.cfg") -> list[Path]:
+    def local_envs(pattern: str, marker: str = "pyvenv.cfg") -> list[Path]:
         return [path for path in sorted(project.glob(pattern)) if _is_local_env(path, root, history, marker)]
 
     yield from (
-        FoundEnvironment(path, "which is in the repository") for name in _VENV_NAMES for path in untracked(name)
+        FoundEnvironment(path, "which is in the repository") for name in _VENV_NAMES for path in local_envs(name)
     )
     if (project / "pyproject.toml").is_file():
         yield from (FoundEnvironment(path, "which poetry has made") for path in _poetry_environments(project))
     yield from (FoundEnvironment(path, "which conda has made") for path in _conda_environments(project))
-    yield from (FoundEnvironment(path, "which pixi has made") for path in untracked(".pixi/envs/*", "conda-meta"))
+    yield from (FoundEnvironment(path, "which pixi has made") for path in local_envs(".pixi/envs/*", "conda-meta"))
     for tool in ("tox", "nox"):
-        yield from (FoundEnvironment(path, f"which {tool} has made") for path in untracked(f".{tool}/[!.]*"))
+        yield from (FoundEnvironment(path, f"which {tool} has made") for path in local_envs(f".{tool}/[!.]*"))
 
 
 def _poetry_environments(project: Path) -> list[Path]:
@@ -89,11 +89,10 @@ def _poetry_configured_path() -> str | None:
 
 
 def _conda_environments(project: Path) -> Iterator[Path]:
-    """The environment that has the name in the project's ``environment.yml``."""
     for file in sorted(project.glob("environment.y*ml")):
         with suppress(OSError, ValueError):
             names = _CONDA_NAME.findall(file.read_text())
-            known = _env_or_home_path(variable="", default=".conda/environments.txt").read_text().splitlines()
+            known = Path(os.path.expanduser("~/.conda/environments.txt")).read_text().splitlines()
             yield from (Path(path) for path in known if Path(path).name in names)
 
 
@@ -117,4 +116,5 @@ def _is_usable(path: Path) -> bool:
 
 
 def _has_package(path: Path, package: str) -> bool:
-    return any(path.glob(f"lib/python*/site-packages/[{package[0]}{package[0].upper()}]{package[1:]}-[0-9]*-info"))
+    name = f"[{package[0]}{package[0].upper()}]{package[1:]}"  # such as [dD]jango
+    return any(path.glob(f"lib/python*/site-packages/{name}-[0-9]*-info"))

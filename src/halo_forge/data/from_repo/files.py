@@ -60,7 +60,8 @@ class Snapshot:
 
 def read_repository(root: Path, history: History) -> Snapshot:
     """Choose and read the files below the resolved path `root`. Raises `UserError` if unreadable or too large."""
-    snapshot, files, executable, size = Snapshot(), dict[str, bytes](), set[str](), 0
+    snapshot, size = Snapshot(), 0
+    files, executable = dict[str, bytes](), set[str]()
     try:
         for path in _FileWalker(root, history).files(root, is_in_package=False):
             if (why := _why_withheld(root, path, history)) is not None:
@@ -92,15 +93,14 @@ def import_roots(root: Path, tree: Tree, python: Interpreter) -> tuple[str, ...]
     editable = [path.relative_to(root).as_posix() for path in installed if root in path.parents]
     conventional = [name for name in _SOURCE_DIRECTORIES if f"{name}/__init__.py" not in tree.files]
     sources = [path for path in tree.files if path.endswith(".py")]
-    roots = [
-        name for name in dict.fromkeys(editable + conventional) if any(path.startswith(f"{name}/") for path in sources)
-    ]
-    return (*roots, ".")
+    roots = [name for name in editable + conventional if any(path.startswith(f"{name}/") for path in sources)]
+    return (*dict.fromkeys(roots), ".")
 
 
 class _FileWalker:
     def __init__(self, root: Path, history: History) -> None:
         self._root, self._history = root, history
+        self._uses_git = bool(history.tracked)
         self._tracked_dirs = parent_directories(history.tracked)
         self._untracked_dirs = parent_directories(history.untracked)
 
@@ -109,7 +109,7 @@ class _FileWalker:
         is_in_package = is_in_package or (directory / "__init__.py").exists()
         for entry in sorted(directory.iterdir()):
             path = entry.relative_to(self._root).as_posix()
-            if entry.name in LEFT_OUT or _LEFTOVER.search(entry.name):
+            if entry.name in LEFT_OUT or _LEFTOVER.search(entry.name):  # .git, __pycache__ and the like
                 continue
             if entry.is_dir() and not entry.is_symlink():
                 if self._should_enter(entry, path, is_in_package=is_in_package):
@@ -125,13 +125,15 @@ class _FileWalker:
         is_output = entry.name in _OUTPUT_DIRS and not is_in_package and not os.path.exists(entry / "__init__.py")
         if is_output or entry.name.startswith("."):
             return False
-        return not self._history.tracked or path in self._untracked_dirs or is_in_package or entry.suffix == ".egg-info"
+        is_ignored = self._uses_git and path not in self._untracked_dirs
+        return not is_ignored or is_in_package or entry.suffix == ".egg-info"
 
     def _should_include(self, entry: Path, path: str, *, is_in_package: bool) -> bool:
-        if not self._history.tracked or path in self._history.tracked or entry.parent.suffix == ".egg-info":
+        if not self._uses_git or path in self._history.tracked or entry.parent.suffix == ".egg-info":
             return True
-        if path in self._history.untracked:
+        if path in self._history.untracked:  # new, and not ignored by git
             return is_in_package or is_test(path) or entry.suffix == ".py" or path in PYTEST_CONFIG_FILES
+        # git ignores this file, so it is only needed if a build has generated it.
         return (is_in_package and entry.suffix in _GENERATED_SUFFIXES) or entry.name == "_version.py"
 
 

@@ -70,7 +70,7 @@ class SetFolder:
             if os.path.lexists(path) and not (path / MANIFEST).is_file() and (not path.is_dir() or any(path.iterdir())):
                 raise StoreError(f"{quote_path(str(path))} exists, and is no set from a repository; choose another -o")
 
-    def earlier(self, inputs: JSONObject) -> Manifest | None:
+    def stored_manifest(self, inputs: JSONObject) -> Manifest | None:
         """The stored manifest, or ``None`` for a new folder. Raises `StoreError` if unreadable or `inputs` differ."""
         advice = "choose another -o, or replace it with --fresh"
         try:
@@ -81,8 +81,8 @@ class SetFolder:
             raise StoreError(f"{quote_path(str(self.path / MANIFEST))} cannot be read; {advice}") from None
         if differing := [name for name, value in inputs.items() if manifest.inputs.get(name) != value]:
             name = differing[0]
-            how = "with" if manifest.inputs.get(name) is True else "with other"
-            if inputs[name] is True:
+            how = "with" if manifest.inputs.get(name) is True else "with other"  # only flags have the value True
+            if inputs[name] is True:  # a flag such as --show-tests is given now, and was not then
                 how = "without"
             raise StoreError(f"the set in {quote_path(str(self.path))} was made {how} {name}; {advice}")
         return manifest

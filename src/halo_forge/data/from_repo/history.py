@@ -44,9 +44,9 @@ class History:
 
     def directories_above(self) -> Sequence[Path]:
         """The parents of the directory that belong to its repository, nearest first."""
-        return self._root.parents[: self._git("rev-parse", "--show-prefix").count(b"/")]
+        return self._root.parents[: self._git("rev-parse", "--show-prefix").count(b"/")]  # the prefix is "a/b/"
 
-    def written(self, path: str, first: int, lines: Sequence[str]) -> date | None:
+    def date_written(self, path: str, first: int, lines: Sequence[str]) -> date | None:
         """The date on which the oldest of `lines` was written, or ``None`` if unknown. They start at line `first`.
 
         A line keeps its date when it is moved or indented. An uncommitted line has today's date.

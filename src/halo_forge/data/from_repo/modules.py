@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import PurePosixPath
-from typing import Literal, NamedTuple
+from typing import Any, Literal, NamedTuple
 
 from halo_forge.errors import JudgeError, last_line
 from halo_forge.problems.projects.masked_functions import source_lines
@@ -27,8 +27,8 @@ class Definition(NamedTuple):
         summary: the first paragraph of its docstring; empty if there is none.
         first: its first line, which may be a decorator's.
         line: the line of ``def`` or ``class``.
-        header: the last line of its signature.
-        docstring: the last line of its docstring, or `header` if it has none.
+        signature_end: the last line of its signature.
+        docstring_end: the last line of its docstring, or `signature_end` if it has none.
         last: the last line of the whole definition.
         bases: a class's base classes, as written in the source.
         raises: for a function, the first line, the last line and the text of each ``raise`` with an exception.
@@ -40,8 +40,8 @@ class Definition(NamedTuple):
     summary: str
     first: int
     line: int
-    header: int
-    docstring: int
+    signature_end: int
+    docstring_end: int
     last: int
     bases: Sequence[str] = ()
     raises: Sequence[tuple[int, int, str]] = ()
@@ -78,7 +78,7 @@ class Function:
     @property
     def body(self) -> list[str]:
         """The lines after its docstring."""
-        return self.module.lines[self.definition.docstring : self.definition.last]
+        return self.module.lines[self.definition.docstring_end : self.definition.last]
 
 
 def read_modules(checkout: Checkout) -> dict[str, Module]:
@@ -97,11 +97,15 @@ def read_modules(checkout: Checkout) -> dict[str, Module]:
             outline["path"],
             _import_name(outline["path"], checkout.roots),
             lines[outline["path"]],
-            [Definition(**definition) for definition in outline["definitions"]],
+            [_definition(**fields) for fields in outline["definitions"]],
             [Import(*parts) for parts in outline["imports"]],
         )
         for outline in JobReport.of(execution).lines_with("path")
     }
+
+
+def _definition(header: int, docstring: int, **fields: Any) -> Definition:
+    return Definition(signature_end=header, docstring_end=docstring, **fields)
 
 
 def _import_name(path: str, roots: tuple[str, ...]) -> str:

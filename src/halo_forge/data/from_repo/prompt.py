@@ -54,47 +54,52 @@ def function_prompt(function: Function, modules: Mapping[str, Module], python: s
     return "\n\n".join([*parts, answer_request(name, what)])
 
 
-class _Excerpt:
-    """The lines of a file, some of which are replaced or left out."""
+class _AbridgedFile:
+    """A file that is shortened step by step. Its lines keep their numbers, and a removed line is ``None``."""
 
     def __init__(self, lines: list[str]) -> None:
-        self._lines = [line or " " for line in lines]  # an empty string stands for a line that is left out
-        self._omitted_starts: set[int] = set()
-        self.size = sum(map(len, self._lines))
+        self._lines: list[str | None] = list(lines)
+        self._omission_starts: set[int] = set()
+        self.characters = _count_characters(lines)
 
-    def replace(self, first: int, last: int, text: str) -> None:
-        """Replace lines `first` to `last`, counted from 1, with `text`. Empty text is shown as an omission mark."""
-        self.size += len(text) - sum(map(len, self._lines[first - 1 : last]))
-        self._lines[first - 1 : last] = [text, *[""] * (last - first)]
-        if not text:
-            self._omitted_starts.add(first)
+    def replace(self, first: int, last: int, text: str | None) -> None:
+        """Replace lines `first` to `last`, counted from 1, with `text`, or with an omission mark if it is ``None``."""
+        self.characters += _count_characters([text]) - _count_characters(self._lines[first - 1 : last])
+        self._lines[first - 1 : last] = [text] + [None] * (last - first)
+        if text is None:
+            self._omission_starts.add(first)
 
     def __str__(self) -> str:
-        kept: list[str] = []
+        shown: list[str] = []
         for number, line in enumerate(self._lines, 1):
-            follows_mark = kept[-1:] == [_OMISSION_MARK]  # blank lines and further omissions merge with the mark
-            if line.strip() or (line and not follows_mark):
-                kept.append(line.rstrip())
-            elif number in self._omitted_starts and not follows_mark:
-                kept.append(_OMISSION_MARK)
-        return "\n".join(kept).rstrip()
+            follows_mark = shown[-1:] == [_OMISSION_MARK]  # blank lines and further omissions merge with the mark
+            if line is None:
+                if number in self._omission_starts and not follows_mark:
+                    shown.append(_OMISSION_MARK)
+            elif line.strip() or not follows_mark:
+                shown.append(line.rstrip())
+        return "\n".join(shown).rstrip()
+
+
+def _count_characters(lines: Sequence[str | None]) -> int:
+    return sum(max(1, len(line)) for line in lines if line is not None)  # an empty line counts as 1
 
 
 def _masked_file_text(function: Function) -> tuple[str, bool]:
     """The text of the file without the function's body, and whether the file had to be shortened too."""
     target = function.definition
-    excerpt = _Excerpt(function.module.lines)
-    excerpt.replace(target.docstring + 1, target.last, placeholder_for(function.body))
-    is_cut = excerpt.size > FILE_CHARACTERS
+    abridged = _AbridgedFile(function.module.lines)
+    abridged.replace(target.docstring_end + 1, target.last, placeholder_for(function.body))
+    is_cut = abridged.characters > FILE_CHARACTERS
     for first, last, text in _cuts(function.module, target):
-        if excerpt.size <= FILE_CHARACTERS:
+        if abridged.characters <= FILE_CHARACTERS:
             break
-        excerpt.replace(first, last, text)
-    return str(excerpt), is_cut
+        abridged.replace(first, last, text)
+    return str(abridged), is_cut
 
 
-def _cuts(module: Module, target: Definition) -> Iterator[tuple[int, int, str]]:
-    """Arguments for `_Excerpt.replace` that shorten the file around `target`, the most harmless first."""
+def _cuts(module: Module, target: Definition) -> Iterator[tuple[int, int, str | None]]:
+    """Arguments for `_AbridgedFile.replace` that shorten the file around `target`, the most harmless first."""
 
     def distance(first: int, last: int) -> int:
         return max(target.first - last, first - target.last)
@@ -102,36 +107,36 @@ def _cuts(module: Module, target: Definition) -> Iterator[tuple[int, int, str]]:
     constructor = target.name.rpartition(".")[0] + ".__init__"
     enclosing = [item for item in module.definitions if item.first <= target.first and target.last <= item.last]
     others = [item for item in module.definitions if item not in enclosing]
-    others.sort(key=lambda item: (item.name == constructor, -distance(item.first, item.last)))
+    others.sort(key=lambda item: (item.name == constructor, -distance(item.first, item.last)))  # farthest first
 
     # First drop the bodies of the other definitions, then those definitions entirely, and then single lines.
     for item in others:
-        last = item.docstring if item.kind == "class" else item.last  # members are definitions of their own
+        last = item.docstring_end if item.kind == "class" else item.last  # members are definitions of their own
         yield item.first, last, _without_body(module, item)
     for item in others:
-        yield item.first, item.last, ""
+        yield item.first, item.last, None
     needed = set(range(target.first, target.last + 1))
     needed.update(item.line for item in enclosing)
     needed.update(item.line for item in module.imports)
     rest = set(range(1, len(module.lines) + 1)) - needed
     for line in sorted(rest, key=lambda line: -distance(line, line)):
-        yield line, line, ""
+        yield line, line, None
 
 
 def _without_body(module: Module, definition: Definition, *, with_docstring: bool = False) -> str:
     """A definition without its body. For a class, that is the part before its members."""
-    last = definition.docstring if with_docstring else definition.header
+    last = definition.docstring_end if with_docstring else definition.signature_end
     lines = module.lines[definition.first - 1 : last]
-    margin = lines[0].removesuffix(lines[0].lstrip())
-    indent = margin + ("\t" if "\t" in margin else "    ")
+    indent = lines[0].removesuffix(lines[0].lstrip())
+    body_indent = indent + ("\t" if "\t" in indent else "    ")
     if definition.kind == "variable":
         if len(lines) > _MAX_VARIABLE_LINES:
-            return f"{margin}{definition.name.rpartition('.')[2]} = ..."
+            return f"{indent}{definition.name.rpartition('.')[2]} = ..."
         return "\n".join(lines)
-    if definition.summary and not with_docstring and definition.header < definition.last:
-        lines.append(f'{indent}"""{definition.summary}"""')
-    if definition.kind != "class" and definition.docstring < definition.last:
-        lines.append(f"{indent}...")
+    if definition.summary and not with_docstring and definition.signature_end < definition.last:  # if not on one line
+        lines.append(f'{body_indent}"""{definition.summary}"""')
+    if definition.kind != "class" and definition.docstring_end < definition.last:  # it has a body
+        lines.append(f"{body_indent}...")
     return "\n".join(lines)
 
 
@@ -158,7 +163,7 @@ def _imported_definitions(function: Function, by_name: Mapping[str, Module]) -> 
     module = function.module
     target = function.definition
     # The imports in the body would reveal the solution.
-    imports = [item for item in module.imports if not target.docstring < item.line <= target.last]
+    imports = [item for item in module.imports if not target.docstring_end < item.line <= target.last]
     imported = [part for item in imports for part in resolve(module, item.module, item.name, by_name)]
     imported.sort(key=lambda part: part.with_whole_module)
     unique = {(source.path, item.first): (source, item) for source, item, _ in imported if source is not module}

@@ -52,10 +52,10 @@ class SetRequest:
         history = History(root)
         tests = [_test_path(root, str(path)) for path in spec.tests]
         python = environments.find_in_repository(root, history) if spec.python is None else spec.python
-        other = environments.find_external(root, history) if python is None else None
+        other_python = environments.find_external(root, history) if python is None else None
         kept = tuple(sorted({_kept_path(root, history, str(path)) for path in spec.keep_file}))
         python_path = None if python is None else str(python)
-        return cls(spec, root, output, history, tests, python_path, other, _variables(spec.env), kept)
+        return cls(spec, root, output, history, tests, python_path, other_python, _variables(spec.env), kept)
 
     @property
     def typed(self) -> str:

@@ -96,6 +96,7 @@ class Screening:
             return LeftOut(id=problem.id, reason=Reason.ORIGINAL_FAILS, detail=verdict.detail)
         limit_s = _TIME_STEP_S * max(1, math.ceil(_TIME_FACTOR * trial.cpu_s / _TIME_STEP_S))
         problem = replace(trial.problem, limits=LimitOverrides(limit_s), stop_at_first_failure=True)
+        # Run the original again, now with the final settings.
         if not (verdict := _verdict(run_tests(self._checkout, problem, function.original))).passed:
             return LeftOut(id=problem.id, reason=Reason.FLAKY, detail=verdict.detail)
         wrong_answers = {"the blank": f"    {PLACEHOLDER}", "return None": "    return None"}

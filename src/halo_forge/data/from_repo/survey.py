@@ -72,8 +72,8 @@ def survey(
     notes = [f"{len(passed)} of {pluralise(total, 'test')} passed in the sandbox; problems use only those"]
     notes += _notes_on_failures(failed, report.lines_with("uncollected"))
     if len(finished) < total:
-        stopped = failure(execution, limits)
-        why = "exit status 0" if stopped is None else stopped[1].partition("\n")[0]
+        _, detail = failure(execution, limits) or (None, "exit status 0")
+        why = detail.partition("\n")[0]
         notes.append(f"pytest ended after the test {finished[-1]['test']} ({why}); --tests chooses others")
 
     tests, exceptions = _tests_and_exceptions(functions, passed)
@@ -202,7 +202,7 @@ def _most_specific_first(function: Function, tests: Sequence[JSONObject]) -> lis
         if _test_file(test) == function.module.path:
             continue
         without_parameters = test["test"].partition("[")[0]
-        variants[without_parameters] += 1
+        variants[without_parameters] += 1  # 1 for the first variant of a test, 2 for the second
         is_named_after = name in without_parameters.partition("::")[2].lower()
         ranks[index] = (not is_named_after, variants[without_parameters], len(test["functions"]))
     return sorted(ranks, key=ranks.__getitem__)

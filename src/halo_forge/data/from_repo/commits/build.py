@@ -66,7 +66,7 @@ def make_from_commits(request: SetRequest, listener: Listener, cancel: threading
     head = trees.of("HEAD")  # `head.own` is its tree without submodules
     runners = recognise(request, head.own)
     inputs = _set_inputs(request, log)
-    old_manifest = None if spec.fresh else folder.earlier(inputs)
+    old_manifest = None if spec.fresh else folder.stored_manifest(inputs)
     with ExitStack() as stack:
         judge = stack.enter_context(open_judge(replace(spec.judge_config(), python=runners.python), cancel))
         if judge.sandbox.notice is not None:
@@ -89,7 +89,7 @@ def make_from_commits(request: SetRequest, listener: Listener, cancel: threading
             note(candidates.time_note(first_runner.head_run.cpu_s, spec.limit))
 
         last_check = None if old_manifest is None else folder.last_check()
-        stack.enter_context(folder.opened(Manifest(inputs=inputs), None, is_new=old_manifest is None))
+        stack.enter_context(folder.opened(Manifest(inputs=inputs), tree=None, is_new=old_manifest is None))
         versions: dict[str, str] = {}
         for factory in factories:
             versions |= installed_versions(factory, head.own)
@@ -137,7 +137,6 @@ def _project_factory(
 
 
 def _read_history(request: SetRequest, listener: Listener) -> tuple[Log, list[LogEntry]]:
-    """The git log, and those of its commits that ``--since`` selects."""
     if not request.history.tracked:
         why = request.history.refusal or f"git tracks no file in {request.typed}; name a clone"
         raise UserError(f"tasks are made from commits, but {why}")
@@ -156,7 +155,8 @@ def _read_history(request: SetRequest, listener: Listener) -> tuple[Log, list[Lo
 def _store_dependencies(request: SetRequest, key: str, runners: RecognisedRunners, head: Tree) -> None:
     """Record in the cache where the dependencies are installed and how to compile those of HEAD, for judging later."""
     # Extend the stored record: another set of this repository may use a test runner that this set does not.
-    origin = commit_origin(key) or CommitOrigin(None, [], {}, {}, "", {})
+    empty = CommitOrigin(python=None, folders=[], installed={}, own_names={}, setup="", setup_files={})
+    origin = commit_origin(key) or empty
     for runner in (suites.runner for suites in runners.usable):
         setup: list[str] = []
         setup_files: dict[str, str] = {}

@@ -46,8 +46,9 @@ def cmake_build(tree: Tree, user_cache: Mapping[str, str]) -> str:
     options = {name: user_cache[name] for name in _STANDARD_VARIABLES if user_cache.get(name, "").isdigit()}
     user_options = {name for name in user_cache if name in defaults or (_TEST_OPTION.search(name) and name in text)}
     for name in sorted(user_options):
-        if (value := _ON_OFF.get(user_cache[name].upper())) not in (None, defaults.get(name)):
-            options[name] = str(value)
+        value = _ON_OFF.get(user_cache[name].upper())
+        if value is not None and value != defaults.get(name):
+            options[name] = value
     test_options = [name for name in defaults if _TEST_OPTION.search(name) and not _SPECIAL_OPTION.search(name)]
     if test_options:
         options[min(test_options, key=len)] = "ON"  # the longer names are for special tests
@@ -74,13 +75,14 @@ def missing_build_requirements(tree: Tree, installed: Mapping[str, str]) -> list
         name = normalised(re.split(r"[^\w.-]", requirement)[0])
         minimum = re.search(r"[>~=]=\s*([\d.]+)", requirement)
         is_too_old = minimum is not None and _version_key(installed.get(name, "")) < _version_key(minimum[1])
-        if (name not in installed or is_too_old) and name != "wheel" and ";" not in requirement:
+        has_marker = ";" in requirement  # as in "tomli; python_version < '3.11'", which may not apply
+        if (name not in installed or is_too_old) and name != "wheel" and not has_marker:
             missing.append(requirement)
     return missing
 
 
 def _version_key(version: str) -> list[int]:
-    return list(map(int, re.findall(r"\d+", re.sub(r"(?:\.0)+$", "", version))))
+    return list(map(int, re.findall(r"\d+", re.sub(r"(?:\.0)+$", "", version))))  # "61.0.0" gives [61]
 
 
 def _build_system(tree: Tree) -> JSONObject:

@@ -19,7 +19,7 @@ class Candidates(NamedTuple):
     """The commits and merged branches that change both source and tests."""
 
     test_files: list[list[str]]  # the changed test files of each candidate, newest first
-    read: int  # the number of commits that were examined
+    examined_count: int  # a number of commits
     is_complete: bool  # whether all commits were examined
 
     @property
@@ -28,7 +28,7 @@ class Candidates(NamedTuple):
         return int(low), max(1, round(high))
 
     def note(self) -> str:
-        commits = f"{'' if self.is_complete else 'the newest '}{pluralise(self.read, 'commit')}"
+        commits = f"{'' if self.is_complete else 'the newest '}{pluralise(self.examined_count, 'commit')}"
         if not self.test_files:
             return f"by the names of their files, none of {commits} changes both source and tests"
         low, high = self.expected_tasks
@@ -37,7 +37,8 @@ class Candidates(NamedTuple):
 
     def time_note(self, run_cpu_s: float, limit: int | None) -> str:
         """A note for the user on how long making the tasks takes, if one run of the whole suite takes `run_cpu_s`."""
-        tasks = min(self.expected_tasks[1], limit or self.expected_tasks[1])
+        _, most_tasks = self.expected_tasks
+        tasks = min(most_tasks, limit) if limit else most_tasks
         low, high = (max(1, round(tasks * runs * run_cpu_s / 60)) for runs in _RUNS_PER_TASK)
         minutes = pluralise(high, "CPU minute") if low == high else f"{low} to {high} CPU minutes"
         return f"{pluralise(tasks, 'task')} may take roughly {minutes}; Ctrl-C keeps those that are made"
@@ -55,4 +56,4 @@ def find_candidates(log: Log, entries: Sequence[LogEntry]) -> Candidates:
         tests = [path for path in paths if is_test_file(path) or path.endswith(".rs")]
         if tests and any(is_source(path, Roles()) for path in paths):
             test_files.append(tests)
-    return Candidates(test_files, len(examined), len(examined) == len(entries))
+    return Candidates(test_files, len(examined), is_complete=len(examined) == len(entries))

@@ -106,7 +106,7 @@ class Change:
             tested,
             after,
             source=tuple(edit for edit in source if edit.before.strip() != edit.after.strip()),
-            tests=tuple(edit for edit in tests if edit.after not in ("", edit.before)),
+            tests=tuple(edit for edit in tests if edit.after not in ("", edit.before)),  # not deleted or unchanged
             roles=roles,
         )
 
@@ -145,7 +145,8 @@ def _is_test(path: str, roles: Roles) -> bool:
     """Whether a file is a test, a helper or data, as opposed to a declaration of tests or dependencies."""
     if not roles.comes_with_tests(path):
         return False
-    return is_test_file(path) or not (comes_with_tests(path) or _BUILD_SETTINGS.search(path) or is_documentation(path))
+    is_settings_or_docs = comes_with_tests(path) or _BUILD_SETTINGS.search(path) or is_documentation(path)
+    return is_test_file(path) or not is_settings_or_docs
 
 
 def language_of(path: str) -> Language | None:
@@ -166,7 +167,7 @@ def with_texts(tree: Tree, texts: Mapping[str, str], deleted: Collection[str]) -
 def _significant_lines(path: str, text: str) -> list[str]:
     """The lines of a file that can change what it does."""
     language = language_of(path)
-    if (lexer := LEXERS.get(language)) is not None:
+    if (lexer := LEXERS.get(language)) is not None:  # remove the comments, which the lexer lists among the literals
         code, position = [], 0
         for literal in lexer.literals(text):
             if _COMMENT.match(literal[0]) or (language is Language.PYTHON and literal[0].startswith("#")):

@@ -89,7 +89,7 @@ def _javascript(package: str, function: str) -> Grammar:
         r"|enum_assignment|assignment_expression",
         types=r"(?:abstract_)?class_declaration|(?:interface|enum)_declaration|internal_module",
         wrappers=r"export_statement|(?:lexical|variable|ambient)_declaration",
-        private=r"_|.*\n(?:static )?(?:#|private\b|protected\b)",
+        private=r"_|.*\n(?:static )?(?:#|private\b|protected\b)",  # _a, #a, private a
         attribute=r"(?m)^\s*(this\.(\w+))\s*=(?!=)",
         imports=r"export\s+(?:type\s+)?(?=[{*])|module\.exports\s*=\s*(?=\{[\w\s,]*\})",
     )
@@ -111,14 +111,14 @@ _CPP = Grammar(
     definitions=r"(?:function|type)_definition|(?:field_|alias_)?declaration|enumerator|preproc_(?:function_)?def",
     types=r"(?:class|struct|union|enum)_specifier|namespace_definition",
     wrappers=r"template_declaration",
-    private=r"\w+ \nstatic (?!inline|constexpr)",
+    private=r"\w+ \nstatic (?!inline|constexpr)",  # static outside of a class
 )
 GRAMMARS: Mapping[Language | None, Grammar] = {
     Language.PYTHON: Grammar(
         ("tree_sitter_python", "language"),
         definitions=r"function_definition|assignment",
         types=r"class_definition",
-        private=r"_(?!_\w+__ )",
+        private=r"_(?!_\w+__ )",  # _a, but not __init__
         attribute=r"(?m)^\s*(self\.(\w+)(?:\s*:[^=\n]+?)?)\s*=(?!=)",
         imports=r"from\s+\S+\s+import\b",
     ),
@@ -127,13 +127,14 @@ GRAMMARS: Mapping[Language | None, Grammar] = {
         definitions=r"(?:function|method|field)_declaration|method_elem|(?:const|var)_spec|type_alias",
         types=r"type_spec",
         wrappers=r"(?:type|const|var)_declaration",
-        private=r"[^A-Z]",
+        private=r"[^A-Z]",  # not capitalised
     ),
     Language.RUST: Grammar(
         ("tree_sitter_rust", "language"),
         definitions=r"(?:function|function_signature|const|static|type)_item|enum_variant|field_declaration"
         r"|associated_type|macro_definition",
         types=r"(?:struct|enum|union|trait|impl|mod)_item",
+        # No `pub` after any attributes. Members of an enum, a trait or an `impl … for` need none.
         private=r"(?!.*\b(?:enum|trait|for)\b).*\n(?:#.*\n)*+(?!pub\s|impl\b|macro_rules)",
         imports=r"(?:pub(?:\([^)]*\))?\s+)?use\b",
     ),
@@ -198,17 +199,17 @@ class _DefinitionReader:
         elif re.fullmatch(grammar.definitions, node.type):
             if (name := self._name(node)) is not None:
                 yield self._definition(name, self._signature(node, _value_node(node)), owners)
-            for signature, name in re.findall(grammar.attribute, text) if owners else ():
+            for signature, name in re.findall(grammar.attribute, text) if owners else ():  # self.x = … in a method
                 yield self._definition(name, signature, owners)
         elif "call" not in node.type and "expression" not in node.type.removesuffix("expression_statement"):
-            yield from self.members(node, owners, depth)
+            yield from self.members(node, owners, depth)  # such as an `if` or an `export`, but no call or expression
 
     def _defined_type_node(self, node: Node) -> Node | None:
         """The node of the type that this one defines, as in C's ``typedef struct {…} name``."""
         inner = node.child_by_field_name("type") if self.grammar is _CPP else None
         if inner is not None and inner.child_by_field_name("body") is not None:
             return inner
-        if node.type == "type_alias_declaration":
+        if node.type == "type_alias_declaration":  # in TypeScript, only "type A = {…}" has members
             return node if any(child.type == "object_type" for child in node.children) else None
         return node if re.fullmatch(self.grammar.types, node.type) else None
 
@@ -225,7 +226,7 @@ class _DefinitionReader:
             signature = self._signature(node, None)
         else:
             signature = self._signature(declaration, body)
-        if declaration.type == "type_definition":
+        if declaration.type == "type_definition":  # C's typedef has the name at its end
             signature += f" {{ … }} {name}"
         definition = self._definition(name, signature, owners, is_type=not signature.startswith("namespace"))
         # A Rust `impl` block without a trait only groups methods, so it is not a definition itself.
@@ -286,16 +287,16 @@ class _DefinitionReader:
 
 def _value_node(node: Node) -> Node | None:
     """The node of a definition's body or value. If the value is a function, this is that function's body."""
-    if node.type in ("type_alias_declaration", "enum_variant"):
+    if node.type in ("type_alias_declaration", "enum_variant"):  # shown whole, except for the 1 of "A = 1"
         return node.child_by_field_name("value") if node.type == "enum_variant" else None
     if node.type == "macro_definition":
-        return node.children[2]
+        return node.children[2]  # what follows "macro_rules! name"
     signature_end = next((child for child in node.children if child.type in _ENDS_A_SIGNATURE), None)
     value = signature_end or next(filter(None, map(node.child_by_field_name, _VALUE_FIELDS)), None)
     if value is not None:
         body = value.child_by_field_name("body") if value.type in _FUNCTION_VALUES else None
         return body or value
-    inner = next((child for child in node.children if _HOLDS_NAME.search(child.type)), None)
+    inner = next((child for child in node.children if _HOLDS_NAME.search(child.type)), None)  # "a = 1" in "int a = 1;"
     if inner is not None and inner.type != "function_declarator" and (value := _value_node(inner)) is not None:
         return value
     is_alias = "alias" in node.type or node.type == "type_item"  # an alias has no value to hide

@@ -63,7 +63,7 @@ def disclosure_for(change: Change, message: str, usage: str) -> Disclosure:
     disclosed, private_names = _interface(change, message, new_test_words)
     listings = whole_files({path: _listing(group) for path, group in disclosed.items()})
     closing = (
-        f"Run the existing tests with {_mention(usage)}. They have to keep passing, unless they contradict the "
+        f"Run the existing tests with {_how_to_run(usage)}. They have to keep passing, unless they contradict the "
         "description. Hidden tests will check your change."
     )
     prompt = _prompt(change, message, [DECLARATIONS_INTRO, listings, closing] if disclosed else [closing])
@@ -81,7 +81,7 @@ def with_visible_tests(change: Change, message: str, usage: str) -> Disclosure:
     paths = [edit.path for edit in change.tests if edit.path in change.tested.files]
     listed = _code_list(paths[:_MAX_LISTED_FILES]) + (", …" if len(paths) > _MAX_LISTED_FILES else "")
     closing = (
-        f"The repository already has the tests for this change, in {listed}. Run the tests with {_mention(usage)}. "
+        f"The repository already has the tests for this change, in {listed}. Run the tests with {_how_to_run(usage)}. "
         "Make the new ones pass, and keep the others passing."
     )
     return Disclosure(_prompt(change, message, [closing]), (), {})
@@ -96,23 +96,22 @@ def _interface(change: Change, message: str, new_test_words: Set[str]) -> tuple[
     # The members of a private type that the tests do not use would only give the implementation away.
     internal = {item.name for _, item in added if not item.is_public} - test_words
     eligible = [(path, item) for path, item in added if may_disclose[item] and internal.isdisjoint(_owners(item))]
-    stated = {item for _, item in eligible if _is_used(item, test_words)}
+    needed = {item for _, item in eligible if _is_used(item, test_words)}
     # A new type that a test or a signature names comes with all its members.
-    signature_words = {word for item in stated for word in WORD.findall(item.signature)}
-    stated |= {item for _, item in eligible if item.is_type and item.name in signature_words}
-    stated |= {item for _, item in eligible if item.owners and item.owners[-1].is_type and item.owners[-1] in stated}
+    signature_words = {word for item in needed for word in WORD.findall(item.signature)}
+    needed |= {item for _, item in eligible if item.is_type and item.name in signature_words}
+    needed |= {item for _, item in eligible if item.owners and item.owners[-1].is_type and item.owners[-1] in needed}
 
     shown: dict[str, list[Definition]] = {}
     for path, item in eligible:
-        if item in stated:
+        if item in needed:
             shown.setdefault(path, []).append(item)
     private = {item.name for _, item in added if not may_disclose[item]} & new_test_words
-    return shown, private - {item.name for item in stated}
+    return shown, private - {item.name for item in needed}
 
 
 def _new_definitions(edit: Edit) -> Iterator[Definition]:
-    """The definitions that are new in a file, or that have a new signature."""
-    old = {definition.key for definition in definitions(edit.path, edit.before)}
+    old = {definition.key for definition in definitions(edit.path, edit.before)}  # a new signature gives a new key
     # In Python, only the imports of an __init__.py count as re-exports.
     shows_imports = language_of(edit.path) is not Language.PYTHON or edit.path.endswith("__init__.py")
     for definition in definitions(edit.path, edit.after):
@@ -150,7 +149,7 @@ def _code_list(paths: Iterable[str]) -> str:
     return ", ".join(f"`{path}`" for path in paths)
 
 
-def _mention(usage: str) -> str:
+def _how_to_run(usage: str) -> str:
     return f"`{usage}`, and read their results in the file `$REPORT`" if "REPORT" in usage else f"`{usage}`"
 
 
@@ -213,6 +212,7 @@ def _unknown_texts(edit: Edit, tests: str, visible: _VisibleText) -> Iterator[Sp
         # A placeholder or an escape ends a sequence, because the tests have its value in that place.
         masked = _PLACEHOLDER.sub(lambda match: "\0" * len(match[0]), edit.after[start:end])
         words = list(WORD.finditer(masked))
+        # From each word on, extend the sequence `words[first:last]` for as long as the tests contain it.
         first = 0
         while first < len(words):
             last = first
@@ -253,7 +253,7 @@ def _variant(change: Change, names: Set[str], spans: Mapping[str, list[Span]]) -
         if path in edited or (is_source(path, change.roles) and language_of(path) in languages):
             text = variant.get(path) or inline_tests.without_tests(path, text_of(change.after, path))
             if name_pattern.search(text):
-                variant[path] = name_pattern.sub(r"\g<0>Other", text)
+                variant[path] = name_pattern.sub(r"\g<0>Other", text)  # `parse` becomes `parseOther`
     return variant
 
 

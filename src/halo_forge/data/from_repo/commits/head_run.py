@@ -55,10 +55,10 @@ def run_head_tests(factory: ProjectFactory, files: CommitFiles, listener: Listen
     tree, suites = factory.with_generated(files.tree), factory.suites
     language = factory.language(path for path in files.own.files if is_source(path, Roles()))
     attempts: list[tuple[CommandSet, RepeatedRun]] = []
-    for paths in suites.largest(files.own)[:_MAX_SUITES] or [[]]:
+    for paths in suites.largest(files.own)[:_MAX_SUITES] or [[]]:  # with no known test files (--test), try once
         if not (command_sets := suites.command_sets(files.own, paths, factory.roots(tree))):
             continue
-        projects = [factory.of(tree, tree, tree, commands, Roles()) for commands in command_sets]
+        projects = [factory.of(tree, tree, tree, commands, Roles()) for commands in command_sets]  # with no change
         problems = [Problem("HEAD", "", language, project=project) for project in projects]
         listener(Waiting("preparing the dependencies"))
         factory.prepare(problems[0])
@@ -109,7 +109,7 @@ def _cpu_s_of_children() -> float:
     total_s = sum(this_process.cpu_times()[2:4])  # user and system time of the children that have ended
     for process in this_process.children(recursive=True):
         with suppress(psutil.Error):
-            total_s += sum(process.cpu_times()[:4])
+            total_s += sum(process.cpu_times()[:4])  # its own times, and those of its ended children
     return total_s
 
 

@@ -44,10 +44,10 @@ class Log:
         key: identifies the repository and the directory in it, in every full clone.
     """
 
-    def __init__(self, root: Path, kept: Collection[str] = ()) -> None:
-        """`kept` has the paths of ``--keep-file``, which are included although they may be secret."""
+    def __init__(self, root: Path, keep_files: Collection[str] = ()) -> None:
+        """`keep_files` has the paths of ``--keep-file``, which are included although they may be secret."""
         self._root = root
-        self._kept = kept
+        self._keep_files = keep_files
         self._by_hash: dict[str, LogEntry] = {}
         for line in git(root, "rev-list", "--topo-order", "--reverse", "--timestamp", "--parents", "HEAD").splitlines():
             time, commit_hash, *parents = line.decode().split()
@@ -56,20 +56,20 @@ class Log:
             self._by_hash[commit_hash] = LogEntry(commit_hash, tuple(parents), day, order)
         self.entries = sorted(self._by_hash.values(), key=lambda entry: (entry.order, entry.hash), reverse=True)
         self.branches: dict[str, list[LogEntry]] = {}
-        self._walk_branch(self.entries[0].hash, set())
+        self._walk_branch(self.entries[0].hash, set())  # fills `branches`
         directory = git(root, "rev-parse", "--show-prefix")
         self.key = hashlib.sha256(self.entries[-1].hash.encode() + directory).hexdigest()[:32]
 
     def message(self, entry: LogEntry) -> str:
         output = git(self._root, "rev-list", "--max-count=1", "--encoding=UTF-8", "--format=%B", entry.hash)
-        return output.decode(errors="replace").partition("\n")[2].strip()
+        return output.decode(errors="replace").partition("\n")[2].strip()  # the first line is "commit HASH"
 
     def changed_paths(self, entry: LogEntry) -> list[str]:
         """The plain files that a commit adds, changes or deletes, compared with its first parent."""
         fields = self._diff_tree(entry, ["--raw", "-z"]).decode(errors="surrogateescape").split("\0")
         changes = zip(fields[::2], fields[1::2], strict=False)  # (":100644 100755 HASH HASH M", path)
-        plain = (path for modes, path in changes if _REGULAR_FILE_MODES.issuperset(modes[1:].split()[:2]))
-        return [path for path in plain if may_enter_set(path) or path in self._kept]
+        plain = (path for info, path in changes if _REGULAR_FILE_MODES.issuperset(info.removeprefix(":").split()[:2]))
+        return [path for path in plain if is_storable(path) or path in self._keep_files]
 
     def changed_by_each(self, entries: Sequence[LogEntry]) -> dict[str, list[str]]:
         """The changed paths of each commit, by hash. One git call for all commits is far faster than one per commit."""
@@ -78,7 +78,7 @@ class Log:
         changed: dict[str, list[str]] = {entry.hash: [] for entry in entries}
         paths: list[str] = []
         for field in output.decode(errors="surrogateescape").split("\0")[:-1]:
-            if field in changed:
+            if field in changed:  # git prints a commit's hash, and then its paths
                 paths = changed[field]
             else:
                 paths.append(field)
@@ -99,7 +99,7 @@ class Log:
             commit_hash = next(iter(first_parents[-1].parents), None)
         commits = []
         for entry in reversed(first_parents):
-            if len(entry.parents) == 2 and depth < _MAX_BRANCH_DEPTH:
+            if len(entry.parents) == 2 and depth < _MAX_BRANCH_DEPTH:  # a merge; its second parent is the branch
                 branch = self._walk_branch(entry.parents[1], seen, depth + 1)
                 if branch:
                     self.branches[entry.hash] = branch
@@ -126,7 +126,9 @@ def history_error(root: Path, cause: str) -> UserError:
     return UserError(f"git cannot read the commits of {quote_path(str(root))} ({cause}); {advice}")
 
 
-def may_enter_set(path: str) -> bool:
-    """Whether a tracked file may enter a set."""
+def is_storable(path: str) -> bool:
+    """Whether a file may be copied into the problem set: not ``../a``, ``node_modules/a.js`` or ``.env``."""
     names = path.split("/")
-    return is_inside(path) and LEFT_OUT.isdisjoint(names) and not is_secret(names[-1])
+    is_plain_relative_path = is_inside(path)
+    is_tool_output = any(name in LEFT_OUT for name in names)  # .git, __pycache__, node_modules and the like
+    return is_plain_relative_path and not is_tool_output and not is_secret(names[-1])

@@ -158,10 +158,12 @@ class TaskMaker:
         disclosure = disclose(change, message, screening.commands.usage)
 
         # Run the slow whole suite last. But if a helper changed, any test may be unfair, so run it before that check.
-        steps: list[Callable[[TaskTests], TaskTests | LeftOut]] = [partial(screening.fair_tests, disclosure=disclosure)]
-        steps.insert(1 if change.changes_only_test_files else 0, screening.with_all_tests)
+        drop_unfair = partial(screening.fair_tests, disclosure=disclosure)
+        steps: list[Callable[[TaskTests], TaskTests | LeftOut]] = [drop_unfair, screening.with_all_tests]
+        if not change.changes_only_test_files:
+            steps = [screening.with_all_tests, drop_unfair]
         if not self._shows_tests:
-            steps.insert(0, partial(_drop_mocking_tests, draft, message))
+            steps = [partial(_drop_mocking_tests, draft, message), *steps]
         for step in steps:
             if isinstance(tests := step(tests), LeftOut):
                 return tests
@@ -223,7 +225,7 @@ class TaskMaker:
         return not with_code or any(map(self.chooser.factories[0].suites.is_selected, with_code))
 
     def _patch(self, entry: LogEntry, change: Change) -> bytes:
-        """The patch from the tree `tested` to the tree `after`."""
+        """The patch from `tested` to `after`. git's diff does not apply to files that have got their inline tests."""
         paths = differing(change.tested, change.after)
         with_inline_tests = [path for path in paths if change.tested.files.get(path) != change.before.files.get(path)]
         edits = (Edit(path, text_of(change.tested, path), text_of(change.after, path)) for path in with_inline_tests)
@@ -232,7 +234,6 @@ class TaskMaker:
 
 
 def _command_sets(factory: ProjectFactory, change: Change, own: Tree) -> list[CommandSet]:
-    """The alternative commands that may test a change; none if its tests are in no suite."""
     changed = [edit.path for edit in (*change.tests, *change.source)]
     return factory.suites.command_sets(own, changed, factory.roots(change.after), change.tests)
 

@@ -84,8 +84,8 @@ def is_chore(message: str) -> bool:
 
 
 def _without_trailers(message: str) -> str:
-    """A commit's message without the lines that name people and reviews."""
-    return _TRAILER.sub("", _TRAILER.sub("", message.replace("\r\n", "\n")).strip()).strip()
+    text = _TRAILER.sub("", message.replace("\r\n", "\n")).strip()
+    return _TRAILER.sub("", text).strip()  # again, for a line "-----" that stood before the trailers
 
 
 def _changelog_entries(before: Tree, after: Tree) -> Iterator[str]:
@@ -93,4 +93,5 @@ def _changelog_entries(before: Tree, after: Tree) -> Iterator[str]:
         if _CHANGELOG.search(path) and not is_test_file(path) and language_of(path) is None:
             added = Edit(path, text_of(before, path), text_of(after, path)).added_lines()
             lines = [line.rstrip() for line in added if line.strip() and not _CHANGELOG_MARKUP.match(line)]
-            yield from lines if len(lines) <= _MAX_ENTRY_LINES else ()
+            if len(lines) <= _MAX_ENTRY_LINES:
+                yield from lines

@@ -113,7 +113,7 @@ def missing_requirements(factory: ProjectFactory, files: CommitFiles, result: Re
     for name in _unpassed_variables(factory, output):
         yield f"the tests name the variable {name}, which they don't get; pass it with --env {name}"
     for name in missing_modules:
-        if "/" not in name and (program := shutil.which(name)) is not None and f"{name}: " in output:
+        if "/" not in name and (program := shutil.which(name)) is not None and f"{name}: " in output:  # "jq: not found"
             yield f"the sandbox does not show {quote_path(program)}; install {name} below /usr"
         else:
             yield f"{quote(name)} is missing; install the dependencies of the tests"

@@ -60,10 +60,12 @@ def mocking_tests(change: Change, tests: Iterable[str], description: str) -> dic
         new_tests, new_rest = split_tests(edit.after)
         fixture_call = _mocked_call(old_rest, new_rest, calls)  # in a fixture, or in setUp
         # A mock in a file that defines no tests, such as conftest.py, may affect every test.
-        helper_file_call = helper_file_call or (None if new_tests else fixture_call)
+        if not new_tests:
+            helper_file_call = helper_file_call or fixture_call
         for name, source in new_tests.items():
             old = old_tests.get(name, "")
-            if call := (_mocked_call(old, source, calls) if source != old else None) or fixture_call:
+            own_call = _mocked_call(old, source, calls) if source != old else None
+            if call := own_call or fixture_call:
                 call_by_test[name] = call
     mocking = {}
     for test in tests:
@@ -76,14 +78,14 @@ def mocking_tests(change: Change, tests: Iterable[str], description: str) -> dic
 def _mocked_call(before: str, after: str, calls: _Calls) -> str | None:
     """The name of a new or changed call that the test code now mocks, or whose new arguments it checks."""
     old, new = _mocked_names(before), _mocked_names(after)
-    names = calls.added & set(new - old)
+    names = calls.added & set(new - old)  # new calls that have got a mock
     if after != before and _CHECKS_ARGUMENTS.search(after):
         names |= (calls.added | calls.changed) & _names_with_new_expectation(before, after)
     return min(names, default=None)
 
 
 def _mocked_names(source: str) -> Counter[str]:
-    return Counter(mock[mock.lastindex or 0] for mock in _MOCK.finditer(source))
+    return Counter(mock[mock.lastindex or 0] for mock in _MOCK.finditer(source))  # each alternative has one group
 
 
 def _names_with_new_expectation(before: str, after: str) -> set[str]:

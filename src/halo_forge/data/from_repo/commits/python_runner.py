@@ -33,7 +33,7 @@ def python_runner(tree: Tree, packages: Collection[str]) -> Runner:
         return replace(runner, command=runner.command + _django_settings_option(tree, manage))
     needs_pytest = any(_NEEDS_PYTEST.search(text_of(tree, path)) for path in tests)
     if "pytest" not in packages and not needs_pytest:
-        return replace(UNITTEST, directory=directory, everything=_unittest_arguments(tree, tests, directory))
+        return replace(UNITTEST, directory=directory, select_all=_unittest_arguments(tree, tests, directory))
     # Disable coverage: it slows the tests down, and a project's settings may fail a run whose coverage is too low.
     reporting = f"--no-cov {PYTEST.reporting}" if "pytest-cov" in packages else PYTEST.reporting
     return replace(PYTEST, directory=directory, reporting=reporting)

@@ -48,7 +48,7 @@ def recognise(request: SetRequest, tree: Tree) -> RecognisedRunners:
         except UserError as error:
             runners.unusable.append((runner, error))
     if not runners.usable:
-        raise runners.unusable[0][1]
+        raise runners.unusable[0][1]  # the error of the first runner
     return runners
 
 
@@ -73,7 +73,8 @@ def _detect_runners(request: SetRequest, tree: Tree) -> list[Runner]:
         runners.sort(key=lambda runner: runner is not PYTEST)  # pytest first: the others test its native library
     prefixes = tuple(f"{os.path.normpath(path)}/" for path in request.tests)
     selected = [path for path in tree.files if f"{path}/".startswith(prefixes)]
-    return [runner for runner in runners if any(re.search(runner.test_files, path) for path in selected)] or runners
+    with_selected = [runner for runner in runners if any(re.search(runner.test_files, path) for path in selected)]
+    return with_selected or runners  # without --tests, nothing is selected
 
 
 def _python_suites(request: SetRequest, tree: Tree) -> Suites:

@@ -31,9 +31,9 @@ def why_unfair(problem: Problem) -> Iterator[str]:
             yield f"a test mocks a call of {quote(call)} that the change introduces: {test[:300]}"
     if (line := QuoteFinder(change).first_in(description)) is not None:
         yield f"the prompt quotes the change: {line}"
-    supplied = [path for path in project.hidden or () if path in change.after.files and not language_of(path)]
-    current_roles = roles_of(change.after, {*supplied, *project.reference}) if supplied else change.roles
-    if shipped := [path for path in supplied if is_source(path, current_roles)]:
+    hidden_data = [path for path in project.hidden or () if path in change.after.files and not language_of(path)]
+    current_roles = roles_of(change.after, {*hidden_data, *project.reference}) if hidden_data else change.roles
+    if shipped := [path for path in hidden_data if is_source(path, current_roles)]:
         yield f"the project ships {quote(min(shipped))}, but an answer's change to it is not kept"
     if change.source and not any(edit.changes_behaviour() for edit in change.source):
         yield "it changes only comments or versions"

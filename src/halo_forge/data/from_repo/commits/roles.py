@@ -63,24 +63,23 @@ def roles_of(tree: Tree, changed: Collection[str], supplied: Iterable[str] = ())
     are classified as supplied in any case.
     """
     test_config = {path for path, content in tree.files.items() if configures_tests(path, content)}
-    remaining = [path for path in tree.files if not comes_with_tests(path) and path not in test_config]
-    unnamed_tests = {
-        path for path in remaining if not is_documentation(path) and _defines_tests(path, tree.files[path])
-    }
-    code = {path for path in remaining if not is_documentation(path) and not _is_data(path)} - unnamed_tests
-    code_with_tests = _imported_by(tree, code, unnamed_tests)  # some frameworks keep tests in the source
-    code, unnamed_tests = code | code_with_tests, unnamed_tests - code_with_tests
+    undecided = [path for path in tree.files if not comes_with_tests(path) and path not in test_config]
+    without_docs = [path for path in undecided if not is_documentation(path)]
+    tests_by_content = {path for path in without_docs if _defines_tests(path, tree.files[path])}
+    code = {path for path in without_docs if not _is_data(path)} - tests_by_content
+    code_with_tests = _imported_by(tree, code, tests_by_content)  # some frameworks keep tests in the source
+    code, tests_by_content = code | code_with_tests, tests_by_content - code_with_tests
     sources = _sources_named_like_tests(tree, code)
-    tests = {path for path in tree.files if is_test_file(path)}.difference(sources) | unnamed_tests
+    tests = {path for path in tree.files if is_test_file(path)}.difference(sources) | tests_by_content
 
     # A helper is a file that only tests import. But if a commit changes only helpers, they are its source.
     helpers = set(filter(_MAY_HELP_TESTS.search, code.intersection(changed)))
     helpers -= _imported_by(tree, code - helpers, helpers)
     if helpers == code.intersection(changed):
         helpers = set()
-    data_and_docs = set(remaining) - code - unnamed_tests
+    data_and_docs = set(undecided) - code - tests_by_content
     test_data = _test_data(tree, data_and_docs, (code - helpers) | sources, tests | helpers, changed)
-    with_tests = {path for path in test_config | unnamed_tests | helpers | test_data if not comes_with_tests(path)}
+    with_tests = {path for path in test_config | tests_by_content | helpers | test_data if not comes_with_tests(path)}
     return Roles(tuple(sorted(sources)), tuple(sorted({*_collapse_paths(with_tests, tree, sources), *supplied})))
 
 
@@ -125,27 +124,28 @@ def _is_shipped(path: str) -> bool:
 
 def _test_data(tree: Tree, non_code: Set[str], code: Set[str], tests: Set[str], changed: Collection[str]) -> set[str]:
     """The data and documentation files (`non_code`) that the tests read and the project does not."""
-    code_names = set[str]().union(*(_names_in(tree.files[path]) for path in code if not is_build_file(path)))
-    test_names = set[str]().union(*(_names_in(tree.files[path]) for path in tests if language_of(path)))
+    named_by_code = set[str]().union(*(_names_in(tree.files[path]) for path in code if not is_build_file(path)))
+    named_by_tests = set[str]().union(*(_names_in(tree.files[path]) for path in tests if language_of(path)))
     code_directories = parent_directories(code)
     data = set()
-    for file in map(PurePosixPath, non_code - _shipped_data(tree, non_code, code, code_names)):
+    for file in map(PurePosixPath, non_code - _shipped_data(tree, non_code, code, named_by_code)):
         directories = {parent.name for parent in file.parents if str(parent) not in code_directories}
         is_changed = str(file) in changed
-        if is_documentation(str(file)):
-            is_test_data = is_changed and (file.name in test_names or not directories.isdisjoint(test_names))
-        elif not {file.name, file.stem}.isdisjoint(code_names) or "/src/main/" in f"/{file}":
-            is_test_data = False
-        elif file.name in test_names:
+        tests_name_directory = not directories.isdisjoint(named_by_tests)
+        if is_documentation(str(file)):  # only if it has changed, and the tests name it or its directory
+            is_test_data = is_changed and (file.name in named_by_tests or tests_name_directory)
+        elif not {file.name, file.stem}.isdisjoint(named_by_code) or "/src/main/" in f"/{file}":
+            is_test_data = False  # the code names it, or it is a Java resource
+        elif file.name in named_by_tests:
             is_test_data = True
-        else:
-            is_test_data = directories.isdisjoint(code_names) and (is_changed or not directories.isdisjoint(test_names))
+        else:  # nobody names the file itself, so its directories decide
+            is_test_data = directories.isdisjoint(named_by_code) and (is_changed or tests_name_directory)
         if is_test_data:
             data.add(str(file))
     return data
 
 
-def _shipped_data(tree: Tree, files: Set[str], code: Set[str], code_names: Set[str]) -> set[str]:
+def _shipped_data(tree: Tree, files: Set[str], code: Set[str], named_by_code: Set[str]) -> set[str]:
     """The `files` that ship although the code never names them: by convention, or included by a shipped template."""
     embedded = tuple(
         posixpath.normpath(posixpath.join(posixpath.dirname(path), pattern.strip('"`').removeprefix("all:")))
@@ -156,7 +156,7 @@ def _shipped_data(tree: Tree, files: Set[str], code: Set[str], code_names: Set[s
     )
     candidates = {path for path in files if not is_documentation(path) and not _TEST_DATA_PATH.search(path)}
     shipped = {path for path in candidates if _WEB_ASSET.search(path) or any(is_below(path, glob) for glob in embedded)}
-    frontier = [path for path in candidates if path in shipped or posixpath.basename(path) in code_names]
+    frontier = [path for path in candidates if path in shipped or posixpath.basename(path) in named_by_code]
     while frontier:
         names = set[str]().union(*(_names_in(tree.files[path]) for path in frontier if _MAY_INCLUDE_FILES.search(path)))
         frontier = [path for path in candidates - shipped if posixpath.basename(path) in names]
@@ -199,12 +199,12 @@ def _imported_by(tree: Tree, importers: Iterable[str], targets: Set[str]) -> set
 def _are_in_one_package(tree: Tree, importer: str, path: str) -> bool:
     """Whether both files may be in one shipped package. Top-level scripts may import tests without shipping them."""
     shared = posixpath.commonpath([posixpath.dirname(importer), posixpath.dirname(path)])
-    is_top = not shared or any(f"{shared}/{manifest}" in tree.files for manifest in _MANIFESTS)
-    return not is_top or posixpath.dirname(importer) == posixpath.dirname(path) or path.endswith(".go")
+    meet_at_project_root = not shared or any(f"{shared}/{manifest}" in tree.files for manifest in _MANIFESTS)
+    return not meet_at_project_root or posixpath.dirname(importer) == posixpath.dirname(path) or path.endswith(".go")
 
 
 def _import_path(path: str) -> str:
-    """The path by which a file is imported."""
+    """The path by which a file is imported: ``app/db`` for ``app/db.py``, ``app/db/index.js`` or ``app/db/a.go``."""
     stem = posixpath.splitext(path)[0]
     is_directory = path.endswith(".go") or posixpath.basename(stem) in ("__init__", "index", "mod")
     return posixpath.dirname(path) if is_directory else stem

@@ -50,7 +50,7 @@ class RunnerChooser:
         """
         by_commit = (self._with_most_tests(self._head.own, paths) for paths in changed_tests)
         first = next(filter(None, by_commit), self.factories[0])
-        for factory in sorted(self.factories, key=lambda other: other is not first):
+        for factory in sorted(self.factories, key=lambda other: other is not first):  # `first`, then the others
             if isinstance(runner := self._try_on_head(factory), WorkingRunner):
                 for other in self.factories:
                     self._warn_if_failed(other)

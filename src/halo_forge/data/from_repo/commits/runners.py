@@ -32,7 +32,7 @@ class Runner:
         has_packages: whether a subdirectory can have its own manifest, and is then tested separately.
         ecosystems: the package managers whose installed packages it needs, as keys of `ECOSYSTEMS`.
         selection: gives the arguments that select the tests in some files or directories; ``None`` if it has none.
-        everything: the arguments that select all tests.
+        select_all: the arguments that select all tests.
         directory: where a runner without a manifest is run.
         is_compiled: whether building is slow, so that tests are repeated in the sandbox that has built them.
         select_edited: gives extra arguments that select only the tests which some edits change, if it can tell.
@@ -48,7 +48,7 @@ class Runner:
     has_packages: bool = False
     ecosystems: tuple[str, ...] = ()
     selection: Callable[[Sequence[str]], str] | None = shlex.join
-    everything: str = ""
+    select_all: str = ""
     directory: str = ""
     writes_report: bool = True
     is_compiled: bool = False
@@ -57,7 +57,7 @@ class Runner:
 
     def usage(self, paths: Sequence[str]) -> str:
         """The command that the agent's prompt shows. It runs the tests in `paths`, or all tests if that is empty."""
-        chosen = self.selection(paths) if paths and self.selection is not None else self.everything
+        chosen = self.selection(paths) if paths and self.selection is not None else self.select_all
         return f"{self.command} {chosen}".strip()
 
     def test(self, paths: Sequence[str]) -> str:
@@ -118,11 +118,11 @@ def _ctest_tests(edits: Sequence[Edit]) -> str:
 
 def _pytest_ids(names: Collection[str], files: Collection[str]) -> list[str]:
     """Turn the report's ``tests.test_a.TestB.test_c[1]`` into ``tests/test_a.py::TestB::test_c[1]``."""
-    ids: dict[str, str] = {}
+    ids: dict[str, str] = {}  # maps each id to its file
     for name in sorted(names):
         dotted, bracket, parameters = name.partition("[")
         parts = dotted.split(".")
-        for end in range(len(parts) - 1, 0, -1):
+        for end in range(len(parts) - 1, 0, -1):  # find where the file's path ends and the class or test starts
             if (file := f"{'/'.join(parts[:end])}.py") in files:
                 # One unknown id makes pytest reject all, and reports alter unusual parameters, so drop those.
                 suffix = bracket + parameters if re.fullmatch(r"[\w./ -]*\]", parameters) else ""
@@ -133,7 +133,8 @@ def _pytest_ids(names: Collection[str], files: Collection[str]) -> list[str]:
 
 def _unittest_names(names: Collection[str], files: Collection[str]) -> list[str]:
     usable = sorted(name for name in names if re.fullmatch(r"[\w.]+", name) and not name.startswith("unittest."))
-    return usable if len(usable) <= _MAX_NAMED_TESTS else list(dict.fromkeys(name.rsplit(".", 2)[0] for name in usable))
+    modules = dict.fromkeys(name.rsplit(".", 2)[0] for name in usable)  # tests.a for tests.a.TestB.test_c
+    return usable if len(usable) <= _MAX_NAMED_TESTS else list(modules)
 
 
 def _module(path: str) -> str:
@@ -161,7 +162,8 @@ def _maven_tests(paths: Sequence[str]) -> str:
 
 def _javascript(name: str, command: str, reporting: str) -> Runner:
     test_files = r"(?:[._-](?:test|spec)|(?:^|/)(?:test[^/]*|(?:__tests__|tests?|spec)/.*))\.[cm]?[jt]sx?$"
-    return Runner(name, Language.JAVASCRIPT, command, reporting, test_files, "package.json", True, ("node",))
+    runner = Runner(name, Language.JAVASCRIPT, command, reporting, test_files)
+    return replace(runner, manifest="package.json", has_packages=True, ecosystems=("node",))
 
 
 NODE_TEST = "node --test"
@@ -196,7 +198,7 @@ RUNNERS: Mapping[str, Runner] = {
         has_packages=True,
         ecosystems=("go",),
         selection=_go_packages,
-        everything="./...",
+        select_all="./...",
         is_compiled=True,
         select_edited=_go_tests,
     ),
@@ -209,7 +211,7 @@ RUNNERS: Mapping[str, Runner] = {
         manifest="Cargo.toml",
         ecosystems=("cargo",),
         selection=None,
-        everything="--workspace",
+        select_all="--workspace",
         is_compiled=True,
     ),
     "ctest": Runner(

@@ -1,5 +1,6 @@
 """Runs a commit's tests before and after its change, to choose those that can judge an answer fairly.
 
+`maker` creates a `CommitScreening`, calls `reliable_tests`, and passes the result to `fair_tests` and `with_all_tests`.
 The tests run once before and once after the change. The deciding ones are then repeated, to detect flaky tests. If the
 runner starts quickly, only the changed test files run at first, and the whole suite only if the commit becomes a task.
 """
@@ -98,7 +99,7 @@ class CommitScreening:
         self._set_baseline(problems[best][0], results[best])
 
     def _set_baseline(self, problem: Problem, after: RepeatedRun) -> None:
-        self._after = after
+        self._after = after  # the run after the change; `_passing` has the tests that pass in it
         self._expected = _usable_tests(project_of(problem), after.first)
         self._passing = frozenset[str]() if after.is_truncated else self._names_with_status(Status.PASSED, after.first)
         steps = max(1, math.ceil(_TIME_FACTOR * (after.cpu_s + self._factory.reused_build_s) / _TIME_STEP_S))
@@ -110,7 +111,7 @@ class CommitScreening:
         if not self._passing:
             return self._left_out(Reason.TESTS_DO_NOT_RUN, self._after.why_no_test_passes())
         repeats = _REPEATS_BEFORE if self._repeats_in_one_sandbox else 0
-        before = run_repeated(self._run_untouched, self.problem, self._repeat_command, repeats)
+        before = run_repeated(self._run_before_change, self.problem, self._repeat_command, repeats)
         to_keep = self._passed(before.first)
         self._failed_before = self._names_with_status(Status.FAILED, before.first)
         if to_keep == self._passing:
@@ -129,20 +130,19 @@ class CommitScreening:
         edited = {test for test in tests.to_keep if any(own_tests.is_defined_as(test, name) for name in changed)}
         deciding = tests.to_fix | edited
         by_name = self.commands.by_name or (lambda names: None)
-        selector = by_name(deciding)
-        repeats = self._run_times(self._verifier.run_reference, selector or self._repeat_command, _REPEATS_AFTER)
-        if selector is not None and not any(tests.to_fix & self._passed(run) for run in repeats):
+        named_command = by_name(deciding)
+        repeats = self._run_times(self._verifier.run_reference, named_command or self._repeat_command, _REPEATS_AFTER)
+        if named_command is not None and not any(tests.to_fix & self._passed(run) for run in repeats):
             # No test to fix passes when selected by name. They may depend on their neighbours, so run the whole files.
-            selector, repeats = (
-                None,
-                self._run_times(self._verifier.run_reference, self._repeat_command, _REPEATS_AFTER),
-            )
-        self._after, self._repeat_command = replace(self._after, repeats=repeats), selector or self._repeat_command
+            named_command = None
+            repeats = self._run_times(self._verifier.run_reference, self._repeat_command, _REPEATS_AFTER)
+        self._after = replace(self._after, repeats=repeats)
+        self._repeat_command = named_command or self._repeat_command
         # Repeat only the tests that ran before the change. A test that failed to load then cannot be flaky.
         if not (ran_before := deciding & (self._failed_before | tests.to_keep)):
             return before
-        command = (selector and by_name(ran_before)) or self._repeat_command
-        return replace(before, repeats=self._run_times(self._run_untouched, command, _REPEATS_BEFORE))
+        command = (named_command and by_name(ran_before)) or self._repeat_command
+        return replace(before, repeats=self._run_times(self._run_before_change, command, _REPEATS_BEFORE))
 
     def _run_times(self, run: Callable[[Problem], TestRun], command: str | None, times: int) -> list[TestRun]:
         result = run_repeated(run, _with_test_command(self.problem, command), rerun=None, repeats=times - 1)
@@ -169,17 +169,17 @@ class CommitScreening:
         """Drop the tests that fail on `Disclosure.variant`, as they need names or texts that the agent cannot know."""
         if not disclosure.variant:
             return tests
-        is_local = self._change.changes_only_test_files
-        problem, scope = self._with_fewest_tests(tests.to_fix) if is_local else (self.problem, self._passing)
+        can_narrow = self._change.changes_only_test_files
+        problem, tests_run = self._with_fewest_tests(tests.to_fix) if can_narrow else (self.problem, self._passing)
         run = self._verifier.run_reference(problem, disclosure.variant)
-        fair = tests.without_unfair(scope - self._passed(run))
+        fair = tests.without_unfair(tests_run - self._passed(run))
         left_out = self._left_out(Reason.UNKNOWABLE, shorten(", ".join(map(quote, disclosure.unknown))))
         if not fair.to_fix:
             return left_out
         # If a missing name stops a test file from loading, its old tests count as failing, and a stub would fix them.
-        if fair != tests and fair.to_fix.isdisjoint(self._failed_before):
-            untouched = replace(project_of(self.problem), tree=self._change.before, reference={})
-            if fair.to_fix <= self._passed(self._run_untouched(replace(self.problem, project=untouched))):
+        if fair != tests and fair.to_fix.isdisjoint(self._failed_before):  # tests were dropped; the rest did not load
+            with_old_tests = replace(project_of(self.problem), tree=self._change.before, reference={})
+            if fair.to_fix <= self._passed(self._run_before_change(replace(self.problem, project=with_old_tests))):
                 return left_out
         return fair
 
@@ -190,18 +190,18 @@ class CommitScreening:
             flaky |= self._names_with_status(Status.FAILED, run) | self._names_with_status(Status.SKIPPED, run)
         for run in before.repeats:
             flaky |= (tests.to_fix & self._passed(run)) | (tests.to_keep & self._names_with_status(Status.FAILED, run))
-        if not (tests.to_fix - self._head_run.passing) <= self._present_in_all(self._after.repeats):
+        if not (tests.to_fix - self._head_run.passing) <= self._reported_by_all(self._after.repeats):
             for _ in range(_REPEATS_AFTER):
                 flaky |= self._passing - self._passed(self._verifier.run_reference(self.problem))
-        if not (tests.to_fix & self._failed_before) <= self._present_in_all(before.repeats):
+        if not (tests.to_fix & self._failed_before) <= self._reported_by_all(before.repeats):
             for _ in range(_REPEATS_BEFORE):
-                flaky |= tests.to_keep ^ self._passed(self._run_untouched(self.problem))
+                flaky |= tests.to_keep ^ self._passed(self._run_before_change(self.problem))  # changed results
         return flaky
 
     def _intermittent(self, runs: Sequence[TestRun]) -> frozenset[str]:
         """The tests that one repetition has and another lacks, for example because it crashed or hung."""
-        ran = [self._present_in_all([run]) for run in runs]
-        return frozenset.union(*ran) - frozenset.intersection(*ran) if ran else frozenset()
+        reported = [self._reported_by_all([run]) for run in runs]
+        return frozenset.union(*reported) - frozenset.intersection(*reported) if reported else frozenset()
 
     def _why_no_test_fails(self) -> LeftOut:
         changed = [edit.path for edit in self._change.source]
@@ -217,8 +217,8 @@ class CommitScreening:
         editable = [path for path in project.paths() if is_source(path, self._change.roles)]
         build_files = list(filter(is_build_file, editable))
         code = [path for path in editable if language_of(path) and path not in build_files]
-        problem, scope = self._with_fewest_tests(to_fix)
-        to_fix &= scope
+        problem, tests_run = self._with_fewest_tests(to_fix)
+        to_fix &= tests_run
         if code and to_fix <= self._passed(self._run_without(problem, deleted=code)):
             return self._left_out(Reason.COPY_IS_TESTED, "they pass if the source files are deleted")
         is_built = project.build is not None or _BUILD_STEP.search(project.test) is not None
@@ -228,13 +228,14 @@ class CommitScreening:
 
     def _with_fewest_tests(self, needed: Set[str]) -> tuple[Problem, frozenset[str]]:
         """The problem narrowed to the repeated tests, if those cover `needed`, and the tests that it runs."""
-        repeated = self._present_in_all(self._after.repeats)
+        repeated = self._reported_by_all(self._after.repeats)
+        # Some needed test must have been repeated, and so must all of them that ran and failed before the change.
         has_needed = not needed.isdisjoint(repeated) and needed & self._failed_before <= repeated
         if self._repeat_command is None or not has_needed:
             return self.problem, self._passing
         return _with_test_command(self.problem, self._repeat_command), repeated
 
-    def _run_untouched(self, problem: Problem) -> TestRun:
+    def _run_before_change(self, problem: Problem) -> TestRun:
         return self._verifier.run_tests(problem, {})
 
     def _run_without(self, problem: Problem, deleted: Iterable[str] = (), emptied: Iterable[str] = ()) -> TestRun:
@@ -243,7 +244,7 @@ class CommitScreening:
         # Use the non-incremental verifier, because leftovers of an earlier build could make the tests pass.
         return self._factory.verifier.run_tests(problem, files, Patched(files, deleted_paths))
 
-    def _present_in_all(self, runs: Sequence[TestRun]) -> frozenset[str]:
+    def _reported_by_all(self, runs: Sequence[TestRun]) -> frozenset[str]:
         """The passing tests that every one of `runs` reports; empty if there is no run, or if one was killed."""
         if not runs or any(run.execution.killed_by is not None for run in runs):
             return frozenset()

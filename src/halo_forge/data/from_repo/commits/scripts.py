@@ -67,8 +67,9 @@ class NpmPackage:
         text = " && ".join(scripts[name] for name in (f"pre{script}", script) if name in scripts)
         for step in map(str.strip, _SHELL_STEP.findall(text) if depth < _MAX_CALL_DEPTH else ()):
             if (call := _SCRIPT_CALL.fullmatch(step)) and call["name"] in scripts:
-                *first, last = [*self.steps(call["name"], depth + 1)] or [":"]
-                yield from (*first, call["before"] + last + call["arguments"])
+                # In "CI=1 npm run unit -- -x", "CI=1" and "-x" go to the last step of the script "unit".
+                *earlier, last = list(self.steps(call["name"], depth + 1)) or [":"]  # ":" does nothing
+                yield from (*earlier, call["before"] + last + call["arguments"])
             elif multi_call := _MULTI_SCRIPT_CALL.fullmatch(step):
                 names = (name for word in multi_call[1].split() for name in fnmatch.filter(scripts, word.strip("'\"")))
                 yield from (inner for name in names for inner in self.steps(name, depth + 1))
@@ -121,7 +122,7 @@ def runner_for(directory: str, packages: Mapping[str, NpmPackage]) -> Runner | N
         return None
     if (own := package.script_runner()) is not None:
         return own[0]
-    has_own_config = not directory or "test" in package.scripts
+    has_own_config = not directory or "test" in package.scripts  # "" is the root, which always counts
     return package.installed_runner() if has_own_config else None
 
 
@@ -146,8 +147,9 @@ def builds_for(directories: Sequence[str], tree: Tree) -> list[str]:
     dependency_builds = [in_directory(package.directory, " && ".join(package.build_steps())) for package in unbuilt]
     own_builds = []
     for package in tested:
-        _, pretest_steps = package.script_runner() or (None, [])
-        steps = pretest_steps or ([] if package.is_built(tree) else package.build_steps())
+        _, steps = package.script_runner() or (None, [])  # what its test script runs before the runner
+        if not steps and not package.is_built(tree):
+            steps = package.build_steps()
         own_builds.append(in_directory(package.directory, " && ".join(steps)))
     alternatives: tuple[Iterable[str], ...] = ([], dependency_builds, dict.fromkeys(dependency_builds + own_builds))
     return list(dict.fromkeys(" && ".join(filter(None, steps)) for steps in alternatives))
@@ -168,9 +170,9 @@ def _runner_of(step: str) -> Runner | None:
         # As in: node --experimental-vm-modules node_modules/jest/bin/jest.js
         start = words[words.index("node") : index + 1] if "node" in words[:index] else [word]
         options, paths = _options_and_paths(words[index + 1 :])
-        if name == "vitest":
+        if name == "vitest":  # always use the subcommand "run"
             start, paths = [*start, "run"], [path for path in paths if path not in ("run", "watch", "dev")]
-        return replace(RUNNERS[name], command=" ".join([*variables, *start, *options]), everything=" ".join(paths))
+        return replace(RUNNERS[name], command=" ".join([*variables, *start, *options]), select_all=" ".join(paths))
     return None
 
 

@@ -57,7 +57,7 @@ class Suites:
         """Raises `UserError` if the runner cannot select the tests of ``--tests``."""
         self._selected_paths = [posixpath.normpath(path) for path in request.tests]
         self.runner = runner  # a JavaScript package's own script may override it
-        user_build = configured_build(request.root) if self.runner is _CTEST else None
+        user_build = configured_build(request.root) if self.runner is _CTEST else None  # (directory, CMake cache)
         self._cmake_cache = {} if user_build is None else user_build[1]
         are_crates = self.runner is _CARGO and all(f"{path}/Cargo.toml" in head.files for path in self._selected_paths)
         if self._selected_paths and self.runner.selection is None and not are_crates:
@@ -109,18 +109,19 @@ class Suites:
             edits = [edit for edit in test_edits if _suite_of(edit.path, runners) == directory]
             usage_commands.append((directory, runner.usage(selected)))
             test_commands.append((directory, runner.test(selected)))
-            if edits or runner.selection is None:
+            if edits or runner.selection is None:  # a runner that cannot select by file runs in any case
                 paths = _relative_paths([edit.path for edit in edits], directory)
                 edited_commands.append((directory, runner.test_edited(paths, edits)))
+        can_narrow = bool(edited_commands) and edited_commands != test_commands
         joined_usage = "; ".join(in_directory(directory, command) for directory, command in usage_commands)
         return [
             CommandSet(
-                tuple(suites),
-                build or None,
-                f"{build} && {joined_usage}" if build else joined_usage,
-                _joined_command(test_commands, roots),
-                _joined_command(edited_commands, roots) if edited_commands not in ([], test_commands) else None,
-                partial(self._test_by_name, tree, roots) if self.runner.by_name is not None else None,
+                directories=tuple(suites),
+                build=build or None,
+                usage=f"{build} && {joined_usage}" if build else joined_usage,
+                test=_joined_command(test_commands, roots),
+                changed_tests=_joined_command(edited_commands, roots) if can_narrow else None,
+                by_name=partial(self._test_by_name, tree, roots) if self.runner.by_name is not None else None,
                 is_slow_to_start=bool(build) or self.runner.is_compiled or self.runner.selection is None,
             )
             for build in self._builds(tree, list(suites), roots)
@@ -135,7 +136,7 @@ class Suites:
     def _runners(self, tree: Tree) -> dict[str, Runner]:
         """The runner of each suite, by its directory."""
         if self.runner is _CARGO and self._selected_paths:
-            return dict.fromkeys(self._selected_paths, replace(_CARGO, everything=""))
+            return dict.fromkeys(self._selected_paths, replace(_CARGO, select_all=""))
         return _runners_in(tree, self.runner)
 
     def _has_selected(self, directory: str) -> bool:
@@ -186,7 +187,7 @@ def _relative_paths(paths: Iterable[str], directory: str) -> list[str]:
 
 
 def _joined_command(commands: Sequence[tuple[str, str]], roots: Sequence[str]) -> str:
-    """One command for several suites, each of which is given as its directory and its command."""
+    """Join (directory, command) pairs into one command. Of several, each writes its own report below ``$REPORT``."""
     path = ":".join(f'"$PWD"/{shlex.quote(root)}' for root in roots)
     start = f"export PYTHONPATH={path}; " if roots else ""
     if len(commands) == 1:

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
 
-from halo_forge.data.from_repo.commits.log import git, history_error, may_enter_set
+from halo_forge.data.from_repo.commits.log import git, history_error, is_storable
 from halo_forge.data.from_repo.files import MAX_FILE_MB, is_secret
 from halo_forge.errors import UserError, quote_path
 from halo_forge.problems.projects.tree import MAX_FILES, MAX_MB
@@ -22,7 +22,7 @@ from halo_forge.types.project import Tree, is_inside
 NOT_CHECKED_OUT = "is a submodule that is not checked out; run git submodule update --init --recursive"
 MAY_BE_SECRET = "may hold credentials, so no task has it; if it holds none, name it with --keep-file"
 _EXECUTABLE, _LINK = "100755", "120000"  # git's file modes
-_LFS_POINTER = re.compile(rb"version https://git-lfs\S+\noid sha256:([0-9a-f]{64})\nsize (\d+)\n")
+_LFS_POINTER = re.compile(rb"version https://git-lfs\S+\noid sha256:(?P<digest>[0-9a-f]{64})\nsize (?P<size>\d+)\n")
 _TOO_LARGE = f"has more than {MAX_FILE_MB} MB, so no task has it"
 _LIMITS = f"more than {MAX_FILES} files or {MAX_MB} MB"
 
@@ -50,10 +50,10 @@ class CommitFiles:
 class TreeReader:
     """Reads the trees of one repository. Equal files share their memory. Paths are relative to `root`."""
 
-    def __init__(self, root: Path, kept: Collection[str] = ()) -> None:
-        """`kept` has the paths of ``--keep-file``, which are read although they may be secret."""
+    def __init__(self, root: Path, keep_files: Collection[str] = ()) -> None:
+        """`keep_files` has the paths of ``--keep-file``, which are read although they may be secret."""
         self._root = root
-        self._kept = kept
+        self._keep_files = keep_files
         self._blobs: dict[str, bytes] = {}
         self._submodules: dict[str, TreeReader] = {}
 
@@ -67,12 +67,12 @@ class TreeReader:
         for line in listing.split("\0")[:-1]:
             metadata, _, path = line.partition("\t")
             mode, kind, object_id, size = metadata.split()
-            if not may_enter_set(path) and path not in self._kept:
+            if not is_storable(path) and path not in self._keep_files:
                 if is_secret(Path(path).name):
                     omitted[path] = MAY_BE_SECRET
-            elif kind == "commit":
+            elif kind == "commit":  # git's type for a submodule
                 submodules[path] = object_id
-            elif not size.isdigit():
+            elif not size.isdigit():  # a partial clone lacks this blob
                 raise history_error(self._root, "it lacks some files of its history")
             elif int(size) > MAX_FILE_MB * MEBIBYTE:
                 omitted[path] = _TOO_LARGE
@@ -99,7 +99,7 @@ class TreeReader:
         names = "".join(f"{blob}\n" for blob in missing).encode()
         output = git(self._root, "cat-file", "--batch=%(objectsize)", stdin=names) if missing else b""
         position = 0
-        for blob in missing:
+        for blob in missing:  # git prints "SIZE\nCONTENT\n" for each
             start = output.index(b"\n", position) + 1
             end = start + int(output[position:start])
             self._blobs[blob] = output[start:end]
@@ -109,9 +109,9 @@ class TreeReader:
         for path, pointer in [(path, _LFS_POINTER.match(content)) for path, content in builder.files.items()]:
             if pointer is None:
                 continue
-            if int(pointer[2]) > MAX_FILE_MB * MEBIBYTE:
+            if int(pointer["size"]) > MAX_FILE_MB * MEBIBYTE:
                 builder.omitted[path] = _TOO_LARGE
-            elif (content := self._lfs_content(path, pointer[1].decode())) is None:
+            elif (content := self._lfs_content(path, pointer["digest"].decode())) is None:
                 builder.omitted[path] = "is an LFS file that the clone lacks; run git lfs fetch --all"
             else:
                 builder.add(path, {path: content})
@@ -132,13 +132,13 @@ class TreeReader:
             builder.omitted[path] = NOT_CHECKED_OUT
             return
         trees = self._submodules.setdefault(path, TreeReader(directory))
-        builder.omitted[path] = f"is a submodule that git cannot read, or that has {_LIMITS}"
+        builder.omitted[path] = f"is a submodule that git cannot read, or that has {_LIMITS}"  # until one is read
         for version in (commit, "HEAD"):  # a shallow submodule has only the newest version
             with suppress(UserError):
                 inner = trees.of(version)
                 del builder.omitted[path]
                 builder.add(path, {f"{path}/{name}": content for name, content in inner.tree.files.items()})
-                if path not in builder.omitted:
+                if path not in builder.omitted:  # `add` omits it again if it is too large
                     builder.executable.update(f"{path}/{name}" for name in inner.tree.executable)
                 builder.omitted |= {f"{path}/{name}": why for name, why in inner.omitted.items()}
                 return
@@ -164,7 +164,8 @@ class _TreeBuilder:
 def _add_link(builder: _TreeBuilder, path: str, link: str) -> None:
     target = posixpath.normpath(posixpath.join(posixpath.dirname(path), link))
     target_files = (name for name in builder.files if name == target or name.startswith(f"{target}/"))
-    if is_inside(target) and not path.startswith(f"{target}/") and (names := list(target_files)):
+    points_to_own_parent = path.startswith(f"{target}/")
+    if is_inside(target) and not points_to_own_parent and (names := list(target_files)):
         builder.add(path, {path + name.removeprefix(target): builder.files[name] for name in names})
     else:
         builder.omitted[path] = "is a link to something that no task has"

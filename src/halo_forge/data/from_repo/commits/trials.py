@@ -73,13 +73,14 @@ def best_run(
     """
     results: list[RepeatedRun] = []
     for problem, rerun in options:
-        is_final = len(results) == len(options) - 1 or bool(may_fail)
-        results.append(run_repeated(run, problem, rerun, repeats, even_if_failed=is_final))
+        # Repeat a failed run only if it may be the one that is used: no option follows, or failures are expected.
+        is_last = len(results) == len(options) - 1
+        results.append(run_repeated(run, problem, rerun, repeats, even_if_failed=is_last or bool(may_fail)))
         if results[-1].names(Status.PASSED) and results[-1].names(Status.FAILED) <= may_fail:
             break
     best = max(range(len(results)), key=lambda number: len(results[number].names(Status.PASSED)))
     if len(options) > 1 and repeats and results[best].names(Status.PASSED) and not results[best].repeats:
-        results[best] = run_repeated(run, *options[best], repeats)
+        results[best] = run_repeated(run, *options[best], repeats)  # its repetitions were skipped above
     return best, results
 
 
@@ -106,4 +107,5 @@ def run_repeated(
         start = end.end()
     if not runs:
         return RepeatedRun(combined, (), execution.cpu_s, combined.is_report_cut)
-    return RepeatedRun(runs[0], runs[1:], max(0.0, execution.cpu_s - (times[-1] - times[0])), is_truncated=False)
+    repeats_cpu_s = times[-1] - times[0]  # the times are running totals
+    return RepeatedRun(runs[0], runs[1:], max(0.0, execution.cpu_s - repeats_cpu_s), is_truncated=False)
