@@ -19,7 +19,7 @@ ENDING_MEANINGS = {
     Ending.CRASHED.value: "the agent program failed",
     Ending.HUNG.value: "the agent program stopped sending requests",
 }
-ASIDE_TITLES = {SideStepKind.SIDE: "side conversation", SideStepKind.SUMMARY: "summary"}
+SIDE_STEP_TITLES = {SideStepKind.SIDE: "side conversation", SideStepKind.SUMMARY: "summary"}
 
 
 def is_agent(result: Result) -> bool:

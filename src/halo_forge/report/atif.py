@@ -21,14 +21,10 @@ from halo_forge.version import __version__
 
 
 def episodes_of(result: Result) -> Iterator[JudgedSample]:
-    """The samples of an agent's result, read one by one.
-
-    Raises:
-        ResultFileError: the result is not an agent's, or its samples are missing.
-    """
+    """The samples of an agent's result, one by one. Raises `ResultFileError` if it is no agent's, or lacks them."""
     samples = files_of_result(result).samples
     if result.agent is None and result.unfinished is not None and is_agent(result):
-        return iter(())
+        return iter(())  # no episode has been judged yet
     if result.agent is None:
         raise ResultFileError(
             f"--atif: {quote_path(result.path)} has no episodes; name the result of a run with --agent"
@@ -46,7 +42,8 @@ def trajectory(result: Result, judged: JudgedSample) -> JSONObject:
     prices = None if cost is None else cost.prices
     steps: list[JSONObject] = [{"source": "system", "message": episode.system}]
     first = next((step for step in episode.steps if step.aside is None), None)  # skips side conversations
-    if first is None or first.request is None or first.told is None:  # else an agent program sent its own prompt
+    program_sent_prompt = first is not None and first.request is not None and first.told is not None
+    if not program_sent_prompt:
         steps.append({"source": "user", "message": episode.task})
     for number, step in enumerate(episode.steps, 1):
         aside = {} if step.aside is None else {"extra": {"aside": step.aside}}

@@ -52,7 +52,7 @@ def curves(comparison: Comparison) -> list[Curve]:
             stored_rates = {k: v for k, v in sorted(row.result.pass_at_k.items()) if v is not None}
             points = {k: Estimate(value, None, None, total, 0) for k, value in stored_rates.items()}
         else:
-            counts = [(problems[name].n, problems[name].c) for name in shared_ids]
+            counts = [(problems[name].n, problems[name].c) for name in shared_ids]  # samples, passes
             max_k = min((n for n, _ in counts), default=0)
             ks = list(range(1, max_k + 1))
             if max_k > _MAX_POINTS:  # pick values of k on a logarithmic scale

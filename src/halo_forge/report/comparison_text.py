@@ -75,15 +75,15 @@ def headline(comparison: Comparison) -> str:
     return f"{text} Distinguishable from {', '.join(worse)}; not distinguishable from {', '.join(tied)}."
 
 
-def sentence(pair: Pair, pairs: int) -> str:
-    """The result of one pair as a line of text. The p-values are corrected for this number of `pairs`."""
+def sentence(pair: Pair, pair_count: int) -> str:
+    """The result of one pair as a line of text. The p-values are corrected for `pair_count` pairs."""
     start = f"{pair.a} - {pair.b}: "
     if pair.why_not is not None or pair.difference is None or pair.p_holm is None:
         return f"{start}no verdict: {pair.why_not}."
     interval = "no interval (a single problem)"
     if pair.low is not None and pair.high is not None:
         interval = f"95% CI [{format_bound(pair.low)}, {format_bound(pair.high)}]"
-    corrected = f" (Holm, {pairs} pairs)" if pairs > 1 else ""
+    corrected = f" (Holm, {pair_count} pairs)" if pair_count > 1 else ""
     if pair.look_alpha is not None:
         corrected += ", both allowing for the interim analyses of benchmark decide"
     p = format_p(pair.p_holm)
@@ -120,7 +120,8 @@ def per_problem_lines(pair: Pair) -> Iterator[str]:
         if changes:
             listed = []
             for change in changes[:_MAX_LISTED_PROBLEMS]:
-                passed, samples = max((change.a_passed, change.a_samples), (change.b_passed, change.b_samples))
+                counts = (change.a_passed, change.a_samples), (change.b_passed, change.b_samples)
+                passed, samples = max(counts)  # those of the result that solved it
                 listed.append(f"{change.problem} {passed}/{samples}")
             if len(changes) > _MAX_LISTED_PROBLEMS:
                 listed.append(f"and {len(changes) - _MAX_LISTED_PROBLEMS} more")
@@ -141,17 +142,20 @@ def _pair_headline(comparison: Comparison, best: Row, other: Row) -> str:
         return f"{best.result.name} is better than {other.result.name}: {by}."
     if gap == 0:
         return f"The data cannot tell which is better: they scored the same at {comparison.measure()}."
-    are_too_few = (pair.problems or 0) < (pair.fewest_differing or 0)
-    why = "but on too few problems" if are_too_few else "and chance alone can do that"
+    why = "but on too few problems" if _has_too_few_problems(pair) else "and chance alone can do that"
     return (
         f"The data cannot tell which is better: {best.result.name} came out {format_points(gap)} pts above "
         f"{other.result.name} at {comparison.measure()}, {why}."
     )
 
 
+def _has_too_few_problems(pair: Pair) -> bool:
+    return (pair.problems or 0) < (pair.fewest_differing or 0)  # no verdict even if every problem differed
+
+
 def _score(row: Row, k: int) -> float:
     value = row.pass_at_k[k].value
-    return -1.0 if value is None else value
+    return -1.0 if value is None else value  # an unknown score ranks last
 
 
 def _pair_of(comparison: Comparison, one: Row, other: Row) -> Pair:
@@ -163,11 +167,11 @@ def _consequence(pair: Pair, difference: float) -> str:
     """What follows from a pair's test: which result is better, or why that can't be said."""
     if pair.distinguishable:
         return f"{pair.a if difference > 0 else pair.b} is better."
-    if pair.look_alpha is not None:
+    if pair.look_alpha is not None:  # `benchmark decide` stopped one of the runs
         return "Sampling was stopped by a rule, so this says little about a whole run."
     if pair.problems == 1:
         return "One problem says nothing about others."
-    if (pair.problems or 0) < (pair.fewest_differing or 0):
+    if _has_too_few_problems(pair):
         return f"{pair.problems} problems are too few: a verdict needs at least {pair.fewest_differing}."
     if pair.differing == 0:
         return "Every problem scores the same with both."

@@ -73,9 +73,8 @@ def figures(comparison: Comparison | Leaderboard, evidences: Sequence[ResultEvid
     with matplotlib.rc_context({**_RC_PARAMS, "font.family": fonts}):
         for number, (benchmark, compared) in enumerate(benchmarks, 1):
             if plotted := [curve for curve in curves(compared) if curve.points]:
-                yield from files(
-                    f"pass_at_k_{number}" if benchmark else "pass_at_k", _pass_at_k_figure(plotted, names, benchmark)
-                )
+                file_name = f"pass_at_k_{number}" if benchmark else "pass_at_k"
+                yield from files(file_name, _pass_at_k_figure(plotted, names, benchmark))
         if bars := outcome_bars(results, evidences):
             yield from files("outcomes", _outcome_figure(bars))
         for trade_off in comparison.trade_offs:
@@ -150,7 +149,7 @@ def _trade_off_figure(trade_off: TradeOff, names: Sequence[str], score: str) -> 
     resource, points = trade_off.resource, list(trade_off.points.values())
     figure, axes = _new_figure(3.4 + _LEGEND_LINE_HEIGHT * len(points))
     position = {point.name: (point.amount * resource.scale, 100 * (point.score.value or 0.0)) for point in points}
-    xs, ys = zip(*sorted(position[point.name] for point in points if point.unbeaten), strict=True)
+    xs, ys = zip(*sorted(position[point.name] for point in points if point.unbeaten), strict=True)  # the Pareto front
     axes.step(xs, ys, ":", where="pre" if resource.more_is_better else "post", color="#555555", linewidth=1)
     handles = []
     for point in points:

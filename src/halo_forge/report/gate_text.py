@@ -47,7 +47,7 @@ def gate_sentence(comparison: Comparison, baseline: str, rule: Rule, candidate: 
     if candidate.more_problems is None:
         return (
             f"{text} The difference is right at the limit, so more data may not decide either; "
-            f"about {3 * (pair.problems or 0)} more problems would halve the interval."
+            f"about {3 * (pair.problems or 0)} more problems would halve the interval."  # 4 times as many in all
         )
     problems = f"About {pluralise(rounded_up(candidate.more_problems), 'more problem')} would probably decide it"
     if candidate.samples_needed is not None:

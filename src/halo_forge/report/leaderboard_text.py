@@ -10,7 +10,7 @@ from halo_forge.comparison import Leaderboard, Row, Standing
 from halo_forge.errors import pluralise
 from halo_forge.report.comparison_text import UNKNOWN, Cell, Table, pass_at_k_cell, rate_cell
 
-MARKS = {Standing.BEST: "★", Standing.TIED: "≈"}
+MARKS = {Standing.BEST: "★", Standing.TIED: "≈"}  # `standing in MARKS` means the best, or tied with it
 
 
 def headline(board: Leaderboard) -> str:

@@ -126,9 +126,10 @@ def _cost_text(plan: DryRun) -> str:
 
 
 def _typical_usage_text(typical: Typical) -> str:
-    out, into = format_significant(typical.completion_tokens, 1), format_significant(typical.prompt_tokens, 1)
+    tokens_out = format_significant(typical.completion_tokens, 1)
+    tokens_in = format_significant(typical.prompt_tokens, 1)
     cost = "" if typical.cost is None else f", {_dollars(float(f'{typical.cost:.1g}'))} without a prompt cache"
-    return f"{out} tokens out and {into} in{cost} (a rough estimate)"
+    return f"{tokens_out} tokens out and {tokens_in} in{cost} (a rough estimate)"
 
 
 def _engine(engine: EnginePlan) -> str:

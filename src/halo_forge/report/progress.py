@@ -78,12 +78,12 @@ class Display:
                     self._console.print(Text.assemble("\n", (title, "bold"), (elapsed, "dim")))
                 case Counted() | Waiting() | Progress():
                     if isinstance(event, Waiting) and event.total_bytes is None and event != self._last_event:
-                        self._start_clock(event)
+                        self._start_clock(event)  # a new wait that is no download, so it shows the elapsed time
                     show = self._draw if self._console.is_terminal else self._write_line
                     show(event)
                     self._last_event = event
                 case Done():
-                    if self._live is None and isinstance(self._last_event, Progress):
+                    if self._live is None and isinstance(self._last_event, Progress):  # not on a terminal
                         self._console.print(Text(progress_line(self._last_event)), soft_wrap=True)
                     self._end_live_view()
                 case Finished(result):
@@ -113,7 +113,7 @@ class Display:
 
     def _write_line(self, event: Counted | Waiting | Progress) -> None:
         now = time.monotonic()
-        if self._last_event is None:
+        if self._last_event is None:  # the step has just started
             self._last_line_time = now
             if isinstance(event, Waiting) and event.total_bytes is not None:
                 self._console.print(Text(event.title), soft_wrap=True)
@@ -252,7 +252,7 @@ def _activities(progress: Progress) -> list[str]:
 
 
 def _rate_name(progress: Progress) -> str:
-    return "pass@1" if progress.try_number == 1 else "repaired"
+    return "pass@1" if progress.try_number == 1 else "repaired"  # later tries are only for failed samples
 
 
 def _rate(progress: Progress) -> str:

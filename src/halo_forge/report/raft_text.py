@@ -39,7 +39,7 @@ from halo_forge.results.raft_run import (
 )
 from halo_forge.types import JSONObject
 
-FEW_TEST_PROBLEMS = 30  # test problems; with fewer, hardly any gain can be distinguished from chance
+FEW_TEST_PROBLEMS = 30  # with fewer, hardly any gain can be distinguished from chance
 NONE = "-"  # for a value that does not apply, as opposed to one that is unknown
 _VERDICT_STYLES = {BETTER: "green", WORSE: "red"}
 
@@ -132,7 +132,7 @@ def warning_lines(run: RaftRun) -> Iterator[CaveatLine]:
                 if all(caveat.kind != other.kind for _, other in test_caveats):
                     cycle_caveats[caveat.kind] = name, caveat
     yield from named_caveat_lines([*test_caveats, *cycle_caveats.values()])
-    for pair, why in run.apart.items():
+    for pair, why in run.apart.items():  # the pairs of models that were tested under different conditions
         yield CaveatLine(
             Severity.FAULT,
             f"{pair_label(pair)}: not measured alike ({'; '.join(why)}), so the difference may not come from "
@@ -167,11 +167,9 @@ def _too_long_sentence(cycle: Cycle) -> str:
 def _about_tests(run: RaftRun) -> Iterator[str]:
     test = run.tests[BASELINE]
     each = pluralise(test.generated // max(1, test.problems), "sample")
-    warning = (
-        f" With fewer than {FEW_TEST_PROBLEMS}, a real gain is hard to tell from luck."
-        if test.problems < FEW_TEST_PROBLEMS
-        else ""
-    )
+    warning = ""
+    if test.problems < FEW_TEST_PROBLEMS:
+        warning = f" With fewer than {FEW_TEST_PROBLEMS}, a real gain is hard to tell from luck."
     yield f"Tested on {pluralise(test.problems, 'problem')} that no cycle trained on, {each} each.{warning}"
     yield "pass@1 counts right answers that were cut off too; strict pass@1 only those that ended by themselves."
     if run.is_agent:
@@ -196,14 +194,14 @@ def cycle_table(run: RaftRun) -> Table:
 
 
 def _cycle_cells(run: RaftRun, cycle: Cycle) -> dict[str, Cell]:
-    sample_metrics, training = cycle.drawn, cycle.training
+    sample_metrics, training = cycle.drawn, cycle.training  # the sham has no samples of its own
     time = Cell(format_seconds(training.seconds))
     if sample_metrics is not None:
         total = UNKNOWN if sample_metrics.seconds is None else format_seconds(sample_metrics.seconds + training.seconds)
         time = Cell(total, f"training {time.value}")
     later_tries = f", {cycle.repaired} later tries" if cycle.repaired else ""
     return {
-        "cycle": Cell(str(cycle.cycle or cycle.name), "chosen" if cycle.cycle == run.chosen_cycle else ""),
+        "cycle": Cell(str(cycle.cycle or cycle.name), "chosen" if cycle.cycle == run.chosen_cycle else ""),  # 0: sham
         "generated": Cell(NONE if sample_metrics is None else str(sample_metrics.generated)),
         "pass rate": Cell(NONE if sample_metrics is None else format_percent(sample_metrics.pass_at_1)),
         "compile rate": Cell(NONE if sample_metrics is None else format_percent(sample_metrics.compile_rate)),

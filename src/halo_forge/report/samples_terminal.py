@@ -9,7 +9,7 @@ from rich.console import RenderableType
 from rich.text import Text
 
 from halo_forge.errors import pluralise
-from halo_forge.report.agent_text import ASIDE_TITLES, episode_warnings
+from halo_forge.report.agent_text import SIDE_STEP_TITLES, episode_warnings
 from halo_forge.report.escaping import printable
 from halo_forge.report.fact_text import FACT_LABELS
 from halo_forge.report.numbers import format_count, format_seconds
@@ -34,7 +34,7 @@ _MAX_LISTED_IDS = 5
 _MAX_LISTED_EPISODES = 32  # the default number of concurrent episodes
 _MAX_NAME_CHARS = 34
 _KEPT_LINES = 10  # lines kept at the start and at the end of a long text
-_LINE_CHARS = 400  # characters kept of a line that is more than twice as long
+_KEPT_CHARS = 400  # characters kept of a line that is more than twice as long
 
 
 def playing_lines(episodes: Sequence[EpisodeProgress], width: int, limit: int) -> list[Text]:
@@ -46,7 +46,7 @@ def playing_lines(episodes: Sequence[EpisodeProgress], width: int, limit: int) -
     for name, episode in zip(names, shown, strict=True):
         command = printable(" ".join((episode.last_command or "").split()))
         effort = f"step {episode.steps:<3} {format_count(episode.tokens):>5} tokens"
-        line = Text.assemble(f"{name:<{name_width}}  {effort}  ", (command and f"$ {command}", "dim"))
+        line = Text.assemble(f"{name:<{name_width}}  {effort}  ", (f"$ {command}" if command else "", "dim"))
         line.truncate(width, overflow="ellipsis")
         lines.append(line)
     if len(episodes) > limit:
@@ -143,17 +143,17 @@ class ProblemView:
             yield from self._section("the server refused", sample.refusal)
 
     def _steps(self, steps: Sequence[Step], form: AgentFormat, no_output_text: str) -> Iterator[Text]:
-        folds = () if self._is_full else repetitions(steps)
-        fold_by_step = {number: fold for fold in folds for number in range(fold.first, fold.last + 1)}
+        repeats = () if self._is_full else repetitions(steps)
+        repeat_by_step = {number: repeat for repeat in repeats for number in range(repeat.first, repeat.last + 1)}
         for number, step in enumerate(steps, 1):
-            if number not in fold_by_step:
+            if number not in repeat_by_step:
                 yield _step_title(step, number)
                 yield from self._step(step, form, no_output_text)
-            elif number == fold_by_step[number].first:
-                yield Text.assemble((f"\n{fold_by_step[number]}", "bold yellow"), ("  --full shows them", "dim"))
+            elif number == repeat_by_step[number].first:
+                yield Text.assemble((f"\n{repeat_by_step[number]}", "bold yellow"), ("  --full shows them", "dim"))
 
     def _step(self, step: Step, form: AgentFormat, no_output_text: str) -> Iterator[Text]:
-        if step.told:
+        if step.told:  # what an agent program sent to the model before this step
             yield _indented("the program's message:", "dim")
             yield _indented("\n".join(f"│ {line}" for line in self._shortened(step.told).split("\n")), "dim")
         if step.reasoning:
@@ -196,10 +196,10 @@ class ProblemView:
 
 
 def _shortened_line(line: str) -> str:
-    if len(line) <= 2 * _LINE_CHARS:
+    if len(line) <= 2 * _KEPT_CHARS:
         return line
-    left_out = f"[{len(line) - _LINE_CHARS:,} characters left out; --full shows them]"
-    return f"{line[: _LINE_CHARS // 2]} {left_out} {line[-_LINE_CHARS // 2 :]}"
+    left_out = f"[{len(line) - _KEPT_CHARS:,} characters left out; --full shows them]"
+    return f"{line[: _KEPT_CHARS // 2]} {left_out} {line[-_KEPT_CHARS // 2 :]}"
 
 
 def _indented(text: str, style: str = "", depth: int = 1) -> Text:
@@ -225,7 +225,7 @@ def _title(sample: Sample, try_number: int | None) -> Text:
 
 
 def _step_title(step: Step, number: int) -> Text:
-    details = [] if step.aside is None else [ASIDE_TITLES[step.aside]]
+    details = [] if step.aside is None else [SIDE_STEP_TITLES[step.aside]]  # a step outside the main conversation
     details += [] if step.n_tokens is None else [pluralise(step.n_tokens, "token")]
     details += [] if step.duration_s is None else [format_seconds(step.duration_s)]
     details += ["cut at the token limit"] if step.is_cut else []

@@ -27,7 +27,7 @@ def csv_text(rows: Sequence[Mapping[str, object]]) -> str:
     """CSV text for rows that all have the same keys. The keys are the header line."""
     text = io.StringIO()
     writer = csv.writer(text, lineterminator="\n")
-    for line in (rows[0], *(row.values() for row in rows)):
+    for line in (rows[0], *(row.values() for row in rows)):  # iterating over a row gives its keys
         writer.writerow(for_csv(value) if isinstance(value, str) else value for value in line)
     return text.getvalue()
 

@@ -65,7 +65,7 @@ def render(result: Result, *, has_own_ks: bool = False) -> RenderableType:
     A pass@k with too few samples is only shown if the user chose the values of k (`has_own_ks`).
     """
     caveats = caveats_of(result)
-    lines = lines_of(caveat for caveat in caveats if ending_of(caveat) is None)
+    lines = lines_of(caveat for caveat in caveats if ending_of(caveat) is None)  # the table of endings has the others
     parts: list[RenderableType] = [_headline(result), *_protocol(result)]
     if result.unfinished is not None and lines:  # show the "unfinished" caveat before any rate
         parts.append(lines.pop(0))
@@ -99,12 +99,14 @@ def next_steps(
     judged, tokens, sampling = result.samples.total, result.tokens, result.run.get("sampling")
     if sampling is not None:  # otherwise the samples came from a file
         limit, budget = sampling["max_tokens"], sampling.get("think_budget")
-        if tokens.thinking_cut:
-            raised = advised_budget(limit + (budget or 0))
-            options = {"--think-budget": str(raised), "--output": _sibling_result(result_file, f"think-{raised}")}
+        if tokens.thinking_cut:  # the number of samples with only reasoning and no answer
+            new_budget = advised_budget(limit + (budget or 0))
+            output = _sibling_result(result_file, f"think-{new_budget}")
+            options = {"--think-budget": str(new_budget), "--output": output}
             yield f"let it think longer: {tokens.thinking_cut} of {judged} samples got to no answer", rerun(options)
         endless_samples = sum(caveat.samples or 0 for caveat in result.caveats if caveat.kind in _ENDLESS_ANSWER_KINDS)
-        if tokens.truncated - tokens.thinking_cut - endless_samples > _TRUNCATED_THRESHOLD * judged:
+        needing_more_tokens = tokens.truncated - tokens.thinking_cut - endless_samples
+        if needing_more_tokens > _TRUNCATED_THRESHOLD * judged:
             options = {"--max-tokens": str(2 * limit), "--output": _sibling_result(result_file, f"tokens-{2 * limit}")}
             yield "let it write more", rerun(options)
     if result.can_continue and result.agent is not None:
@@ -156,20 +158,18 @@ def _rate_table(result: Result, has_own_ks: bool) -> Table:
     if not is_agent(result):  # an agent's compile rate mostly counts empty patches
         compiled = rates["compile_rate"]
         table.add_row("compile rate", format_percent(compiled), format_interval(compiled), meaning)
-    if (bad := rates.get("bad_edit_rate")) is not None and (bad.value or not is_agent(result)):
-        table.add_row("bad edits", format_percent(bad), format_interval(bad), "answers whose edit can't be applied")
+    if (rate := rates.get("bad_edit_rate")) is not None and (rate.value or not is_agent(result)):
+        table.add_row("bad edits", format_percent(rate), format_interval(rate), "answers whose edit can't be applied")
     passes = "compiles (there are no tests)" if result.judged_by == "compile" else "is right"
     if result.problems and all(k > 1 and value is None for k, value in result.pass_at_k.items()):
         # No requested k has enough samples, so show pass@1 instead of no score at all.
-        pass_at_1 = mean_pass_at_k([(count.n, count.c) for count in result.problems.values()], 1)
+        pass_at_1 = mean_pass_at_k([(count.n, count.c) for count in result.problems.values()], 1)  # samples, passes
         table.add_row(*_rate_row("pass@1", 1, pass_at_1, f"chance that a sample {passes}"))
     for k, value in result.pass_at_k.items():
         if value is None and k > 1 and not has_own_ks:
             continue
-        description = (
-            f"chance that a sample {passes}" if k == 1 else f"chance that at least one of {k} samples {passes}"
-        )
-        table.add_row(*_rate_row(f"pass@{k}", k, rates[f"pass@{k}"], description))
+        subject = "a sample" if k == 1 else f"at least one of {k} samples"
+        table.add_row(*_rate_row(f"pass@{k}", k, rates[f"pass@{k}"], f"chance that {subject} {passes}"))
     for name in result.metrics:
         metric = Metric.parse(name)
         table.add_row(*_rate_row(name, metric.k, rates[name], metric.meaning.format(right=passes)))

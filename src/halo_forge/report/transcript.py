@@ -45,7 +45,7 @@ def repetitions(steps: Sequence[Step]) -> Iterator[Repetition]:
 def _action(step: Step) -> object:
     """A key for comparing steps. It ignores the text around commands, which a stuck model often varies."""
     calls = [(call.shown, call.output, call.exit_code) for call in step.calls]
-    return calls or step.text, step.format_error, step.rejected_calls, step.told, step.aside
+    return (calls or step.text), step.format_error, step.rejected_calls, step.told, step.aside
 
 
 def _repeat_length(actions: Sequence[object], start: int, cycle: int) -> int:
@@ -65,8 +65,9 @@ def text_without_command(step: Step, form: AgentFormat) -> str:
     if form is not AgentFormat.TEXT or not step.calls or not step.text:
         return step.text
     before, command, after = step.text.rpartition(step.calls[0].command or step.text)
-    text, _, fence = before.rstrip().rpartition("\n")
-    return text if command and fence.lstrip().startswith("```") and not after.strip("` \r\n") else step.text
+    text, _, fence = before.rstrip().rpartition("\n")  # `fence` is the line before the command, such as ```bash
+    is_final_block = bool(command) and fence.lstrip().startswith("```") and not after.strip("` \r\n")
+    return text if is_final_block else step.text
 
 
 def missing_reply(step: Step) -> str | None:

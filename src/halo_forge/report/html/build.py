@@ -180,7 +180,8 @@ def _subline(rows: Sequence[Row]) -> Iterator[str]:
 
 def _tiles(row: Row) -> Iterator[tuple[str, Cell]]:
     known = {k: estimate for k, estimate in row.pass_at_k.items() if estimate.value is not None}
-    for k, estimate in (known or dict(list(row.pass_at_k.items())[:1])).items():
+    only_first = list(row.pass_at_k.items())[:1]  # if no pass@k is known, one tile says why
+    for k, estimate in known.items() or only_first:
         unknown = Cell(UNKNOWN, f"needs {pluralise(k, 'sample')} a problem" if row.total != 0 else "no verdict yet")
         title = f"pass@{k}" if row.result.unfinished is None else f"pass@{k} so far"
         yield title, unknown if estimate.value is None else rate_cell(estimate)
@@ -241,7 +242,7 @@ def progress_of_running(results: Mapping[str, Result]) -> Iterator[RunProgress]:
         if result.unfinished is not None and (caveat := _running_caveat(result)) is not None:
             judged, wanted = result.unfinished.judged, result.unfinished.wanted
             count = f"{judged:,} judged" if wanted is None else f"{judged:,} of {wanted:,} judged"
-            _, colon, consequence = caveat.what.partition(": ")
+            _, colon, consequence = caveat.what.partition(": ")  # our count replaces the part before the colon
             prefix = f"{name}: " if len(results) > 1 else ""
             yield RunProgress(judged, wanted, f"{prefix}{count}{colon}{consequence}.")
 
@@ -299,7 +300,7 @@ def _pass_at_k_section(comparison: Comparison) -> Section | None:
     ks = sorted({k for curve in lines for k in curve.points})
     if len(ks) < 2:  # a single pass@k is already shown at the top of the page
         return None
-    if len(ks) > _MAX_TABLE_KS:
+    if len(ks) > _MAX_TABLE_KS:  # pick evenly spaced ones
         ks = sorted({ks[round(i * (len(ks) - 1) / (_MAX_TABLE_KS - 1))] for i in range(_MAX_TABLE_KS)})
     table: Table = [
         {"": curve.name, **{f"pass@{k}": rate_cell(curve.points.get(k, NO_ESTIMATE)) for k in ks}} for curve in lines
@@ -337,7 +338,7 @@ def _category_section(comparison: Comparison) -> Section | None:
     table: list[dict[str, str | Cell]] = []
     for category in comparison.categories:
         title = Cell(filter_link(category.name, category=category.name), pluralise(category.problems, "problem"))
-        if 1 < len(comparison.rows) <= MAX_COLUMNS:
+        if 1 < len(comparison.rows) <= MAX_COLUMNS:  # a column for each result; otherwise, a row for each
             rates = {row.result.name: category.pass_at_k.get(row.result.name) for row in comparison.rows}
             cells = {name: Cell(UNKNOWN) if rate is None else rate_cell(rate) for name, rate in rates.items()}
             table.append({"": title, **cells})

@@ -70,7 +70,7 @@ def pass_at_k_chart(curves: Sequence[Curve]) -> Markup:
     ks = sorted({k for curve in curves for k in curve.points})
     if not ks:
         return Markup("")
-    frame = _Frame(ks[0], ks[-1], _axis_maximum(e for curve in curves for e in curve.points.values()), log_x=True)
+    frame = _Frame(ks[0], ks[-1], _axis_maximum(rate for curve in curves for rate in curve.points.values()), log_x=True)
     body = _axes(frame, [(k, str(k)) for k in _k_ticks(ks)], "k (samples)")
     for number, curve in enumerate(curves):
         body += _curve(frame, curve, number, len(curves))
@@ -85,8 +85,8 @@ def _k_ticks(ks: Sequence[int]) -> list[int]:
 
 
 def _curve(frame: _Frame, curve: Curve, number: int, curve_count: int) -> list[Markup]:
-    known = [(k, e) for k, e in curve.points.items() if e.value is not None]
-    bounded = [(k, e.low, e.high) for k, e in known if e.low is not None and e.high is not None]
+    known = [(k, rate) for k, rate in curve.points.items() if rate.value is not None]
+    bounded = [(k, rate.low, rate.high) for k, rate in known if rate.low is not None and rate.high is not None]
     if len(known) == 1:
         x_offset = 18.0 * (number - (curve_count - 1) / 2)  # so that results with a single k do not hide each other
         k, estimate = known[0]
@@ -96,9 +96,9 @@ def _curve(frame: _Frame, curve: Curve, number: int, curve_count: int) -> list[M
         edge = [(frame.x(k), frame.y(high)) for k, _, high in bounded]
         edge += [(frame.x(k), frame.y(low)) for k, low, _ in reversed(bounded)]
         elements.append(element("polygon", points=points(edge), class_=f"band {colour(number)}{faint}"))
-    path = points((frame.x(k), frame.y(e.value)) for k, e in known if e.value is not None)
+    path = points((frame.x(k), frame.y(rate.value)) for k, rate in known if rate.value is not None)
     elements.append(element("polyline", points=path, class_=f"curve {colour(number)}"))
-    return elements + [_dot(frame.x(k), frame, e, f"{curve.name}, pass@{k}", colour(number)) for k, e in known]
+    return elements + [_dot(frame.x(k), frame, rate, f"{curve.name}, pass@{k}", colour(number)) for k, rate in known]
 
 
 def _with_interval(x: float, frame: _Frame, rate: Estimate, name: str, style: str) -> list[Markup]:
@@ -125,9 +125,8 @@ def outcome_chart(bars: Sequence[OutcomeCounts]) -> Markup:
         for outcome, count in bar.counts.items():
             width = _WIDTH * count / bar.total
             share = count / bar.total
-            title = element(
-                "title", f"{bar.name}, {OUTCOME_MEANINGS[outcome]}: {count:,} of {bar.total:,} ({share:.1%})"
-            )
+            tooltip = f"{bar.name}, {OUTCOME_MEANINGS[outcome]}: {count:,} of {bar.total:,} ({share:.1%})"
+            title = element("title", tooltip)
             style = f"seg o-{outcome.value}"
             body.append(element("rect", title, x=x, y=top + 20, width=width, height=_BAR_HEIGHT, class_=style))
             if width > 38:  # wide enough for its label
@@ -152,38 +151,37 @@ def interval_bar(estimate: Estimate, number: int) -> Markup:
 def rates_chart(title: str, groups: Sequence[tuple[str, Sequence[tuple[str, Estimate]]]], x_label: str) -> Markup:
     """Rates with their intervals side by side, in groups; empty if there are none.
 
-    Args:
-        groups: the label of each group, and its rates by name. The order of names is the same in all groups.
+    `groups` has the label of each group, and its rates by name. The order of names is the same in all groups.
     """
-    known = [e for _, rates in groups for _, e in rates if e.value is not None]
+    known = [rate for _, rates in groups for _, rate in rates if rate.value is not None]
     if not known:
         return Markup("")
     frame = _Frame(0.0, len(groups), _axis_maximum(known))
     ticks = [(i + 0.5, name) for i, (name, _) in enumerate(groups)]
     body = _axes(frame, ticks, x_label, title)
     for i, (group, rates) in enumerate(groups):
-        for number, (name, e) in enumerate(rates):
-            if e.value is not None:
+        for number, (name, rate) in enumerate(rates):
+            if rate.value is not None:
                 x = frame.x(i + (number + 1) / (len(rates) + 1))
-                body += _with_interval(x, frame, e, f"{group}, {name}", f"r{number}")
+                body += _with_interval(x, frame, rate, f"{group}, {name}", f"r{number}")
     return _svg(title, body)
 
 
 def stages_chart(title: str, scores: Sequence[tuple[str, Estimate]]) -> Markup:
     """One line through the scores of the named stages, with their intervals; empty if none is known."""
-    known = [(place + 0.5, name, e) for place, (name, e) in enumerate(scores) if e.value is not None]
+    known = [(place + 0.5, name, rate) for place, (name, rate) in enumerate(scores) if rate.value is not None]
     if not known:
         return Markup("")
-    frame = _Frame(0.0, len(scores), _axis_maximum(e for _, _, e in known))
+    frame = _Frame(0.0, len(scores), _axis_maximum(rate for _, _, rate in known))
     # With many stages, only every second or third one gets a label.
     label_stride = math.ceil(len(scores) / _MAX_STAGE_LABELS)
     max_chars = _AXIS_CHARACTERS * label_stride // len(scores)
     ticks = [(x, _shortened(name, max_chars)) for x, name, _ in known[::label_stride]]
     body = _axes(frame, ticks, "stage", title)
-    path = points((frame.x(x), frame.y(e.value or 0.0)) for x, _, e in known)
+    path = points((frame.x(x), frame.y(rate.value or 0.0)) for x, _, rate in known)
     body.append(element("polyline", points=path, class_="curve r0"))
-    for x, name, e in known:
-        body += _with_interval(frame.x(x), frame, e, name, "r0")
+    for x, name, rate in known:
+        body += _with_interval(frame.x(x), frame, rate, name, "r0")
     return _svg(f"{title} after each stage of training", body)
 
 
@@ -208,10 +206,11 @@ def trade_off_chart(trade_off: TradeOff, names: Sequence[str], score: str) -> Ma
     body = _axes(frame, [(value, f"{value:g}") for value in _tick_values(right)], x_label, title)
     body.append(element("polyline", points=points(steps), class_="front"))
     for model in models:
-        (x, y), style, e = position[model.name], colour(names.index(model.name)), model.score
-        if e.low is not None and e.high is not None:
-            body.append(element("line", x1=x, x2=x, y1=frame.y(e.low), y2=frame.y(e.high), class_=f"whisker {style}"))
-        label_text = element("title", f"{model.name}: {format_percent(e)}, {format_amount(resource, model.amount)}")
+        (x, y), style, rate = position[model.name], colour(names.index(model.name)), model.score
+        if rate.low is not None and rate.high is not None:
+            low_y, high_y = frame.y(rate.low), frame.y(rate.high)
+            body.append(element("line", x1=x, x2=x, y1=low_y, y2=high_y, class_=f"whisker {style}"))
+        label_text = element("title", f"{model.name}: {format_percent(rate)}, {format_amount(resource, model.amount)}")
         beaten = "" if model.unbeaten else " beaten"
         body.append(element("circle", label_text, cx=x, cy=y, r=6, class_=f"dot {style}{beaten}"))
     return _svg(title, body)

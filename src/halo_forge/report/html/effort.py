@@ -123,7 +123,8 @@ def _histogram(rows: Sequence[Row], values_by_row: Sequence[Sequence[float]]) ->
     all_values = sorted(itertools.chain(*values_by_row))
     if max(map(len, values_by_row), default=0) < _BINS:  # most bins would be empty
         return []
-    bin_width = all_values[min(len(all_values) - 1, math.ceil(_AXIS_QUANTILE * len(all_values)))] / _BINS
+    quantile_index = min(len(all_values) - 1, math.ceil(_AXIS_QUANTILE * len(all_values)))
+    bin_width = all_values[quantile_index] / _BINS
     if bin_width <= 0:
         return []
     lines = []

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from dataclasses import asdict
 
 from halo_forge.comparison import Row
-from halo_forge.report.agent_text import ASIDE_TITLES, ENDING_MEANINGS, episode_warnings
+from halo_forge.report.agent_text import ENDING_MEANINGS, SIDE_STEP_TITLES, episode_warnings
 from halo_forge.report.caveat_text import ending_of
 from halo_forge.report.comparison_text import UNKNOWN, Cell
 from halo_forge.report.fact_text import FACT_LABELS
@@ -51,7 +51,7 @@ def failure_section(results: Sequence[Result], evidences: Sequence[ResultEvidenc
     failed_outcomes = set()
     for result, evidence in zip(results, evidences, strict=True):
         episodes = [(answer.outline, answer.verdict) for answer in evidence.answers if answer.outline is not None]
-        failed_outcomes |= {verdict.outcome for _, verdict in episodes if verdict.score == 0}
+        failed_outcomes |= {verdict.outcome for _, verdict in episodes if verdict.score == 0}  # not judge errors
         if episodes:
             counts[result.name] = count_facts(episodes)
     if not failed_outcomes:
@@ -111,7 +111,7 @@ def episode_fields(sample: Sample, outline: EpisodeOutline | None) -> JSONObject
     episode, warnings = episode.for_display(), episode_warnings(episode)
     return {
         **outline_fields(outline),
-        **({} if episode.tools is None else {"hasProgram": True, "warnings": warnings}),
+        **({} if episode.tools is None else {"hasProgram": True, "warnings": warnings}),  # no tools: our own loop
         "system": episode.system,
         "task": episode.task,
         "steps": [_step_fields(step, episode.format) for step in episode.steps],
@@ -123,8 +123,8 @@ def episode_fields(sample: Sample, outline: EpisodeOutline | None) -> JSONObject
 
 def _step_fields(step: Step, form: AgentFormat) -> JSONObject:
     optional = {
-        "aside": None if step.aside is None else ASIDE_TITLES[step.aside],
-        "told": step.told,
+        "aside": None if step.aside is None else SIDE_STEP_TITLES[step.aside],
+        "told": step.told,  # what an agent program sent to the model before this step
         "rejectedCalls": step.rejected_calls,
         "missingReply": missing_reply(step),
     }
@@ -143,7 +143,7 @@ def _step_fields(step: Step, form: AgentFormat) -> JSONObject:
 
 def _call_fields(call: Call) -> JSONObject:
     fields = {"command": call.shown, "output": call.output, "exitCode": call.exit_code, "failure": failure_text(call)}
-    if call.tool is None:
+    if call.tool is None:  # only the calls of an agent program name their tool
         return fields
     command = call.command if call.is_command else _argument_lines(call)
     return {**fields, "command": command, "tool": call.tool, "isCommand": call.is_command}

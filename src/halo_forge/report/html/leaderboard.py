@@ -32,12 +32,7 @@ from halo_forge.results.schema import Result
 
 
 def leaderboard_content(board: Leaderboard, evidences: Sequence[ResultEvidence], cuts: Sequence[str]) -> Content:
-    """The content of a leaderboard's page.
-
-    Args:
-        evidences: for each model, its stored samples and problems of all benchmarks.
-        cuts: sentences that say which texts were left out to keep the page small.
-    """
+    """The content of a leaderboard's page, as `build` makes it. `evidences` has one entry per model."""
     main_table, *other_tables = score_tables(board)  # one table per metric, such as pass@1 and pass@10
     score_sections = []
     for number, table in enumerate(other_tables, 2):

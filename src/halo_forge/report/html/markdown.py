@@ -94,14 +94,14 @@ def _tree(tokens: Sequence[Token]) -> Tree:
     parents = [root]
     for token in tokens:
         parent = parents[-1]
-        if token.nesting == 1:
+        if token.nesting == 1:  # an opening tag; -1 is a closing one
             parents.append(_open_node(token, parent))
         elif token.nesting == -1:
             if parents.pop() is parents[-1]:  # `_open_node` kept the opening mark as text
                 parent.append(token.markup)
         elif token.type in ("fence", "code_block"):
             parent.append(["pre", token.info.strip(), token.content.removesuffix("\n")])
-        elif token.tag:
+        elif token.tag:  # inline code, or a rule
             parent.append([token.tag, token.content])
         elif token.content:
             parent.append(token.content)
@@ -111,7 +111,7 @@ def _tree(tokens: Sequence[Token]) -> Tree:
 def _open_node(token: Token, parent: Tree) -> Tree:
     """Open a node for the content of `token`. If its ``*`` or ``_`` is code and not emphasis, return `parent`."""
     if token.tag in ("em", "strong"):
-        before = parent[-1] if len(parent) > 1 else ""
+        before = parent[-1] if len(parent) > 1 else ""  # parent[0] is its tag
         follows_operand = isinstance(before, str) and (before[-1:].isalnum() or before.endswith((")", "]", "/", ".")))
         if follows_operand or token.markup.startswith("_"):  # as in x**2 + y**2, src/*/*.py and __init__
             parent.append(token.markup)

@@ -41,7 +41,7 @@ from halo_forge.types import JSONObject, Outcome
 
 LARGEST_BYTES = 28_000_000  # for all blocks; the rest of the page is small
 _TEXT_LIMITS = (64_000, 32_000, 16_000, 8_000, 4_000, 2_000, 1_000)  # characters per text, tried in this order
-_SAMPLE_EVERY = 20  # one in this many blocks is used to estimate the total size
+_ESTIMATE_STRIDE = 20  # one in this many blocks is used to estimate the total size
 _OUTCOME_LETTERS = dict(zip(Outcome, "AWRTMOCNEJ", strict=True))  # the index has one letter per sample
 _STAGE_LETTERS = {Stage.RUNNING: "P", Stage.INTERRUPTED: "S", Stage.WAITING: "Q"}
 _KEYS_CUT_IN_MIDDLE = ("episode", "detail", "feedback")  # the keys of an answer whose texts lose their middle
@@ -82,6 +82,7 @@ def page_index(comparison: Comparison | Leaderboard, evidences: Sequence[ResultE
     by_result = (result.problems or {} for result in results)
     names = dict.fromkeys(chain(*by_result, *answers, (row["id"] for row in unjudged)))
     # Include problems that have no sample yet, because a served page adds their episodes when they start.
+    # The order is reversed so that the first result's prompt wins.
     prompts = {name: problem.prompt for evidence in evidences[::-1] for name, problem in evidence.problems.items()}
     return {
         "models": [result.name for result in results],
@@ -226,8 +227,8 @@ def _answer(answer: StoredAnswer) -> JSONObject:
 
 
 def _cut_to_fit(index: JSONObject, contents: Sequence[JSONObject], max_bytes: int) -> Packed:
-    sampled = contents[::_SAMPLE_EVERY]
-    for length in _TEXT_LIMITS:
+    sampled = contents[::_ESTIMATE_STRIDE]
+    for length in _TEXT_LIMITS:  # find the largest limit that fits, or else end with the smallest
         estimate = sum(len(_block(_shortened(content, length))) for content in sampled) * len(contents) / len(sampled)
         if length != _TEXT_LIMITS[-1] and estimate > max_bytes:
             continue
@@ -236,12 +237,11 @@ def _cut_to_fit(index: JSONObject, contents: Sequence[JSONObject], max_bytes: in
             break
     cuts = []
     answers = [answer for content in contents for column in content["answers"] for answer in column]
-    cut = sum(len(answer["text"]) > length or answer["text"].endswith(CUT) for answer in answers)
-    if cut:
-        cuts.append(f"{cut:,} {'answer is' if cut == 1 else 'answers are'} cut after {length:,} characters.")
+    if count := sum(len(answer["text"]) > length or answer["text"].endswith(CUT) for answer in answers):
+        cuts.append(f"{count:,} {'answer is' if count == 1 else 'answers are'} cut after {length:,} characters.")
     outputs = (text for answer in answers for key in _KEYS_CUT_IN_MIDDLE for text in _texts(answer.get(key)))
-    if cut := sum(len(text) > length for text in outputs):
-        what = pluralise(cut, "output or message keeps", "outputs and messages keep")
+    if count := sum(len(text) > length for text in outputs):
+        what = pluralise(count, "output or message keeps", "outputs and messages keep")
         cuts.append(f"{what} only the first and the last {length // 2:,} characters; halo-forge view shows all.")
     fitting_count = sum(size <= max_bytes for size in accumulate(map(len, blocks)))
     if fitting_count < len(blocks):

@@ -48,8 +48,7 @@ class Section:
 def element(name: str, *content: str, **attributes: str | float) -> Markup:
     """The element ``<name …>content</name>``. Content is escaped unless it is markup.
 
-    Args:
-        attributes: ``class_`` becomes ``class``, and other ``_`` become ``-``. Numbers get at most two decimals.
+    In `attributes`, ``class_`` becomes ``class``, and other ``_`` become ``-``. Numbers get at most two decimals.
     """
     attribute_markup = Markup("").join(
         Markup(' {}="{}"').format(
@@ -69,7 +68,8 @@ def filter_link(text: str, **filters: str | Sequence[str]) -> Markup:
 
 def transposed(table: Table, *, even_single_row: bool = False) -> Table:
     """Transpose a table that has a row for each result. It is left as it is with one row, or with too many."""
-    if len(table) > MAX_COLUMNS or len(table) < (1 if even_single_row else 2):
+    min_rows = 1 if even_single_row else 2
+    if not min_rows <= len(table) <= MAX_COLUMNS:
         return table
     names_title, *titles = table[0]
     names = [name.value if isinstance(name, Cell) else name for name in (row[names_title] for row in table)]

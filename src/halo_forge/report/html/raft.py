@@ -66,7 +66,7 @@ def _verdicts(run: RaftRun) -> Iterator[tuple[str | None, str]]:
     for pair, differences in run.differences.items():
         for difference in differences:
             line = f"{pair_label(pair)}: {difference_in_words(difference)}"
-            if difference.verdict == UNLIKE:
+            if difference.verdict == UNLIKE:  # the two models were tested under different conditions: no badge
                 yield None, line
             else:  # the badge before the line has the verdict
                 yield difference.verdict.replace(" ", "_"), line.removesuffix(f": {difference.verdict}")

@@ -36,7 +36,7 @@ def main(name: str) -> None:
         import_module(f"halo_forge.report.tracking.{name}").log(TrackerRecord(**json.load(sys.stdin)))
     except BaseException as error:  # a tracker may raise anything, and may call sys.exit()
         kind, message = type(error).__name__, first_line(error)
-        error_text = kind if message == kind else f"{kind}: {message}"
+        error_text = kind if message == kind else f"{kind}: {message}"  # no message: `first_line` gave the type
     print(json.dumps({"failed": error_text}), file=real_stdout, flush=True)
 
 

@@ -31,7 +31,7 @@ class LoggedRecords:
         try:
             lines = [json.loads(line) for line in path.read_bytes().splitlines()]
             digests = {line["tracker"]: line["record"] for line in lines}
-            digests.pop(None, None)
+            digests.pop(None, None)  # the first line names no tracker
             return cls(path, lines[0]["run"], digests)
         except (OSError, ValueError, LookupError, TypeError):
             records = cls(path, secrets.token_hex(6), {})

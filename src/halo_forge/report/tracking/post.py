@@ -23,11 +23,7 @@ _URL_CREDENTIALS = re.compile(r"//[^/\s@]+@")  # "//user:password@" in a URL
 
 
 def post(tracker: str, record: TrackerRecord, cancel: threading.Event, timeout_s: float = TIMEOUT_S) -> str | None:
-    """Log `record` to `tracker` in a separate process.
-
-    Returns:
-        ``None`` on success, otherwise the reason in one line without secrets. A tracker's exceptions are not raised.
-    """
+    """Log `record` to `tracker`. Returns ``None``, or why that failed, in one line without secrets."""
     try:
         reason = _run_child(tracker, record, cancel, timeout_s)
     except OSError as error:  # the process or a temporary file could not be created

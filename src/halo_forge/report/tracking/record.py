@@ -36,7 +36,8 @@ _MAX_SETTING_CHARS = 500  # the result file has the full text
 def record_of(result: Result, run_id: str, path: Path) -> TrackerRecord:
     """The tracker record for the result at `path`."""
     file = path.resolve()
-    return TrackerRecord(run_id, path.stem, settings_of(result), metrics_of(result), 0, str(file), str(file.parent))
+    settings, metrics = settings_of(result), metrics_of(result)
+    return TrackerRecord(run_id, path.stem, settings, metrics, step=0, file=str(file), folder=str(file.parent))
 
 
 def settings_of(result: Result) -> dict[str, Setting]:
@@ -65,7 +66,8 @@ def metrics_of(result: Result) -> dict[str, float]:
             metrics[name] = value
     for tries, gain in result.feedback_gain.items():
         if gain is not None and gain.interval is not None:
-            metrics |= rate_metrics(f"feedback_gain/{tries}/difference", Estimate(None, *gain.interval, 0, 0))
+            only_bounds = Estimate(None, *gain.interval, problems=0, samples=0)  # the loop above has added the value
+            metrics |= rate_metrics(f"feedback_gain/{tries}/difference", only_bounds)
     return metrics
 
 
@@ -88,7 +90,7 @@ def _safe_name(key: str) -> str:
     for sign, replacement in _REPLACEMENTS.items():
         key = key.replace(sign, replacement)
     key = re.sub(r"[^A-Za-z0-9_.-]", "_", key)[:_MAX_NAME_PART_CHARS]
-    return key if key.strip(".") else "_" + key.replace(".", "_")
+    return key if key.strip(".") else "_" + key.replace(".", "_")  # not empty, "." or ".."
 
 
 def _setting(value: Any) -> Setting:
@@ -124,14 +126,14 @@ def _metrics(run: RaftRun, step: int) -> Iterator[tuple[str, float]]:
     for pair, differences in run.differences.items():
         prefix = pair.replace(" - ", "_minus_")
         for difference in differences:
-            bounds = Estimate(difference.value, difference.low, difference.high, 0, 0)
+            bounds = Estimate(difference.value, difference.low, difference.high, problems=0, samples=0)
             yield from rate_metrics(f"{prefix}/{difference.measure}", bounds)
             yield f"{prefix}/{difference.measure}_p_value", difference.p_value
 
 
 def _cycle_metrics(cycle: Cycle, prefix: str) -> Iterator[tuple[str, float]]:
     training = cycle.training
-    if cycle.drawn is not None:
+    if cycle.drawn is not None:  # the metrics of its samples; the sham generates none
         yield f"{prefix}/generated", cycle.drawn.generated
         yield from rate_metrics(f"{prefix}/pass_rate", cycle.drawn.pass_at_1)
         yield from rate_metrics(f"{prefix}/compile_rate", cycle.drawn.compile_rate)

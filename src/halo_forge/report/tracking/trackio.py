@@ -13,16 +13,12 @@ _FAILURE_WORDS = ("fail", "could not", "unable")  # a Trackio warning with one o
 
 
 def log(record: TrackerRecord) -> None:
-    """Log the record. Trackio identifies a run by its name, so the name contains the id.
-
-    Raises:
-        RuntimeError: something was not delivered. Trackio itself only warns about that.
-    """
+    """Log the record. Raises `RuntimeError` if something was not delivered, about which Trackio itself only warns."""
     with warnings.catch_warnings(record=True) as caught:
         warnings.simplefilter("always")
         trackio.init(
             project=os.environ.get("TRACKIO_PROJECT", PROJECT),
-            name=f"{record.name}-{record.id}",
+            name=f"{record.name}-{record.id}",  # Trackio identifies a run by its name
             resume="allow",
             config=dict(record.settings),
             embed=False,

@@ -58,7 +58,7 @@ class Catalogue:
     def path(self, name: str) -> Path | None:
         """The result file of a run, which may not exist yet; ``None`` if there is no run of this name."""
         if name not in self._paths:
-            self.names()
+            self.names()  # rescan the folder, because the run may be new
         path = self._paths.get(name)
         return path if path is not None and self._has_only_safe_files(path) else None
 

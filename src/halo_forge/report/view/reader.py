@@ -56,10 +56,10 @@ class RunReader:
         self.path = path
         self._files = _files_of(path)
         self._stamp: object = None  # when this changes, the run is read again from its start
-        self._state: RunState | None = None
-        self._watch: RunWatch | None = None
+        self._state: RunState | None = None  # None if the run is finished
+        self._watch: RunWatch | None = None  # follows the files of an unfinished run
         self._result: Result | None = None
-        self._tries: list[_Try] = []
+        self._tries: list[_Try] = []  # the first try comes first; empty until the samples are read
         self._problems: dict[str, StoredProblem] = {}
         self._problem_offsets: dict[str, int] = {}
         # Cached episodes without a verdict, each with its progress at the time when it was read.
@@ -163,12 +163,10 @@ class RunReader:
         """All samples and problems, without their texts except the start of each prompt."""
         answers = tuple(self._with_later_tries(key) for key in self._tries[0].answers)
         gaps: list[str] = []
-        if self._state is None:
-            gaps += (
-                mismatch_messages(self.result(), answers)
-                if self._files.samples.exists()
-                else [no_samples_message(self._files)]
-            )
+        if self._state is None and self._files.samples.exists():
+            gaps += mismatch_messages(self.result(), answers)
+        elif self._state is None:
+            gaps.append(no_samples_message(self._files))
         if answers and not self._problems:
             gaps.append(no_prompts_message(self._files))
         return ResultEvidence(answers, self._problems, tuple(gaps), self.unjudged())
@@ -179,7 +177,7 @@ class RunReader:
             if key not in try_.answers:
                 return
             yield try_
-            if try_.answers[key].verdict.score != 0:
+            if try_.answers[key].verdict.score != 0:  # it passed, or could not be judged
                 return
 
     def _with_later_tries(self, key: SampleKey) -> StoredAnswer:
@@ -196,7 +194,8 @@ class RunReader:
                 self._unjudged[key] = cache[key]
             else:
                 full = self._read_unjudged(key)
-                self._unjudged[key] = current, full and replace(full, sample=_without_texts(full.sample))
+                slim = None if full is None else replace(full, sample=_without_texts(full.sample))
+                self._unjudged[key] = current, slim
         return tuple(episode for _, episode in self._unjudged.values() if episode is not None)
 
     def _read_unjudged(self, key: SampleKey) -> UnjudgedEpisode | None:

@@ -20,7 +20,7 @@ class SearchTerm:
 
     def __init__(self, text: str) -> None:
         self._text = text.lower()
-        self._plain_part = max(_UNESCAPED_ASCII.findall(self._text), key=len, default="").encode()
+        self._longest_unescaped_part = max(_UNESCAPED_ASCII.findall(self._text), key=len, default="").encode()
 
     def is_in(self, texts: Iterable[str | None]) -> bool:
         """Whether any of `texts` contains the search term."""
@@ -37,7 +37,7 @@ class SearchTerm:
                 file.seek(offset)
                 raw = file.readline()
                 try:
-                    if self._plain_part in raw.lower() and self.is_in(texts_of(raw)):
+                    if self._longest_unescaped_part in raw.lower() and self.is_in(texts_of(raw)):
                         yield key
                 except ValueError:  # the file has just been replaced; the page will search again
                     continue

@@ -91,13 +91,13 @@ class Site:
         """The page on which the user picks runs."""
         started = time.thread_time()
         unfinished: list[RunReader] = []
-        runs = [self._listed(name, unfinished) for name in self.catalogue.names()]
+        runs = [self._listed_run(name, unfinished) for name in self.catalogue.names()]
         self._unfinished = unfinished
         # Use the faster of the last two calls, because the first call also has to read the unfinished runs.
         previous_s, self._list_cpu_s = self._list_cpu_s, time.thread_time() - started
         return runs_to_html(self.catalogue.folder.name, runs, _pause_after(min(previous_s, self._list_cpu_s)))
 
-    def _listed(self, name: str, unfinished: list[RunReader]) -> ListedRun:
+    def _listed_run(self, name: str, unfinished: list[RunReader]) -> ListedRun:
         try:
             (path,) = self._paths([name])
             if (raft := _raft_run(path)) is not None:
@@ -142,22 +142,22 @@ class Selection:
         compared = self._compare()
         evidences = evidences_of(compared, lambda result: self._by_path[result.path].evidence())
 
-        def server() -> JSONObject:
+        def polling() -> JSONObject:
             # Use the faster of the last two calls, because the first call also imports scipy.
             previous_s, self._page_cpu_s = self._page_cpu_s, time.thread_time() - started
             pause = _PAUSE_FACTOR * min(previous_s, self._page_cpu_s)
             return {"results": version, "interval": INTERVAL_S, "pause": pause, "patience": _PAUSE_FACTOR}
 
         has_list = not self._catalogue.is_one_run
-        return to_served_html(compared, evidences, server, has_list=has_list, baseline=self._baseline(compared))
+        return to_served_html(compared, evidences, polling, has_list=has_list, baseline=self._baseline(compared))
 
     def _baseline(self, compared: Comparison | Leaderboard) -> Baseline | None:
         paths = [reader.path for reader in self.readers]
         links = {}
         for model, column in zip(model_names(compared), self._columns(), strict=True):
             if model != compared.baseline:
-                first = column[0][1].path
-                ordered = [first, *(path for path in paths if path != first)]
+                _, reader = column[0]
+                ordered = [reader.path, *(path for path in paths if path != reader.path)]  # the first is the baseline
                 links[model] = page_address(*(path.relative_to(self._catalogue.folder).as_posix() for path in ordered))
         if not links:
             return None
@@ -192,12 +192,12 @@ class Selection:
         columns = list(self._columns())
         matched_problems: set[str] = set()
         samples: dict[str, list[list[int]]] = {}
-        for model, column in enumerate(columns):
+        for position, column in enumerate(columns):
             for prefix, reader in column:
                 matched_problems |= {prefix + name for name in reader.problem_ids() if term.is_in([prefix + name])}
                 matched_problems |= {prefix + name for name in reader.problems_with(term)}
                 for name, index in reader.samples_with(term):
-                    samples.setdefault(prefix + name, [[] for _ in columns])[model].append(index)
+                    samples.setdefault(prefix + name, [[] for _ in columns])[position].append(index)
         return [(name, True if name in matched_problems else samples[name]) for name in {*matched_problems, *samples}]
 
     def _columns(self) -> Iterator[list[tuple[str, RunReader]]]:
