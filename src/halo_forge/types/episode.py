@@ -172,18 +172,15 @@ class Step(HasUsage):
     @property
     def last_command(self) -> str | None:
         """The command that is running, or else the last one; ``None`` for a reply without a call."""
-        running = next((call for call in self.calls if call.output is None), None)
-        return (running or self.calls[-1]).shown if self.calls else None
+        if not self.calls:
+            return None
+        calls_without_output = (call for call in self.calls if call.output is None)
+        return next(calls_without_output, self.calls[-1]).shown
 
 
 @dataclass(frozen=True, slots=True)
 class EpisodeProgress:
-    """The progress of a running episode.
-
-    Attributes:
-        steps: the replies of the model so far.
-        tokens: the tokens that the model has generated in them.
-    """
+    """The progress of a running episode: the model's replies so far (`steps`), and the `tokens` generated in them."""
 
     problem_id: str
     index: int
@@ -233,14 +230,15 @@ class Episode:
     @property
     def lacks_requests(self) -> bool:
         """Whether this is an agent program's episode from an earlier release, whose requests must be inferred."""
-        return self.tools is not None and bool(self.steps) and not self.has_requests
+        is_from_agent_program = self.tools is not None
+        return is_from_agent_program and bool(self.steps) and not self.has_requests
 
     def for_display(self) -> Episode:
         """The episode for display. If it `lacks_requests`, `task` is moved into `Step.told` of the first main step."""
         if not self.lacks_requests:
             return self
-        first = next((number for number, step in enumerate(self.steps) if step.aside is None), None)
-        steps = (replace(step, told=self.task) if number == first else step for number, step in enumerate(self.steps))
+        first_main = next((i for i, step in enumerate(self.steps) if step.aside is None), None)
+        steps = (replace(step, told=self.task) if i == first_main else step for i, step in enumerate(self.steps))
         return replace(self, task="", steps=tuple(steps))
 
     @property

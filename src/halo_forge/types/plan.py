@@ -141,7 +141,8 @@ class DryRun:
     def typical(self) -> Typical | None:
         """The estimate for all runs; ``None`` unless every run with work left has one."""
         parts = [run.typical for run in self.runs if run.typical is not None]
-        if not parts or len(parts) < sum(run.completion_tokens != 0 for run in self.runs):
+        runs_with_work_left = sum(run.completion_tokens != 0 for run in self.runs)  # None counts: unknown, but not 0
+        if not parts or len(parts) < runs_with_work_left:
             return None
         costs = [part.cost for part in parts if part.cost is not None]
         prompt_tokens = sum(part.prompt_tokens for part in parts)

@@ -98,10 +98,7 @@ class LimitOverrides:
 
 @dataclass(frozen=True, slots=True)
 class SamplingOverrides:
-    """A problem's own sampling settings; ``None`` keeps the run's setting.
-
-    Stop sequences are in `Problem.stop`.
-    """
+    """A problem's own sampling settings; ``None`` keeps the run's setting. Stop sequences are in `Problem.stop`."""
 
     temperature: float | None = None
     top_p: float | None = None
@@ -306,8 +303,9 @@ class Problem:
         """The whole program for an answer's code. This is the one place that joins the prompt and a completion."""
         if form is not SampleForm.COMPLETION:
             return text
-        if self.suffix is not None and self.blank is not None:
-            return text.join(self.split_around_body())  # the whole file, of which the model saw a part
+        if self.suffix is not None and self.blank is not None:  # fill-in-the-middle in a repository's file
+            before, after = self.split_around_body()
+            return before + text + after  # the whole file, of which the model saw a part
         return self.prompt + text + (self.suffix or "")
 
     def split_around_body(self) -> tuple[str, str]:
@@ -428,4 +426,5 @@ def _pick(value: object, *names: str) -> JSONObject:
 
 
 def _unless(default: object, **values: object) -> JSONObject:
+    """The `values` that differ from `default`: ``_unless(0, a=0, b=1)`` is ``{"b": 1}``."""
     return {name: value for name, value in values.items() if value != default}

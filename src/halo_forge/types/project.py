@@ -40,15 +40,10 @@ _TEST_SETUP = re.compile(
 
 @dataclass(frozen=True)
 class Tree:
-    """The files of a directory. Problems that have the same directory share one object.
+    """The files of a directory. Problems that have the same directory share one object."""
 
-    Attributes:
-        files: the content by relative path, such as ``src/lib.rs``.
-        executable: the paths of the executable files.
-    """
-
-    files: Mapping[str, bytes] = field(default_factory=dict, hash=False, repr=False)
-    executable: frozenset[str] = frozenset()
+    files: Mapping[str, bytes] = field(default_factory=dict, hash=False, repr=False)  # by relative path: "src/lib.rs"
+    executable: frozenset[str] = frozenset()  # the paths of the executable files
 
     @cached_property
     def digest(self) -> str:
@@ -154,7 +149,8 @@ class Roles:
     def comes_with_tests(self, path: str) -> bool:
         """Whether the task supplies this file, so that no answer may write it."""
         names = path.split("/")
-        if any("/".join(names[:end]) in self._supplied for end in range(1, len(names) + 1)):
+        path_and_parents = ("/".join(names[:end]) for end in range(1, len(names) + 1))
+        if not self._supplied.isdisjoint(path_and_parents):
             return True
         return comes_with_tests(path) and path not in self.sources
 
@@ -254,7 +250,7 @@ class Project(Work):
         return self.commit is not None
 
     def identity(self) -> dict[str, object]:
-        expected = self.expected_tests or dict(self.reference)
+        expected = self.expected_tests or dict(self.reference)  # without a list, the reference decides them
         commands = {"editable": self.editable, "build": self.build, "test": self.test, "expected": expected}
         dependencies = {name: value for name, value in asdict(self.dependencies).items() if value}
         hidden = {} if self.hidden is None else {"hidden": self.hidden}
@@ -341,6 +337,7 @@ def comes_with_tests(path: str) -> bool:
 def is_inside(path: str) -> bool:
     """Whether `path` is a normalized relative path that stays inside its directory: no ``..``, ``.`` or ``//``."""
     names = path.split("/")
+    # File systems allow at most 255 bytes in a name.
     return path.isprintable() and all(name not in ("", ".", "..") and len(name.encode()) < 256 for name in names)
 
 
@@ -356,7 +353,8 @@ def matches(path: str, pattern: str) -> bool:
 
 def is_below(path: str, pattern: str) -> bool:
     """Whether `path`, or a directory that contains it, matches `pattern`."""
-    return matches("/".join(path.split("/")[: pattern.count("/") + 1]), pattern)
+    depth = pattern.count("/") + 1
+    return matches("/".join(path.split("/")[:depth]), pattern)
 
 
 __getattr__ = _compat.moved_names(__name__)

@@ -132,6 +132,7 @@ class SampleKeys(MutableSet[SampleKey]):
         total = 0
         for (problem_id, block), bits in self._bits.items():
             if problem_id in problems:
+                # Shifting out the indices that are smaller than `below` leaves those that must not be counted.
                 excluded_bits = 0 if below is None else bits >> max(0, below - block * _BLOCK_BITS)
                 total += bits.bit_count() - excluded_bits.bit_count()
         return total
@@ -142,10 +143,10 @@ class SampleKeys(MutableSet[SampleKey]):
 
     def add_new(self, key: SampleKey) -> bool:
         """Add a key. Returns whether it was missing."""
-        block, bit = (key[0], key[1] // _BLOCK_BITS), 1 << key[1] % _BLOCK_BITS
-        bits = self._bits.get(block, 0)
-        self._bits[block] = bits | bit
-        return not bits & bit
+        block, bit = divmod(key[1], _BLOCK_BITS)
+        old_bits = self._bits.get((key[0], block), 0)
+        self._bits[key[0], block] = old_bits | (1 << bit)
+        return not old_bits & (1 << bit)
 
     def discard(self, value: SampleKey) -> None:
         """Remove a key if it is there."""

@@ -62,7 +62,7 @@ _THINKING_START = re.compile(
     rf"(?:(?P<marked>{'|'.join(re.escape(marks.start) for marks in MARKS)})|(?P<word>analysis|to=self))"
 )
 _CONTINUES_AS_CODE = re.compile(r"[a-z_\d\s:,;]|\w*+\s*+(?:[=(\[]|\.\w|\Z)")  # analysisResult = …
-_TOKEN = re.compile(r"<[^<>]+>|\[[^\[\]]+\]|\u25c1[^\u25b7]+\u25b7")
+_TOKEN = re.compile(r"<[^<>]+>|\[[^\[\]]+\]|\u25c1[^\u25b7]+\u25b7")  # a special token: <think>, [THINK]
 _TOKENS = frozenset(token for marks in MARKS for token in _TOKEN.findall(marks.start + marks.between + marks.end))
 
 
@@ -74,7 +74,10 @@ def is_mark(token: str) -> bool:
 def trailing_start_mark(prompt: str) -> str:
     """If a rendered prompt ends with a marker that opens thinking, that marker with trailing whitespace; else ""."""
     stripped = prompt.rstrip()
-    return next((prompt[len(stripped) - len(m.start) :] for m in MARKS if stripped.endswith(m.start)), "")
+    for marks in MARKS:
+        if stripped.endswith(marks.start):
+            return prompt[len(stripped) - len(marks.start) :]
+    return ""
 
 
 def marks_of(text: str) -> Marks | None:
@@ -83,6 +86,7 @@ def marks_of(text: str) -> Marks | None:
     if found is None:
         return None
     marks = _MARKS_BY_START[found["marked"] or found["word"]]
+    # One of `STRIPPED_MARKS` may start a program instead, as in "analysis = []". Such a text needs the end marker too.
     if found["word"] and _CONTINUES_AS_CODE.match(text, found.end()) and marks.end not in text:
         return None
     return marks

@@ -91,15 +91,11 @@ class CommandResult:
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """The part of an agent's work that is judged: the text and the form of its sample.
-
-    Attributes:
-        left_out: see `halo_forge.types.episode.Episode.left_out`.
-    """
+    """The part of an agent's work that is judged: the text and the form of its sample."""
 
     text: str
     form: SampleForm
-    left_out: tuple[str, ...] = ()
+    left_out: tuple[str, ...] = ()  # lines that name the changed files that do not count, and say why
 
 
 @dataclass(frozen=True, slots=True)
