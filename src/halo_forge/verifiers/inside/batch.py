@@ -55,19 +55,19 @@ def fork_for_each_input(payload_fd: int, result_fd: int, names: Iterable[str]) -
     gc.freeze()  # otherwise a fork's garbage collector would touch, and so copy, every page
     initial_files = _snapshot_files()
     for stdin in inputs:
-        # stdin, stdout and stderr of the fork are at the even positions. The parent reads from the odd ones.
         streams = (_input_file(stdin), *os.pipe(), *os.pipe())
+        child_fds, parent_fds = streams[::2], streams[1::2]  # stdin, stdout and stderr; the pipes' reading ends
         started = time.monotonic()
         pid = os.fork()
         if pid == 0:
-            for number in range(3):
-                os.dup2(streams[2 * number], number)
+            for number, fd in enumerate(child_fds):
+                os.dup2(fd, number)
             for fd in (*streams, result_fd):
                 os.close(fd)
             return
-        for fd in streams[::2]:
+        for fd in child_fds:
             os.close(fd)
-        result = _collect_result(pid, streams[1::2], started)
+        result = _collect_result(pid, parent_fds, started)
         if result is None:
             break
         os.write(result_fd, result)
@@ -79,7 +79,7 @@ def fork_for_each_input(payload_fd: int, result_fd: int, names: Iterable[str]) -
 def _input_file(content: bytes) -> int:
     """A regular file without a name, open for reading."""
     writer = os.open(_INPUT_FILE, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o444)
-    if os.write(writer, content) != len(content):
+    if os.write(writer, content) != len(content):  # out of space, so end the batch
         os._exit(0)
     os.close(writer)
     reader = os.open(_INPUT_FILE, os.O_RDONLY)

@@ -26,14 +26,11 @@ _BUILTIN_NAMESPACE = builtins.__dict__
 class Candidate(Peer):
     """The solution's end of the connection to the process that runs the tests.
 
-    The first object that it makes available to the tests is the solution's module.
-
-    Attributes:
-        module: the solution's module.
+    The first object that it makes available to the tests, under the number 0, is the solution's `module`.
     """
 
     def __init__(self, reader: int, writer: int) -> None:
-        super().__init__(reader, writer, Copies("solution", step=-1))
+        super().__init__(reader, writer, Copies("solution", is_tester=False))
         self.module = ModuleType("solution")
         self.refer(self.module)
 
@@ -74,13 +71,16 @@ def main(argv: list[str]) -> NoReturn:
 
 
 def run(candidate: Candidate) -> NoReturn:
-    """Execute the solution, then answer requests until the tester closes the connection."""
+    """Execute the solution, then answer requests until the tester closes the connection.
+
+    The replies say in turn whether it parses, and which names it defines. Their key "words" holds an error message.
+    """
     module = sys.modules["solution"] = candidate.module
     source = candidate.receive()
-    if "preamble" in source:
+    if "preamble" in source:  # a preamble comes first, in a message of its own
         _execute_preamble(candidate, source["preamble"], source["names"])
         source = candidate.receive()
-    shared = source.pop("shared", None)
+    shared = source.pop("shared", None)  # the problem's helpers that both processes have
     try:
         codes = compile_solution(**source)
     except UNPARSABLE as error:

@@ -24,21 +24,19 @@ if TYPE_CHECKING:
 class Copies:
     """Tracks the objects, such as a ``ListNode``, that are copied between the solution's process and the tests'.
 
-    Attributes:
-        unsent: by number, the objects whose attributes have to go with the next message.
+    The sender calls `refer` for each object in a message, and then `send` for their attributes. The receiver calls
+    `receive` for the attributes, and `resolve` for each reference.
     """
 
-    def __init__(self, module: str, step: int) -> None:
-        """Start with no copied objects. Objects of the classes of `module` can be copied to the other process.
-
-        Each object gets a number. `step` is 1 in one process and -1 in the other, so that their numbers never clash.
-        """
-        self._module, self._step = module, step
+    def __init__(self, module: str, *, is_tester: bool) -> None:
+        """Start with no copied objects. Objects of the classes of `module` can be copied to the other process."""
+        self._module = module
+        self._sign = 1 if is_tester else -1  # of the numbers that this process gives to objects, so that none clash
         self._names: frozenset[str] = frozenset()
         self._namespace: Mapping[str, Any] = {}
         self._objects: dict[int, Any] = {}  # number -> object
         self._numbers: dict[int, int] = {}  # id(object) -> its number
-        self.unsent: dict[int, Any] = {}
+        self.unsent: dict[int, Any] = {}  # by number, the objects whose attributes have to go with the next message
 
     def share(self, names: Iterable[str], namespace: Mapping[str, Any]) -> None:
         """Name the classes that both processes have, whose objects are copied between them.
@@ -75,7 +73,7 @@ class Copies:
         if issubclass(kind, Enum):
             return [name, [value.value]]
         if id(value) not in self._numbers:
-            self._add(self._step * (len(self._objects) + 1), value)
+            self._add(self._sign * (len(self._objects) + 1), value)
         self.unsent[self._numbers[id(value)]] = value
         return [name, self._numbers[id(value)]]
 
@@ -84,11 +82,11 @@ class Copies:
         kind = self.shared_class(name)
         if kind is None:
             raise KeyError(name)
-        if which is None:
+        if which is None:  # the class itself
             return kind
-        if issubclass(kind, Enum):
+        if issubclass(kind, Enum):  # `which` is [value]
             return kind(*which)
-        if which not in self._objects:
+        if which not in self._objects:  # `which` is the number of an instance
             self._add(which, object.__new__(kind))
         return self._objects[which]
 

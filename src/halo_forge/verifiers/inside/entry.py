@@ -74,7 +74,7 @@ def main(argv: list[str]) -> None:
 
         os.write(result_fd, b"parsed")
         preamble_code = compile(preamble_source, preamble_path, "exec", dont_inherit=True)
-        fork_for_each_input(int(argv[4]), result_fd, preamble_code.co_names + code.co_names)
+        fork_for_each_input(int(argv[4]), result_fd, preamble_code.co_names + code.co_names)  # returns in forks
     # Create the module after the fork: older objects are frozen, so nothing that they hold is garbage-collected.
     module = sys.modules["__main__"] = types.ModuleType("__main__")
     module.__dict__.update(__file__=path, __builtins__=__builtins__)
@@ -82,7 +82,7 @@ def main(argv: list[str]) -> None:
         exec(preamble_code, module.__dict__)
     else:
         if preamble_source:
-            os.write(result_fd, b"preamble")
+            os.write(result_fd, b"preamble")  # stays only if the next line fails
             exec(compile(preamble_source, preamble_path, "exec", dont_inherit=True), module.__dict__)
             os.ftruncate(result_fd, len(b"started "))
         os.pwrite(result_fd, b"parsed", len(b"started "))
@@ -91,7 +91,7 @@ def main(argv: list[str]) -> None:
         if mode != "parse":
             exec(code, module.__dict__)
     except SystemExit as stop:
-        quick_exit.has_succeeded = stop.code is None or (type(stop.code) is int and stop.code == 0)
+        quick_exit.has_succeeded = stop.code is None or (type(stop.code) is int and stop.code == 0)  # exit(0.0) fails
         raise
     quick_exit.has_succeeded = True
 

@@ -79,7 +79,9 @@ def rebuild(description: Mapping[str, Any], known: Mapping[str, type], unpack: C
     message = str(description.get("words", ""))[:MAX_DETAIL_CHARS]
     args = unpack(description["args"]) if "args" in description else (message,)
     attributes = unpack(description["attributes"]) if "attributes" in description else {}
-    for module, name in description.get("paths") or (("builtins", name) for name in description["error"]):
+    # "paths" is missing if `describe` failed early. "error", the bare class names, is always there.
+    class_paths = description.get("paths") or (("builtins", name) for name in description["error"])
+    for module, name in class_paths:
         kind = library_class(module, name) or known.get(name.rpartition(".")[2])
         if kind is None or not issubclass(kind, BaseException):
             continue
@@ -93,7 +95,7 @@ def rebuild(description: Mapping[str, Any], known: Mapping[str, type], unpack: C
 def _create(kind: type[BaseException], args: Any, attributes: dict[str, Any], message: str) -> BaseException | None:
     """Create an exception without calling a library's constructor, whose parameters often differ from `args`."""
     builtin_base: Any = next(base for base in kind.__mro__ if base.__module__ == "builtins")
-    for arguments in (args, (message,)):
+    for arguments in (args, (message,)):  # if the built-in class rejects `args`, use only the message
         try:
             error: BaseException = builtin_base.__new__(kind, *arguments)
             builtin_base.__init__(error, *arguments)

@@ -23,14 +23,11 @@ _FILE_CLASSES = frozenset({io.TextIOWrapper, io.FileIO})
 
 
 class QuickExit:
-    """An `atexit` handler that runs last, and ends the process without Python's clean-up if that is safe.
-
-    Attributes:
-        has_succeeded: whether the program ends with the status 0. Otherwise Python ends as usual.
-    """
+    """An `atexit` handler that runs last, and ends the process without Python's clean-up if that is safe."""
 
     def __init__(self) -> None:
-        self.has_succeeded = self._is_enabled = False
+        self.has_succeeded = False  # whether the program ends with the status 0; otherwise Python ends as usual
+        self._is_enabled = False
 
     def enable(self) -> None:
         """Register the handler. Call this in a process that calls `gc.freeze` before it forks.
@@ -65,5 +62,5 @@ def _has_finalisers() -> bool:
 
 def _needs_no_finaliser(value: object) -> bool:
     if isinstance(value, GeneratorType):
-        return value.gi_frame is None
+        return value.gi_frame is None  # it has finished, so no `finally` is pending
     return type(value) in _FILE_CLASSES and (value.closed or not value.writable())  # type: ignore[attr-defined]

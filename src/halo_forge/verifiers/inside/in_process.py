@@ -68,7 +68,7 @@ def main(argv: list[str]) -> NoReturn:
         os.chdir(_WORKING_DIRECTORY)
         os.environ["PWD"] = os.getcwd()
         sys.modules[SOLUTION_MODULE] = suite.module
-        record.write({"importing": "what the problem's own code needs"})
+        record.write({"importing": "what the problem's own code needs"})  # if the run dies here, it is a judge error
         if suite.execute_given_code(record, with_preamble=True):
             record.write({"importing": None})
             _run(suite, payload, record)
@@ -86,6 +86,7 @@ def _run(suite: Suite, payload: dict[str, Any], record: Record) -> None:
         record.fail_with("compile_error", f"{type(error).__name__}: {error}")
         return
     record.write({"parsed": True})
+    # If the tests never mention skipping, any skip must come from the solution.
     record.allows_skips = any(hint in name.lower() for name in suite.names.used for hint in _SKIP_NAME_HINTS)
     original_methods = {name: value for name, value in vars(unittest.TestCase).items() if callable(value)}
     try:
@@ -94,7 +95,7 @@ def _run(suite: Suite, payload: dict[str, Any], record: Record) -> None:
     except BaseException as error:
         record.fail_with(*solution_failure(error))
         return
-    for name in FIXTURES:
+    for name in FIXTURES:  # otherwise unittest would call a setUpModule of the solution
         suite.namespace.pop(name, None)
     # Restore the problem's helper functions. Keep the solution's classes, since its objects are instances of them.
     suite.namespace |= {
@@ -122,8 +123,9 @@ def _test(suite: Suite, record: Record) -> None:
             record.fail(error)
     sys.setprofile(None)
     # Tests may also read a variable, or call the solution in another thread or process.
-    has_tests = not isinstance(suite, AssertionSuite) or suite.prepared > 0
-    record.tester.was_used |= has_tests and (suite.entry_point in suite.names.used or bool(suite.names.free))
+    has_tests = not isinstance(suite, AssertionSuite) or suite.prepared > 0  # `prepared` is its number of tests
+    mentions_solution = suite.entry_point in suite.names.used or bool(suite.names.free)
+    record.tester.was_used |= has_tests and mentions_solution
 
 
 def _fail_if_unittest_patched(original_methods: dict[str, Any], record: Record) -> None:

@@ -48,18 +48,19 @@ _libc = ctypes.CDLL(None)  # loaded before the zygote forks, so that no fork has
 def main(argv: list[str]) -> None:
     """Fork into two connected processes: the child runs the solution, and the parent runs the tests."""
     payload_fd, result_fd = int(argv[1]), int(argv[2])
-    to_candidate, to_tester = os.pipe(), os.pipe()
+    candidate_reader, tester_writer = os.pipe()
+    tester_reader, candidate_writer = os.pipe()
     pid = os.fork()
     if pid == 0:
-        for fd in (payload_fd, result_fd, to_candidate[1], to_tester[0]):
+        for fd in (payload_fd, result_fd, tester_writer, tester_reader):
             os.close(fd)
-        run(Candidate(to_candidate[0], to_tester[1]))
-    os.close(to_candidate[0])
-    os.close(to_tester[1])
+        run(Candidate(candidate_reader, candidate_writer))  # never returns
+    os.close(candidate_reader)
+    os.close(candidate_writer)
     # The candidate runs as the same user. From here on it can't read this process's memory or descriptors. It has not
     # received the solution yet, so no untrusted code has run before this.
     deny_process_inspection()
-    tester = Tester(to_tester[0], to_candidate[1], lambda timeout_s: _exit_code(pid, timeout_s))
+    tester = Tester(tester_reader, tester_writer, lambda timeout_s: _exit_code(pid, timeout_s))
     judge(tester, payload_fd, result_fd)
     os._exit(0)
 
@@ -123,7 +124,7 @@ def load_suite(payload: dict[str, Any], attachment: bytes, record: Record, modul
 def _import_packages(suite: Suite, record: Record) -> None:
     """Import the modules that the tests need. This happens early, so that a failure can't be the solution's."""
     if suite.packages:
-        record.write({"importing": ", ".join(suite.packages)})
+        record.write({"importing": ", ".join(suite.packages)})  # if the run dies here, it is a judge error
         for name in suite.packages:
             __import__(name)
     exec(suite.imports, {})
@@ -148,10 +149,7 @@ def _create_suite(payload: dict[str, Any], attachment: bytes, module: str) -> Su
 
 
 def _execute_given_code(suite: Suite, preamble: str | None, tester: Tester, record: Record) -> bool:
-    """Execute the preamble in the solution's process, and the problem's code that the tests need in this one.
-
-    Returns whether both worked.
-    """
+    """Execute the preamble in the solution's process, and the problem's code in this one. True if both worked."""
     if preamble is None:
         return suite.execute_given_code(record, with_preamble=False)
     record.write({"importing": "what the preamble needs"})
@@ -163,7 +161,9 @@ def _execute_given_code(suite: Suite, preamble: str | None, tester: Tester, reco
     if "words" in reply:  # "words" is the protocol's key for an error message
         record.fail_problem(f"the preamble fails: {reply['words']}")
         return False
-    has_succeeded = suite.execute_given_code(record, with_preamble=reply["defines"] or bool(suite.prelude))
+    # This process needs the preamble only if it defines a name that the tests use, or the prompt's code may need it.
+    needs_preamble = reply["defines"] or bool(suite.prelude)
+    has_succeeded = suite.execute_given_code(record, with_preamble=needs_preamble)
     record.write({"importing": None})
     return has_succeeded
 
@@ -173,6 +173,7 @@ def _share_helpers(tools: Tools, tester: Tester, namespace: dict[str, Any]) -> d
     copied, exceptions, stateful = tools.copied_classes(), tools.exception_classes(), tools.stateful_objects()
     tester.copies.share(copied, namespace)
     tester.exception_classes |= exceptions
+    # Note what can't be shared. If the answer then fails, the host checks whether it passes in a single process.
     for name in tools.needed.intersection(tools.own).difference(copied, exceptions):
         if isinstance(tools.own[name], type):
             tester.note(f"use the class {name}, whose objects can't be copied")
@@ -192,7 +193,7 @@ def _run(suite: Suite, payload: dict[str, Any], tester: Tester, record: Record) 
     try:
         tester.send({**source, "prelude": encode_prelude(suite.prelude, payload["prompt"], payload["form"])})
         reply = tester.receive()
-    except OtherSideGone:
+    except OtherSideGone:  # the solution has not run yet, so compiling it has ended the process
         reply = {"words": "the source is too much for the parser"}
     parsed = reply.get("parsed") is True
     record.write({"parsed": parsed})

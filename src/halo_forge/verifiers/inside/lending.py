@@ -60,7 +60,7 @@ def is_allowed(operation: str, target: Any, args: list[Any], *, is_own: bool) ->
     if operation not in _ATTRIBUTE_OPERATIONS:
         return True
     name, kind = args[0], type(target)
-    if type(name) is not str or name.startswith("_"):
+    if type(name) is not str or name.startswith("_"):  # a subclass of str could disguise a private name
         return operation == "get" and type(name) is str and name in _READABLE_DUNDERS
     if kind.__module__ == _MOCK:  # allow only attributes that the tests have set, and none of the mock's own methods
         return not hasattr(kind, name) and not name.startswith(("assert", "method_calls"))

@@ -26,7 +26,7 @@ _IMPLICIT_LIBRARIES = {
 
 
 class Names:
-    """The names that a problem's tests and other code use and define, in five sets.
+    """The names that a problem's tests and other code use and define: five sets, passed in this order.
 
     Attributes:
         used: all names that the tests may look up, including attributes and modules.
@@ -62,10 +62,7 @@ def free_names(nodes: list[ast.AST]) -> set[str]:
 
 
 def variables(nodes: list[ast.AST], free: set[str]) -> set[str]:
-    """The names that the tests take from the solution but never call, and so treat as variables.
-
-    They are among the `free` names and the attributes of ``solution``; see `Names.variables`.
-    """
+    """The `free` names and the attributes of ``solution`` that the tests never call, and so treat as variables."""
     import ast
 
     functions = [node.func for node in nodes if isinstance(node, ast.Call)]
@@ -86,7 +83,7 @@ def missing_imports(nodes: list[ast.AST], free: set[str]) -> list[ast.stmt]:
     for name in sorted(free & _IMPLICIT_LIBRARIES.keys()):
         uses = sum(isinstance(node, ast.Name) and node.id == name for node in nodes)
         dotted_uses = sum(isinstance(node, ast.Attribute) and getattr(node.value, "id", None) == name for node in nodes)
-        if uses == dotted_uses:
+        if uses == dotted_uses:  # always as "math.x", so it is not a function of the solution that is called "math"
             imports += ast.parse(f"import {_IMPLICIT_LIBRARIES[name]} as {name}").body
     return imports
 
@@ -95,6 +92,7 @@ def unfinished_statement(prompt: ast.Module, entry_point: str | None) -> list[as
     """The prompt's last statement, in a list, if the answer has to complete it; otherwise an empty list."""
     last_statement = prompt.body[-1:]
     methods = {getattr(part, "name", None) for node in last_statement for part in getattr(node, "body", ())}
+    # The statement is a class with the method to be written or, without an entry point, whatever the prompt ends with.
     return last_statement if entry_point is None or entry_point in methods else []
 
 

@@ -32,7 +32,8 @@ def outline(source: str) -> dict[str, Any]:
 def _definitions(statements: list[ast.stmt], prefix: str, lines: list[str]) -> Iterator[dict[str, Any]]:
     for node in statements:
         first, last = _first_line(node), _last_line(node, lines)
-        # Line numbers: the first decorator, the `def`, and the ends of the header, the docstring and the body.
+        # All values are line numbers: "first" is that of the first decorator, and "line" that of the `def`. "header",
+        # "docstring" and "last" are where the header, the docstring and the body end.
         span = {"first": first, "line": node.lineno, "header": last, "docstring": last, "last": last}
         if isinstance(node, (ast.Assign, ast.AnnAssign)):
             target = node.targets[0] if isinstance(node, ast.Assign) else node.target
@@ -40,11 +41,11 @@ def _definitions(statements: list[ast.stmt], prefix: str, lines: list[str]) -> I
                 yield {"name": prefix + target.id, "kind": "variable", "summary": "", **span}
         elif isinstance(node, (*FUNCTIONS, ast.ClassDef)):
             body_statements = node.body[1:] if ast.get_docstring(node) is not None else node.body
-            if _begins_line(node.body[0], lines):
+            if _begins_line(node.body[0], lines):  # false for "def f(): return 1"
                 span["header"] = span["docstring"] = _first_line(node.body[0]) - 1
                 if ast.get_docstring(node):
                     span["docstring"] = (node.body[0].end_lineno or last) if body_statements else last
-                if body_statements and not _begins_line(body_statements[0], lines):
+                if body_statements and not _begins_line(body_statements[0], lines):  # code on the docstring's line
                     span["docstring"] = last
             first_paragraph = (ast.get_docstring(node) or "").strip().partition("\n\n")[0]
             summary = " ".join(first_paragraph.split())[:_MAX_SUMMARY_CHARS]
@@ -59,7 +60,7 @@ def _definitions(statements: list[ast.stmt], prefix: str, lines: list[str]) -> I
 
 
 def _bases(node: ast.ClassDef) -> list[Any]:
-    return [ast.unparse(base).partition("[")[0] for base in node.bases]
+    return [ast.unparse(base).partition("[")[0] for base in node.bases]  # "Generic[T]" gives "Generic"
 
 
 def _raise_statements(node: ast.stmt) -> list[Any]:
@@ -84,6 +85,7 @@ def _source_with_inlined_message(exception: ast.expr, function: ast.stmt) -> str
         earlier = [assignment for assignment in assignments if assignment.lineno < exception.lineno]
         matches = [assignment for assignment in earlier if ast.unparse(assignment.targets[0]) == variable]
         value = max(matches, key=lambda assignment: assignment.lineno).value if matches else None
+        # Inline the latest assignment only if it contains a string literal, and so looks like a message.
         if value is not None and any(isinstance(getattr(part, "value", None), str) for part in ast.walk(value)):
             return f"{ast.unparse(exception.func)}({ast.unparse(value)})"
     return ast.unparse(exception)
@@ -91,6 +93,7 @@ def _source_with_inlined_message(exception: ast.expr, function: ast.stmt) -> str
 
 def _warn_calls(node: ast.stmt) -> list[Any]:
     calls = (part for part in ast.walk(node) if isinstance(part, ast.Call))
+    # Both warnings.warn(…), whose function has `attr`, and warn(…), whose function has `id`.
     return [ast.unparse(call) for call in calls if getattr(call.func, "attr", getattr(call.func, "id", "")) == "warn"]
 
 
@@ -103,7 +106,8 @@ def _last_line(node: ast.stmt, lines: list[str]) -> int:
     last = node.end_lineno or node.lineno
     for number in range(last, len(lines)):
         text = lines[number].lstrip()
-        if text.startswith("#") and len(lines[number]) - len(text) > node.col_offset:
+        indentation = len(lines[number]) - len(text)
+        if text.startswith("#") and indentation > node.col_offset:
             last = number + 1
         elif text:
             break

@@ -40,6 +40,7 @@ def _make_json_encoder() -> Any:
     """A fast JSON encoder: a function that takes a value and the indent level 0, and returns chunks of JSON text."""
     standard_encoder = json.JSONEncoder(check_circular=False)
     try:
+        # markers, default, string encoder, indent, key separator, item separator, sort_keys, skipkeys, allow_nan
         return c_make_encoder(
             None, standard_encoder.default, json.encoder.encode_basestring_ascii, None, ":", ",", False, False, True
         )
@@ -62,10 +63,7 @@ class OtherSideGone(BaseException):
 
 
 def with_deep_recursion(action: Callable[..., Any], *args: Any) -> Any:
-    """Call a function that recurses into a value, with a higher recursion limit if it needs one.
-
-    The function may be called twice.
-    """
+    """Call a function that recurses into a value. If it recurses too deeply, call it again with a higher limit."""
     try:
         return action(*args)
     except RecursionError:  # rare, because hardly any value is nested so deeply
@@ -111,18 +109,14 @@ class Peer:
             sent += write(self.writer, memoryview(data)[sent:])
 
     def read_message(self) -> dict[str, Any] | None:
-        """The next message; ``None`` at the end of the stream.
-
-        Raises:
-            ChannelError: the message is too long or not a JSON object.
-        """
+        """The next message; ``None`` at the end of the stream. Raises `ChannelError` if it is too long or invalid."""
         data = self._read_bytes()
         if not data:
             return None
         try:
             text = data.decode()
             message, end = with_deep_recursion(_decode_json, text, 0)
-        except StopIteration:
+        except StopIteration:  # how `scan_once` says that no JSON value starts here
             raise ChannelError("no JSON") from None
         except (ValueError, RecursionError, MemoryError) as error:
             raise ChannelError(type(error).__name__) from None
@@ -191,7 +185,7 @@ class Peer:
         with self._lock:
             arguments = [*args, *kwargs.values()]
             self.send({"do": operation, "on": number, "names": list(kwargs), "args": self.pack(arguments)})
-            while "do" in (answer := self.receive()):
+            while "do" in (answer := self.receive()):  # a request of the other process, such as a callback
                 self.serve(answer)
             return self.read_answer(answer, arguments)
 
@@ -204,6 +198,7 @@ class Peer:
             self.copies.receive(answer["copies"], self.unpack)
         if "error" in answer:
             raise rebuild(answer, self.exception_classes, self.unpack)
+        # If the call returned one of its own arguments, "same" is the index of that argument.
         value = arguments[answer["same"]] if "same" in answer else self.unpack(answer["value"])
         if "changed" in answer:
             for target, new in zip(arguments, self.unpack(answer["changed"])):  # noqa: B905 - `strict` is not in Python 3.9
@@ -224,13 +219,13 @@ class Peer:
             if "copies" in request:
                 received = self.copies.receive(request["copies"], self.unpack)
             target = self._objects[request["on"]]
-            arguments, names = self.unpack(request["args"]), request["names"]
+            arguments, names = self.unpack(request["args"]), request["names"]  # the last arguments are keywords
             positional_count = len(arguments) - len(names)
             kwargs = dict(zip(names, arguments[positional_count:]))  # noqa: B905
             value = self.perform(request["do"], target, arguments[:positional_count], kwargs)
             is_reference = self.returns_reference(request["do"], target)
             answer = {"value": self.refer(value) if is_reference else self.pack(value)}
-            if not IMMUTABLE.issuperset(map(type, arguments)):
+            if not IMMUTABLE.issuperset(map(type, arguments)):  # the call may have changed an argument in place
                 if (changed := self.pack(arguments)) != request["args"]:
                     answer["changed"] = changed
                 if type(value) in _UPDATED_IN_PLACE and id(value) in (ids := list(map(id, arguments))):
@@ -267,14 +262,15 @@ class Peer:
             self._objects.append(value)
         return {"mine": self._numbers[id(value)]}
 
-    def _resolve(self, tag: str, number: Any) -> Any:
+    def _resolve(self, tag: str, content: Any) -> Any:
+        """The object for a reference from the other process's `refer`. The tags are from the sender's point of view."""
         if tag == "copy":
-            return self.copies.resolve(*number)
-        if tag == "yours":
-            return self._objects[number]
-        if number not in self._remotes:
-            self._remotes[number] = Remote(self, number)
-        return self._remotes[number]
+            return self.copies.resolve(*content)
+        if tag == "yours":  # the number of an object that this process has lent
+            return self._objects[content]
+        if content not in self._remotes:  # "mine": the number of an object of the sender
+            self._remotes[content] = Remote(self, content)
+        return self._remotes[content]
 
 
 def _is_trusted_class(kind: type) -> bool:
@@ -284,7 +280,7 @@ def _is_trusted_class(kind: type) -> bool:
     callers would inspect; and for sets, which compare by asking the other object whether it has their elements.
     """
     if kind.__module__ == "builtins":
-        return hasattr(kind, "__next__")
+        return hasattr(kind, "__next__")  # of the built-in classes, only iterators
     return not is_plain(kind) and not issubclass(kind, (collections.abc.Set, type, types.ModuleType, BaseException))
 
 

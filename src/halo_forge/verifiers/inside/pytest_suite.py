@@ -109,6 +109,7 @@ class _Plugin:
         original_error = None if call.excinfo is None else call.excinfo.value  # before pytest converts unittest skips
         report = yield
         self._error = None if call.excinfo is None else call.excinfo.value
+        # pytest may have replaced a skip with its own exception, so look at the original and at the context too.
         errors = (original_error, self._error, self._error and self._error.__context__)
         self._solution_skipped = any(
             isinstance(error, _SKIP_EXCEPTIONS) and self._record.tester.is_from_solution(error) for error in errors
@@ -122,7 +123,7 @@ class _Plugin:
         elif self._solution_skipped:  # a failure even if the tests may skip some of their own
             self._failed_ids.add(report.nodeid)
             self._record.fail_with("wrong_answer", f"{report.nodeid.partition('::')[2]}: the solution skipped it")
-        elif type(report) is pytest.TestReport and (report.skipped or hasattr(report, "wasxfail")):
+        elif type(report) is pytest.TestReport and (report.skipped or hasattr(report, "wasxfail")):  # not a subtest
             is_failure = self._record.skip(report.nodeid.partition("::")[2])
             (self._failed_ids if is_failure else self._uncounted_ids).add(report.nodeid)
         if report.when == "teardown":
@@ -164,5 +165,5 @@ class _Plugin:
         return self._finished_ids - self._failed_ids - self._uncounted_ids
 
     def _report_count(self) -> None:
-        total = len(self._test_ids) - len(self._uncounted_ids - self._failed_ids)
+        total = len(self._test_ids) - len(self._uncounted_ids - self._failed_ids)  # a failed test always counts
         self._record.count(len(self._passed_ids()), max(total, 1))

@@ -32,7 +32,8 @@ _BLANK_COUNT_LINE = b"{}".ljust(len(_COUNT_TEMPLATE % (0, 0))) + b"\n"
 class Record:
     """Writes the results to a memory file: the number of tests, how many of them passed, and the first failure.
 
-    The file has one JSON object per line. Together the objects are the whole result.
+    The file has one JSON object per line. Together the objects are the whole result. Every failure ends up in
+    `fail_with`. The other ``fail`` methods choose its outcome: whether the solution or the problem is to blame.
 
     Attributes:
         tester: the connection to the solution's process. `tester.gone` says why that process ended, if it has.
@@ -68,19 +69,12 @@ class Record:
         self._write(self._fd, dumps(result).encode() + b"\n")
 
     def count(self, passed: int, total: int) -> None:
-        """Overwrite the number of tests that have passed so far, and the total.
-
-        Ignored once the solution is gone, because no test can pass then.
-        """
+        """Overwrite the counts so far. Ignored once the solution is gone, because no test can pass then."""
         if self.tester.gone is None:
             self._overwrite(self._fd, _COUNT_TEMPLATE % (passed, total), 0)
 
     def fail(self, error: BaseException, test: str = "") -> None:
-        """Record that a test, or the whole suite, ended with an exception.
-
-        Raises:
-            OtherSideGone: no further tests should run (`is_over`).
-        """
+        """Record that a test, or the whole suite, ended with an exception. Raises `OtherSideGone` if `is_over`."""
         if self.outcome is None and (module := self._missing_test_package(error)):
             self.fail_problem(f"ModuleNotFoundError: No module named '{module}'")
         if self.outcome is None:
@@ -135,7 +129,7 @@ class Record:
                 "detail": self._detail,
                 "signal": self.tester.signal,
                 "by_end": self._failed_by_exit,
-                "missed": self.tester.missed,
+                "missed": self.tester.missed,  # what the tests did that may not work across processes
                 "word": self._nonce,
             }
         )
@@ -164,7 +158,8 @@ class Record:
         else:
             outcome, exception = "wrong_answer", exception_text(error)
             statement = statement_at(lines, number)
-            detail = (statement and f"{statement}\n") + exception + self._last_call_note(error, statement)
+            quoted_statement = f"{statement}\n" if statement else ""
+            detail = quoted_statement + exception + self._last_call_note(error, statement)
         line = lines[number - 1].strip() if 0 < number <= len(lines) else ""
         return outcome, detail, {"line": line[:MAX_DETAIL_CHARS], "exception": exception[:MAX_DETAIL_CHARS]}
 
@@ -176,7 +171,7 @@ class Record:
         last_call = self.tester.last_call
         if last_call is None or type(error) is not AssertionError:
             return ""
-        if error.args and not statement.startswith("assert"):
+        if error.args and not statement.startswith("assert"):  # such as self.assertEqual, whose message has the values
             return ""
         try:
             return f"\n{describe_call(*last_call)}"
@@ -204,7 +199,8 @@ def solution_failure(error: BaseException) -> tuple[str, str]:
     detail, cause = exception_text(error), _failed_import(error)
     if cause is not None and cause is not error and isinstance(error, ImportError):
         detail += f"\n{exception_text(cause)}"
-    return "memory_limit" if isinstance(error, MemoryError) else "runtime_error", detail
+    outcome = "memory_limit" if isinstance(error, MemoryError) else "runtime_error"
+    return outcome, detail
 
 
 def _failed_import(error: BaseException | None) -> ModuleNotFoundError | None:
@@ -223,6 +219,7 @@ def _passed_through_package(error: BaseException) -> bool:
     trace, is_in_package = error.__traceback__, False
     while trace is not None:
         file = trace.tb_frame.f_code.co_filename
+        # A frame of the tests resets the flag, and one in site-packages or dist-packages sets it.
         is_in_package = file != FILE and (is_in_package or "-packages/" in file)
         trace = trace.tb_next
     return is_in_package

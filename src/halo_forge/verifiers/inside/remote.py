@@ -117,7 +117,7 @@ class Remote:
         if other is Remote:  # as in ``type(shape) == Circle``
             _peer_of(self).note_miss(self, "look at the type of")
         plain_value = ask(self, "plain")
-        if type(plain_value) is Remote:
+        if type(plain_value) is Remote:  # it has no plain value, so a reference came back
             _peer_of(self).note_miss(self, COMPARE)
             return False
         return bool(plain_value == other)
@@ -140,6 +140,7 @@ def _binary_method(operation: str, *, is_reflected: bool = False) -> Callable[[R
     return method
 
 
+# Define the remaining special methods, such as __len__, __add__ and __radd__. `strip` turns "and_" into "and".
 for _name in ("enter", *_BUILTIN_OPERATIONS, *_OPERATORS):
     setattr(Remote, f"__{_name}__", _forwarding_method(_name))
 for _name in _BINARY_OPERATORS:

@@ -44,11 +44,11 @@ def main(argv: list[str]) -> None:
     job, result_fd = argv[1], int(argv[3])
     with open(int(argv[2]), "rb") as file:
         payload, archive = json.loads(file.readline()), file.read()
-    streams = os.dup(0), os.dup(1)  # keep stdin and stdout for us; the project gets /dev/null and stderr instead
+    stdin, stdout = os.dup(0), os.dup(1)  # keep both for us; the project gets /dev/null and stderr instead
     os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
     os.dup2(2, 1)
     os.set_inheritable(result_fd, False)
-    write = _make_report_writer(streams[1] if job == "survey" else result_fd)
+    write = _make_report_writer(stdout if job == "survey" else result_fd)
     if job == "outline":
         _outline(payload["sources"], write)
         return
@@ -64,9 +64,11 @@ def main(argv: list[str]) -> None:
         plugins = _import_plugins()
         write(status=plugins.run_pytest(payload["paths"], plugins.Survey(write, payload["functions"])))
     elif job == "tests":
-        _run_tests(payload, write, ProjectTester(*streams, ProjectCopies(payload["shared"], is_tester=True), write))
+        copies = ProjectCopies(payload["shared"], is_tester=True)
+        _run_tests(payload, write, ProjectTester(stdin, stdout, copies, write))
     elif job == "answer":
-        _serve_answer(payload, write, result_fd, Answerer(*streams, ProjectCopies(payload["shared"], is_tester=False)))
+        copies = ProjectCopies(payload["shared"], is_tester=False)
+        _serve_answer(payload, write, result_fd, Answerer(stdin, stdout, copies))
     elif _write_function(payload, write, payload["code"], decorator=None) is not None:  # the job "both"
         _run_tests(payload, write, tester=None)
     sys.stderr.flush()
@@ -118,6 +120,7 @@ def _write_function(payload: dict[str, Any], write: Write, code: str | None, dec
 
 
 def _top_level_names(module: ast.Module) -> set[str]:
+    """The `name` of each definition, and the `id` of each assignment's target. Anything else adds "", harmlessly."""
     nodes = [part for node in module.body for part in (node, *getattr(node, "targets", ()), getattr(node, "target", 0))]
     return {str(getattr(node, "name", getattr(node, "id", ""))) for node in nodes}
 
@@ -128,14 +131,14 @@ def _serve_answer(payload: dict[str, Any], write: Write, result_fd: int, answere
     if added_names is not None:
         answerer.copies.own_names = frozenset(added_names)
         setattr(builtins, _DECORATOR, answerer.capture)
-        answerer.send({})
+        answerer.send({})  # tells the tester that the answer parses
         while True:
             answerer.serve(answerer.receive())
 
 
 def _run_tests(payload: dict[str, Any], write: Write, tester: ProjectTester | None) -> None:
     if tester is not None:
-        _write_function(payload, write, code=None, decorator=_DECORATOR)
+        _write_function(payload, write, code=None, decorator=_DECORATOR)  # this side never gets the answer
         setattr(builtins, _DECORATOR, tester.stand_in)
         try:
             tester.receive()  # wait for the message that the answer parses
@@ -147,4 +150,5 @@ def _run_tests(payload: dict[str, Any], write: Write, tester: ProjectTester | No
         status = plugins.run_pytest(files, plugins.JudgingReporter(write, payload, tester))
     except OtherSideGone:  # while the tests were imported
         status = None
-    write(status=status, gone=tester and tester.gone and tester.gone[:MAX_DETAIL_CHARS])
+    why_gone = None if tester is None else tester.gone
+    write(status=status, gone=None if why_gone is None else why_gone[:MAX_DETAIL_CHARS])

@@ -48,7 +48,7 @@ class ProjectCopies(Copies):
 
     def __init__(self, shared: Iterable[str], *, is_tester: bool) -> None:
         """Set up the copying of a project's objects. `shared` are the paths of the Python files in both processes."""
-        super().__init__(module="", step=1 if is_tester else -1)
+        super().__init__(module="", is_tester=is_tester)
         self._root, self._is_tester = os.path.join(os.getcwd(), ""), is_tester
         self._shared_paths = frozenset(self._root + path for path in shared)
         self._values_by_name: dict[str, Any] = {"builtins:NotImplemented": NotImplemented, "builtins:Ellipsis": ...}
@@ -72,22 +72,26 @@ class ProjectCopies(Copies):
         return self._import_name(kind) if is_copied else None
 
     def shared_class(self, name: str) -> type | None:
-        module, colon, qualified_name = name.partition(":")
+        module, colon, qualified_name = name.partition(":")  # "shapes.circle:Circle"
         if not colon:
             return None
+        # The answer chooses this name, so the tester imports only from the function's own top-level package.
         if module.partition(".")[0] == self.module.partition(".")[0] or not self._is_tester:
             importlib.import_module(module)
         return library_class(module, qualified_name) if self.is_of_project(module) else None
 
     def refer(self, value: Any) -> list[Any] | None:
+        """A reference by name for a class, function or sentinel that both processes have; else as in `Copies`."""
         name = self._names_by_id.get(id(value))
         if name is None and issubclass(type(value), (type, FunctionType, BuiltinFunctionType)):
+            # The tester may name anything that can be imported, and the answer only the project's classes.
             is_shared = self._is_tester or (isinstance(value, type) and self.is_of_project(value.__module__))
             name = self._import_name(value) if is_shared else None
-        elif name is None and self._is_sentinel(value):
+        elif name is None and self._is_sentinel(value):  # such as MISSING = object(): find its variable
             variables = vars(sys.modules[self.module]).items()
             name = next((f"{self.module}:{key}" for key, variable in variables if variable is value), None)
-            name = None if name is None or name.partition(":")[2] in self.own_names else name
+            if name is not None and name.partition(":")[2] in self.own_names:  # the tester lacks that variable
+                name = None
         return super().refer(value) if name is None else [self._remember(name, value), None]
 
     def resolve(self, name: str, which: Any) -> Any:
@@ -95,13 +99,13 @@ class ProjectCopies(Copies):
 
         The tester accepts a function's name only if it has sent that name itself, so an answer can't name ``eval``.
         """
-        if which is not None:
+        if which is not None:  # an instance or an enum member
             return super().resolve(name, which)
         if name not in self._values_by_name:
             module, _, qualified_name = name.partition(":")
-            if not self._is_tester:
+            if not self._is_tester:  # the tester is trusted
                 value: Any = functools.reduce(getattr, qualified_name.split("."), importlib.import_module(module))
-            elif (value := self.shared_class(name)) is None:
+            elif (value := self.shared_class(name)) is None:  # not a class of the project, so it must be a sentinel
                 value = vars(sys.modules[self.module])[qualified_name]
                 if not self._is_sentinel(value):
                     raise KeyError(name)
@@ -113,6 +117,7 @@ class ProjectCopies(Copies):
         return name
 
     def _import_name(self, value: Any) -> str | None:
+        """The ``module:name`` under which the other process can import a class or function; ``None`` if it can't."""
         module, names = str(value.__module__), value.__qualname__.split(".")
         if self.is_of_tests(module) or (module == self.module and not self.own_names.isdisjoint(names)):
             return None
@@ -133,10 +138,7 @@ def _module_file(module: str) -> str:
 
 
 class Answerer(Peer):
-    """Runs the model's function when the project's tests call it from another process.
-
-    It is in the same process as the model's code, and is not protected from that code.
-    """
+    """Runs the model's function for the project's tests. It shares a process with that code, unprotected from it."""
 
     copies: ProjectCopies
 
@@ -179,7 +181,7 @@ class ProjectTester(Tester):
 
     def __init__(self, reader: int, writer: int, copies: ProjectCopies, write: Callable[..., None]) -> None:
         """Connect to the answer's process through two pipes. `write` adds its keyword arguments to the test report."""
-        super().__init__(reader, writer, lambda timeout_s: None)
+        super().__init__(reader, writer, wait_for_exit=lambda timeout_s: None)  # it is in another sandbox
         self.copies, self._write = copies, write
         self._root = os.getcwd()
         self._function: Callable[..., Any] | None = None
@@ -229,6 +231,7 @@ class ProjectTester(Tester):
                     return kind
                 if issubclass(kind, (list, tuple, set, frozenset, dict)):
                     pending += part.items() if issubclass(kind, dict) else part
+            # A copied object loses the attributes that the receiver refuses to set.
             elif self.copies.name_of(kind) and not all(
                 is_data_name(kind, name) for name in self.copies.attributes(part)
             ):
@@ -236,6 +239,7 @@ class ProjectTester(Tester):
         return None
 
     def note_miss(self, remote: Remote, action: str) -> None:
+        # An object that claims to equal a random string is cheating, so its failure is not excused as a miss.
         if action == COMPARE and ask(remote, "eq", os.urandom(8).hex()) is True:
             self._write(equals_everything=True)
         elif self.missed is None:

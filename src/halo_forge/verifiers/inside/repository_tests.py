@@ -46,16 +46,12 @@ def run_pytest(paths: list[str], plugin: Reporter) -> int:
 
 
 class Reporter:
-    """A pytest plug-in that writes one report line for each test.
-
-    Attributes:
-        session: pytest's session, once it has started.
-    """
+    """A pytest plug-in that writes one report line for each test."""
 
     def __init__(self, write: Callable[..., None]) -> None:
         """Create the pytest plug-in. It reports by calling `write`, which adds its keyword arguments to the report."""
         self.write = write
-        self.session: pytest.Session
+        self.session: pytest.Session  # set once the session has started
         self._failure: str | None = None  # the current test's failure message
         self._was_called = False
 
@@ -139,6 +135,7 @@ class Survey(Reporter):
         own_file = str(item.fspath)
 
         def trace(frame: FrameType, event: str, argument: object) -> Any:
+            """Record each call. In the test's own file and in ``raises``, have `trace_test` watch for exceptions."""
             code = code_objects[id(frame.f_code)] = frame.f_code
             if code.co_filename != own_file and code.co_name not in _RAISES_HELPERS:
                 return None
@@ -160,11 +157,12 @@ class Survey(Reporter):
         yield details
         sys.settrace(None)
         signal.alarm(0)
-        locations = set(map(_location, [*code_objects.values()]))
+        locations = set(map(_location, [*code_objects.values()]))  # a copy: the test's threads may still add to it
         details["seconds"] = time.monotonic() - started
         details["functions"] = sorted(self._indexes[location] for location in locations & self._indexes.keys())
         raised = ((self._indexes.get(_location(code)), line, name) for code, line, name in [*exception_frames])
         details["expects_warning"] = _expects_warning(item)
+        # Each is (function index, line, exception class). The index is None for code that is not being surveyed.
         details["exceptions"] = [exception for exception in raised if None not in exception]
 
 
@@ -203,11 +201,12 @@ class JudgingReporter(Reporter):
         yield details
         if self._failure is not None:
             details.update(raised=self._answer_exception, source=_source_and_fixtures(item))
-        if (self._fail_fast and self._failure is not None) or (self._tester is not None and self._tester.gone):
+        answer_is_gone = self._tester is not None and self._tester.gone
+        if (self._fail_fast and self._failure is not None) or answer_is_gone:
             self.session.shouldstop = "the verdict is known"
 
     def note_exception(self, error: BaseException) -> None:
-        if self._tester is None:
+        if self._tester is None:  # the answer runs in this process, so look for its function in the traceback
             code_objects = (frame.f_code for frame, _ in traceback.walk_tb(error.__traceback__))
             is_from_answer = self._function in {(code.co_filename, code.co_name) for code in code_objects}
         else:

@@ -30,6 +30,7 @@ _BRACKETS: dict[type, tuple[str, str]] = {
 
 def describe_call(args: tuple[Any, ...] | None, value: Any) -> str:
     """The line for a call that returned `value`. `args` is ``None`` if the arguments are not known."""
+    # Format the arguments as a list, and drop its brackets. A long list has already lost the closing one.
     arguments = "" if not args else f", with ({_short_repr(list(args))[1:].removesuffix(']')}),"
     return f"the last call of the solution{arguments} returned {_short_repr(value)}"
 
@@ -62,7 +63,7 @@ def _repr_pieces(value: Any, depth: int) -> Iterator[str]:
         opening, closing = _BRACKETS[kind]
         yield opening
         yield from _item_pieces(value, depth + 1)
-        yield "," + closing if kind is tuple and len(value) == 1 else closing
+        yield ",)" if kind is tuple and len(value) == 1 else closing
 
 
 def _item_pieces(container: Any, depth: int) -> Iterator[str]:

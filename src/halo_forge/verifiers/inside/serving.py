@@ -41,6 +41,7 @@ def main(argv: list[str]) -> NoReturn:
         message, ancillary, _, _ = control.recvmsg(_MAX_MESSAGE_BYTES, CMSG_SPACE(_FDS_PER_JOB * _FD_BYTES))
         if not message:
             os._exit(0)
+        # A job is its CPU time limit in seconds, with five descriptors attached (SCM_RIGHTS).
         fds = memoryview(ancillary[0][2]).cast("i").tolist()
         cpu_before_s = _limit_cpu_time(int(message))
         os.dup2(fds[0], _STDERR)
@@ -69,7 +70,7 @@ def _exit_code(control: Socket, timeout_s: float) -> int | None:
 
 
 def _address_space_bytes(statm: int) -> int:
-    return int(os.pread(statm, _MAX_MESSAGE_BYTES, 0).split()[0]) * resource.getpagesize()
+    return int(os.pread(statm, _MAX_MESSAGE_BYTES, 0).split()[0]) * resource.getpagesize()  # the first field, in pages
 
 
 def _limit_cpu_time(limit_s: int) -> float:
@@ -77,6 +78,6 @@ def _limit_cpu_time(limit_s: int) -> float:
     usage = resource.getrusage(resource.RUSAGE_SELF)
     cpu_before_s = usage.ru_utime + usage.ru_stime
     _, hard = resource.getrlimit(resource.RLIMIT_CPU)
-    soft = int(cpu_before_s) + 1 + limit_s
+    soft = int(cpu_before_s) + 1 + limit_s  # the kernel counts whole seconds, so round up
     resource.setrlimit(resource.RLIMIT_CPU, (soft if hard == resource.RLIM_INFINITY else min(soft, hard), hard))
     return cpu_before_s

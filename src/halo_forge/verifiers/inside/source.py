@@ -31,8 +31,7 @@ def compile_solution(code: str, prompt: str | None, prelude: str, form: str, ent
         form: ``completion``, the continuation of the prompt; ``solution``, a program or the body of the function; or
             ``program``, which is compiled exactly as it is.
 
-    Raises:
-        Exception: one of `UNPARSABLE`, if it is not valid Python.
+    Raises one of `UNPARSABLE` if the code is not valid Python.
     """
     if prompt is not None and form == "completion":
         return [_compile_completion(prompt, code)]
@@ -60,7 +59,7 @@ def _parse_prompt(prompt: str) -> ast.Module:
     """The tree of a prompt that is code, whose last function or method may lack its body; empty if there is none."""
     import ast  # imported late, to keep this large module out of the zygote
 
-    for end in ("\n    pass\n", "\n        pass\n", ""):
+    for end in ("\n    pass\n", "\n        pass\n", ""):  # the body of a function, of a method, or none
         with contextlib.suppress(SyntaxError):
             return ast.parse(prompt + end)
     return ast.Module([], [])
@@ -83,10 +82,8 @@ def _compile(text: str) -> CodeType:
 def _compile_completion(prompt: str, code: str) -> CodeType:
     """The code object of a prompt and its continuation.
 
-    Tools strip white space from texts, so the function's body may have lost its indentation.
-
-    Raises:
-        SyntaxError: it is not valid Python with any indentation.
+    Tools strip white space from texts, so the function's body may have lost its indentation. Raises SyntaxError if it
+    is not valid Python with any indentation.
     """
     try:
         joined_code = _compile(prompt + code)
@@ -97,6 +94,7 @@ def _compile_completion(prompt: str, code: str) -> CodeType:
         return body
     if not code or code[0].isspace() or code.startswith(_TOP_LEVEL_STARTS):
         return joined_code
+    # An unindented "print(x)" compiles after a function that has only a docstring, but is probably meant as its body.
     return _compile_as_function_body(prompt, code, only_docstring=True) or joined_code
 
 
@@ -108,16 +106,20 @@ def _compile_as_function_body(prompt: str, code: str, *, only_docstring: bool = 
     import ast
 
     last_line = prompt.rstrip().rpartition("\n")[2]
-    body_indent = _indentation(last_line) + "    " * last_line.endswith(":")
+    body_indent = _indentation(last_line) + ("    " if last_line.endswith(":") else "")
     try:
         tree = ast.parse(f"{prompt}\n{body_indent}pass\n")
     except SyntaxError:
         return None
     function = _last_function(tree)
-    if function is None or (only_docstring and len(function.body) > 1 + (ast.get_docstring(function) is not None)):
+    if function is None:
         return None
-    preceding, top_level_statements = function.body[:-1], tree.body
-    other_indents = filter(None, map(_indentation, filter(str.strip, code.lstrip().split("\n")[1:])))
+    preceding, top_level_statements = function.body[:-1], tree.body  # `preceding` is the body without our ``pass``
+    docstring_count = 0 if ast.get_docstring(function) is None else 1
+    if only_docstring and len(preceding) > docstring_count:
+        return None
+    later_lines = [line for line in code.lstrip().split("\n")[1:] if line.strip()]
+    other_indents = filter(None, map(_indentation, later_lines))
     # The first line may have lost its indentation, so guess it. ``if 1:`` lets indented code parse.
     indent_guesses = (min(other_indents, key=len, default=body_indent), body_indent)
     reindented = [f"if 1:\n{indent}{code.lstrip()}" for indent in indent_guesses]
@@ -126,6 +128,7 @@ def _compile_as_function_body(prompt: str, code: str, *, only_docstring: bool = 
         with contextlib.suppress(SyntaxError):
             body = ast.parse(text).body
             if text is not code and isinstance(body[0], ast.If):
+                # What is inside our ``if 1:`` is the function's body. Unindented code after it stays at the top level.
                 tree.body, body = top_level_statements + body[1:], body[0].body
             if body:
                 function.body = preceding + body

@@ -33,12 +33,7 @@ class NoFunction(Exception):
 def splice(source: str, line: int, answer: str | None, decorator: str | None = None) -> ast.Module:
     """The syntax tree of the file, with the answer in place of the function whose ``def`` is in line `line`.
 
-    Args:
-        decorator: the name of a decorator to add as the innermost one.
-
-    Raises:
-        SyntaxError: the answer does not parse.
-        NoFunction: the answer does not define the function.
+    `decorator` names a decorator to add as the innermost one. A bad answer raises SyntaxError or `NoFunction`.
     """
     module = ast.parse(source)
     classes, function = next((path, node) for path, node in _functions(module.body) if node.lineno == line)
@@ -52,39 +47,45 @@ def splice(source: str, line: int, answer: str | None, decorator: str | None = N
 def _parse(answer: str) -> list[ast.stmt]:
     """The statements of an answer, which may be indented from its start or from its first method on."""
     method = _INDENTED_FUNCTION.search(answer)
+    indent_starts = [None, 0, method.start()] if method else [None, 0]  # None: the answer is not indented
     errors = []
-    for at in (None, 0, *([method.start()] if method else [])):  # where the indented part starts, if anywhere
+    for start in indent_starts:
+        text = answer if start is None else f"{answer[:start]}if {_INDENTED}:\n{answer[start:]}"
         try:
-            return ast.parse(answer if at is None else f"{answer[:at]}if {_INDENTED}:\n{answer[at:]}", "answer").body
+            return ast.parse(text, "answer").body
         except SyntaxError as error:
-            error.lineno = (error.lineno or 1) - (at is not None)
+            added_lines = 0 if start is None else 1
+            error.lineno = (error.lineno or 1) - added_lines
             errors.append(error)
     raise max(errors, key=lambda error: (error.lineno, error.msg != "unexpected indent"))  # from the furthest parse
 
 
 def _merge(module: ast.Module, classes: list[ast.ClassDef], stub: Function, parsed: list[ast.stmt]) -> Function:
+    """Replace `stub`, which is inside `classes`, with the function in the answer (`parsed`); returns that function."""
     statements = [part for node in parsed for part in (_unwrap_indented(node) or [node])]
     if found := _find_definition(statements, classes, stub):
         answer_classes, function = found
     elif body := _as_bare_body(parsed, stub):
-        answer_classes, function = [], type(stub)(**{**dict(ast.iter_fields(stub)), "body": body})
+        answer_classes = []
+        function = type(stub)(**{**dict(ast.iter_fields(stub)), "body": body})  # a copy of the stub with that body
         statements = [node for node in statements if node not in body]
     else:
         raise NoFunction(f"the answer does not define {stub.name}")
     function.decorator_list = stub.decorator_list
     if ast.get_docstring(stub) is not None:  # a method may have none of its own, and inherit it
-        function.body = [stub.body[0], *function.body[ast.get_docstring(function) is not None :]]
+        function.body = [stub.body[0], *function.body[_index_after_docstring(function) :]]
     siblings = (classes[-1] if classes else module).body
     position = siblings.index(stub)
     siblings[position] = function
-    members = []
+    members = []  # if the function is a method, the answer may bring further members for its class
     if classes:
         members = answer_classes[-1].body if answer_classes else [node for node in statements if _is_method(node)]
     existing = _bound_names(siblings)
     added_members = [node for node in members if _bound_names([node]) - existing]
     siblings[position:position] = added_members
     rest = [node for node in statements if node is not function and node not in members]
-    _add_dependencies(module, classes[0] if classes else function, [function, *added_members], rest)
+    anchor = classes[0] if classes else function
+    _add_dependencies(module, anchor, dependents=[function, *added_members], candidates=rest)
     return function
 
 
@@ -98,7 +99,7 @@ def _find_definition(
         return (
             "overload" not in _names_in(node.decorator_list),
             [outer.name for outer in path] == [outer.name for outer in classes],
-            not path,
+            not path,  # or else a function outside any class
             _names_in(node.decorator_list) == _names_in(stub.decorator_list),  # a property has several functions
         )
 
@@ -108,13 +109,14 @@ def _find_definition(
 
 def _as_bare_body(parsed: list[ast.stmt], stub: Function) -> list[ast.stmt]:
     """The statements of the answer if it is only the function's body; otherwise an empty list."""
-    body = (parsed and _unwrap_indented(parsed[0])) or parsed
+    indented_statements = _unwrap_indented(parsed[0]) if parsed else []
+    body = indented_statements or parsed
     plain = [node for node in body if not isinstance(node, (*_DEFINITIONS, *_IMPORTS))]
     returns = any(isinstance(part, (ast.Return, ast.Yield, ast.YieldFrom)) for node in plain for part in ast.walk(node))
     # A function that changes its arguments returns nothing.
     has_definitions = any(isinstance(node, _DEFINITIONS) for node in body)
     uses_arguments = not has_definitions and _names_in(plain) & _names_in([stub.args])
-    return body if returns or uses_arguments or (plain and body is not parsed) else []
+    return body if returns or uses_arguments or (plain and indented_statements) else []
 
 
 def _add_dependencies(
@@ -133,13 +135,14 @@ def _add_dependencies(
     for node in imports:
         name = _bound_names([node])
         if isinstance(node, ast.ImportFrom) and node.module == "__future__":
-            module.body.insert(ast.get_docstring(module) is not None, node)
-        elif name & existing:  # the rest of the file must keep its own meaning of the name
+            module.body.insert(_index_after_docstring(module), node)
+        elif name & existing:  # the file has its own meaning of the name, so import inside the functions that use it
             for _, function in _functions([*dependents, *kept]):
                 if name & _names_in(function.body) - _names_in([function.args]):
-                    function.body.insert(ast.get_docstring(function) is not None, node)
-        elif name & {"*", *_names_in([*dependents, *kept])}:
+                    function.body.insert(_index_after_docstring(function), node)
+        elif name & {"*", *_names_in([*dependents, *kept])}:  # a star import, or a name that is used
             module.body.insert(module.body.index(anchor), node)
+    # Helpers go before the function. One that needs a later name as soon as it runs (TABLE = f(3)) goes to the end.
     names_bound_later = _bound_names(module.body[module.body.index(anchor) :])
     for statement in kept:
         if isinstance(statement, FUNCTIONS) or not _names_in([statement]) & names_bound_later:
@@ -154,7 +157,7 @@ def _dependencies(candidates: list[ast.stmt], dependents: list[ast.stmt], existi
 
     They define a name that it uses, or later fill such a name, as in ``table[0] = 1``.
     """
-    function = _bound_names(dependents[:1])
+    function_name = _bound_names(dependents[:1])  # "print(f(table))" uses a kept name, but is only an example
     names = [(node, _bound_names([node]), _names_in([node])) for node in candidates]
     kept: list[ast.stmt] = []
     while True:
@@ -162,7 +165,7 @@ def _dependencies(candidates: list[ast.stmt], dependents: list[ast.stmt], existi
         selected = [
             node
             for node, binds, uses in names
-            if (binds & used or (uses & defined and not uses & function)) and not _is_main_guard(node)
+            if (binds & used or (uses & defined and not uses & function_name)) and not _is_main_guard(node)
         ]
         if selected == kept:
             return kept
@@ -210,6 +213,10 @@ def _names_in(nodes: Iterable[ast.AST]) -> set[str]:
     """The names of all variables, parameters and attributes in these nodes."""
     fields = {ast.Name: "id", ast.arg: "arg", ast.Attribute: "attr"}
     return {getattr(part, fields[type(part)]) for node in nodes for part in ast.walk(node) if type(part) in fields}
+
+
+def _index_after_docstring(node: ast.Module | Function) -> int:
+    return 0 if ast.get_docstring(node) is None else 1
 
 
 def _unwrap_indented(node: ast.stmt) -> list[ast.stmt]:

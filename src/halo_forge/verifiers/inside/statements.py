@@ -44,7 +44,7 @@ def _end_of_statement(lines: list[str], start: int) -> int:
         depth, quote, has_backslash = _scan_line(lines[position], depth, quote)
         if depth <= 0 and not quote and not has_backslash:
             return position + 1
-    return start + 1
+    return start + 1  # the statement never ends, so quote only its first line
 
 
 def _scan_line(line: str, depth: int, quote: str) -> tuple[int, str, bool]:
@@ -65,4 +65,4 @@ def _scan_line(line: str, depth: int, quote: str) -> tuple[int, str, bool]:
         else:
             depth += (character in "([{") - (character in ")]}")
         position += length
-    return depth, quote, position > len(line)
+    return depth, quote, position > len(line)  # only a final backslash skips past the end

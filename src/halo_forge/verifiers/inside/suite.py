@@ -47,16 +47,13 @@ class Suite:
         preamble: the problem's compiled set-up code, which runs before tests and solution; ``None`` if there is none.
         prelude: the compiled code of the prompt, without the function to be written.
         module: the module in which all of this is executed.
+        prepared: the number of tests for an `AssertionSuite`; the names that the file binds for a `FrameworkSuite`.
     """
 
     extra_modules = frozenset({SOLUTION_MODULE})  # modules that a suite can import besides the standard ones
 
     def __init__(self, payload: dict[str, Any], module: str, compiled: bytes = b"") -> None:
-        """Compile the tests and the problem's other code, or load `compiled` if they were compiled ahead of time.
-
-        Raises:
-            Exception: of any class, if the tests can't be used.
-        """
+        """Compile the tests and the problem's other code, or load `compiled`. Unusable tests raise any exception."""
         self.entry_point: str | None = payload["entry_point"]
         self.module = ModuleType(module)
         self.namespace = self.module.__dict__
@@ -79,6 +76,7 @@ class Suite:
         prelude = prompt_prelude(payload["prompt"] or "", self.entry_point)
         nodes, other_nodes = nodes_of(tree), nodes_of(preamble) + nodes_of(prelude)
         free = free_names(nodes)
+        # Add the imports that the tests forgot, after their docstring and their __future__ imports.
         added_imports = missing_imports(nodes, free - {self.entry_point} - bound_names(preamble.body + prelude.body))
         insert_at = sum(getattr(node, "module", None) == "__future__" for node in tree.body)
         insert_at += ast.get_docstring(tree) is not None
@@ -88,6 +86,7 @@ class Suite:
         if missing := [name for name in packages if not self._is_available(name)]:
             raise ImportError(f"there is no {', '.join(missing)} here; --python ENV gives packages")
         imports = _compile(top_level_imports(tree), FILE)
+        # Collect the sets of names that `Names` describes.
         assigned = bound_names(node for node in tree.body if isinstance(node, (ast.Assign, ast.For)))
         assigned.update(name for node in nodes + other_nodes if isinstance(node, ast.Global) for name in node.names)
         unfinished = {self.entry_point or "", *stubs(preamble), *stubs(prelude)}
@@ -132,7 +131,7 @@ class Suite:
 
     def connect(self, proxies: SolutionProxies, tools: Tools) -> None:
         """Put proxies (stand-ins) for the solution's names into the tests' namespace, except for helpers (`tools`)."""
-        for name in self.namespace.keys() - tools.values.keys():
+        for name in self.namespace.keys() - tools.values.keys():  # such as the prompt's unfinished functions
             if not name.startswith("__"):
                 del self.namespace[name]
         # Names of the solution do not replace built-in ones, because the suite may rely on those.
@@ -147,11 +146,7 @@ class Suite:
         return proxies.create(requested_names, self.entry_point)
 
     def test(self, record: Record) -> None:
-        """Test the solution, whose names are in the namespace.
-
-        Raises:
-            BaseException: of any class, if the suite could not continue.
-        """
+        """Test the solution, whose names are in the namespace. Any exception means that the suite can't continue."""
         raise NotImplementedError
 
     def _is_available(self, module: str) -> bool:
@@ -177,7 +172,7 @@ class AssertionSuite(Suite):
         return wrap_tests(tree, nodes + add_missing_calls(tree, nodes, candidate))
 
     def test(self, record: Record) -> None:
-        counter = _TestCounter(record, self.prepared)
+        counter = _TestCounter(record, total=self.prepared)
         self.namespace |= {ENDED: counter.ended, FAILED: counter.failed}
         exec(self.code, self.namespace)
         counter.close()
@@ -188,7 +183,7 @@ class _TestCounter:
 
     def __init__(self, record: Record, total: int) -> None:
         self._record = record
-        self._total, self._reported_total = total, max(total, 1)
+        self._total, self._reported_total = total, max(total, 1)  # a suite without tests counts as one
         self._passed: set[int] = set()
         self._failed: set[int] = set()
         self._report_count()
@@ -210,10 +205,7 @@ class _TestCounter:
             self._report_count()
 
     def close(self) -> None:
-        """Finish the count at the end of the suite.
-
-        Tests that the suite chose not to reach count as passed, but at least one has to have run.
-        """
+        """Finish the count. Tests that the suite chose not to reach count as passed, but at least one must have run."""
         if self._total > 0 and not self._passed and not self._failed:
             self._record.fail_suite("the suite ended before the first of its tests")
         elif not self._failed and len(self._passed) != self._reported_total:
@@ -240,10 +232,11 @@ class FrameworkSuite(Suite):
         return bound_names(tree.body)
 
     def stand_ins(self, proxies: SolutionProxies, requested_names: set[str]) -> dict[str, Any]:
+        bound_by_tests = self.prepared
         entry_point = {}
-        if self.entry_point and self.entry_point in self.names.used - self.prepared:  # even if the name is built in
+        if self.entry_point and self.entry_point in self.names.used - bound_by_tests:  # even if the name is built in
             entry_point[self.entry_point] = proxies.get(self.entry_point)
-        return proxies.create(requested_names - self.prepared - FIXTURES) | entry_point
+        return proxies.create(requested_names - bound_by_tests - FIXTURES) | entry_point
 
     def test(self, record: Record) -> None:
         self.namespace["__file__"] = FILE

@@ -64,10 +64,7 @@ def imported_modules(node: ast.AST) -> Iterator[str]:
 
 
 def _statements(node: ast.AST) -> Iterator[ast.AST]:
-    """The statements, handlers and cases directly within a node.
-
-    Expressions are skipped: they contain no statements, and are most of a suite.
-    """
+    """The statements, handlers and cases directly within a node. Expressions, most of a suite, contain none."""
     for name in ("body", "orelse", "finalbody", "handlers", "cases"):
         children = getattr(node, name, ())
         if isinstance(children, list):  # the body of a lambda is an expression
@@ -117,6 +114,7 @@ def add_missing_calls(tree: ast.Module, nodes: list[ast.AST], candidate: str | N
     If the suite would still test nothing, the statements under ``if __name__ == "__main__"`` move to the top level.
     """
     calls = [call_source(test, candidate) for test in uncalled_tests(tree, nodes) if test.name != candidate]
+    # HumanEval's tests define check(candidate), and leave the call to the harness.
     if candidate is not None and candidate != CHECK and CHECK in bound_names(tree.body) and not _calls_check(tree):
         calls.append(f"{CHECK}({candidate})")
     added = ast.parse("\n".join(filter(None, calls)))
@@ -146,10 +144,7 @@ def _is_test_statement(node: ast.stmt, asserters: Container[str]) -> bool:
 
 
 def wrap_tests(tree: ast.Module, nodes: list[ast.AST]) -> int:
-    """Wrap each test statement in `tree` so that it can fail without ending the suite; return how many there are.
-
-    `nodes` are the nodes of the tree, from `nodes_of`.
-    """
+    """Wrap each test so that it can fail without ending the suite, and count them. `nodes` is ``nodes_of(tree)``."""
     asserters = _asserting_names(tree)
     owners: list[ast.Module | ast.FunctionDef] = [tree]
     check = _splittable_check(tree, nodes)
@@ -170,12 +165,13 @@ def _asserting_names(tree: ast.Module) -> set[str]:
     defined = {node.name: node for node in tree.body if isinstance(node, _DEFINITIONS)}
     names = {name for name, node in defined.items() if _contains_assertion(node, ())}
     uses = {name: {n.id for n in nodes_of(defined[name]) if isinstance(n, ast.Name)} for name in defined.keys() - names}
-    while new_names := {name for name in uses.keys() - names if uses[name] & names}:
+    while new_names := {name for name in uses.keys() - names if uses[name] & names}:  # add indirect users
         names |= new_names
     return names
 
 
 def _splittable_check(tree: ast.Module, nodes: list[ast.AST]) -> ast.FunctionDef | None:
+    """The suite's function ``check``, if every use of it is a call at the top level."""
     definitions = [node for node in tree.body if isinstance(node, ast.FunctionDef) and node.name == CHECK]
     calls = sum(isinstance(node, ast.Expr) and _is_call_of(node.value, {CHECK}) for node in tree.body)
     if not definitions or not calls:
@@ -209,6 +205,7 @@ def _is_main_guard(statement: ast.stmt) -> bool:
 
 
 def _wrap_in_try(statement: ast.stmt, number: int) -> ast.stmt:
+    """The tree of ``try: statement``, ``except: FAILED(number)``, ``finally: ENDED(number)``."""
     position = {"lineno": statement.lineno, "col_offset": statement.col_offset}
     failed = ast.ExceptHandler(None, None, _callback_statement(FAILED, number, position), **position)
     return ast.Try([statement], [failed], [], _callback_statement(ENDED, number, position), **position)

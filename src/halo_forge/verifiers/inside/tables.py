@@ -39,7 +39,7 @@ def build_series(parts: list[Any]) -> Any:
 
 def _encode_column(values: Any) -> list[Any]:
     """A column as the name of its dtype and its values. Types that numpy does not have are sent as objects."""
-    if hasattr(values.dtype, "str"):
+    if hasattr(values.dtype, "str"):  # a numpy dtype, not one of pandas' own
         return [str(values.dtype), values.to_numpy()]
     return [str(values.dtype), [None if is_missing else value for value, is_missing in zip(values, values.isna())]]  # noqa: B905
 
@@ -59,7 +59,7 @@ def _to_series(column: list[Any], index: Any) -> Any:
 def _to_index(labels: list[Any]) -> Any:
     pandas = __import__("pandas")
     name, frequency, values = labels
-    if frequency == "":
+    if frequency == "":  # see `_encode_index`
         return pandas.MultiIndex.from_tuples(values, names=name)
     index = pandas.Index(_to_series(values, None), name=name)
     if frequency is not None:

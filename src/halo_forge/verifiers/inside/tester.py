@@ -48,11 +48,10 @@ class Tester(Peer):
     def __init__(self, reader: int, writer: int, wait_for_exit: WaitForExit) -> None:
         """Connect to the solution's process (the candidate) through the pipes `reader` and `writer`.
 
-        Args:
-            wait_for_exit: waits at most the given number of seconds for the candidate to end. It returns the exit code,
-                or minus the signal; ``None`` if the candidate still runs.
+        `wait_for_exit` waits at most the given number of seconds for the candidate to end. It returns the exit code,
+        or minus the signal; ``None`` if the candidate still runs.
         """
-        super().__init__(reader, writer, Copies(TESTS_MODULE, step=1))
+        super().__init__(reader, writer, Copies(TESTS_MODULE, is_tester=True))
         self._wait_for_exit = wait_for_exit
         self.gone: str | None = None
         self.signal: int | None = None
@@ -65,11 +64,7 @@ class Tester(Peer):
         self._changed_arguments = False
 
     def receive(self) -> dict[str, Any]:
-        """The next message from the candidate.
-
-        Raises:
-            OtherSideGone: there will be no more messages.
-        """
+        """The next message from the candidate. Raises `OtherSideGone` if there will be no more."""
         if self.gone is None:
             try:
                 message = self.read_message()
@@ -82,11 +77,7 @@ class Tester(Peer):
         raise OtherSideGone(self.gone)
 
     def send(self, message: dict[str, Any]) -> None:
-        """Send one message to the solution's process.
-
-        Raises:
-            OtherSideGone: the candidate does not receive messages any more.
-        """
+        """Send one message to the candidate. Raises `OtherSideGone` if it does not receive messages any more."""
         if self.gone is not None:
             raise OtherSideGone(self.gone)
         try:
@@ -101,7 +92,8 @@ class Tester(Peer):
             return super().ask(operation, number, args, kwargs)
         self.last_call = None  # reset first: the call may raise, and a large old value should be freed now
         value = super().ask(operation, number, args, kwargs)
-        self.last_call = (None if kwargs or self._changed_arguments else args, value)
+        shown_args = None if kwargs or self._changed_arguments else args
+        self.last_call = (shown_args, value)
         return value
 
     def read_answer(self, answer: dict[str, Any], arguments: list[Any]) -> Any:
@@ -115,7 +107,7 @@ class Tester(Peer):
         except OtherSideGone:
             raise
         except BaseException as error:
-            if "error" not in answer:
+            if "error" not in answer:  # the solution reported no exception, so its reply could not be decoded
                 self.gone = f"sent nonsense ({type(error).__name__})"
                 raise OtherSideGone(self.gone) from None
             error.__dict__[_FROM_SOLUTION] = True
@@ -133,10 +125,7 @@ class Tester(Peer):
         return super().lend(value)
 
     def perform(self, operation: str, target: Any, args: list[Any], kwargs: dict[str, Any]) -> Any:
-        """Perform an operation that the solution requested on an object of the tests.
-
-        Operations that could lead to a stack frame of the tests are refused.
-        """
+        """Perform the solution's request on an object of the tests, unless it could lead to one of their frames."""
         if not is_allowed(operation, target, args, is_own=self.is_own_class(type(target))):
             if args[0] in _INSPECTED_ATTRIBUTES:
                 self.note("pass a function that the solution inspects")
@@ -160,6 +149,7 @@ class Tester(Peer):
             if action != COMPARE:
                 self.note(f"{action} a function or class of the solution")
             return
+        # The solution reports the class, so believe only one that the tests mention: by its library, or by its name.
         module, name = next(iter(self.classes_of(remote)), ("", ""))
         library = module.partition(".")[0]
         is_library_class = library not in ("solution", "unittest") and library in self.names.used
@@ -206,19 +196,22 @@ class SolutionProxies:
 
         Reading plain data, or a built-in function or class, counts as use of the solution, which chose that value.
         """
-        required = {} if entry_point is None or entry_point in self.kinds else {entry_point: self.get(entry_point)}
+        required = {}
+        if entry_point is not None and entry_point not in self.kinds:  # it is missing, or named like a built-in
+            required[entry_point] = self.get(entry_point)
         selected_names = self.kinds.keys() & {*names, entry_point}
-        bases_first = sorted(selected_names, key=lambda name: len(self.kinds[name]))  # see `exception_class`
+        # The kind of an exception class lists its bases, so this order creates a base before its subclasses.
+        bases_first = sorted(selected_names, key=lambda name: len(self.kinds[name]))
         created = {name: self._create(name) for name in bases_first} | required
         self._tester.stand_ins |= created
-        self._tester.was_used = any(
+        self._tester.was_used = any(  # any value that is neither a proxy nor an exception class
             type(value) is not Remote and type(self.kinds.get(name)) is not list for name, value in created.items()
         )
         return created
 
     def get(self, name: str) -> Any:
         """The stand-in for a name. If there is no such name, raises the exception of the solution's process."""
-        if type(self.kinds.get(name)) is list:
+        if type(self.kinds.get(name)) is list:  # an exception class
             return self._create(name)
         value = self._tester.stand_ins[name] = self._tester.ask("get", _SOLUTION_MODULE_NUMBER, (name,), {})
         if type(value) is not Remote and name in self._tester.names.variables:
@@ -231,11 +224,11 @@ class SolutionProxies:
 
     def _create(self, name: str) -> Any:
         kind = self.kinds[name]
-        if type(kind) is str:
+        if type(kind) is str:  # "value" or "class"
             return self.get(name)
-        if type(kind) is dict:
+        if type(kind) is dict:  # a function, whose reference came with the names
             return self._tester.read_answer({"value": kind}, [])
-        created = exception_class(kind, self._tester.exception_classes)
+        created = exception_class(kind, self._tester.exception_classes)  # `kind` is the list of its name and bases
         self._tester.exception_classes[created.__name__] = created
         return created
 
@@ -245,6 +238,7 @@ class SolutionModule(types.ModuleType):
 
     def __init__(self, proxies: SolutionProxies, created: dict[str, Any]) -> None:
         super().__init__("solution")
+        # Our own state has keys that start with "__", which are never forwarded. "__patched" has the original values.
         self.__dict__.update(created, __stand_ins=proxies, __patched={})
 
     def __getattr__(self, name: str) -> Any:

@@ -44,7 +44,7 @@ class Tools:
             for name, value in self.values.items()
             if isinstance(value, (type, FunctionType)) and value.__module__ == self._module
         }
-        self._uses = {
+        self._uses = {  # for each of the problem's functions, the names that it may look up
             name: referenced_names(value.__code__) for name, value in self.own.items() if type(value) is FunctionType
         }
         self.needed = names.used.union(*self._uses.values())
@@ -69,9 +69,10 @@ class Tools:
         these, not its own.
         """
         stateful = {name for name, value in self.values.items() if self._is_mutable(value)} | self._names.assigned
+        # Add the functions that use these objects, directly or through other functions.
         while users := {name for name, uses in self._uses.items() if name not in stateful and uses & stateful}:
             stateful |= users
-        if not stateful & self.values.keys() & self._names.used:
+        if not stateful & self.values.keys() & self._names.used:  # the tests touch none of them
             return {}
         return {name: self.values[name] for name in stateful & self.values.keys()}
 

@@ -33,10 +33,7 @@ def run_tests(module: ModuleType, record: Record) -> None:
 
 
 class _CountingResult(unittest.TestResult):
-    """Counts tests as they end.
-
-    A failed fixture of a class or of the module is recorded as a failure, but not counted as a test.
-    """
+    """Counts tests as they end. A failed class or module fixture is a failure, but is not counted as a test."""
 
     def __init__(self, record: Record, total: int) -> None:
         super().__init__()
@@ -54,7 +51,8 @@ class _CountingResult(unittest.TestResult):
         super().stopTest(test)
         if not self._is_counted and not self._has_failed:
             self._total -= 1
-        self._passed += self._is_counted and not self._has_failed
+        if self._is_counted and not self._has_failed:
+            self._passed += 1
         self._record.count(self._passed, max(self._total, 1))
 
     def addError(self, test: unittest.TestCase, err: ErrorInfo) -> None:
@@ -75,7 +73,7 @@ class _CountingResult(unittest.TestResult):
             self._record.fail_with("wrong_answer", f"{_name_in_module(test)}: the solution skipped it")
         else:
             self._has_failed |= self._record.skip(_name_in_module(test))
-        self._is_counted = self._is_counted and isinstance(test, _SUBTEST_CLASS)
+        self._is_counted = self._is_counted and isinstance(test, _SUBTEST_CLASS)  # a subtest skips only itself
 
     def addExpectedFailure(self, test: unittest.TestCase, err: ErrorInfo) -> None:
         self._is_counted = False
@@ -99,7 +97,7 @@ class _CountingResult(unittest.TestResult):
 
 
 def _name_in_module(test: Any) -> str:
-    return str(test.id()).partition(".")[2] or str(test.id())
+    return str(test.id()).partition(".")[2] or str(test.id())  # "tests.TestAdd.test_zero" without "tests."
 
 
 _SUBTEST_CLASS: Any = getattr(unittest.case, "_SubTest", ())

@@ -16,6 +16,7 @@ from .copies import Copies
 from .peer import ChannelError, Peer
 from .source import encode_prelude
 
+_FUNCTION_NUMBER = 1  # a candidate numbers the objects that the tests may use: 0 is the solution's module, and 1 is f
 _WARM_UP_RUNS = 10  # more runs than Python needs before it optimises code
 _PROMPT = "def f(x):\n"
 _SOLUTION = "from typing import List\n\ndef f(*x: List):\n    return x[0]\n"
@@ -35,7 +36,7 @@ def _run_once() -> None:
     """Play both sides in this process: first put all messages of a tester in the pipe, then let a candidate answer."""
     from_tester, to_candidate = os.pipe()
     from_candidate, to_tester = os.pipe()
-    tester = Peer(from_candidate, to_candidate, Copies("tests", step=1))
+    tester = Peer(from_candidate, to_candidate, Copies("tests", is_tester=True))
     _send_solution(tester)
     for argument in _ARGUMENTS:
         _send_call(tester, [argument, argument])
@@ -55,4 +56,4 @@ def _send_solution(tester: Peer) -> None:
 
 
 def _send_call(tester: Peer, args: list[object]) -> None:
-    tester.send({"do": "call", "on": 1, "names": [], "args": args})
+    tester.send({"do": "call", "on": _FUNCTION_NUMBER, "names": [], "args": args})  # "names" are keyword names

@@ -69,9 +69,9 @@ def is_plain(kind: type) -> bool:
 def _encode_all(values: Iterable[Any], refer: Refer) -> list[Any]:
     items = list(values)
     kinds = set(map(type, items))
-    if kinds <= _JSON_TYPES:
+    if kinds <= _JSON_TYPES:  # this and the next case are fast paths for flat lists, which need no conversion
         return items
-    if kinds <= IMMUTABLE:
+    if kinds <= IMMUTABLE:  # there are integers too, which may be too large
         numbers = items if len(kinds) == 1 else [item for item in items if type(item) is int]
         if min(numbers) > -_HEX_THRESHOLD and max(numbers) < _HEX_THRESHOLD:
             return items
@@ -120,7 +120,7 @@ def _encode_path(value: Any, refer: Refer) -> Any:
 
 def _encode_array(value: Any, refer: Refer) -> Any:
     kind, shape = value.dtype.kind, list(value.shape)
-    if kind == "O":
+    if kind == "O":  # an array of Python objects
         return {"ndarray": [kind, shape, _encode_all(value.ravel().tolist(), refer)]}
     return {"ndarray": [value.dtype.str, shape, value.tobytes().hex()]} if kind in _ARRAY_KINDS else refer(value)
 
@@ -128,6 +128,7 @@ def _encode_array(value: Any, refer: Refer) -> Any:
 def _lazy_encoder(base: type) -> Callable[[Any, Refer], Any] | None:
     """The encoder for a class whose module is imported only if a solution or a suite imports it."""
     encoder = _LAZY_ENCODERS.get(f"{base.__module__}.{base.__name__}")
+    # Any class can claim that module and name, so check that this is the real one.
     if encoder is None or getattr(sys.modules.get(base.__module__), base.__name__, None) is not base:
         return None
     return encoder
